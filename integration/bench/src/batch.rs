@@ -12,6 +12,8 @@ pub const HEADER_BYTES: usize = 61;
 /// Position of the CRC, which covers everything after it.
 const CRC: usize = 17;
 const CRC_COVERS: usize = 21;
+const BASE_TIMESTAMP: usize = 27;
+const MAX_TIMESTAMP: usize = 35;
 const PRODUCER_ID: usize = 43;
 const PRODUCER_EPOCH: usize = 51;
 const BASE_SEQUENCE: usize = 53;
@@ -180,6 +182,11 @@ pub struct Stamp {
     pub sequence: i32,
 }
 
+impl Stamp {
+    /// Fields of a producer without idempotence.
+    pub const NONE: Self = Self { producer_id: -1, epoch: -1, sequence: -1 };
+}
+
 /// Changes the producer fields of a batch without computing the CRC of all its records again: the CRC of the records is
 /// constant, and the effect of the header on the total CRC is linear.
 #[derive(Debug)]
@@ -196,6 +203,11 @@ impl Stamper {
         let records = &batch[HEADER_BYTES..];
         let shifted = std::array::from_fn(|bit| crc32c::crc32c_combine(1 << bit, 0, records.len()));
         Self { records_crc: crc32c::crc32c(records), shifted }
+    }
+
+    /// Takes account of new records of the same size.
+    pub fn renew(&mut self, batch: &[u8]) {
+        self.records_crc = crc32c::crc32c(&batch[HEADER_BYTES..]);
     }
 
     /// Writes the producer fields and the CRC.
@@ -266,6 +278,18 @@ pub fn first_value(batch: &[u8]) -> Option<Range<usize>> {
     }
     let length = usize::try_from(next()? >> 1).ok()?;
     (batch.len() >= at + length).then_some(at..at + length)
+}
+
+/// Sets the timestamp of all records of a batch. Does not update the CRC.
+pub fn set_timestamp(batch: &mut [u8], timestamp: i64) {
+    batch[BASE_TIMESTAMP..MAX_TIMESTAMP].copy_from_slice(&timestamp.to_be_bytes());
+    batch[MAX_TIMESTAMP..PRODUCER_ID].copy_from_slice(&timestamp.to_be_bytes());
+}
+
+/// True if a batch has the right CRC.
+#[must_use]
+pub fn is_intact(batch: &[u8]) -> bool {
+    batch[CRC..CRC_COVERS] == crc32c::crc32c(&batch[CRC_COVERS..]).to_be_bytes()
 }
 
 /// Computes and writes the CRC of a batch.
@@ -358,7 +382,9 @@ mod tests {
         let place = first_value(&batch).expect("a value");
         assert_eq!(place.len(), 100);
         batch[place.start..place.start + 8].copy_from_slice(b"12345678");
+        assert!(!is_intact(&batch));
         seal(&mut batch);
+        assert!(is_intact(&batch));
         let records = decode(&batch, Compression::None);
         assert!(records[0].value.as_deref().is_some_and(|value| value.starts_with(b"12345678")));
     }

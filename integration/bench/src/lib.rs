@@ -8,5 +8,6 @@ pub mod recovery;
 pub mod secured;
 pub mod server;
 pub mod stats;
+pub mod storage;
 pub mod topic;
 pub mod wire;

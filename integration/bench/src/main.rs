@@ -1,7 +1,8 @@
 //! Benchmarks that compare klamm with Apache Kafka under the same load.
 //!
 //! `bench compare` runs both brokers and writes a report. `bench load …` runs one load on a running broker and prints the
-//! resources that the broker used. `bench floor` prints the CPU that the bare work of a broker takes.
+//! resources that the broker used. `bench floor` prints the CPU that the bare work of a broker takes. `bench storage`
+//! measures klamm's write amplification and how it reclaims disk space.
 #![expect(clippy::print_stdout, reason = "its output is the product")]
 
 use std::fs;
@@ -21,6 +22,7 @@ use bench::load::requests::Requests;
 use bench::load::{Broker, Limit, Shown};
 use bench::recovery::{RecoveryOptions, recovery};
 use bench::server::Registry;
+use bench::storage::{StorageOptions, storage};
 use bench::topic::Topic;
 use clap::{Args, Parser, Subcommand};
 
@@ -55,6 +57,8 @@ enum Command {
     },
     /// Measure how long clusters of three nodes need to recover from a failure
     Recovery(RecoveryOptions),
+    /// Measure klamm's write amplification and how it reclaims disk space
+    Storage(StorageOptions),
 }
 
 #[derive(Debug, Subcommand)]
@@ -286,6 +290,13 @@ fn main() -> ExitCode {
         Command::Floor { scratch } => floors(scratch).map(|floors| print!("{floors}")),
         Command::FloorServer { directory, floor } => serve(*floor, directory),
         Command::Recovery(options) => recovery(options).map(|report| print!("{report}")),
+        Command::Storage(options) => {
+            let registry = Registry::default();
+            clean_when_interrupted(registry.clone());
+            let outcome = storage(options, &registry).map(|report| print!("{report}"));
+            registry.clean();
+            outcome
+        }
         Command::Compare(options) => {
             let registry = Registry::default();
             let outcome = options.share_binary().and_then(|()| {

@@ -29,6 +29,55 @@ pub fn usage(pid: u32) -> io::Result<Usage> {
     Ok(Usage { cpu_s, write_bytes: field(&io, "write_bytes:").unwrap_or(0) })
 }
 
+/// Write counters of `/proc/PID/io`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Written {
+    /// Bytes of dirtied pages and of direct writes.
+    pub write_bytes: u64,
+    /// Bytes of dirty pages that were deleted before writeback.
+    pub cancelled_write_bytes: u64,
+    /// Bytes passed to write calls, for files and sockets.
+    pub wchar: u64,
+}
+
+impl Written {
+    /// Increase of the counters since an earlier reading.
+    #[must_use]
+    pub fn since(self, earlier: Self) -> Self {
+        Self {
+            write_bytes: self.write_bytes.saturating_sub(earlier.write_bytes),
+            cancelled_write_bytes: self.cancelled_write_bytes.saturating_sub(earlier.cancelled_write_bytes),
+            wchar: self.wchar.saturating_sub(earlier.wchar),
+        }
+    }
+
+    /// Bytes that reach the disk.
+    #[must_use]
+    pub fn to_disk(self) -> u64 {
+        self.write_bytes.saturating_sub(self.cancelled_write_bytes)
+    }
+
+    /// The larger of [`Self::to_disk`] and `wchar`.
+    #[must_use]
+    pub fn larger(self) -> u64 {
+        self.to_disk().max(self.wchar)
+    }
+}
+
+/// Reads the write counters of a process.
+///
+/// # Errors
+/// If there is no such process, or the kernel does not count.
+pub fn written(pid: u32) -> io::Result<Written> {
+    let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
+    let counter = |name| field(&io, name).ok_or_else(|| io::Error::other("cannot parse /proc/PID/io"));
+    Ok(Written {
+        write_bytes: counter("write_bytes:")?,
+        cancelled_write_bytes: counter("cancelled_write_bytes:")?,
+        wchar: counter("wchar:")?,
+    })
+}
+
 /// True if the process is running. False for a zombie.
 #[must_use]
 pub fn runs(pid: u32) -> bool {

@@ -99,6 +99,9 @@ pub struct Server {
     pub kind: Kind,
     setup: Setup,
     directory: PathBuf,
+    data: PathBuf,
+    /// Properties of klamm, as `key=value`.
+    properties: Vec<String>,
     port: u16,
     secured: Option<SecuredListener>,
     child: Option<Child>,
@@ -149,6 +152,8 @@ impl Server {
         let server = Self {
             kind,
             setup: setup.clone(),
+            data: directory.join("data"),
+            properties: Vec::new(),
             directory,
             port: ports()?,
             secured: None,
@@ -170,8 +175,24 @@ impl Server {
         Ok(server)
     }
 
-    fn data(&self) -> PathBuf {
-        self.directory.join("data")
+    /// Directory in which the broker stores its records.
+    #[must_use]
+    pub fn data(&self) -> PathBuf {
+        self.data.clone()
+    }
+
+    /// Makes klamm store its records in another directory, which is not removed. Call it before the start.
+    #[must_use]
+    pub fn with_data(mut self, data: PathBuf) -> Self {
+        self.data = data;
+        self
+    }
+
+    /// Sets properties of klamm, given as `key=value`. Call it before the start.
+    #[must_use]
+    pub fn with_properties(mut self, properties: &[&str]) -> Self {
+        self.properties.extend(properties.iter().map(|property| (*property).to_owned()));
+        self
     }
 
     /// Adds a listener with TLS and a login, before the start.
@@ -249,6 +270,7 @@ impl Server {
                 let mut command = Command::new(&self.setup.klamm);
                 let admin = format!("127.0.0.1:{}", self.port + 1);
                 command.args(["--admin-listen", &admin, "--data-dir"]).arg(self.data());
+                command.args(self.properties.iter().flat_map(|property| ["--override", property.as_str()]));
                 match &self.secured {
                     None => command.args(["--listen", &self.bootstrap()]),
                     Some(secured) => {

@@ -6,11 +6,13 @@ use std::time::{Duration, Instant};
 
 use integration::wire::Connection;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, DeleteTopicsRequest, InitProducerIdRequest, ListOffsetsRequest,
-    MetadataRequest, TopicName,
+    BrokerId, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest,
+    InitProducerIdRequest, ListOffsetsRequest, MetadataRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
@@ -20,9 +22,16 @@ use crate::wire::refused;
 
 const CREATE_TOPICS_VERSION: i16 = 7;
 const DELETE_TOPICS_VERSION: i16 = 4;
+const DELETE_RECORDS_VERSION: i16 = 2;
+const ALTER_CONFIGS_VERSION: i16 = 1;
 const METADATA_VERSION: i16 = 12;
 const LIST_OFFSETS_VERSION: i16 = 7;
 const INIT_PRODUCER_ID_VERSION: i16 = 4;
+/// Timestamps with which ListOffsets asks for the end and the start of a log.
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+/// Resource type of a topic's configuration.
+const TOPIC_RESOURCE: i8 = 2;
 /// Time limit until a started broker leads its partitions. Apache Kafka takes minutes if it has many.
 const PATIENCE: Duration = Duration::from_secs(180);
 
@@ -75,7 +84,7 @@ impl Topic {
     /// # Errors
     /// If that takes too long.
     pub fn wait(&self, connection: &mut Connection) -> io::Result<Vec<i64>> {
-        until(|| self.ends(connection))
+        until(|| self.offsets(connection, LATEST))
     }
 
     /// Waits until the broker knows a topic and returns it.
@@ -98,24 +107,67 @@ impl Topic {
         Ok(Self { name: topic.to_owned(), id: found.topic_id, partitions: int(found.partitions.len())? })
     }
 
-    fn ends(&self, connection: &mut Connection) -> io::Result<Vec<i64>> {
+    fn offsets(&self, connection: &mut Connection, timestamp: i64) -> io::Result<Vec<i64>> {
         let partitions = (0..self.partitions)
-            .map(|index| ListOffsetsPartition::default().with_partition_index(index).with_timestamp(-1))
+            .map(|index| {
+                ListOffsetsPartition::default().with_partition_index(index).with_timestamp(timestamp)
+            })
             .collect();
         let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![
             ListOffsetsTopic::default().with_name(name(&self.name)).with_partitions(partitions),
         ]);
         let response = connection.call(LIST_OFFSETS_VERSION, &request)?;
         let topic = response.topics.first().ok_or_else(|| io::Error::other("no offsets"))?;
-        let mut ends = vec![0; topic.partitions.len()];
+        let mut offsets = vec![0; topic.partitions.len()];
         for partition in &topic.partitions {
             if partition.error_code != 0 {
-                return Err(refused("the end of a partition", partition.error_code));
+                return Err(refused("the offset of a partition", partition.error_code));
             }
-            let end = usize::try_from(partition.partition_index).ok().and_then(|index| ends.get_mut(index));
-            *end.ok_or_else(|| io::Error::other("a partition that was not asked for"))? = partition.offset;
+            let offset =
+                usize::try_from(partition.partition_index).ok().and_then(|index| offsets.get_mut(index));
+            *offset.ok_or_else(|| io::Error::other("a partition that was not asked for"))? = partition.offset;
         }
-        Ok(ends)
+        Ok(offsets)
+    }
+
+    /// True if no partition has a record.
+    ///
+    /// # Errors
+    /// If the broker refuses the request.
+    pub fn is_empty(&self, bootstrap: &str) -> io::Result<bool> {
+        let mut connection = Connection::open(bootstrap)?;
+        Ok(self.offsets(&mut connection, EARLIEST)? == self.offsets(&mut connection, LATEST)?)
+    }
+
+    /// Sets one key of the topic's configuration.
+    ///
+    /// # Errors
+    /// If the broker refuses the request.
+    pub fn configure(&self, bootstrap: &str, key: &str, value: &str) -> io::Result<()> {
+        let config = AlterableConfig::default()
+            .with_name(StrBytes::from_string(key.to_owned()))
+            .with_value(Some(StrBytes::from_string(value.to_owned())));
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(TOPIC_RESOURCE)
+            .with_resource_name(name(&self.name).0)
+            .with_configs(vec![config]);
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        let response = Connection::open(bootstrap)?.call(ALTER_CONFIGS_VERSION, &request)?;
+        self.check(response.responses.first().map(|altered| altered.error_code))
+    }
+
+    /// Deletes the records of a partition below an offset.
+    ///
+    /// # Errors
+    /// If the broker refuses the request.
+    pub fn delete_records(&self, bootstrap: &str, partition: i32, before: i64) -> io::Result<()> {
+        let partition = DeleteRecordsPartition::default().with_partition_index(partition).with_offset(before);
+        let topic =
+            DeleteRecordsTopic::default().with_name(name(&self.name)).with_partitions(vec![partition]);
+        let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
+        let response = Connection::open(bootstrap)?.call(DELETE_RECORDS_VERSION, &request)?;
+        let deleted = response.topics.first().and_then(|topic| topic.partitions.first());
+        self.check(deleted.map(|deleted| deleted.error_code))
     }
 
     /// Deletes the topic.
@@ -126,9 +178,13 @@ impl Topic {
         let request =
             DeleteTopicsRequest::default().with_topic_names(vec![name(&self.name)]).with_timeout_ms(30_000);
         let response = Connection::open(bootstrap)?.call(DELETE_TOPICS_VERSION, &request)?;
-        match response.responses.first() {
-            Some(deleted) if deleted.error_code == 0 => Ok(()),
-            Some(deleted) => Err(refused(&self.name, deleted.error_code)),
+        self.check(response.responses.first().map(|deleted| deleted.error_code))
+    }
+
+    fn check(&self, error_code: Option<i16>) -> io::Result<()> {
+        match error_code {
+            Some(0) => Ok(()),
+            Some(code) => Err(refused(&self.name, code)),
             None => Err(io::Error::other("no answer for the topic")),
         }
     }

@@ -160,6 +160,19 @@ impl ProduceFrame {
         &self.bytes
     }
 
+    /// Gives every batch this timestamp and a new first value, which `fill` writes, and updates its CRC.
+    pub fn renew(&mut self, timestamp: i64, mut fill: impl FnMut(&mut [u8])) {
+        for batch in &mut self.batches {
+            let bytes = &mut self.bytes[batch.place.clone()];
+            if let Some(value) = crate::batch::first_value(bytes) {
+                fill(&mut bytes[value]);
+            }
+            crate::batch::set_timestamp(bytes, timestamp);
+            batch.stamper.renew(bytes);
+            batch.stamper.stamp(bytes, Stamp::NONE);
+        }
+    }
+
     /// Writes a mark into the first value of the only batch, and updates its CRC.
     pub fn mark(&mut self, mark: &[u8]) {
         let Some(batch) = self.batches.first_mut() else { return };
@@ -584,6 +597,19 @@ mod tests {
         );
         let (_, empty) = body::<FetchRequest>(fetcher.request(3).expect("a request"), FETCH.1);
         assert!(empty.topics.is_empty());
+    }
+
+    #[test]
+    fn renewed_frames_have_new_values_and_timestamps() {
+        let mut frame = produce_frame();
+        frame.renew(1_234, |value| value.fill(b'x'));
+        let (_, request) = body::<ProduceRequest>(frame.next(1, None), PRODUCE.1);
+        for partition in &request.topic_data[0].partition_data {
+            let mut batch = partition.records.clone().expect("records");
+            let set = kafka_protocol::records::RecordBatchDecoder::decode(&mut batch).expect("a batch");
+            assert_eq!(set.records[0].value.as_deref(), Some(&[b'x'; 100][..]));
+            assert!(set.records.iter().all(|record| record.timestamp == 1_234));
+        }
     }
 
     #[test]

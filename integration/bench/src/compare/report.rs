@@ -91,6 +91,23 @@ impl Circumstances {
         }
     }
 
+    /// Removes the lines about Apache Kafka, for a report of klamm alone.
+    #[must_use]
+    pub fn without_kafka(mut self) -> Self {
+        self.lines.retain(|(name, _)| !["Apache Kafka", "Java"].contains(name));
+        self
+    }
+
+    /// Markdown list for a report.
+    #[must_use]
+    pub fn list(&self) -> String {
+        let mut text = String::new();
+        for (name, value) in self.lines.iter().filter(|(name, _)| !is_detail(name)) {
+            let _ = writeln!(text, "- {name}: {value}");
+        }
+        text
+    }
+
     /// Adds the properties that are known after the run.
     pub fn at_end(&mut self, took: Duration, notes: Vec<(&'static str, String)>) {
         self.lines.push(("load average after", load()));
@@ -133,7 +150,7 @@ impl Compared {
 }
 
 /// Formats a number with three significant digits.
-pub(super) fn number(value: f64) -> String {
+pub(crate) fn number(value: f64) -> String {
     let magnitude = value.abs();
     if magnitude >= 99.95 {
         format!("{value:.0}")
@@ -222,10 +239,7 @@ impl Report<'_> {
     /// Generated part of the report.
     #[must_use]
     pub fn text(&self) -> String {
-        let mut text = String::new();
-        for (name, value) in self.circumstances.lines.iter().filter(|(name, _)| !is_detail(name)) {
-            let _ = writeln!(text, "- {name}: {value}");
-        }
+        let mut text = self.circumstances.list();
         let [ours, theirs] = self.highest_peaks().map(|peak| peak.map_or_else(|| "–".to_owned(), number));
         let _ = writeln!(
             text,
