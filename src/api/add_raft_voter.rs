@@ -19,7 +19,7 @@ pub(super) async fn handle(
         let error_message = Some(sentence(code).to_owned());
         return Ok(AddRaftVoterResponse { error_code: code.code(), error_message, ..Default::default() });
     }
-    let answer = match quorum::check_cluster(context, request.cluster_id.as_deref()) {
+    let answer = match quorum::check_cluster_id(context, request.cluster_id.as_deref()) {
         Ok(()) => quorum::ask(context, Request::AddVoter(asked(&request))).await,
         Err(code) => Err(code),
     };

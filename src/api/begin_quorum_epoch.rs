@@ -31,7 +31,7 @@ async fn begin(
     request: &BeginQuorumEpochRequest,
     version: i16,
 ) -> Result<BeginQuorumEpochResponse, ErrorCode> {
-    quorum::check_cluster(context, request.cluster_id.as_deref())?;
+    quorum::check_cluster_id(context, request.cluster_id.as_deref())?;
     let named = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| partition.partition_index).collect();
         (topic.topic_name.as_str(), partitions)

@@ -35,7 +35,7 @@ async fn fetch(
     request: &FetchSnapshotRequest,
     version: i16,
 ) -> Result<FetchSnapshotResponse, ErrorCode> {
-    quorum::check_cluster(context, request.cluster_id.as_deref())?;
+    quorum::check_cluster_id(context, request.cluster_id.as_deref())?;
     let topic = request.topics.first().ok_or(ErrorCode::InvalidRequest)?;
     let partition = topic.partitions.first().ok_or(ErrorCode::InvalidRequest)?;
     if topic.name.as_str() != CLUSTER_METADATA_TOPIC || partition.partition != 0 {

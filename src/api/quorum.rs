@@ -21,7 +21,7 @@ pub(super) fn is_metadata_log<'a>(topics: impl Iterator<Item = (&'a str, Vec<i32
 }
 
 /// Rejects a request with the id of another cluster. The id is optional.
-pub(super) fn check_cluster(context: &Context, cluster_id: Option<&str>) -> Result<(), ErrorCode> {
+pub(super) fn check_cluster_id(context: &Context, cluster_id: Option<&str>) -> Result<(), ErrorCode> {
     match cluster_id {
         Some(id) if id != &**context.broker.metadata.cluster_id() => Err(ErrorCode::InconsistentClusterId),
         Some(_) | None => Ok(()),

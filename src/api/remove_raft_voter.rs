@@ -18,7 +18,7 @@ pub(super) async fn handle(
         return Ok(RemoveRaftVoterResponse::default().with_error_code(code).with_error_message(message));
     }
     let key = ReplicaKey { id: request.voter_id, directory_id: request.voter_directory_id };
-    let answer = match quorum::check_cluster(context, request.cluster_id.as_deref()) {
+    let answer = match quorum::check_cluster_id(context, request.cluster_id.as_deref()) {
         Ok(()) => quorum::ask(context, Request::RemoveVoter(key)).await,
         Err(code) => Err(code),
     };

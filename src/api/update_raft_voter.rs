@@ -30,7 +30,7 @@ async fn update(
     context: &Context,
     request: &UpdateRaftVoterRequest,
 ) -> Result<UpdateRaftVoterResponse, ErrorCode> {
-    quorum::check_cluster(context, request.cluster_id.as_deref())?;
+    quorum::check_cluster_id(context, request.cluster_id.as_deref())?;
     let listeners = request.listeners.iter();
     let range = &request.k_raft_version_feature;
     let voter = Voter {

@@ -29,7 +29,7 @@ pub(super) async fn handle(
 }
 
 async fn vote(context: &Context, request: &VoteRequest, version: i16) -> Result<VoteResponse, ErrorCode> {
-    quorum::check_cluster(context, request.cluster_id.as_deref())?;
+    quorum::check_cluster_id(context, request.cluster_id.as_deref())?;
     let named = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| partition.partition_index).collect();
         (topic.topic_name.as_str(), partitions)

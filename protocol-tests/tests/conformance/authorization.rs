@@ -50,6 +50,7 @@ use klamm::protocol::messages::txn_offset_commit::{
 use klamm::protocol::messages::write_share_group_state::{WriteStateData, WriteStatePartition};
 use klamm::protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use klamm::protocol::messages::*;
+use klamm::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID};
 use protocol_tests::groups::{coordinator, group, text};
 use protocol_tests::served::SERVED;
 use protocol_tests::server::{
@@ -184,6 +185,16 @@ fn fetch(topic: &Topic) -> FetchRequest {
         .with_topic_id(topic.id)
         .with_partitions(vec![partition]);
     FetchRequest::default().with_max_bytes(1_000).with_session_epoch(0).with_topics(vec![topic])
+}
+
+/// Fetch of the metadata log from its start, in the first leader epoch.
+fn fetch_metadata_log() -> FetchRequest {
+    let partition = FetchPartition::default().with_current_leader_epoch(1).with_partition_max_bytes(1 << 20);
+    let topic = FetchTopic::default()
+        .with_topic(text(CLUSTER_METADATA_TOPIC).into())
+        .with_topic_id(CLUSTER_METADATA_TOPIC_ID)
+        .with_partitions(vec![partition]);
+    FetchRequest::default().with_max_bytes(1 << 20).with_topics(vec![topic])
 }
 
 fn metadata(topics: &[&str]) -> MetadataRequest {
@@ -474,6 +485,9 @@ async fn controller(stranger: &mut Stranger) {
     stranger.gets(&[CLUSTER], VoteRequest::default()).await;
     stranger.gets(&[CLUSTER], BeginQuorumEpochRequest::default()).await;
     stranger.gets(&[CLUSTER], EndQuorumEpochRequest::default()).await;
+    // Older versions have no top-level error code.
+    stranger.gets_in(7..=i16::MAX, &[CLUSTER], fetch_metadata_log()).await;
+    stranger.gets_in(0..=6, &[], fetch_metadata_log()).await;
     stranger.gets(&[CLUSTER], FetchSnapshotRequest::default()).await;
     stranger.gets(&[CLUSTER], AlterPartitionRequest::default()).await;
     stranger.gets(&[CLUSTER], BrokerRegistrationRequest::default()).await;
@@ -496,6 +510,7 @@ const WRITE: i8 = 4;
 const CREATE: i8 = 5;
 const ALTER: i8 = 7;
 const DESCRIBE: i8 = 8;
+const CLUSTER_ACTION: i8 = 9;
 
 /// ACL of alice about a topic.
 fn acl(permission: i8, operation: i8, topic: &str) -> AclCreation {
@@ -638,6 +653,34 @@ async fn a_removed_acl_stops_an_open_fetch_session() {
     let request = FetchRequest::default().with_session_id(opened.session_id).with_session_epoch(1);
     let answer = alice.call(12, &request.with_max_bytes(1_000)).await;
     assert_eq!((answer.error_code, answer.responses[0].partitions[0].error_code), (0, TOPIC));
+    server.server.stop().await;
+}
+
+#[tokio::test]
+async fn fetching_the_metadata_log_needs_cluster_action() {
+    let server = SecuredServer::start(&["alice"], &[], Clock::system()).await;
+    let mut admin = server.connect_as_admin().await;
+    let cluster = (4, "kafka-cluster");
+    let mut alice = Client::connect(&server.controller).await;
+    alice.log_in("alice").await;
+    let mut request = fetch_metadata_log();
+    request.topics[0].partitions[0].last_fetched_epoch = 0;
+
+    add(&mut admin, &[acl(ALLOW, ALL, "*"), acl_on(cluster, ALLOW, ALTER)]).await;
+    // Version 12 names the log, version 13 has its id. Node 1 is the voter.
+    for (version, replica) in [(12, -1), (13, -1), (12, 1)] {
+        let answer = alice.call(version, &request.clone().with_replica_id(replica.into())).await;
+        assert_eq!((answer.error_code, answer.responses.len()), (CLUSTER, 0), "version {version}");
+    }
+    // The refusal comes first, so it does not tell whether a cluster id is right.
+    let answer = alice.call(12, &request.clone().with_cluster_id(Some(text("other")))).await;
+    assert_eq!(answer.error_code, CLUSTER);
+
+    add(&mut admin, &[acl_on(cluster, ALLOW, CLUSTER_ACTION)]).await;
+    let answer = alice.call(13, &request).await;
+    let partition = &answer.responses[0].partitions[0];
+    assert_eq!((answer.error_code, partition.error_code), (0, 0));
+    assert!(partition.records.as_ref().is_some_and(|records| !records.is_empty()), "{partition:?}");
     server.server.stop().await;
 }
 

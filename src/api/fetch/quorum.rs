@@ -1,5 +1,7 @@
 //! Fetch of the metadata log by its replicas (KIP-595).
 //!
+//! - The client needs `CLUSTER_ACTION` on the cluster: the log contains credentials, and a fetch in a voter's name counts
+//!   as that voter's progress.
 //! - A replica sends its position. The response has the next records, the point of divergence, or the snapshot to
 //!   load.
 //! - Since version 17 replicas have directory ids, and the response has the endpoint of the leader (KIP-853). Since
@@ -20,6 +22,7 @@ use crate::protocol::header::RequestHeader;
 use crate::protocol::messages::{FetchRequest, FetchResponse};
 use crate::quorum::message::{self, Progress, Request, Response};
 use crate::quorum::{Answer, ReplicaKey};
+use crate::security::acl::Operation;
 use crate::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID};
 
 /// First version with more than records in the response.
@@ -54,7 +57,8 @@ pub(super) async fn handle(
 }
 
 async fn fetch(context: &Context, request: &FetchRequest, version: i16) -> Result<FetchResponse, ErrorCode> {
-    quorum::check_cluster(context, request.cluster_id.as_deref())?;
+    context.check_cluster(Operation::ClusterAction)?;
+    quorum::check_cluster_id(context, request.cluster_id.as_deref())?;
     let [topic] = request.topics.as_slice() else { return Err(ErrorCode::InvalidRequest) };
     let [partition] = topic.partitions.as_slice() else { return Err(ErrorCode::InvalidRequest) };
     if partition.partition != 0 {
