@@ -1,8 +1,9 @@
-//! Data directories of older versions can be opened with all their data.
+//! Data that earlier versions of klamm wrote. Each format stays in this test as long as klamm reads it.
 //!
-//! `data/format-1.tar.gz` is a data directory written by klamm at commit 3289e4a, with an example of everything that users
-//! store. `data/format-1.txt` lists the records that the test does not compute. Each format stays in this test as long as
-//! klamm reads it.
+//! `data/format-1.tar.gz` is a data directory written at commit 3289e4a, with an example of everything that users store.
+//! `data/format-1.txt` lists the records that the test does not compute.
+
+mod format_2;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -27,26 +28,44 @@ const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 const FETCH_BYTES: i32 = 1 << 20;
 const UNCOMMITTED: i8 = 0;
 const COMMITTED: i8 = 1;
+/// Keeps offsets although the groups have been empty since a fixture was written.
+const FOREVER: (&str, &str) = ("offsets.retention.minutes", "2147483647");
 
 fn data(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("data").join(name)
 }
 
-fn unpacked(directory: &Path) {
-    fs::create_dir(directory).expect("a directory");
-    let archive = data("format-1.tar.gz");
-    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(directory).status();
-    assert!(unpacked.expect("tar runs").success());
+/// An archive of `data`, unpacked into a temporary directory.
+struct Fixture(TempDir);
+
+impl Fixture {
+    fn unpack(name: &str) -> Self {
+        let directory = TempDir::new().expect("a temporary directory");
+        let archive = data(&format!("{name}.tar.gz"));
+        let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(directory.path()).status();
+        assert!(unpacked.expect("tar runs").success());
+        Self(directory)
+    }
+
+    fn path(&self) -> &Path {
+        self.0.path()
+    }
+
+    /// Starts klamm with this as its data directory.
+    fn serve(&self, arguments: &[&str]) -> Klamm {
+        let forever = format!("{}={}", FOREVER.0, FOREVER.1);
+        Klamm::spawn_in(self.path(), &[&["--override", &forever], arguments].concat()).expect("klamm serves")
+    }
 }
 
+/// Text form of a key or value. A long run of one byte at its end is written as `x*1000`.
 fn text(bytes: Option<&[u8]>) -> String {
-    match bytes {
-        None => "-".to_owned(),
-        // A value that repeats one byte.
-        Some([first, rest @ ..]) if rest.len() > 100 && rest.iter().all(|byte| byte == first) => {
-            format!("{}*{}", char::from(*first), rest.len() + 1)
-        }
-        Some(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+    let Some(bytes) = bytes else { return "-".to_owned() };
+    let run = bytes.iter().rev().take_while(|byte| Some(*byte) == bytes.last()).count();
+    if run > 100 {
+        format!("{}*{run}", String::from_utf8_lossy(&bytes[..=bytes.len() - run]))
+    } else {
+        String::from_utf8_lossy(bytes).into_owned()
     }
 }
 
@@ -70,12 +89,19 @@ struct Contents {
 }
 
 fn read(connection: &mut Connection, topic: &str, partition: i32, isolation: i8) -> Contents {
-    let mut contents = Contents {
-        log_start: offset_at(connection, topic, partition, -2),
-        high_watermark: 0,
-        last_stable: 0,
-        records: Vec::new(),
-    };
+    let log_start = offset_at(connection, topic, partition, -2);
+    read_from(connection, topic, partition, isolation, log_start)
+}
+
+/// Same as [`read`] with a known log start offset, which a follower does not tell.
+fn read_from(
+    connection: &mut Connection,
+    topic: &str,
+    partition: i32,
+    isolation: i8,
+    log_start: i64,
+) -> Contents {
+    let mut contents = Contents { log_start, high_watermark: 0, last_stable: 0, records: Vec::new() };
     let mut position = contents.log_start;
     loop {
         let fetch = request(topic, partition, position, FETCH_BYTES).with_isolation_level(isolation);
@@ -218,9 +244,19 @@ fn check_compacted(connection: &mut Connection, partition: i32, isolation: i8) {
     assert_eq!(last.into_iter().collect::<Vec<_>>(), compacted(partition));
 }
 
-/// Expected records of a topic from `format-1.txt`.
-fn listed(topic: &str, partition: i32, isolation: i8) -> Vec<String> {
-    let text = fs::read_to_string(data("format-1.txt")).expect("the list");
+/// Differences between the directories that have an example of everything.
+struct Examples {
+    /// File in `data` with the records that the test does not compute.
+    list: &'static str,
+    /// Number of records in `kept`.
+    kept: i64,
+    /// Offsets of `new-group`: topic, partition, offset, metadata.
+    new_group: &'static [(&'static str, i32, i64, &'static str)],
+}
+
+/// Expected records of a topic from a list in `data`.
+fn listed(list: &str, topic: &str, partition: i32, isolation: i8) -> Vec<String> {
+    let text = fs::read_to_string(data(list)).expect("the list");
     let place = format!("{topic}-{partition} ");
     let lines = text.lines().filter_map(|line| line.strip_prefix(&place));
     let lines = lines.filter_map(|line| match line.strip_prefix("aborted ") {
@@ -230,7 +266,7 @@ fn listed(topic: &str, partition: i32, isolation: i8) -> Vec<String> {
     lines.collect()
 }
 
-fn check(bootstrap: &str) {
+fn check(bootstrap: &str, examples: &Examples) {
     let mut connection = Connection::open(bootstrap).expect("the broker serves");
     let connection = &mut connection;
     let expected =
@@ -251,7 +287,7 @@ fn check(bootstrap: &str) {
         }
         for (topic, partition, log_start, end) in [
             ("cut", 0, 20, 50),
-            ("kept", 0, 0, 5),
+            ("kept", 0, 0, examples.kept),
             ("logappend", 0, 0, 5),
             ("tx", 0, 0, 66),
             ("tx", 1, 0, 66),
@@ -259,7 +295,7 @@ fn check(bootstrap: &str) {
             let found = read(connection, topic, partition, isolation);
             assert_eq!(
                 found,
-                contents(log_start, end, listed(topic, partition, isolation)),
+                contents(log_start, end, listed(examples.list, topic, partition, isolation)),
                 "{topic}-{partition}"
             );
         }
@@ -286,7 +322,7 @@ fn check(bootstrap: &str) {
     }
     for (group, offsets) in [
         ("classic-group", vec![("plain", 0, 500, ""), ("plain", 1, 160, ""), ("tx", 1, 66, "")]),
-        ("new-group", vec![("plain", 0, 500, ""), ("plain", 1, 200, "")]),
+        ("new-group", examples.new_group.to_vec()),
         // confluent-kafka-python sent the metadata with their terminating NUL.
         ("manual", vec![("kept", 0, 3, ""), ("plain", 0, 42, "note\0")]),
     ] {
@@ -299,16 +335,18 @@ fn check(bootstrap: &str) {
 
 #[test]
 fn a_data_directory_of_format_1_opens_with_all_data() {
-    let scratch = TempDir::new().expect("a temporary directory");
-    let directory = scratch.path().join("data");
-    unpacked(&directory);
-    // Keeps offsets although the groups have been empty since the directory was written.
-    let forever = ["--override", "offsets.retention.minutes=2147483647"];
-    let mut broker = Klamm::spawn_in(&directory, &forever).expect("klamm serves");
-    check(broker.bootstrap());
+    let fixture = Fixture::unpack("format-1");
+    let directory = fixture.path();
+    let examples = Examples {
+        list: "format-1.txt",
+        kept: 5,
+        new_group: &[("plain", 0, 500, ""), ("plain", 1, 200, "")],
+    };
+    let mut broker = fixture.serve(&[]);
+    check(broker.bootstrap(), &examples);
     broker.kill9();
     broker.restart();
-    check(broker.bootstrap());
+    check(broker.bootstrap(), &examples);
     let upgrade =
         ["features", "--bootstrap-server", broker.bootstrap(), "upgrade", "--release-version", "4.4"];
     let upgraded = Command::new(binary()).args(upgrade).output().expect("klamm can be started");
@@ -318,7 +356,7 @@ fn a_data_directory_of_format_1_opens_with_all_data() {
     assert!(properties.contains("klamm.format=2\n"), "an older klamm must not open it: {properties}");
     assert!(properties.contains("cluster.id=SsH7R-UiSWmpBJqHbP6Ltg\n"), "{properties}");
     broker.restart();
-    check(broker.bootstrap());
+    check(broker.bootstrap(), &examples);
     let mut connection = Connection::open(broker.bootstrap()).expect("the broker serves");
     let shape = Shape { topic: "plain".into(), partitions: 3, batch_records: 1, value_bytes: 10 };
     let first = Identity { producer: 0, count: 0 };
