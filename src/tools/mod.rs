@@ -78,11 +78,13 @@ struct Entry {
     /// Name of Kafka's script, without `kafka-` and `.sh`.
     name: &'static str,
     about: &'static str,
+    command: fn(&Self) -> Command,
+    synonyms: &'static [(&'static str, &'static str)],
     run: fn(&Self, &[OsString]) -> i32,
 }
 
 const fn tool<T: Tool>(name: &'static str, about: &'static str) -> Entry {
-    Entry { name, about, run: parse_and_run::<T> }
+    Entry { name, about, command: command::<T>, synonyms: T::SYNONYMS, run: parse_and_run::<T> }
 }
 
 const TOOLS: &[Entry] = &[
@@ -243,11 +245,11 @@ fn parse_and_run<T: Tool>(entry: &Entry, arguments: &[OsString]) -> i32 {
         let _ = writeln!(io::stdout(), "{KAFKA_VERSION}");
         return 0;
     }
-    let mut command = command::<T>(entry);
+    let mut command = (entry.command)(entry);
     let has_subcommands = command.has_subcommands();
     let line = arguments.iter().map(|argument| {
         let argument = with_two_hyphens(&command, argument);
-        let synonym = T::SYNONYMS.iter().find(|(name, _)| argument == *name);
+        let synonym = entry.synonyms.iter().find(|(name, _)| argument == *name);
         synonym.map_or(argument, |(_, other)| OsString::from(other))
     });
     let line: Vec<_> = [OsString::from(command.get_name())].into_iter().chain(line).collect();
@@ -292,4 +294,15 @@ fn report(name: &str, failure: &Failure) -> i32 {
     // A closed standard error has no reader.
     let _ = writeln!(io::stderr(), "{failure}{hint}");
     FAILED
+}
+
+/// Command lines of all tools, each with the arguments that stand for others.
+#[cfg(test)]
+pub(crate) fn commands() -> Vec<(Command, Vec<&'static str>)> {
+    use clap::CommandFactory as _;
+
+    let own = [Doctor::command().name("doctor"), Dump::command().name("dump"), Seed::command().name("seed")];
+    let synonyms = |entry: &Entry| entry.synonyms.iter().map(|(name, _)| *name).collect();
+    let of_kafka = TOOLS.iter().map(|entry| ((entry.command)(entry), synonyms(entry)));
+    of_kafka.chain(own.map(|command| (command, Vec::new()))).collect()
 }
