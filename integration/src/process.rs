@@ -187,6 +187,11 @@ impl Klamm {
         }
     }
 
+    /// Exit status of the process, if it has exited.
+    pub fn ended(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().ok().flatten()
+    }
+
     /// Waits until klamm exits by itself.
     ///
     /// # Panics

@@ -21,7 +21,7 @@ use tempfile::TempDir;
 const TOPIC: &str = "faults";
 const PATIENCE: Duration = Duration::from_secs(120);
 /// Calls that create or change a file.
-const CHANGES: &str = "create,write,sync,allocate,truncate,rename,unlink,mkdir";
+const CHANGES: &str = "create,write,sync,allocate,truncate,rename,link,unlink,mkdir";
 
 /// Calls and files that fail, and whether one call fails or all until the fault is removed.
 struct Case {
@@ -61,14 +61,6 @@ const CASES: [Case; 18] = [
     lasting("create,write,sync,allocate,truncate,rename,unlink", "*/data/*", Errno::ReadOnly),
 ];
 
-fn faults() -> Option<Faults> {
-    let faults = Faults::new();
-    if faults.is_none() {
-        report("disk_faults: NOT RUN, as there is no C compiler, or this is not Linux");
-    }
-    faults
-}
-
 struct World {
     faults: Faults,
     broker: Klamm,
@@ -79,8 +71,8 @@ struct World {
 }
 
 impl World {
-    fn start(mut faults: Faults) -> Self {
-        faults.clear();
+    fn start() -> Self {
+        let faults = Faults::new();
         let scratch = TempDir::new().expect("a temporary directory");
         let data = scratch.path().join("data");
         // Every batch is synced, so that some refused batches are stored nevertheless.
@@ -139,8 +131,7 @@ impl World {
 
 #[test]
 fn temporary_errors_need_no_restart_and_lose_no_record() {
-    let Some(faults) = faults() else { return };
-    let mut world = World::start(faults);
+    let mut world = World::start();
     for case in (0..variable("KLAMM_FAULTS").unwrap_or(1)).flat_map(|_| &CASES) {
         let Case { calls, files, error, lasts } = case;
         let shown = format!("{error:?} at {calls} of {files}");
@@ -166,8 +157,7 @@ fn temporary_errors_need_no_restart_and_lose_no_record() {
 #[test]
 fn a_kill_during_recovery_loses_no_record() {
     const KILLS: u64 = 10;
-    let Some(faults) = faults() else { return };
-    let mut world = World::start(faults);
+    let mut world = World::start();
     for kill in 0..KILLS * variable("KLAMM_FAULTS").unwrap_or(1) {
         world.inject(&once("sync", "*.log", Errno::Io));
         until("an error", PATIENCE, || {
@@ -213,7 +203,7 @@ fn format(directory: &Path, environment: Vec<(String, String)>) -> bool {
 /// `klamm format` is killed at each call that creates or changes a file.
 #[test]
 fn formatting_can_be_killed_and_repeated() {
-    let Some(mut faults) = faults() else { return };
+    let mut faults = Faults::new();
     let scratch = TempDir::new().expect("a temporary directory");
     let mut kills = 0;
     loop {
@@ -234,7 +224,7 @@ fn formatting_can_be_killed_and_repeated() {
 /// The first start is killed at each call that creates or changes a file.
 #[test]
 fn a_killed_first_start_leaves_a_directory_that_opens() {
-    let Some(mut faults) = faults() else { return };
+    let mut faults = Faults::new();
     let scratch = TempDir::new().expect("a temporary directory");
     let mut kills = 0;
     loop {
@@ -256,7 +246,7 @@ fn a_killed_first_start_leaves_a_directory_that_opens() {
 /// An error at startup is reported with its solution.
 #[test]
 fn an_unusable_directory_is_reported_with_a_solution() {
-    let Some(mut faults) = faults() else { return };
+    let mut faults = Faults::new();
     let scratch = TempDir::new().expect("a temporary directory");
     let cases = [
         ("open,create", "*/LOCK", Errno::Access, "chown"),
@@ -279,8 +269,7 @@ fn an_unusable_directory_is_reported_with_a_solution() {
 /// A disk error that does not pass ends the process.
 #[test]
 fn a_permanent_disk_error_ends_the_process() {
-    let Some(faults) = faults() else { return };
-    let mut world = World::start(faults);
+    let mut world = World::start();
     world.journal.produce(&mut world.connection);
     world.inject(&lasting("sync", "*.log", Errno::Io));
     until("an error", PATIENCE, || (!world.create_topic()).then_some(()));

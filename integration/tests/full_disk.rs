@@ -20,11 +20,8 @@ fn shape() -> Shape {
 
 #[test]
 fn klamm_recovers_from_a_full_disk_without_losing_records() {
-    let Some(disk) = Disk::mount(DISK_BYTES) else {
-        // To stderr directly, as the test runner hides the output of passing tests. Unit tests of the log simulate a full disk.
-        report("full_disk: NOT RUN, no file system can be mounted here");
-        return;
-    };
+    let disk =
+        Disk::mount(DISK_BYTES).expect("mounting a tmpfs needs `unshare`, and root or user namespaces");
     let data = disk.path().join("data");
     let arguments = ["--topic", &format!("{TOPIC}:{PARTITIONS}")];
     let mut broker = Klamm::spawn_in(&data, &arguments).expect("klamm serves");

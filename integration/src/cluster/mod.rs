@@ -253,7 +253,7 @@ impl Cluster {
             node.configure(&cluster.layout, &controllers);
             if cluster.layout.own_disks {
                 node.mount();
-                node.faults = Faults::new().filter(|_| node.kind == Kind::Klamm);
+                node.faults = (node.kind == Kind::Klamm).then(Faults::new);
             }
         }
         for index in 0..cluster.nodes.len() {

@@ -46,7 +46,7 @@ pub struct Node {
     pub(super) child: Option<Child>,
     /// Read end of its output pipe, for [`Output::Unread`].
     reader: Option<PipeReader>,
-    /// Injected disk errors, where the system supports them.
+    /// Injected disk errors, for klamm on a file system of its own.
     pub(super) faults: Option<Faults>,
     environment: Vec<(&'static str, String)>,
 }
@@ -198,7 +198,7 @@ impl Node {
     }
 
     /// Exit status of the process, if it has exited by itself.
-    pub(super) fn ended(&mut self) -> Option<ExitStatus> {
+    pub fn ended(&mut self) -> Option<ExitStatus> {
         self.child.as_mut().and_then(|child| child.try_wait().ok().flatten())
     }
 

@@ -1,26 +1,36 @@
 /* Makes selected file operations of a program fail. Loaded with LD_PRELOAD.
  *
  * DISK_FAULTS is the path of a control file with one line: a number that changes with each fault, the calls, the error
- * (0 kills the process), how many calls succeed first, how many fail (-1: all), a pattern for paths, and the number
- * again. Failed calls are listed in a file of the same name with the suffix ".hits". */
+ * (0 kills the process, -1 only lists the call), how many calls succeed first, how many fail (-1: all),
+ * a pattern for paths, and the number again. Failed calls are listed in a file of the same name with the suffix
+ * ".hits". */
 #define _GNU_SOURCE
+#include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
+#include <ucontext.h>
 #include <unistd.h>
 
 #define SIZE 4096
+#define KILL 0
+#define LIST (-1)
+#define PASS (-2)
 
 static const volatile char *control;
 static char hits[SIZE];
@@ -34,6 +44,8 @@ static struct {
     char paths[1024];
 } fault;
 
+static void trap_renames(void);
+
 __attribute__((constructor)) static void begin(void) {
     const char *path = getenv("DISK_FAULTS");
     if (!path) return;
@@ -44,6 +56,7 @@ __attribute__((constructor)) static void begin(void) {
     if (mapped == MAP_FAILED) return;
     snprintf(hits, sizeof hits, "%s.hits", path);
     control = mapped;
+    trap_renames();
 }
 
 /* Reads the control file. It may be written at the same time, so the number must be the same at both ends. */
@@ -71,30 +84,36 @@ static int is_listed(const char *call) {
     return 0;
 }
 
-/* Returns 1 and sets errno if this call is to fail. The file is given by its path or by a descriptor. */
-static int fails(const char *call, const char *path, int fd) {
-    if (!control) return 0;
-    int before = errno, error = 0, is_hit = 0;
-    char target[SIZE] = "";
+/* Resolves a path relative to a descriptor, as openat does. Without a path, it is that of the descriptor. */
+static void resolve(int fd, const char *path, char *resolved) {
+    long length = 0;
+    if (!path || (path[0] != '/' && fd != AT_FDCWD)) {
+        char link[64];
+        snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+        length = syscall(SYS_readlinkat, AT_FDCWD, link, resolved, SIZE - 2);
+        if (length < 0) length = 0;
+        if (path && path[0]) resolved[length++] = '/';
+    }
+    snprintf(resolved + length, SIZE - (size_t)length, "%s", path ? path : "");
+}
+
+/* Counts a call. Returns PASS, KILL or the error with which it is to fail. */
+static int verdict(const char *call, int fd, const char *path) {
+    if (!control) return PASS;
+    int before = errno, error = PASS;
     pthread_mutex_lock(&lock);
     read_fault();
     if (fault.times != 0 && is_listed(call)) {
-        if (!path) {
-            char link[64];
-            snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-            long length = syscall(SYS_readlinkat, AT_FDCWD, link, target, sizeof target - 1);
-            target[length > 0 ? length : 0] = 0;
-            path = target;
-        }
-        if (fnmatch(fault.paths, path, 0) == 0) {
+        char resolved[SIZE];
+        resolve(fd, path, resolved);
+        if (fnmatch(fault.paths, resolved, 0) == 0) {
             if (fault.skip > 0) {
                 fault.skip--;
             } else {
                 if (fault.times > 0) fault.times--;
-                is_hit = 1;
-                error = fault.error;
+                if (fault.error != LIST) error = fault.error;
                 char line[SIZE + 64];
-                int length = snprintf(line, sizeof line, "%s %s\n", call, path);
+                int length = snprintf(line, sizeof line, "%s %s\n", call, resolved);
                 int log = (int)syscall(SYS_openat, AT_FDCWD, hits, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
                 syscall(SYS_write, log, line, (size_t)length);
                 syscall(SYS_close, log);
@@ -102,48 +121,61 @@ static int fails(const char *call, const char *path, int fd) {
         }
     }
     pthread_mutex_unlock(&lock);
-    if (is_hit && error == 0) kill(getpid(), SIGKILL);
-    errno = is_hit ? error : before;
-    return is_hit;
+    errno = before;
+    return error;
 }
+
+/* Carries out a verdict. Returns 1 and sets errno if the call fails. */
+static int apply(int error) {
+    if (error == PASS) return 0;
+    if (error == KILL) kill(getpid(), SIGKILL);
+    errno = error;
+    return 1;
+}
+
+static int fails(const char *call, int fd, const char *path) { return apply(verdict(call, fd, path)); }
 
 #define REAL(name) \
     static __typeof__(name) *real; \
     if (!real) real = (__typeof__(name) *)dlsym(RTLD_NEXT, #name)
 
-/* Wrappers of functions that take a path, and of those that take a descriptor. */
-#define ON_PATH(result, name, call, path, parameters, arguments) \
-    result name parameters { REAL(name); return fails(call, path, -1) ? -1 : real arguments; }
-#define ON_FILE(result, name, call, parameters, arguments) \
-    result name parameters { REAL(name); return fails(call, NULL, fd) ? -1 : real arguments; }
+/* Wrappers of functions that take a path relative to a descriptor, a path, and a descriptor. */
+#define AT(result, name, call, fd, path, parameters, arguments) \
+    result name parameters { REAL(name); return fails(call, fd, path) ? -1 : real arguments; }
+#define ON_PATH(name, call, path, parameters, arguments) AT(int, name, call, AT_FDCWD, path, parameters, arguments)
+#define ON_FILE(result, name, call, parameters, arguments) AT(result, name, call, fd, NULL, parameters, arguments)
 
-#define OPENS(name) \
-    int name(const char *path, int flags, ...) { \
+#define OPENS(name, fd, parameters, arguments) \
+    int name parameters { \
         REAL(name); \
         va_list list; \
         va_start(list, flags); \
         mode_t mode = (flags & (O_CREAT | O_TMPFILE)) ? va_arg(list, mode_t) : 0; \
         va_end(list); \
-        return fails(flags & O_CREAT ? "create" : "open", path, -1) ? -1 : real(path, flags, mode); \
+        return fails(flags & O_CREAT ? "create" : "open", fd, path) ? -1 : real arguments; \
     }
-#define OPENS_AT(name) \
-    int name(int directory, const char *path, int flags, ...) { \
-        REAL(name); \
-        va_list list; \
-        va_start(list, flags); \
-        mode_t mode = (flags & (O_CREAT | O_TMPFILE)) ? va_arg(list, mode_t) : 0; \
-        va_end(list); \
-        return fails(flags & O_CREAT ? "create" : "open", path, -1) ? -1 : real(directory, path, flags, mode); \
-    }
-OPENS(open)
-OPENS(open64)
-OPENS_AT(openat)
-OPENS_AT(openat64)
+OPENS(open, AT_FDCWD, (const char *path, int flags, ...), (path, flags, mode))
+OPENS(open64, AT_FDCWD, (const char *path, int flags, ...), (path, flags, mode))
+OPENS(openat, fd, (int fd, const char *path, int flags, ...), (fd, path, flags, mode))
+OPENS(openat64, fd, (int fd, const char *path, int flags, ...), (fd, path, flags, mode))
 
-ON_FILE(ssize_t, write, "write", (int fd, const void *bytes, size_t size), (fd, bytes, size))
-ON_FILE(ssize_t, pwrite, "write", (int fd, const void *bytes, size_t size, off_t at), (fd, bytes, size, at))
-ON_FILE(ssize_t, pwrite64, "write", (int fd, const void *bytes, size_t size, off64_t at), (fd, bytes, size, at))
+/* The call "tear" is a write that fails after half of its bytes, in whole pages where direct I/O may need them. */
+#define WRITES(name, parameters, arguments) \
+    ssize_t name parameters { \
+        REAL(name); \
+        int torn = verdict("tear", fd, NULL); \
+        if (torn == PASS) return fails("write", fd, NULL) ? -1 : real arguments; \
+        size = size / 2 < SIZE ? size / 2 : size / 2 / SIZE * SIZE; \
+        real arguments; \
+        return -apply(torn); \
+    }
+WRITES(write, (int fd, const void *bytes, size_t size), (fd, bytes, size))
+WRITES(pwrite, (int fd, const void *bytes, size_t size, off_t at), (fd, bytes, size, at))
+WRITES(pwrite64, (int fd, const void *bytes, size_t size, off64_t at), (fd, bytes, size, at))
+
 ON_FILE(ssize_t, writev, "write", (int fd, const struct iovec *parts, int count), (fd, parts, count))
+ON_FILE(ssize_t, copy_file_range, "write", (int from, off64_t *at, int fd, off64_t *to, size_t size, unsigned flags),
+        (from, at, fd, to, size, flags))
 ON_FILE(ssize_t, read, "read", (int fd, void *bytes, size_t size), (fd, bytes, size))
 ON_FILE(ssize_t, pread, "read", (int fd, void *bytes, size_t size, off_t at), (fd, bytes, size, at))
 ON_FILE(ssize_t, pread64, "read", (int fd, void *bytes, size_t size, off64_t at), (fd, bytes, size, at))
@@ -154,6 +186,72 @@ ON_FILE(int, fallocate, "allocate", (int fd, int mode, off_t at, off_t size), (f
 ON_FILE(int, fallocate64, "allocate", (int fd, int mode, off64_t at, off64_t size), (fd, mode, at, size))
 ON_FILE(int, ftruncate, "truncate", (int fd, off_t size), (fd, size))
 ON_FILE(int, ftruncate64, "truncate", (int fd, off64_t size), (fd, size))
-ON_PATH(int, rename, "rename", to, (const char *from, const char *to), (from, to))
-ON_PATH(int, unlink, "unlink", path, (const char *path), (path))
-ON_PATH(int, mkdir, "mkdir", path, (const char *path, mode_t mode), (path, mode))
+ON_PATH(truncate, "truncate", path, (const char *path, off_t size), (path, size))
+ON_PATH(rename, "rename", to, (const char *from, const char *to), (from, to))
+ON_PATH(link, "link", to, (const char *from, const char *to), (from, to))
+ON_PATH(unlink, "unlink", path, (const char *path), (path))
+ON_PATH(rmdir, "unlink", path, (const char *path), (path))
+ON_PATH(mkdir, "mkdir", path, (const char *path, mode_t mode), (path, mode))
+ON_PATH(access, "stat", path, (const char *path, int mode), (path, mode))
+ON_PATH(stat, "stat", path, (const char *path, struct stat *found), (path, found))
+ON_PATH(stat64, "stat", path, (const char *path, struct stat64 *found), (path, found))
+AT(int, linkat, "link", fd, to, (int base, const char *from, int fd, const char *to, int flags), (base, from, fd, to, flags))
+AT(int, unlinkat, "unlink", fd, path, (int fd, const char *path, int flags), (fd, path, flags))
+AT(int, statx, "stat", fd, path, (int fd, const char *path, int flags, unsigned mask, struct statx *found),
+   (fd, path, flags, mask, found))
+
+DIR *opendir(const char *path) {
+    REAL(opendir);
+    return fails("list", AT_FDCWD, path) ? NULL : real(path);
+}
+
+/* RocksDB reads its WAL and MANIFEST with this. A short read without the end-of-file mark is an error. */
+#undef fread_unlocked
+size_t fread_unlocked(void *bytes, size_t size, size_t count, FILE *file) {
+    REAL(fread_unlocked);
+    return fails("read", fileno(file), NULL) ? 0 : real(bytes, size, count, file);
+}
+
+/* Network file systems report failed writes here. The descriptor is closed all the same. */
+int close(int fd) {
+    REAL(close);
+    int before = errno, is_written = control && (syscall(SYS_fcntl, fd, F_GETFL) & O_ACCMODE) != O_RDONLY;
+    errno = before;
+    int error = is_written ? verdict("close", fd, NULL) : PASS, result = real(fd);
+    return apply(error) ? -1 : result;
+}
+
+/* The crate tempfile renames by system calls, without the C library. A seccomp filter turns these into a signal. */
+#ifdef __x86_64__
+/* In the unused sixth argument of a call that the filter lets through. */
+#define CHECKED 0x6b6c616d
+
+static void on_rename(int signal, siginfo_t *info, void *context) {
+    (void)signal;
+    greg_t *r = ((ucontext_t *)context)->uc_mcontext.gregs;
+    int before = errno;
+    long result = -1;
+    if (!fails("rename", (int)r[REG_RDX], (const char *)r[REG_R10]))
+        result = syscall(info->si_syscall, r[REG_RDI], r[REG_RSI], r[REG_RDX], r[REG_R10], r[REG_R8], (long)CHECKED);
+    r[REG_RAX] = result < 0 ? -errno : result;
+    errno = before;
+}
+
+static void trap_renames(void) {
+    struct sock_filter steps[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_renameat, 1, 0),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_renameat2, 0, 3),
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[5])),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, CHECKED, 1, 0),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRAP),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    struct sock_fprog filter = {sizeof steps / sizeof *steps, steps};
+    struct sigaction action = {.sa_sigaction = on_rename, .sa_flags = SA_SIGINFO};
+    sigaction(SIGSYS, &action, NULL);
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0) prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter);
+}
+#else
+static void trap_renames(void) {}
+#endif

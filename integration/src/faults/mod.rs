@@ -6,6 +6,7 @@ use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::LazyLock;
 
 use tempfile::TempDir;
 
@@ -29,9 +30,10 @@ pub enum Errno {
 #[derive(Clone, Copy, Debug)]
 pub struct Fault<'a> {
     /// Separated by commas: `open`, `create`, `write`, `read`, `sync`, `range` (`sync_file_range`), `allocate`, `truncate`,
-    /// `rename`, `unlink`, `mkdir`.
+    /// `rename`, `link`, `unlink`, `mkdir`, `close` (of a written file), `stat`, `list` (of a directory), and `tear`: a write
+    /// that stores half of its bytes before it fails.
     pub calls: &'a str,
-    /// Pattern for the path, in which `*` matches any text, also `/`. A rename is matched by the new path.
+    /// Pattern for the path, in which `*` matches any text, also `/`. A rename or link is matched by the new path.
     pub paths: &'a str,
     /// Error of the call; `None` kills the process at this call.
     pub error: Option<Errno>,
@@ -49,28 +51,38 @@ pub struct Faults {
     count: u32,
 }
 
+/// The library, compiled once per process.
+static LIBRARY: LazyLock<Vec<u8>> = LazyLock::new(|| {
+    let directory = TempDir::new().expect("a temporary directory");
+    let (source, library) = (directory.path().join("disk.c"), directory.path().join("disk.so"));
+    fs::write(&source, include_str!("disk.c")).expect("a file");
+    // Wrappers receive null pointers that the headers rule out.
+    let options = ["-shared", "-fPIC", "-O1", "-fno-delete-null-pointer-checks", "-o"];
+    let compiled = Command::new("cc").args(options).arg(&library).arg(&source).arg("-ldl").output();
+    let compiled = compiled.expect("the fault injector needs a C compiler, `cc`");
+    let errors = String::from_utf8_lossy(&compiled.stderr);
+    assert!(compiled.status.success(), "cannot compile the fault injector, which needs Linux:\n{errors}");
+    fs::read(library).expect("the compiled library")
+});
+
+impl Default for Faults {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Faults {
-    /// Compiles the library; `None` if that fails, as on systems other than Linux.
+    /// Creates an injector without a fault.
     ///
     /// # Panics
-    /// If a file cannot be written.
+    /// If the library cannot be compiled, or a file cannot be written.
     #[must_use]
-    pub fn new() -> Option<Self> {
+    pub fn new() -> Self {
         let directory = TempDir::new().expect("a temporary directory");
-        let source = directory.path().join("disk.c");
-        fs::write(&source, include_str!("disk.c")).expect("a file");
-        let compiled = Command::new("cc")
-            .args(["-shared", "-fPIC", "-O1", "-o"])
-            .arg(directory.path().join("disk.so"))
-            .arg(&source)
-            .arg("-ldl")
-            .output();
-        if !compiled.is_ok_and(|output| output.status.success()) {
-            return None;
-        }
+        fs::write(directory.path().join("disk.so"), &*LIBRARY).expect("a file");
         let mut control = File::create_new(directory.path().join("control")).expect("a file");
         control.write_all(&[0; CONTROL_BYTES]).expect("a file can be written");
-        Some(Self { directory, control, count: 0 })
+        Self { directory, control, count: 0 }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -93,6 +105,11 @@ impl Faults {
         let error = error.map_or(0, |error| error as i32);
         let times = times.map_or(-1, i64::from);
         self.write_control(&format!("{calls} {error} {skip} {times} {paths}"));
+    }
+
+    /// Lists these calls in [`Self::hits`] without making them fail, in place of the previous fault.
+    pub fn trace(&mut self, calls: &str, paths: &str) {
+        self.write_control(&format!("{calls} -1 0 -1 {paths}"));
     }
 
     /// Removes the fault.
