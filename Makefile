@@ -122,6 +122,13 @@ torture-kill: test-build ## Kill a broker under load KILLS=2000 times and check 
 torture: test-build ## Inject faults into a cluster under load for MINUTES=10 and check every acknowledged record. KLAMM_SEED=7 repeats the faults of a run
 	KLAMM_BIN=$(TARGET_DIR)/debug/klamm KLAMM_TORTURE_MINUTES=$(MINUTES) $(CARGO_TEST) --test cluster_torture -- --nocapture
 
+# Part of the names of the points to sweep, and of the names of the tests.
+POINTS ?= all
+PHASE ?=
+.PHONY: sweep
+sweep: test-build ## Inject a kill, EIO and ENOSPC at every file operation, and flip a bit in every region of the files. PHASE=flushes POINTS="sync 1"
+	KLAMM_BIN=$(TARGET_DIR)/debug/klamm KLAMM_SWEEP="$(POINTS)" $(CARGO_TEST) --test sweep -- $(PHASE)
+
 .PHONY: interop
 interop: test-build ## Test clusters with nodes of both klamm and Apache Kafka
 	KLAMM_BIN=$(TARGET_DIR)/debug/klamm $(CARGO_TEST) --test interop --test upgrade -- --nocapture --test-threads 1
