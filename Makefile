@@ -155,6 +155,13 @@ bench: build setup-bench ## Compare klamm with Apache Kafka; writes docs/benchma
 bench-recovery: build setup-bench ## Measure how long clusters of klamm and of Apache Kafka take to recover; writes docs/recovery.md
 	KLAMM_BIN=$(TARGET_DIR)/release/klamm cargo run --release --locked -p bench -- recovery --report docs/recovery.md --rounds $(or $(ROUNDS),3)
 
+# Sizes of the store in megabytes. A run with other sizes does not replace the committed report.
+SIZES ?=
+.PHONY: bench-storage
+bench-storage: build ## Measure write amplification and how disk space is reclaimed; writes docs/storage-benchmarks.md. SIZES=100,500 in MB
+	KLAMM_BIN=$(TARGET_DIR)/release/klamm cargo run --release --locked -p bench -- storage --scratch $(TARGET_DIR)/bench \
+	  $(if $(SIZES),--sizes $(SIZES) --report $(TARGET_DIR)/bench/storage-benchmarks.md,--report docs/storage-benchmarks.md)
+
 .PHONY: bench-lab
 bench-lab: build ## Measure what clusters of the lab cost, with their snapshots, clocks and seeds
 	KLAMM_BIN=$(TARGET_DIR)/release/klamm integration/lab/bench
