@@ -219,4 +219,5 @@ test-build: setup rocksdb
 # Builds RocksDB as a static library in the cache, and writes .cargo/rocksdb.toml, with which cargo finds it.
 .PHONY: rocksdb
 rocksdb: setup
+	@[ -z "$(ROCKSDB_LIB_DIR)" ] || scripts/rocksdb-version.sh "$(ROCKSDB_LIB_DIR)"
 	@scripts/rocksdb.sh

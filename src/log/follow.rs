@@ -92,7 +92,6 @@ impl Partition {
     fn follow_log_start(&self, inner: &mut Inner, leader_log_start: Offset) {
         if leader_log_start > inner.log_start && leader_log_start <= inner.high_watermark {
             drop(self.move_log_start(inner, leader_log_start));
-            self.shared.request_reclaim();
         }
     }
 }

@@ -73,9 +73,6 @@ struct Topic {
     partitions: BTreeMap<i32, Arc<Partition>>,
 }
 
-/// Time to wait for further deletions before space is reclaimed.
-const RECLAIM_DELAY_MS: i64 = 1_000;
-
 /// Smallest forward jump of the clock that delays retention.
 const CLOCK_JUMP_MS: i64 = 60_000;
 
@@ -95,8 +92,6 @@ impl LogManager {
             store: store.clone(),
             clock: clock.into(),
             tails: Arc::new(Tails::new(settings.tail_bytes)),
-            has_garbage: AtomicBool::new(false),
-            garbage: Notify::new(),
             sync_at_ms: AtomicI64::new(i64::MAX),
             sync_sooner: Notify::new(),
             brokers: ArcSwap::default(),
@@ -260,9 +255,8 @@ impl LogManager {
             deleted.ops(|topic_id, number| self.get(topic_id, number).is_some()),
             Durability::Process,
         );
-        match &erased {
-            Ok(()) => self.shared.request_reclaim(),
-            Err(_) => self.failed_deletions.lock().push(deleted),
+        if erased.is_err() {
+            self.failed_deletions.lock().push(deleted);
         }
         erased
     }
@@ -312,21 +306,14 @@ impl LogManager {
         self.shared.store.group_commit()
     }
 
-    /// Applies retention every `interval_ms`, first after `initial_delay_ms`, and reclaims the space of
-    /// deleted records. Never returns; drop the future to stop it.
+    /// Applies retention every `interval_ms`, first after `initial_delay_ms`. Never returns; drop the future to stop it.
     pub async fn run_retention(self: Arc<Self>, initial_delay_ms: i64, interval_ms: i64) {
-        tokio::join!(self.run_rounds(initial_delay_ms, interval_ms), self.run_reclaims());
-    }
-
-    async fn run_rounds(self: &Arc<Self>, initial_delay_ms: i64, interval_ms: i64) {
         let clock = self.shared.clock.clone();
         let mut watch = RetentionClock::new(&clock);
         clock.sleep_until_round(clock.steady_ms().saturating_add(initial_delay_ms)).await;
-        // The last run may have deleted records without reclaiming their space.
-        self.shared.request_reclaim();
         loop {
             // Blocking, because it may read keys from the disk.
-            let (logs, now_ms) = (Arc::clone(self), watch.now_ms(&clock));
+            let (logs, now_ms) = (Arc::clone(&self), watch.now_ms(&clock));
             let round = tokio::task::spawn_blocking(move || {
                 logs.apply_retention_at(now_ms);
                 logs.retry_deletions();
@@ -335,18 +322,6 @@ impl LogManager {
                 tracing::error!(%error, "retention task panicked");
             }
             clock.sleep_until_round(clock.steady_ms().saturating_add(interval_ms)).await;
-        }
-    }
-
-    /// Frees the space of deleted records, a moment later than that is asked for, as more may follow.
-    async fn run_reclaims(&self) {
-        let pace = self.shared.clock.pace();
-        loop {
-            self.shared.garbage.notified().await;
-            pace.sleep_until(pace.steady_ms().saturating_add(RECLAIM_DELAY_MS)).await;
-            if self.shared.has_garbage.swap(false, Ordering::Relaxed) {
-                self.reclaim().await;
-            }
         }
     }
 
@@ -421,24 +396,7 @@ impl LogManager {
 
     /// Applies retention to all partitions at this time.
     pub fn apply_retention_at(&self, now_ms: TimestampMs) {
-        for partition in self.all() {
-            if partition.apply_retention(now_ms) {
-                self.shared.request_reclaim();
-            }
-        }
-    }
-
-    async fn reclaim(&self) {
-        let store = self.shared.store.clone();
-        // Waits for queued deletions. Every writer learns of a failed write.
-        let _ = store.commit(Ops::new(), Durability::Process).await;
-        let reclaimed = tokio::task::spawn_blocking(move || store.reclaim()).await;
-        let failure = match reclaimed {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => error.to_string(),
-            Err(error) => error.to_string(),
-        };
-        tracing::error!(error = failure, "cannot reclaim the space of deleted records");
+        self.all().iter().for_each(|partition| partition.apply_retention(now_ms));
     }
 }
 
@@ -482,7 +440,6 @@ impl Recovery for LogManager {
                 }
             }
         }
-        self.shared.request_reclaim();
         Ok(())
     }
 }

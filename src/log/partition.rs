@@ -37,10 +37,6 @@ pub(super) struct Shared {
     pub(super) store: Store,
     pub(super) clock: StoryClock,
     pub(super) tails: Arc<Tails>,
-    /// True when deleted records still occupy disk space.
-    pub(super) has_garbage: AtomicBool,
-    /// Notifies the retention task of new garbage.
-    pub(super) garbage: Notify,
     /// Time of the next sync on the steady clock, `i64::MAX` when none is needed.
     pub(super) sync_at_ms: AtomicI64,
     /// Notifies the sync task that the time was moved forward.
@@ -63,12 +59,6 @@ impl Shared {
         {
             self.sync_sooner.notify_one();
         }
-    }
-
-    /// Requests that the space of deleted records is freed.
-    pub(super) fn request_reclaim(&self) {
-        self.has_garbage.store(true, Ordering::Relaxed);
-        self.garbage.notify_one();
     }
 }
 

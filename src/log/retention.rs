@@ -6,7 +6,7 @@
 //! within a segment. The log size includes segments that are deleted in part.
 //!
 //! A deletion is a small write: a tombstone for a range of keys and the new log start, in one atomic step.
-//! The retention task then compacts the keys, which frees the space without rewriting record batches.
+//! The store then frees the space in the background.
 
 use std::sync::Arc;
 
@@ -31,7 +31,6 @@ impl Partition {
         let (log_start, committed) = self.start_delete_records(before)?;
         if let Some(committed) = committed {
             committed.await?;
-            self.shared.request_reclaim();
         }
         Ok(log_start)
     }
@@ -65,21 +64,21 @@ impl Partition {
         Ok((before, Some(committed)))
     }
 
-    /// Applies the topic's retention settings. Returns true if records were deleted.
-    pub(super) fn apply_retention(&self, now_ms: TimestampMs) -> bool {
+    /// Applies the topic's retention settings.
+    pub(super) fn apply_retention(&self, now_ms: TimestampMs) {
         let config = self.log_config();
         if !config.deletes {
-            return false;
+            return;
         }
         let mut inner = self.inner.lock();
         if inner.is_deleted || inner.is_truncating || self.shared.store.failure().is_some() {
-            return false;
+            return;
         }
         let by_size = by_size(&inner, config.retention_bytes);
         let by_time = by_time(&inner, config.retention_ms, now_ms, by_size);
         let before = by_size.max(by_time);
         if before <= inner.log_start && before <= inner.active.base_offset {
-            return false;
+            return;
         }
         if before > inner.active.base_offset {
             // The active segment is deleted too, and a new one starts.
@@ -89,7 +88,6 @@ impl Partition {
         let reason = if by_size >= by_time { "size" } else { "time" };
         tracing::info!(partition = self.name(), log_start = before, reason, "retention deleted records");
         drop(self.move_log_start(&mut inner, before));
-        true
     }
 
     /// Removes the state of inactive producers.

@@ -107,7 +107,6 @@ impl Partition {
         }
         if before > inner.log_start && !inner.is_deleted && !inner.is_truncating {
             drop(self.move_log_start(&mut inner, before));
-            self.shared.request_reclaim();
         }
         Ok(inner.log_start)
     }
@@ -386,7 +385,6 @@ impl Partition {
         receiver.recv().unwrap_or_else(|_| Err(StorageError::Write("it is closed".to_owned())))?;
         let mut inner = self.inner.lock();
         inner.stored_end = inner.stored_end.max(end.min(inner.log_end));
-        self.shared.request_reclaim();
         Ok(())
     }
 }

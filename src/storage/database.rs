@@ -12,9 +12,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 
+use super::batch::Batch;
+use super::explain::unusable;
 use super::extents::{ExtentCache, Extents};
-use super::rocks::{Batch, Rocks};
-use super::{Durability, Key, KeyPrefix, Memory, directory};
+use super::rocks::Rocks;
+use super::{Durability, Key, KeyPrefix, Memory, MetaProperties, Usage, directory, legacy};
 use crate::error::StorageError;
 use crate::types::{Offset, PartitionId};
 
@@ -35,8 +37,10 @@ pub(super) struct Database {
     cache: Arc<ExtentCache>,
     /// False after compactions found damaged data.
     compacts: AtomicBool,
-    /// Sequence number of the last write when the database was closed.
+    /// Number of the last commit when the database was closed.
     written: AtomicU64,
+    /// Usage when the database was closed.
+    closed: Mutex<Usage>,
     /// Set by tests to make writes fail.
     #[cfg(test)]
     refuses: AtomicBool,
@@ -54,9 +58,17 @@ enum State {
 }
 
 impl Database {
-    pub(super) fn open(directory: &Path, memory: Option<Memory>) -> Result<Self, StorageError> {
+    pub(super) fn open(
+        directory: &Path,
+        properties: &MetaProperties,
+        memory: Option<Memory>,
+    ) -> Result<Self, StorageError> {
         let lock = if memory.is_none() { Some(directory::lock(directory)?) } else { None };
-        let rocks = Rocks::open(directory, &directory::store_path(directory), true, memory.as_ref())?;
+        if memory.is_none() {
+            legacy::recover(directory, properties)?;
+        }
+        let rocks = Rocks::open(directory, true, memory.as_ref())?;
+        directory::upgrade(directory, properties).map_err(|error| unusable(directory, &error))?;
         Ok(Self {
             _lock: lock,
             directory: directory.to_owned(),
@@ -66,6 +78,7 @@ impl Database {
             cache: Arc::default(),
             compacts: AtomicBool::new(true),
             written: AtomicU64::new(0),
+            closed: Mutex::default(),
             #[cfg(test)]
             refuses: AtomicBool::new(false),
             #[cfg(test)]
@@ -121,15 +134,22 @@ impl Database {
 
     /// Forgets the extents of a partition, because they changed other than by an append.
     pub(super) fn invalidate(&self, partition: PartitionId) {
-        if let Some(blobs) = self.rocks().as_ref().ok().and_then(|rocks| rocks.blobs()) {
-            blobs.forget(partition);
+        if let Some(index) = self.rocks().as_ref().ok().and_then(|rocks| rocks.index()) {
+            index.forget(partition, Offset::MIN);
         }
         self.cache.invalidate(partition);
     }
 
-    /// True when the flusher has to act.
-    pub(super) fn is_flush_due(&self) -> bool {
-        self.rocks().is_ok_and(|rocks| rocks.backlog().is_due())
+    /// Space that a flush or the next open needs for what is only in the WAL.
+    pub(super) fn unflushed_bytes(&self) -> u64 {
+        self.rocks().map_or_else(|_| self.closed.lock().unflushed_bytes, |rocks| rocks.unflushed_bytes())
+    }
+
+    /// Returns the sizes of the database, and its write stalls since the start of the process.
+    pub(super) fn usage(&self) -> Usage {
+        let open = self.rocks().map(|rocks| rocks.usage());
+        let closed = *self.closed.lock();
+        open.map_or(closed, |open| Usage { write_stall: closed.write_stall + open.write_stall, ..open })
     }
 
     /// True if the database compacts its tables.
@@ -146,12 +166,7 @@ impl Database {
     /// When it cannot be opened, reads fail until a later call succeeds.
     pub(super) fn reopen(&self) -> Result<bool, StorageError> {
         self.close();
-        let opened = Rocks::open(
-            &self.directory,
-            &directory::store_path(&self.directory),
-            self.compacts(),
-            self.memory.as_ref(),
-        );
+        let opened = Rocks::open(&self.directory, self.compacts(), self.memory.as_ref());
         // Cached extents may be newer than the reopened database.
         self.cache.clear();
         let mut state = self.state.lock();
@@ -174,12 +189,20 @@ impl Database {
     /// Closes the database when its readers are done. Does nothing if it is closed already.
     pub(super) fn close(&self) {
         if let Some(rocks) = self.take() {
-            self.written.store(rocks.written(), Ordering::Relaxed);
+            self.written.fetch_max(rocks.written(), Ordering::Relaxed);
+            let (usage, mut closed) = (rocks.usage(), self.closed.lock());
+            *closed = Usage {
+                write_stall: closed.write_stall + usage.write_stall,
+                is_write_stalled: false,
+                ..usage
+            };
         }
     }
 
     /// Takes the database out of the state when nobody else holds it; `None` if it is closed already.
     fn take(&self) -> Option<Rocks> {
+        // Ends running compactions, and the callers that wait for them. Readers go on if this blocks.
+        self.rocks().ok()?.cancel_work();
         let began = Instant::now();
         let mut held = None;
         loop {
@@ -191,8 +214,6 @@ impl Database {
                     State::Opening | State::Refused(_) => return None,
                 },
             };
-            // Ends running compactions, and the callers that wait for them.
-            rocks.cancel_work();
             match Arc::try_unwrap(rocks) {
                 Ok(rocks) => {
                     *state = State::Opening;
@@ -277,11 +298,11 @@ impl Reader {
         })
     }
 
-    /// Reads and caches the last extent that starts at or before `offset`, if it was written not long ago. It may
+    /// Reads and caches the extent that holds `offset` straight from its blob file, if it is large and flushed. It may
     /// end before `offset`: the caller checks that.
     pub fn recent_extent(&self, partition: PartitionId, offset: Offset) -> Option<Bytes> {
         let generation = self.cache.generation();
-        let (base_offset, batches) = self.rocks.blobs()?.read(partition, offset)?;
+        let (base_offset, batches) = self.rocks.index()?.read(&self.rocks, partition, offset)?;
         self.cache.keep(partition, base_offset, batches.clone(), generation);
         Some(batches)
     }

@@ -12,15 +12,15 @@ use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 use uuid::Uuid;
 
-use super::StoreOptions;
 use super::explain::unusable;
+use super::{StoreOptions, legacy};
 use crate::config::cluster::{InitialController, initial_controllers};
 use crate::error::StorageError;
 use crate::types::{NodeId, kafka_id, parse_kafka_id, random_kafka_id};
 
-/// Version of the store's layout. An older klamm cannot read a newer one. Since version 2 a log can refer to
-/// values in blob files that are not yet a part of the database.
-const FORMAT: u32 = 2;
+/// Version of the store's layout. An older klamm cannot read a newer one. Version 2 wrote blob files
+/// past the WAL, see [`legacy`]. Version 3 has internal keys, which every writer has to maintain.
+const FORMAT: u32 = 3;
 /// The version of `meta.properties` that Kafka writes since KRaft.
 const VERSION: &str = "1";
 const FILE: &str = "meta.properties";
@@ -119,24 +119,30 @@ pub(super) fn claim(directory: &Path, options: &StoreOptions) -> Result<MetaProp
     };
     let properties = parse(directory, &text)?;
     properties.check(directory, options)?;
-    check_store(directory).map_err(|error| unusable(&store_path(directory), &error))??;
+    if !legacy::is_pending(directory) {
+        check_store(directory).map_err(|error| unusable(&store_path(directory), &error))??;
+    }
     Ok(properties)
+}
+
+pub(super) fn has_current_format(directory: &Path) -> io::Result<bool> {
+    let text = read_file(&directory.join(FILE))?;
+    Ok(text
+        .is_some_and(|text| value(&text, "klamm.format").is_some_and(|format| format.parse() == Ok(FORMAT))))
 }
 
 /// Marks a directory of an older format as one of this format, before something is written that an older klamm
 /// cannot read.
 pub(super) fn upgrade(directory: &Path, properties: &MetaProperties) -> io::Result<()> {
-    let path = directory.join(FILE);
-    let text = properties.render();
-    if read_file(&path)?.is_some_and(|found| value(&found, "klamm.format") == value(&text, "klamm.format")) {
+    if has_current_format(directory)? {
         return Ok(());
     }
-    unnamed(directory, &text)?.persist(path)?;
+    unnamed(directory, &properties.render())?.persist(directory.join(FILE))?;
     fs::File::open(directory)?.sync_all()
 }
 
 /// Locks the files of a store. The lock ends when the returned file is closed. RocksDB has a lock of its own,
-/// but its log has to be read before that.
+/// but the files are inspected before that is taken.
 pub(super) fn lock(directory: &Path) -> Result<fs::File, StorageError> {
     let store = store_path(directory);
     let opened = fs::create_dir_all(&store).and_then(|()| fs::File::open(&store));

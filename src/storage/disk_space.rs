@@ -1,25 +1,32 @@
 //! Free disk space: refuses writes before the disk is full.
 //!
-//! A thread checks the free space of the file system. Below a reserve the store refuses records of producers,
-//! and below half of it the writes of coordinators. Metadata and deletions may use the rest, because they
-//! free space. A refused write got no offset and changed nothing. A write can still fail, for example when
-//! another process takes the last byte: see [`recovery`](super::recovery).
+//! A thread checks the free space of the file system, less what accepted writes will still take. Below a reserve the
+//! store refuses records of producers, and below half of it the writes of coordinators. Metadata, deletions and
+//! reclamation may use the rest, because they free space. A refused write got no offset and changed nothing. A write can
+//! still fail, for example when another process takes the last byte: see [`recovery`](super::recovery).
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::database::Database;
-use super::memory::Memory;
+use super::reclaim_plan::{Room, level_0_bytes};
 use super::status::Status;
 use super::writer::Writer;
 use crate::error::StorageError;
 
-/// The reserve is 1/20 of the file system, and at most 256 MiB. It holds memtables that wait for a flush,
-/// metadata and deletions.
+/// The reserve is 1/20 of the file system, and at most 256 MiB. On a disk it is at least what rewriting one blob file
+/// needs, up to a quarter of the file system.
 const RESERVE_DIVISOR: u64 = 20;
+const RESERVE_BYTES_MIN: u64 = 64 << 20;
 const RESERVE_BYTES_MAX: u64 = 256 << 20;
+/// Space that reclamation leaves to metadata.
+const METADATA_BYTES: u64 = 2 << 20;
+/// A write takes its size in the WAL, and again in the files of its flush.
+const COPIES: u64 = 2;
 /// Free space is checked seldom above this multiple of the reserve.
 const PLENTY_FACTOR: u64 = 8;
 const RELAXED_INTERVAL: Duration = Duration::from_secs(1);
@@ -57,11 +64,16 @@ const FAILED: u8 = 3;
 /// Free space of a data directory, shared by the checking thread and the writers.
 pub(super) struct DiskSpace {
     level: AtomicU8,
+    /// Free space, less what queued and unflushed writes will take.
     free: AtomicU64,
     reserve: AtomicU64,
+    /// Bytes that may be committed before the next check. A fast load would fill a small disk between two of them.
+    budget: AtomicI64,
+    checking: Mutex<()>,
+    directory: PathBuf,
     status: Arc<Status>,
-    /// Memory in place of the disk, with the store that uses it.
-    memory: Option<(Memory, Arc<Database>)>,
+    database: Arc<Database>,
+    writer: Arc<Writer>,
     /// Set by tests to replace the free space.
     #[cfg(test)]
     free_override: AtomicU64,
@@ -71,31 +83,51 @@ impl DiskSpace {
     pub(super) fn new(
         directory: &Path,
         status: Arc<Status>,
-        memory: Option<(Memory, Arc<Database>)>,
+        database: Arc<Database>,
+        writer: Arc<Writer>,
     ) -> Self {
         let disk_space = Self {
             level: AtomicU8::new(OPEN),
             free: AtomicU64::new(UNKNOWN),
             reserve: AtomicU64::new(0),
+            budget: AtomicI64::new(i64::MAX),
+            checking: Mutex::default(),
+            directory: directory.to_owned(),
             status,
-            memory,
+            database,
+            writer,
             #[cfg(test)]
             free_override: AtomicU64::new(UNKNOWN),
         };
-        disk_space.check(directory);
+        disk_space.check();
         disk_space
     }
 
+    /// Counts a commit of this size.
+    pub(super) fn count(&self, bytes: usize) {
+        self.budget.fetch_sub(i64::try_from(bytes).unwrap_or(0), Ordering::Relaxed);
+    }
+
     /// Returns why a write for this purpose is refused, if it is.
-    pub(super) fn refusal(&self, purpose: Purpose, writer: &Writer) -> Option<StorageError> {
-        let level = self.level.load(Ordering::Acquire);
-        if level < purpose.refusal_level() {
-            return writer.failure();
+    pub(super) fn refusal(&self, purpose: Purpose) -> Option<StorageError> {
+        if self.budget.load(Ordering::Relaxed) < 0 {
+            self.check();
         }
-        writer.failure().or_else(|| {
+        self.writer.failure().or_else(|| {
             (self.level.load(Ordering::Acquire) >= purpose.refusal_level())
                 .then(|| StorageError::Write(self.shortage()))
         })
+    }
+
+    /// Space for reclamation at the last check.
+    pub(super) fn room(&self) -> Room {
+        let bytes = self.free.load(Ordering::Relaxed).saturating_sub(METADATA_BYTES);
+        Room { bytes, is_low: self.level.load(Ordering::Acquire) > OPEN }
+    }
+
+    /// Free bytes of the file system at this moment. Memory always has room for a compaction.
+    pub(super) fn free_bytes(&self) -> u64 {
+        self.file_system().filter(|_| self.database.memory().is_none()).map_or(UNKNOWN, |(free, _)| free)
     }
 
     fn shortage(&self) -> String {
@@ -109,9 +141,15 @@ impl DiskSpace {
         self.status.wake();
     }
 
-    pub(super) fn check(&self, directory: &Path) {
-        let Some((free, size)) = self.space(directory) else { return };
-        let reserve = (size / RESERVE_DIVISOR).min(RESERVE_BYTES_MAX);
+    pub(super) fn check(&self) {
+        let _checking = self.checking.lock();
+        let Some((free, reserve)) = self.space() else {
+            self.budget.store(i64::MAX, Ordering::Relaxed);
+            return;
+        };
+        let next_level = if free >= reserve { reserve } else { reserve / 2 };
+        let budget = free.checked_sub(next_level).and_then(|bytes| i64::try_from(bytes / COPIES).ok());
+        self.budget.store(budget.unwrap_or(i64::MAX), Ordering::Relaxed);
         self.free.store(free, Ordering::Relaxed);
         self.reserve.store(reserve, Ordering::Relaxed);
         let level = match free {
@@ -128,20 +166,35 @@ impl DiskSpace {
         }
     }
 
-    /// Returns the free bytes and the size of the file system.
-    fn space(&self, directory: &Path) -> Option<(u64, u64)> {
-        if let Some((memory, database)) = &self.memory {
-            return Some(memory.space(database.rocks().ok()?.bytes()));
+    /// Returns the bytes that are free for new writes, and the reserve.
+    fn space(&self) -> Option<(u64, u64)> {
+        let reserve = |size: u64| (size / RESERVE_DIVISOR).min(RESERVE_BYTES_MAX);
+        if let Some(memory) = self.database.memory() {
+            let (free, size) = memory.space(self.database.rocks().ok()?.bytes());
+            return Some((free, reserve(size)));
         }
-        let found = rustix::fs::statvfs(directory).ok()?;
-        let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
+        // Before the free space is read, so that a write in between is counted twice and not missed.
+        let pending = self.writer.queued_bytes() as u64 * COPIES + self.database.unflushed_bytes();
+        let (free, size) = self.file_system()?;
+        let reserve = reserve(size).max(RESERVE_BYTES_MIN.min(size / 4));
         #[cfg(test)]
-        {
-            let free_override = self.free_override.load(Ordering::Relaxed);
-            if free_override != UNKNOWN {
-                return Some((free_override, bytes(found.f_blocks)));
-            }
+        match self.free_override.load(Ordering::Relaxed) {
+            UNKNOWN => {}
+            free => return Some((free, reserve)),
         }
+        let mut free = free.saturating_sub(pending);
+        if free / PLENTY_FACTOR <= reserve {
+            // The next compaction needs the size of level 0.
+            let tables = self.database.rocks().and_then(|rocks| rocks.tables()).unwrap_or_default();
+            free = free.saturating_sub(level_0_bytes(&tables));
+        }
+        Some((free, reserve))
+    }
+
+    /// Returns the free bytes and the size of the file system.
+    fn file_system(&self) -> Option<(u64, u64)> {
+        let found = rustix::fs::statvfs(&self.directory).ok()?;
+        let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
         Some((bytes(found.f_bavail), bytes(found.f_blocks)))
     }
 

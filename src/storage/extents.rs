@@ -40,7 +40,7 @@ impl<'a> Extents<'a> {
     ) -> Self {
         let generation = cache.generation();
         let prefix = KeyPrefix::ExtentsOf { partition };
-        let mut iterator = rocks.extents(prefix.encode(), prefix.end());
+        let mut iterator = rocks.iterator(prefix.encode(), prefix.end(), true);
         let key = Key::Extent { partition, base_offset: offset }.encode();
         iterator.seek_for_prev(&key);
         if !iterator.valid() && iterator.status().is_ok() {
@@ -58,7 +58,7 @@ impl<'a> Extents<'a> {
     ) -> Self {
         let generation = cache.generation();
         let key = Key::Extent { partition, base_offset: offset.saturating_add(1) }.encode();
-        let mut iterator = rocks.extents(key.clone(), KeyPrefix::ExtentsOf { partition }.end());
+        let mut iterator = rocks.iterator(key.clone(), KeyPrefix::ExtentsOf { partition }.end(), true);
         iterator.seek(&key);
         Self { rocks, iterator, is_returned: false, cache, partition, generation }
     }

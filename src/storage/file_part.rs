@@ -15,6 +15,8 @@ pub struct FilePart {
     file: Arc<File>,
     start: u64,
     length: usize,
+    /// True if the bytes were just loaded into the page cache of a file system without `RWF_NOWAIT`.
+    is_cached: bool,
 }
 
 impl FilePart {
@@ -23,7 +25,28 @@ impl FilePart {
 
     /// Creates a part. Its file must have all of it.
     pub(crate) fn new(file: Arc<File>, start: u64, length: usize) -> Self {
-        Self { file, start, length }
+        Self { file, start, length, is_cached: false }
+    }
+
+    /// True if the file's file system supports reads that fail instead of blocking.
+    pub(super) fn has_nowait(file: &File) -> bool {
+        read_cached(file, 0, &mut [0]).err().is_none_or(|error| error.kind() != io::ErrorKind::Unsupported)
+    }
+
+    /// Makes [`Self::peek`] use ordinary reads.
+    pub(super) fn assume_cached(&mut self) {
+        self.is_cached = true;
+    }
+
+    /// Loads the bytes into the page cache without copying them. Blocks until the last one is there.
+    pub(super) fn prefetch(&self) -> bool {
+        #[cfg(target_os = "linux")]
+        {
+            let length = std::num::NonZeroU64::new(self.length as u64);
+            // Only a hint: without it, sendfile reads the rest.
+            let _ = rustix::fs::fadvise(&self.file, self.start, length, rustix::fs::Advice::WillNeed);
+        }
+        self.file.read_exact_at(&mut [0], self.start + self.length as u64 - 1).is_ok()
     }
 
     /// Number of bytes.
@@ -34,7 +57,7 @@ impl FilePart {
 
     /// Returns a part of this part.
     pub fn slice(&self, range: Range<usize>) -> Self {
-        Self { file: Arc::clone(&self.file), start: self.start + range.start as u64, length: range.len() }
+        Self { start: self.start + range.start as u64, length: range.len(), ..self.clone() }
     }
 
     /// Removes bytes from the start.
@@ -46,7 +69,14 @@ impl FilePart {
     /// Fills a buffer with the bytes from `at` on. Returns false if it would have to wait for the disk, or if there
     /// are not so many.
     pub fn peek(&self, at: usize, buffer: &mut [u8]) -> bool {
-        at + buffer.len() <= self.length && read_cached(&self.file, self.start + at as u64, buffer)
+        if at + buffer.len() > self.length {
+            return false;
+        }
+        let start = self.start + at as u64;
+        if self.is_cached {
+            return self.file.read_exact_at(buffer, start).is_ok();
+        }
+        read_cached(&self.file, start, buffer).is_ok_and(|read| read == buffer.len())
     }
 
     /// Reads the first bytes, at most this many.
@@ -72,11 +102,9 @@ impl FilePart {
 }
 
 #[cfg(target_os = "linux")]
-fn read_cached(file: &File, start: u64, buffer: &mut [u8]) -> bool {
-    let length = buffer.len();
+fn read_cached(file: &File, start: u64, buffer: &mut [u8]) -> io::Result<usize> {
     let buffers = &mut [io::IoSliceMut::new(buffer)];
-    let read = rustix::io::preadv2(file, buffers, start, rustix::io::ReadWriteFlags::NOWAIT);
-    read.is_ok_and(|read| read == length)
+    Ok(rustix::io::preadv2(file, buffers, start, rustix::io::ReadWriteFlags::NOWAIT)?)
 }
 
 #[cfg(target_os = "linux")]
@@ -85,8 +113,8 @@ fn send(file: &File, mut start: u64, length: usize, socket: impl AsFd) -> io::Re
 }
 
 #[cfg(not(target_os = "linux"))]
-fn read_cached(_file: &File, _start: u64, _buffer: &mut [u8]) -> bool {
-    false
+fn read_cached(_file: &File, _start: u64, _buffer: &mut [u8]) -> io::Result<usize> {
+    Err(io::ErrorKind::WouldBlock.into())
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -1,34 +1,55 @@
-//! Thread that makes large values a part of the database.
+//! Flush by age. RocksDB flushes only full memtables, so the WAL of a quiet broker would cover days, and corruption in it
+//! would lose everything written since.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use super::blobs::Blobs;
 use super::database::Database;
 use super::status::Status;
 
-/// Interval of the looks at a backlog that may not grow any more.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// With up to one interval until a write is noticed, it is flushed after at most 10 s.
+const AGE_MAX: Duration = Duration::from_secs(8);
 
-/// Flushes large values when no more come, or when they are too many, until the store closes.
+/// Flushes old writes until the store closes.
 pub(super) fn run(database: &Database, status: &Status) {
-    let mut before = None;
+    let mut age = WalAge::default();
     while status.pause(INTERVAL) {
         let Ok(rocks) = database.rocks() else { continue };
-        if status.has_failed() {
-            continue;
+        if !status.has_failed() && age.is_due(rocks.unflushed_wal(), Instant::now()) {
+            // Recovery or the next write reports the error.
+            let _ = rocks.flush();
         }
-        let now = rocks.backlog().is_worth_a_flush();
-        let mut rests = now.is_some() && now == before;
-        if rests {
-            // No write could go on while a flush waits for the disk.
-            rocks.blobs().into_iter().for_each(Blobs::sync_ahead);
-            rests = rocks.backlog().is_worth_a_flush() == now;
-        }
-        before = now;
-        if rests || rocks.backlog().is_due() {
-            // The next write meets the same error.
-            let _ = rocks.flush_values(rests);
-        }
-        rocks.blobs().into_iter().for_each(Blobs::free);
+    }
+}
+
+/// Oldest WAL file with unflushed writes, and the time at which it was first seen.
+#[derive(Default)]
+struct WalAge(Option<(u64, Instant)>);
+
+impl WalAge {
+    fn is_due(&mut self, wal: Option<u64>, now: Instant) -> bool {
+        self.0 = wal.map(|wal| self.0.filter(|(seen, _)| *seen == wal).unwrap_or((wal, now)));
+        self.0.is_some_and(|(_, since)| now - since >= AGE_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flush_is_due_when_one_wal_stays_unflushed() {
+        let (mut age, start) = (WalAge::default(), Instant::now());
+        let steps = [
+            (0, None),
+            (20, Some(4)),
+            (27, Some(4)),
+            (28, Some(9)),
+            (35, Some(9)),
+            (36, Some(9)),
+            (37, None),
+        ];
+        let due = steps.map(|(second, wal)| age.is_due(wal, start + Duration::from_secs(second)));
+        assert_eq!(due, [false, false, false, false, false, true, false]);
     }
 }

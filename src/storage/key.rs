@@ -37,6 +37,11 @@ impl Family {
         }
     }
 
+    /// Returns the family of an encoded key.
+    pub(super) fn of_key(key: &[u8]) -> Option<Self> {
+        Self::of(*key.first()?)
+    }
+
     fn of(byte: u8) -> Option<Self> {
         [Self::Groups, Self::Log, Self::Meta, Self::TimeIndex, Self::Transactions]
             .into_iter()

@@ -1,6 +1,6 @@
 //! The store: RocksDB with a single writer. No other module names RocksDB.
 //!
-//! - [`key`] defines every persisted key, `rocks` the options of RocksDB and the reasons for them.
+//! - [`key`] defines every persisted key, `options` the options of RocksDB and the reasons for them.
 //!   `directory` checks that a data directory belongs to this broker.
 //! - [`Ops`] is an atomic list of changes. [`Store::commit`] queues it and returns at once. The writer takes
 //!   a round of queued commits, joins adjacent extents ([`Ops::extent`]), keeps only the last value of a key,
@@ -16,34 +16,40 @@
 //!   `disk_space` watches the free space, so that writes are refused before one fails.
 //! - `extents` reads record batches back and caches them. The writer invalidates a partition's cache whenever
 //!   its extents change other than by an append.
-//! - Large values are written once, to blob files. `blobs` knows where the latest are, so that the system can send
-//!   them from there as a [`FilePart`], `backlog` when the `flusher` makes them a part of the database, and
-//!   `unflushed` and `adoption` do that after a crash.
+//! - Every write goes through RocksDB's WAL, and `commits` detects when a start finds less than was acknowledged. A flush
+//!   moves record batches to blob files. The `indexer` records where they are, so that the `blob_index` can serve them
+//!   as a [`FilePart`] for sendfile. `reclaim` frees the space of deleted records. `legacy` recovers crashed directories
+//!   of earlier formats. See `docs/storage.md`.
 //! - Back-pressure: `commit` never blocks, because its callers hold locks or run on the threads of the async
 //!   runtime. [`Store::admit`] waits until less than [`QUEUE_BYTES`] are queued, and is awaited before data
 //!   is taken from a client. The queue can exceed the bound by one request per connection, and the listener
 //!   bounds those.
 
-mod adoption;
-mod backlog;
-mod blobs;
+mod batch;
+mod blob_file;
+mod blob_index;
+mod commits;
 mod database;
 mod directory;
 mod disk_space;
 mod explain;
 mod extents;
+mod file_marks;
 mod file_part;
-mod files;
 mod flusher;
 mod group_commit;
+mod indexer;
+mod internal_key;
 pub(crate) mod key;
-mod log_file;
-mod manifest;
+mod legacy;
+mod location;
 mod memory;
+mod opening;
 mod ops;
-mod places;
-#[cfg(test)]
-mod power_loss;
+mod options;
+mod quarantine;
+mod reclaim;
+mod reclaim_plan;
 mod recovery;
 mod rocks;
 mod snapshot;
@@ -51,14 +57,14 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod threads;
-mod unflushed;
 mod writer;
 
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -77,6 +83,7 @@ pub use group_commit::GroupCommit;
 pub use key::{Key, KeyPrefix};
 pub use memory::Memory;
 pub use ops::Ops;
+use reclaim::Reclaimer;
 pub use recovery::Recovery;
 use recovery::{Recoverer, STALL_MS};
 pub use snapshot::Snapshot;
@@ -87,6 +94,8 @@ use writer::Writer;
 
 /// Bytes that may be queued for the writer before [`Store::admit`] waits.
 pub const QUEUE_BYTES: usize = 64 << 20;
+
+const RECLAIM_THREAD: &str = "klamm-reclaim";
 
 /// Identity that a data directory must have.
 #[derive(Clone, Debug, Default)]
@@ -107,6 +116,22 @@ pub enum Durability {
     Disk,
 }
 
+/// Space and write stalls of a store, for metrics.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Usage {
+    /// Size of the tables and of the live part of the blob files.
+    pub(crate) live_bytes: u64,
+    /// Size of the deleted records in blob files, as far as their keys are compacted.
+    pub(crate) garbage_bytes: u64,
+    /// Size of the memtables.
+    pub(crate) unflushed_bytes: u64,
+    /// Live bytes that were written again to reclaim space.
+    pub(crate) rewritten_bytes: u64,
+    /// Time that writes have waited for flushes and compactions.
+    pub(crate) write_stall: Duration,
+    pub(crate) is_write_stalled: bool,
+}
+
 /// Store of one data directory. Clones share it, and the last one closes it.
 #[derive(Clone)]
 pub struct Store {
@@ -119,10 +144,12 @@ struct Shared {
     /// Dropped first, so that the threads end before the parts that they use.
     threads: BackgroundThreads,
     recoverer: Arc<Recoverer>,
+    reclaimer: Arc<Reclaimer>,
     disk_space: Arc<DiskSpace>,
     writer: Arc<Writer>,
     database: Arc<Database>,
     status: Arc<Status>,
+    has_lost_synced_writes: AtomicBool,
 }
 
 impl Store {
@@ -159,12 +186,30 @@ impl Store {
         options: &StoreOptions,
         memory: Option<Memory>,
     ) -> Result<Self, StorageError> {
+        let store = Self::open_without_threads(directory, options, memory)?;
+        store.start_threads()?;
+        Ok(store)
+    }
+
+    fn open_without_threads(
+        directory: &Path,
+        options: &StoreOptions,
+        memory: Option<Memory>,
+    ) -> Result<Self, StorageError> {
         let properties = directory::claim(directory, options)?;
-        let database = Arc::new(Database::open(directory, memory.clone())?);
+        let database = Arc::new(Database::open(directory, &properties, memory)?);
+        let has_lost_synced_writes =
+            database.rocks()?.get(internal_key::LOST_SYNCED_WRITES)?.is_some().into();
         let status = Arc::<Status>::default();
         let writer = Arc::new(Writer::start(Arc::clone(&database), Arc::clone(&status))?);
-        let memory = memory.map(|memory| (memory, Arc::clone(&database)));
-        let disk_space = Arc::new(DiskSpace::new(directory, Arc::clone(&status), memory));
+        let disk_space = Arc::new(DiskSpace::new(
+            directory,
+            Arc::clone(&status),
+            Arc::clone(&database),
+            Arc::clone(&writer),
+        ));
+        let reclaimer =
+            Arc::new(Reclaimer::new(Arc::clone(&database), Arc::clone(&disk_space), Arc::clone(&status)));
         let recoverer = Arc::new(Recoverer {
             directory: directory.to_owned(),
             database: Arc::clone(&database),
@@ -177,33 +222,45 @@ impl Store {
             is_stalled: AtomicBool::new(false),
         });
         let threads = BackgroundThreads::new(Arc::clone(&status));
-        {
-            let (directory, disk_space, recoverer) =
-                (directory.to_owned(), Arc::clone(&disk_space), Arc::clone(&recoverer));
-            threads.start("klamm-space", move || {
-                while disk_space.pause() {
-                    disk_space.check(&directory);
-                    recoverer.check_timeout();
-                }
-            })?;
-        }
-        {
-            let (database, status) = (Arc::clone(&database), Arc::clone(&status));
-            threads.start("klamm-flusher", move || flusher::run(&database, &status))?;
-        }
-        {
-            let recoverer = Arc::clone(&recoverer);
-            threads.start("klamm-recovery", move || recoverer.run())?;
-        }
         let directory = directory.to_owned();
-        let shared =
-            Shared { directory, properties, threads, recoverer, disk_space, writer, database, status };
+        let shared = Shared {
+            directory,
+            properties,
+            threads,
+            recoverer,
+            reclaimer,
+            disk_space,
+            writer,
+            database,
+            status,
+            has_lost_synced_writes,
+        };
         let store = Self { shared: Arc::new(shared) };
         store.check_properties()?;
-        let directory = store.directory();
-        directory::upgrade(directory, store.properties())
-            .map_err(|error| explain::unusable(directory, &error))?;
         Ok(store)
+    }
+
+    fn start_threads(&self) -> Result<(), StorageError> {
+        let Shared { threads, recoverer, reclaimer, disk_space, database, status, .. } = &*self.shared;
+        let (space, watchdog) = (Arc::clone(disk_space), Arc::clone(recoverer));
+        threads.start("klamm-space", move || {
+            while space.pause() {
+                space.check();
+                watchdog.check_timeout();
+            }
+        })?;
+        let (recoverer, reclaimer) = (Arc::clone(recoverer), Arc::clone(reclaimer));
+        threads.start("klamm-recovery", move || recoverer.run())?;
+        threads.start(RECLAIM_THREAD, move || reclaimer.run())?;
+        if database.memory().is_some() {
+            return Ok(());
+        }
+        let start = |name, run: fn(&Database, &Status)| {
+            let (database, status) = (Arc::clone(database), Arc::clone(status));
+            threads.start(name, move || run(&database, &status))
+        };
+        start("klamm-flusher", flusher::run)?;
+        start("klamm-indexer", indexer::run)
     }
 
     /// Compares `meta.properties` with the copy in the store.
@@ -257,28 +314,22 @@ impl Store {
         self.shared.database.extent_cache().at(partition, offset)
     }
 
-    /// Returns where the last extent is that starts at or before `offset`, if it was written not long ago and the
-    /// system has it in memory. It may end before `offset`: the caller checks that.
+    /// Returns the part of a blob file with the extent that holds `offset`, if that is large, flushed and in the page
+    /// cache. It may end before `offset`: the caller checks that. Does not block.
     pub fn extent_in_file(&self, partition: PartitionId, offset: Offset) -> Option<FilePart> {
-        self.shared.database.rocks().ok()?.blobs()?.locate(partition, offset)
+        let rocks = self.shared.database.rocks().ok()?;
+        rocks.index()?.locate(&rocks, partition, offset)
     }
 
-    /// Returns a function that makes [`Self::extent_in_file`] find what partitions have from an offset on, up to a size,
-    /// as far as it was written not long ago. The function reads from the disk. `None` if there is nothing to do.
+    /// Returns a function that makes [`Self::extent_in_file`] find the large, flushed extents of partitions, each from an
+    /// offset on and up to a size. The function reads from the disk. `None` if there is nothing to do.
     pub fn load_extents(
         &self,
         wanted: &[(PartitionId, Offset, usize)],
     ) -> Option<impl FnOnce() + Send + use<>> {
         let rocks = self.shared.database.rocks().ok()?;
-        let missing = rocks.blobs()?.missing(wanted);
-        if missing.is_empty() {
-            return None;
-        }
-        Some(move || {
-            if let Some(blobs) = rocks.blobs() {
-                blobs.load(&missing);
-            }
-        })
+        let wanted = rocks.index()?.needs_load(&rocks, wanted).then(|| wanted.to_vec())?;
+        Some(move || rocks.index().into_iter().for_each(|index| index.load(&rocks, &wanted)))
     }
 
     /// Queues changes behind all earlier ones.
@@ -299,6 +350,7 @@ impl Store {
         durability: Durability,
         then: impl FnOnce(Result<(), StorageError>) + Send + 'static,
     ) {
+        self.shared.disk_space.count(ops.bytes);
         self.shared.writer.push(ops, durability, Box::new(then));
     }
 
@@ -328,7 +380,7 @@ impl Store {
     /// Returns why writes for this purpose are refused now: the disk is nearly full, or a write has failed.
     /// Ask before changing anything in memory.
     pub fn refusal(&self, purpose: Purpose) -> Option<StorageError> {
-        let refusal = self.shared.disk_space.refusal(purpose, &self.shared.writer);
+        let refusal = self.shared.disk_space.refusal(purpose);
         let is_stalled = || purpose == Purpose::Records && self.shared.recoverer.is_stalled();
         refusal
             .or_else(|| is_stalled().then(|| self.shared.status.stalled()).flatten().map(StorageError::Write))
@@ -355,14 +407,30 @@ impl Store {
         self.shared.status.broken()
     }
 
-    /// Frees the space of deleted extents. Rewrites keys, and moves record batches only out of files that are
-    /// mostly garbage. Blocks.
+    /// Frees the space of deleted extents now, as the store does by itself a moment after a deletion. Blocks.
     ///
     /// # Errors
     /// When the store cannot be read or written. Deleted data stays deleted.
     pub fn reclaim(&self) -> Result<(), StorageError> {
-        // Damaged tables would only fail again.
-        if self.shared.database.compacts() { self.shared.database.rocks()?.reclaim() } else { Ok(()) }
+        self.shared.reclaimer.pass(&*self.shared.database.rocks()?, SystemTime::now())
+    }
+
+    /// Returns the space that the store uses, and its write stalls.
+    pub(crate) fn usage(&self) -> Usage {
+        Usage { rewritten_bytes: self.shared.reclaimer.rewritten_bytes(), ..self.shared.database.usage() }
+    }
+
+    /// True if a start found that fsynced writes were missing, until [`Self::clear_lost_synced_writes`].
+    pub(crate) fn has_lost_synced_writes(&self) -> bool {
+        self.shared.has_lost_synced_writes.load(Ordering::Relaxed)
+    }
+
+    /// Records that the node has caught up after a loss of fsynced writes.
+    pub(crate) fn clear_lost_synced_writes(&self) -> Committed {
+        self.shared.has_lost_synced_writes.store(false, Ordering::Relaxed);
+        let mut ops = Ops::new();
+        ops.list.push(ops::Op::Delete { key: internal_key::LOST_SYNCED_WRITES.to_vec() });
+        self.commit(ops, Durability::Disk)
     }
 
     /// Looks at the free space at once.
@@ -370,21 +438,39 @@ impl Store {
         self.shared.status.wake();
     }
 
-    /// Writes everything that is queued and flushes the write-ahead log, so that the next start has nothing
+    /// Writes everything that is queued and flushes the memtables, so that the next start has nothing
     /// to replay. Later commits fail. Blocks.
     ///
     /// # Errors
     /// When it cannot be written.
     pub fn close(&self) -> Result<(), StorageError> {
-        self.shared.threads.stop();
+        self.shared.status.stop();
+        self.shared.threads.join(|name| name != RECLAIM_THREAD);
         self.shared.writer.stop();
-        let rocks = self.shared.database.rocks()?;
-        let flushed = rocks.flush();
-        rocks.cancel_work();
-        if flushed.is_ok() {
-            rocks.prepare_start();
-        }
-        flushed
+        let finished = self.shared.database.rocks().and_then(|rocks| {
+            let finished = rocks.finish();
+            // Ends a long compaction, but would also end the flush.
+            rocks.cancel_work();
+            finished
+        });
+        self.shared.threads.stop();
+        finished
+    }
+
+    /// Records a loss of fsynced writes, as a start does.
+    #[cfg(test)]
+    pub(crate) fn set_lost_synced_writes(&self) {
+        self.shared.database.rocks().and_then(|rocks| rocks.mark_unclean(true)).expect("the store works");
+        self.shared.has_lost_synced_writes.store(true, Ordering::Relaxed);
+    }
+
+    /// Flushes, and indexes all blob files.
+    #[cfg(test)]
+    pub(crate) fn flush_and_index(&self) {
+        let rocks = self.shared.database.rocks().expect("the store works");
+        rocks.flush().expect("the disk works");
+        let mut indexer = indexer::Indexer::default();
+        while indexer.index_new_files(&rocks, || false).expect("the disk works") {}
     }
 
     /// Makes every later write fail with a full disk, or succeed again.
@@ -396,7 +482,7 @@ impl Store {
     /// Changes the duration after which a write counts as stalled.
     #[cfg(test)]
     fn set_stall_ms(&self, stall_ms: u64) {
-        self.shared.recoverer.stall_ms.store(stall_ms, std::sync::atomic::Ordering::Relaxed);
+        self.shared.recoverer.stall_ms.store(stall_ms, Ordering::Relaxed);
     }
 
     /// Number of synced writes.

@@ -5,10 +5,8 @@
 //! the disk itself. When the disk accepts a file, space and a sync, the [database](super::database) is
 //! reopened in place, the owners of state in memory [reload it](Recovery), and writes are accepted again.
 //!
-//! Acknowledged writes are in the write-ahead log, at least in the operating system's memory, and RocksDB
-//! writes and syncs them again when it opens. A failing disk may have lost some of them. Then the last
-//! sequence number is smaller than before, and the process ends. The next start treats the loss like a loss
-//! of power.
+//! Acknowledged writes are in the WAL, at least in the page cache, and RocksDB flushes them to new files when it opens.
+//! If a failing disk has lost some of them, the [open](super::opening) records that and the process ends.
 //!
 //! The process also ends when the store does not recover within [`TIMEOUT`]. A full disk, and a lack of file
 //! descriptors or memory, do not count, because they pass.
@@ -24,10 +22,10 @@ use parking_lot::Mutex;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
+use super::batch::Batch;
 use super::database::Database;
 use super::explain::{background_error, errno, errno_in};
 use super::key::Key;
-use super::rocks::Batch;
 use super::status::Status;
 use super::writer::Writer;
 use super::{Durability, directory};
@@ -39,6 +37,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after which the process ends, unless the cause is one that passes.
 const TIMEOUT: Duration = if cfg!(test) { Duration::from_secs(5) } else { Duration::from_secs(60) };
+/// Interval of the warnings while the store does not recover.
+const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 /// Duration of a write after which the disk counts as not responding. The requests that wait for it time out then.
 pub(super) const STALL_MS: u64 = 30_000;
 /// Number of times that an error has to occur at the same place to count as damage.
@@ -76,6 +76,7 @@ pub(super) struct Recoverer {
 impl Recoverer {
     /// Checks the store, and recovers it after a failure, until it is closed.
     pub(super) fn run(&self) {
+        let mut warned: Option<Instant> = None;
         while self.status.pause(if self.status.has_failed() { RETRY_INTERVAL } else { CHECK_INTERVAL }) {
             self.check_stall();
             if !self.status.has_failed() {
@@ -88,9 +89,14 @@ impl Recoverer {
             match self.try_to_recover() {
                 Ok(()) => {
                     *self.failing_since.lock() = None;
+                    warned = None;
                     tracing::info!("store recovered");
                 }
-                Err(error) => tracing::debug!(%error, "store not recovered yet"),
+                Err(error) if warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) => {
+                    tracing::warn!(%error, "store not recovered yet, retrying");
+                    warned = Some(Instant::now());
+                }
+                Err(_) => {}
             }
         }
     }
@@ -100,7 +106,10 @@ impl Recoverer {
         let is_overdue =
             self.failing_since.lock().is_some_and(|failing_since| failing_since.elapsed() > TIMEOUT);
         if is_overdue && self.status.has_failed() && !self.status.is_broken() {
-            self.give_up(StorageError::Write("it did not recover after a failed write".to_owned()));
+            self.give_up(StorageError::Write(format!(
+                "it did not recover within {} s of a failed write",
+                TIMEOUT.as_secs()
+            )));
         }
     }
 
@@ -117,6 +126,8 @@ impl Recoverer {
             self.status.set_damage(&damage);
         }
         if rocks.background_errors() == 0 {
+            // A write of the indexer or of reclamation does not go through the writer.
+            rocks.failure().into_iter().for_each(|error| self.writer.fail(error));
             return;
         }
         let log = directory::store_path(&self.directory).join("LOG");
@@ -166,27 +177,28 @@ impl Recoverer {
     fn try_to_recover(&self) -> Result<(), StorageError> {
         #[cfg(test)]
         self.database.check_refusal()?;
-        let needed = self.database.rocks().map_or(0, |rocks| rocks.unflushed_bytes()) + SPACE_BYTES;
+        let needed = self.database.unflushed_bytes() + SPACE_BYTES;
         let tried = try_disk(&self.directory, needed);
         match &tried {
             Err(error) if errno(error).is_some_and(passes) => *self.failing_since.lock() = None,
             Ok(()) | Err(_) => drop(self.failing_since.lock().get_or_insert_with(Instant::now)),
         }
-        tried.map_err(|error| StorageError::Write(error.to_string()))?;
+        tried.map_err(|error| {
+            StorageError::Write(format!("the disk fails a test write of {needed} bytes: {error}"))
+        })?;
         let has_all = self.database.reopen().inspect_err(|error| {
             if matches!(error, StorageError::Damaged(_)) {
                 self.give_up(error.clone());
             }
         })?;
-        let mut probe = Batch::default();
-        // The next start looks for the boot id to decide whether acknowledged writes may be missing.
-        probe.delete(if has_all { Key::WriteProbe } else { Key::BootId }.encode());
-        self.database.write(probe, Durability::Disk)?;
         if !has_all {
             let lost = StorageError::Damaged("the disk lost acknowledged writes".to_owned());
             self.give_up(lost.clone());
             return Err(lost);
         }
+        let mut probe = Batch::default();
+        probe.delete(Key::WriteProbe.encode());
+        self.database.write(probe, Durability::Disk)?;
         // Complete the writes from before the failure first.
         self.writer.wait_for_round();
         let recovery = self.recovery.lock().as_ref().and_then(Weak::upgrade);

@@ -10,11 +10,12 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use super::batch::Batch;
 use super::directory::{self, MetaProperties, store_path};
 use super::explain::unusable;
 use super::key::Key;
-use super::rocks::{Batch, Rocks};
-use super::{Durability, Memory, Store};
+use super::rocks::Rocks;
+use super::{Durability, Memory, Store, quarantine};
 use crate::error::StorageError;
 
 /// Size of the batches in which entries are copied.
@@ -85,7 +86,7 @@ impl Snapshot {
         if let Some(rocks) = &*opened {
             return Ok(Arc::clone(rocks));
         }
-        let rocks = Rocks::open(&self.directory, &store_path(&self.directory), false, Some(&self.memory))?;
+        let rocks = Rocks::open(&self.directory, false, Some(&self.memory))?;
         // The copy of the directory's identity. A store that is made from this one writes its own.
         let mut batch = Batch::default();
         batch.delete(Key::MetaProperties.encode());
@@ -182,7 +183,7 @@ fn files(directory: &Path) -> io::Result<Vec<(PathBuf, Vec<u8>)>> {
     let mut files = Vec::new();
     for folder in fs::read_dir(directory)? {
         let folder = folder?.path();
-        if !folder.is_dir() || folder == store_path(directory) {
+        if !folder.is_dir() || folder == store_path(directory) || folder == quarantine::path(directory) {
             continue;
         }
         for file in fs::read_dir(&folder)? {
@@ -245,7 +246,7 @@ impl Copy {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
         self.count(key.len() + value.len())?;
         if key != Key::MetaProperties.encode() {
-            self.batch.put(key, value);
+            self.batch.insert(key, value);
         }
         if self.batch.bytes() > BATCH_BYTES { self.write() } else { Ok(()) }
     }

@@ -97,6 +97,10 @@ impl Status {
         self.wake();
     }
 
+    pub(super) fn is_closing(&self) -> bool {
+        *self.is_closing.lock()
+    }
+
     /// True after a failed write, until the store has recovered.
     pub(super) fn has_failed(&self) -> bool {
         self.health.borrow().failure.is_some()

@@ -37,8 +37,15 @@ impl BackgroundThreads {
     /// Stops the threads and waits for them.
     pub(super) fn stop(&self) {
         self.status.stop();
+        self.join(|_| true);
+    }
+
+    /// Waits for the threads with these names, after [`Status::stop`].
+    pub(super) fn join(&self, is_named: impl Fn(&str) -> bool) {
         let began = Instant::now();
-        for thread in std::mem::take(&mut *self.threads.lock()) {
+        let is_chosen = |thread: &mut JoinHandle<()>| is_named(thread.thread().name().unwrap_or_default());
+        let chosen: Vec<_> = self.threads.lock().extract_if(.., is_chosen).collect();
+        for thread in chosen {
             // A recovery may drop the last handle of the store, and the thread cannot join itself.
             if thread.thread().id() == std::thread::current().id() {
                 continue;

@@ -14,10 +14,10 @@ use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
+use super::batch::Batch;
 use super::database::Database;
 use super::key::Key;
 use super::ops::{ExtentOp, Op};
-use super::rocks::Batch;
 use super::status::Status;
 use super::{Durability, Ops, QUEUE_BYTES, closed};
 use crate::error::StorageError;
@@ -38,9 +38,9 @@ const GROUP_BYTES_MAX: usize = 32 << 10;
 /// batch.
 const EXTENT_BYTES_MAX: usize = 1 << 20;
 
-/// Encoded size of an empty batch, and of an extent beside its data: two keys, their lengths and an offset.
-const BATCH_OVERHEAD_BYTES: usize = 32;
-const EXTENT_OVERHEAD_BYTES: usize = 80;
+/// Encoded size of an empty batch, and of an extent beside its data: its key, and its entries in both indexes.
+const BATCH_OVERHEAD_BYTES: usize = 64;
+const EXTENT_OVERHEAD_BYTES: usize = 112;
 
 type Completion = Box<dyn FnOnce(Result<(), StorageError>) + Send>;
 
@@ -131,9 +131,14 @@ impl Writer {
         self.shared.queue.lock().open_groups += 1;
     }
 
+    /// Size of the queued commits.
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.shared.queue.lock().bytes
+    }
+
     /// True when more is queued than a group commit writes itself.
     pub(super) fn is_large(&self) -> bool {
-        self.shared.queue.lock().bytes > GROUP_BYTES_MAX
+        self.queued_bytes() > GROUP_BYTES_MAX
     }
 
     /// Writes what is queued, or wakes the writer thread for it. Writes on this thread only if `may_write` is
@@ -301,14 +306,8 @@ fn write_round<'a>(shared: &'a Shared, mut queue: MutexGuard<'a, Queue>) -> Mute
             shared.drained.notify_all();
             Err(failure)
         }
-        None => {
-            let written = shared.database.write(round.render(), durability);
-            if shared.database.is_flush_due() {
-                shared.status.wake();
-            }
-            // Report the first error, not its consequences.
-            written.map_err(|error| fail(shared, error))
-        }
+        // Reports the first error, not its consequences.
+        None => shared.database.write(round.render(), durability).map_err(|error| fail(shared, error)),
     };
     // Also after a failed write, of which any part may be stored.
     for partition in round.rewritten.drain(..) {
@@ -477,11 +476,11 @@ fn put_extent(batch: &mut Batch, extent: JoinedExtent, scratch: &mut Vec<u8>) {
     let JoinedExtent { partition, base_offset, parts, new_max_timestamp, .. } = extent;
     let key = Key::Extent { partition, base_offset }.encode();
     match parts.as_slice() {
-        [part] => batch.put(&key, part),
+        [part] => batch.insert(&key, part),
         parts => {
             scratch.clear();
             parts.iter().for_each(|part| scratch.extend_from_slice(part));
-            batch.put(&key, scratch);
+            batch.insert(&key, scratch);
         }
     }
     if let Some(timestamp) = new_max_timestamp {

@@ -50,9 +50,6 @@ use output::OutputBounds;
 use pass::{Pass, PassSettings, PassState, PassStats};
 use range::{Dirtiness, LogView};
 
-/// Deleted bytes after which their space is reclaimed. Less is not worth a compaction of all keys.
-const GARBAGE_BYTES: u64 = 32 << 20;
-
 /// Settings of the cleaner (Kafka's `CleanerConfig`).
 #[derive(Clone, Debug, PartialEq)]
 pub struct CleanerSettings {
@@ -142,8 +139,6 @@ struct State {
     last: VecDeque<LastPass>,
     deleted_bytes: u64,
     written_bytes: u64,
-    /// Bytes deleted since space was last reclaimed.
-    garbage_bytes: u64,
 }
 
 struct LastPass {
@@ -332,12 +327,6 @@ impl LogManager {
         }
         state.deleted_bytes += stats.deleted_bytes;
         state.written_bytes += stats.written_bytes;
-        state.garbage_bytes += stats.deleted_bytes;
-        if state.garbage_bytes >= GARBAGE_BYTES {
-            state.garbage_bytes = 0;
-            drop(state);
-            self.shared().request_reclaim();
-        }
     }
 }
 

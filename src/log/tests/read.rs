@@ -143,6 +143,7 @@ async fn run(steps: Vec<Step>) {
             }
             Step::ForgetTail => partition.tail.clear(),
             Step::Load { at } => {
+                world.logs().store().flush_and_index();
                 let wanted = (partition.id(), model.offset(at), 20_000);
                 world.logs().load(&[wanted]).into_iter().for_each(|load| load());
             }

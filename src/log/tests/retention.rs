@@ -153,6 +153,7 @@ async fn a_segment_stays_as_long_as_one_record_is_young() {
 
 /// Returns the size of the blob files after space was reclaimed.
 fn blob_bytes(world: &World) -> u64 {
+    world.logs().store().flush_and_index();
     world.logs().store().reclaim().unwrap();
     file_bytes(world)
 }
@@ -199,8 +200,7 @@ async fn live_records_do_not_prevent_freeing_files_of_garbage() {
     drop(goes);
     world.logs().delete_topic(TOPIC_ID).unwrap();
     let left = blob_bytes(&world);
-    // The newer half of the files is left alone, and the files differ in size.
-    assert!(left * 5 < before * 4, "{left} of {before}");
+    assert!(left < before / 100, "{left} of {before}");
     drop(stays);
     world.reopen();
     let stays = world.logs().get(Uuid::from_u128(5), 0).unwrap();

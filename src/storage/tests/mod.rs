@@ -1,6 +1,11 @@
 //! Tests of the store as a whole.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod corruption;
+mod power_loss;
+mod reads;
+mod space;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;
@@ -16,6 +21,11 @@ fn options() -> StoreOptions {
 
 fn open(directory: &Path) -> Result<Store, StorageError> {
     Store::open(directory, &options())
+}
+
+/// Opens a store that flushes, indexes and reclaims only on request.
+fn open_idle(directory: &Path) -> Store {
+    Store::open_without_threads(directory, &options(), None).unwrap()
 }
 
 /// Lists the files below a directory with their sizes.
@@ -150,8 +160,8 @@ fn a_directory_of_another_cluster_or_node_is_refused() {
 #[test]
 fn edited_newer_and_invalid_properties_are_refused() {
     let table = [
-        ("klamm.format=2", "klamm.format=3", "newer"),
-        ("klamm.format=2", "klamm.format=one", "klamm.format"),
+        ("klamm.format=3", "klamm.format=4", "newer"),
+        ("klamm.format=3", "klamm.format=one", "klamm.format"),
         ("node.id=1", "node.id=", "node.id"),
         ("directory.id=", "directory.id=!", "directory.id"),
         ("cluster.id=", "cluster.id=X", "undo the change"),
@@ -502,7 +512,17 @@ async fn concurrent_groups_are_written_in_order() {
 /// costs fifteen times as much.
 #[test]
 fn checksums_use_processor_instructions() {
-    assert!(std::hint::black_box(rocks::HAS_FAST_CHECKSUMS));
+    assert!(std::hint::black_box(options::HAS_FAST_CHECKSUMS));
+}
+
+/// Recovery and the blob index are tested against this version only. See `docs/storage.md` before changing it.
+#[test]
+fn the_linked_rocksdb_is_the_pinned_version() {
+    let directory = tempfile::tempdir().unwrap();
+    drop(open(directory.path()).unwrap());
+    let (name, _) = files(directory.path()).into_iter().find(|(name, _)| name.contains("OPTIONS-")).unwrap();
+    let options = fs::read_to_string(directory.path().join(name)).unwrap();
+    assert!(options.contains("rocksdb_version=11.8.1\n"), "{options}");
 }
 
 #[test]
@@ -559,7 +579,10 @@ async fn a_store_with_a_damaged_table_continues_without_compactions() {
     let store = open(directory.path()).unwrap();
     let mut health = store.health();
     assert!(health.borrow().is_sound());
-    store.reclaim().unwrap();
+    let mut ops = Ops::new();
+    ops.delete_prefix(&KeyPrefix::ExtentsOf { partition: PartitionId(0) });
+    store.commit(ops, Durability::Process).await.unwrap();
+    drop(store.reclaim());
     let damaged =
         health.wait_for(|health| !health.is_sound() && health.accepts_records()).await.unwrap().clone();
     assert!(damaged.to_string().contains("block checksum mismatch"), "{damaged}");

@@ -4,6 +4,8 @@
 
 use std::io::{self, Read, Write};
 
+use crate::storage::blob_file::mask;
+
 const BLOCK_BYTES: usize = 32 << 10;
 /// Checksum, length and kind of a fragment.
 const HEADER_BYTES: usize = 7;
@@ -18,11 +20,8 @@ const LAST: u8 = 4;
 const NUMBERED: u8 = 4;
 /// Later kinds have the number if they are odd.
 const LATER: u8 = 10;
-
-/// Returns the checksum as RocksDB stores it.
-pub(super) fn mask(checksum: u32) -> u32 {
-    checksum.rotate_right(15).wrapping_add(0xa282_ead8)
-}
+/// Kinds of the record that describes the previous WAL file.
+const PREDECESSOR: [u8; 2] = [130, 131];
 
 fn checksum(parts: &[&[u8]]) -> u32 {
     mask(parts.iter().fold(0, |checksum, part| crc32c::crc32c_append(checksum, part)))
@@ -34,13 +33,53 @@ pub(super) struct LogReader<R> {
     number: [u8; 4],
     block: Vec<u8>,
     at: usize,
+    /// Position of the block in the file.
+    block_at: u64,
+    valid_bytes: u64,
+    predecessor: Option<(u64, u64)>,
 }
 
 impl<R: Read> LogReader<R> {
     pub(super) fn new(file: R, number: u64) -> Self {
         // RocksDB stores the lower half.
         let [a, b, c, d, ..] = number.to_le_bytes();
-        Self { file, number: [a, b, c, d], block: Vec::new(), at: 0 }
+        Self {
+            file,
+            number: [a, b, c, d],
+            block: Vec::new(),
+            at: 0,
+            block_at: 0,
+            valid_bytes: 0,
+            predecessor: None,
+        }
+    }
+
+    /// Size of the fragments that were read.
+    pub(super) fn valid_bytes(&self) -> u64 {
+        self.valid_bytes
+    }
+
+    /// Number and size of the previous WAL file, once the first record was read.
+    pub(super) fn predecessor(&self) -> Option<(u64, u64)> {
+        self.predecessor
+    }
+
+    /// Searches the rest of the file for a valid fragment. One after the end of the records means corruption, not a torn
+    /// tail.
+    pub(super) fn has_later_fragment(&mut self) -> io::Result<bool> {
+        loop {
+            // Without the file's number in each fragment, only the start of a block can be recognized.
+            let is_candidate =
+                |at: &usize| *at == 0 || self.block[at + HEADER_BYTES..].starts_with(&self.number);
+            let mut candidates =
+                (self.at..self.block.len().saturating_sub(HEADER_BYTES)).filter(is_candidate);
+            if candidates.any(|at| self.fragment_at(at).is_some()) {
+                return Ok(true);
+            }
+            if !self.read_block()? {
+                return Ok(false);
+            }
+        }
     }
 
     /// Reads the next record. Returns false at the end of what was written, which a garbled record is, too.
@@ -53,8 +92,13 @@ impl<R: Read> LogReader<R> {
                 FULL | FIRST if !has_begun => {}
                 MIDDLE | LAST if has_begun => {}
                 FULL..=LAST => return Ok(false),
-                // Facts about other log files.
-                _ => continue,
+                _ => {
+                    let number =
+                        |at: usize| fragment.get(at..)?.first_chunk().copied().map(u64::from_le_bytes);
+                    let described = number(0).zip(number(8)).filter(|_| PREDECESSOR.contains(&kind));
+                    self.predecessor = described.or(self.predecessor);
+                    continue;
+                }
             }
             record.extend_from_slice(fragment);
             if kind == FULL || kind == LAST {
@@ -90,30 +134,29 @@ impl<R: Read> LogReader<R> {
                 return Ok(None);
             }
         }
-        let rest = &self.block[self.at..];
-        let (stored, length, kind) = match *rest {
-            [a, b, c, d, low, high, kind, ..] => {
-                (u32::from_le_bytes([a, b, c, d]), usize::from(u16::from_le_bytes([low, high])), kind)
-            }
-            _ => return Ok(None),
-        };
-        let is_data = (NUMBERED + FULL..=NUMBERED + LAST).contains(&kind);
-        let is_numbered = is_data || kind >= LATER && kind & 1 == 1;
-        let header = if is_numbered { NUMBERED_HEADER_BYTES } else { HEADER_BYTES };
-        let (Some(number), Some(fragment)) =
-            (rest.get(HEADER_BYTES..header), rest.get(header..header + length))
-        else {
-            return Ok(None);
-        };
-        if is_numbered && *number != self.number || stored != checksum(&[&[kind], number, fragment]) {
-            return Ok(None);
-        }
+        let Some((kind, header, length)) = self.fragment_at(self.at) else { return Ok(None) };
         self.at += header + length;
-        let kind = if is_data { kind - NUMBERED } else { kind };
+        self.valid_bytes = self.block_at + self.at as u64;
         Ok(Some((kind, &self.block[self.at - length..self.at])))
     }
 
+    /// Returns the kind, header size and length of a valid fragment at this position of the block.
+    fn fragment_at(&self, at: usize) -> Option<(u8, usize, usize)> {
+        let rest = &self.block[at..];
+        let [a, b, c, d, low, high, kind] = *rest.first_chunk()?;
+        let (stored, length) =
+            (u32::from_le_bytes([a, b, c, d]), usize::from(u16::from_le_bytes([low, high])));
+        let is_data = (NUMBERED + FULL..=NUMBERED + LAST).contains(&kind);
+        let is_numbered = is_data || kind >= LATER && kind & 1 == 1;
+        let header = if is_numbered { NUMBERED_HEADER_BYTES } else { HEADER_BYTES };
+        let (number, fragment) = (rest.get(HEADER_BYTES..header)?, rest.get(header..header + length)?);
+        let is_valid =
+            (!is_numbered || *number == self.number) && stored == checksum(&[&[kind], number, fragment]);
+        is_valid.then_some((if is_data { kind - NUMBERED } else { kind }, header, length))
+    }
+
     fn read_block(&mut self) -> io::Result<bool> {
+        self.block_at += self.block.len() as u64;
         self.block.clear();
         self.at = 0;
         let mut block = (&mut self.file).take(BLOCK_BYTES as u64);

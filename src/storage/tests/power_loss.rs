@@ -1,22 +1,22 @@
 //! Simulates the loss of power on a copy of the store's files. Synced data survives. Every other page of a
-//! log file, or of an unfinished blob file, has its latest content, its content at the last sync, or is
+//! WAL file has its latest content, its content at the last sync, or is
 //! missing. Then the store is opened again.
 //!
-//! Tables, finished blob files and the manifest are copied as they are, because RocksDB syncs each before
+//! Tables, blob files and the manifest are copied as they are, because RocksDB syncs each before
 //! another file refers to it. `make properties` runs more cases.
 #![expect(clippy::unwrap_used, clippy::cast_possible_truncation, reason = "tests")]
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::rocks::{Batch, Rocks};
-use super::unflushed::STEPS_LEFT;
-use super::{Durability, files};
+use crate::storage::Durability;
+use crate::storage::batch::Batch;
+use crate::storage::directory::store_path;
+use crate::storage::rocks::Rocks;
 use crate::testing;
 
 /// Number of simulated stores. Each loses power several times.
@@ -28,22 +28,16 @@ const MEMTABLE_BYTES: usize = 64 << 10;
 
 /// Snapshot of the files of a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Image(BTreeMap<String, File>);
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct File {
-    inode: u64,
-    bytes: Vec<u8>,
-}
+struct Image(BTreeMap<String, Vec<u8>>);
 
 impl Image {
     /// Copies the files of an open store. Repeats that until two copies are equal, because RocksDB flushes
     /// and removes files in the background.
-    fn take(rocks: &Rocks, path: &Path) -> Self {
+    fn take(rocks: &Rocks) -> Self {
         let mut before = Self::default();
         loop {
-            rocks.sync_new_directory();
-            let image = Self::read(path);
+            rocks.wait_until_idle();
+            let image = Self::read(rocks.path());
             if image == before {
                 return image;
             }
@@ -55,33 +49,24 @@ impl Image {
         let mut image = Self::default();
         for entry in fs::read_dir(path).unwrap() {
             let entry = entry.unwrap();
-            if let (Ok(metadata), Ok(bytes)) = (entry.metadata(), fs::read(entry.path())) {
+            if let Ok(bytes) = fs::read(entry.path()) {
                 let name = entry.file_name().to_string_lossy().into_owned();
-                image.0.insert(name, File { inode: metadata.ino(), bytes });
+                image.0.insert(name, bytes);
             }
         }
         image
     }
 
-    fn inode(&self, inode: u64) -> Option<(&String, &File)> {
-        self.0.iter().find(|(_, file)| file.inode == inode)
-    }
-
     fn put(&self, path: &Path) {
         fs::create_dir_all(path).unwrap();
         for (name, file) in &self.0 {
-            fs::write(path.join(name), &file.bytes).unwrap();
+            fs::write(path.join(name), file).unwrap();
         }
     }
 }
 
 fn is_log(name: &str) -> bool {
     name.ends_with(".log")
-}
-
-fn is_unfinished_blob(name: &str, file: &File) -> bool {
-    let end = &file.bytes[file.bytes.len().saturating_sub(32)..];
-    name.ends_with(".blob") && !files::is_footer(end)
 }
 
 /// Part of an unsynced log file that reaches the disk.
@@ -110,35 +95,20 @@ fn lose(synced: &Image, now: &Image, random: &mut StdRng) -> Image {
     // New log files appear on the disk in their order, and before a table that was made later.
     let names = if flushed { fresh.len() } else { random.random_range(0..=fresh.len()) };
     for (name, file) in &now.0 {
-        if is_unfinished_blob(name, file) {
-            let before = synced.0.get(name);
-            if before.is_some() || random.random_bool(0.8) {
-                let old = before.map_or(&[][..], |file| &file.bytes);
-                let bytes = lose_pages(old, &file.bytes, Fate::any(random), random);
-                disk.0.insert(name.clone(), File { bytes, ..*file });
-            }
-            continue;
-        }
         if !is_log(name) {
             disk.0.insert(name.clone(), file.clone());
             continue;
         }
-        let before = synced.inode(file.inode);
-        let old = before.map_or(&[][..], |(_, file)| &file.bytes);
-        let bytes = lose_pages(old, &file.bytes, Fate::any(random), random);
+        let old = synced.0.get(name).map_or(&[][..], Vec::as_slice);
+        let bytes = lose_pages(old, file, Fate::any(random), random);
         let lost_name = fresh.iter().position(|fresh| *fresh == name).is_some_and(|at| at >= names);
-        match before {
-            // A recycled file then keeps its old name.
-            Some((old_name, _)) if lost_name => {
-                drop(disk.0.insert(old_name.clone(), File { bytes, ..*file }))
-            }
-            None if lost_name => {}
-            Some(_) | None => drop(disk.0.insert(name.clone(), File { bytes, ..*file })),
+        if !lost_name {
+            disk.0.insert(name.clone(), bytes);
         }
     }
     for (name, file) in &synced.0 {
         // The deletion of a file may not have reached the disk.
-        if now.inode(file.inode).is_none() && !now.0.contains_key(name) && random.random_bool(0.5) {
+        if !now.0.contains_key(name) && random.random_bool(0.5) {
             disk.0.insert(name.clone(), file.clone());
         }
     }
@@ -214,7 +184,7 @@ impl Model {
 
     fn read(rocks: &Rocks) -> Self {
         let mut model = Self::default();
-        for entry in rocks.scan(vec![0], vec![255]) {
+        for entry in rocks.scan(vec![0], b"s".to_vec()) {
             let (key, bytes) = entry.unwrap();
             if &*key == b"round" {
                 model.round = u32::from_be_bytes(bytes[..].try_into().unwrap());
@@ -230,7 +200,7 @@ impl Model {
 }
 
 fn open(path: &Path) -> Rocks {
-    Rocks::open_with(path, path, |options| {
+    Rocks::open_with(path, |options| {
         options.set_write_buffer_size(MEMTABLE_BYTES);
         options.set_max_write_buffer_number(8);
         // Several log files are in use at a time.
@@ -246,7 +216,6 @@ struct Counts {
     rounds_synced: u64,
     rounds_lost: u64,
     losses_with_several_logs: u64,
-    losses_with_unfinished_blobs: u64,
 }
 
 /// Writes, syncs once, writes more, and loses power. Then compares the store with the model. Repeats that on
@@ -254,13 +223,12 @@ struct Counts {
 fn play(seed: u64, counts: &mut Counts) {
     let random = &mut StdRng::seed_from_u64(seed);
     let root = tempfile::tempdir().unwrap();
-    let mut path = root.path().join("0");
-    let mut rocks = open(&path);
+    let mut rocks = open(root.path());
     let mut states = vec![Model::default()];
     for life in 1..=3 {
         let synced = random.random_range(0..40_u32);
         let unsynced = random.random_range(0..60_u32);
-        let mut image = Image::take(&rocks, &path);
+        let mut image = Image::take(&rocks);
         let mut safe = states.len() - 1;
         for at in 0..=synced + unsynced {
             let mut model = states.last().unwrap().clone();
@@ -275,19 +243,15 @@ fn play(seed: u64, counts: &mut Counts) {
                 rocks.write(Batch::default(), Durability::Disk).unwrap();
             }
             if at == synced {
-                image = Image::take(&rocks, &path);
+                image = Image::take(&rocks);
                 safe = states.len() - 1;
             }
         }
-        let now = Image::take(&rocks, &path);
+        let now = Image::take(&rocks);
         drop(rocks);
-        path = root.path().join(life.to_string());
-        lose(&image, &now, random).put(&path);
+        let path = root.path().join(life.to_string());
+        lose(&image, &now, random).put(&store_path(&path));
         rocks = open(&path);
-        if random.random_bool(0.3) {
-            // Counts what is left in each blob file.
-            rocks.reclaim().unwrap();
-        }
         let found = Model::read(&rocks);
         let round = found.round as usize;
         assert!(round >= safe, "seed {seed}, life {life}: round {safe} was synced, {round} is found");
@@ -300,8 +264,6 @@ fn play(seed: u64, counts: &mut Counts) {
         counts.rounds_synced += u64::from(synced + 1);
         counts.rounds_lost += (states.len() - 1 - round) as u64;
         counts.losses_with_several_logs += u64::from(now.0.keys().filter(|name| is_log(name)).count() > 1);
-        let has_unfinished = now.0.iter().any(|(name, file)| is_unfinished_blob(name, file));
-        counts.losses_with_unfinished_blobs += u64::from(has_unfinished);
         states.truncate(round + 1);
     }
 }
@@ -314,60 +276,4 @@ fn synced_writes_survive_a_power_loss_and_the_store_is_a_prefix_of_all_writes() 
         play(seed.wrapping_add(case), &mut counts);
     }
     eprintln!("power_loss loss: {counts:?}");
-}
-
-/// A start that adds unfinished blob files is killed after each step, and the next one completes it.
-#[test]
-fn a_killed_start_is_completed_by_the_next_one() {
-    let root = tempfile::tempdir().unwrap();
-    let path = root.path().join("killed");
-    let rocks = open(&path);
-    let random = &mut StdRng::seed_from_u64(testing::seed());
-    let mut model = Model::default();
-    for _ in 0..40 {
-        rocks.write(model.next(random), Durability::Process).unwrap();
-    }
-    let killed = Image::take(&rocks, &path);
-    drop(rocks);
-    assert!(killed.0.iter().any(|(name, file)| is_unfinished_blob(name, file)));
-    for steps in 1.. {
-        let path = root.path().join(steps.to_string());
-        killed.put(&path);
-        STEPS_LEFT.set(steps);
-        let is_complete = Rocks::open_with(&path, &path, |_| {}).is_ok();
-        STEPS_LEFT.set(0);
-        // A start of RocksDB that was killed at once leaves the files as they are.
-        let again = root.path().join(format!("{steps}-again"));
-        Image::read(&path).put(&again);
-        assert_eq!(Model::read(&open(&path)), model, "killed after step {steps}");
-        assert_eq!(Model::read(&open(&again)), model);
-        if is_complete {
-            assert!(steps > 6, "{steps} steps");
-            return;
-        }
-    }
-}
-
-/// The first klamm with blob files put values into the log, and may have been killed before it had its name.
-#[test]
-fn a_log_of_an_earlier_klamm_gets_its_place() {
-    let root = tempfile::tempdir().unwrap();
-    let path = root.path().join("before");
-    let rocks = open(&path);
-    let mut batch = Batch::default();
-    batch.put(b"key", b"value");
-    rocks.write(batch, Durability::Process).unwrap();
-    let mut image = Image::take(&rocks, &path);
-    drop(rocks);
-    let (name, log) = image
-        .0
-        .iter()
-        .rfind(|(name, _)| is_log(name))
-        .map(|(name, log)| (name.clone(), log.clone()))
-        .unwrap();
-    image.0.insert(name.replace("log", "complete"), log);
-    image.0.get_mut(&name).unwrap().bytes.clear();
-    let path = root.path().join("after");
-    image.put(&path);
-    assert_eq!(open(&path).get(b"key").unwrap().unwrap(), &b"value"[..]);
 }

@@ -1,0 +1,29 @@
+//! Keys of the store's own bookkeeping. They sort after every [`Key`](super::Key), and snapshots omit them.
+
+/// Prefix of all internal keys.
+pub(super) const PREFIX: &[u8] = b"z";
+/// Number of the last commit and count of all commits, see [`commits`](super::commits).
+pub(super) const COMMITS: &[u8] = b"zc";
+/// Prefix of the key ranges that wait for compaction. Followed by a commit number u64 and a position u32.
+pub(super) const DEAD_RANGES: &[u8] = b"zd";
+/// Prefix of the times at which blob files were first seen with garbage. Followed by the file number u64.
+pub(super) const GARBAGE_SINCE: &[u8] = b"zg";
+/// Prefix of the blob files that are indexed. Followed by the file number u64.
+pub(super) const INDEXED_FILES: &[u8] = b"zi";
+/// Present from a loss of fsynced writes until the node has caught up.
+pub(super) const LOST_SYNCED_WRITES: &[u8] = b"zs";
+
+/// Returns the key of an extent's [`Location`](super::location::Location). Preserves the order of keys, so it also maps
+/// the bounds of a range.
+pub(super) fn location(extent_key: &[u8]) -> Vec<u8> {
+    [PREFIX, extent_key].concat()
+}
+
+/// Returns the smallest key after all keys with one of the prefixes above.
+pub(super) fn end(prefix: &[u8]) -> Vec<u8> {
+    let mut end = prefix.to_vec();
+    if let Some(last) = end.last_mut() {
+        *last += 1;
+    }
+    end
+}
