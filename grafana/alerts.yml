@@ -70,6 +70,26 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} cannot write to its data directory"
+      - alert: KlammLostSyncedWrites
+        # The gauge returns to 0 when the node has recovered, but its disk remains suspect.
+        expr: max_over_time(kafka_log_store_lost_synced_writes[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} lost fsynced writes: check its disk and its log"
+      - alert: KlammWriteStalls
+        # The gauge covers a single stall that does not end.
+        expr: rate(kafka_log_store_write_stall_seconds_total[5m]) > 0.25 or kafka_log_store_write_stalled > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "writes on {{ $labels.instance }} keep waiting for flushes or compactions"
+      - alert: KlammGarbageNotReclaimed
+        # Twice the bound that the store keeps: 20 % of the live data plus 32 MB.
+        expr: kafka_log_store_garbage_bytes > 2 * (0.2 * kafka_log_store_live_bytes + 32 * 1024 * 1024)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has not reclaimed {{ $value | humanize1024 }}B of deleted data"
       - alert: KafkaConsumerGroupLag
         expr: sum by (consumergroup, topic) (kafka_consumergroup_lag) > 10000
         for: 10m

@@ -19,6 +19,7 @@ use crate::metrics::{Sheet, table};
 use crate::quorum::RoleName;
 use crate::quota::{QuotaKind, Quotas};
 use crate::replication::manager::FollowerState;
+use crate::storage::Usage;
 
 /// Results of the requests that a scrape makes.
 struct Collected {
@@ -55,6 +56,8 @@ fn write(shared: &Shared, collected: &Collected) -> String {
     put_followers(&sheet, &admin.replicas.followers());
     put_logs(&sheet, &admin.logs.all());
     put_cleaner(&sheet, &admin.logs);
+    let store = admin.logs.store();
+    put_store(&sheet, &store.usage(), store.has_lost_synced_writes());
     put_quotas(&sheet, &admin.quotas, now_ms);
     admin.put_coordinators(&sheet, now_ms);
     if let Some(groups) = &collected.groups {
@@ -242,4 +245,54 @@ fn put_cleaner(sheet: &Sheet, logs: &LogManager) {
     let directory = logs.store().directory().display().to_string();
     sheet.put(&table::CLEANER_UNCLEANABLE_PARTITIONS, &[&directory], cleaner.uncleanable_partitions);
     sheet.put(&table::CLEANER_UNCLEANABLE_BYTES, &[&directory], cleaner.uncleanable_bytes);
+}
+
+/// Reports the disk use and the write stalls of the store.
+fn put_store(sheet: &Sheet, usage: &Usage, has_lost_synced_writes: bool) {
+    for (metric, bytes) in [
+        (&table::STORE_LIVE_BYTES, usage.live_bytes),
+        (&table::STORE_GARBAGE_BYTES, usage.garbage_bytes),
+        (&table::STORE_UNFLUSHED_BYTES, usage.unflushed_bytes),
+        (&table::STORE_REWRITTEN_BYTES_TOTAL, usage.rewritten_bytes),
+    ] {
+        sheet.put(metric, &[], i64::try_from(bytes).unwrap_or(i64::MAX));
+    }
+    sheet.put_f64(&table::STORE_WRITE_STALL_SECONDS_TOTAL, &[], usage.write_stall.as_secs_f64());
+    sheet.put(&table::STORE_WRITE_STALLED, &[], usage.is_write_stalled.into());
+    sheet.put(&table::STORE_LOST_SYNCED_WRITES, &[], has_lost_synced_writes.into());
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn the_usage_of_the_store_is_reported() {
+        let usage = Usage {
+            live_bytes: 5_000_000_000,
+            garbage_bytes: 20,
+            unflushed_bytes: 30,
+            rewritten_bytes: 40,
+            write_stall: Duration::from_millis(1_500),
+            is_write_stalled: true,
+        };
+        let sheet = Sheet::new();
+        put_store(&sheet, &usage, false);
+        let text = sheet.render();
+        let values: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("kafka_log_store_")).collect();
+        assert_eq!(
+            values,
+            [
+                "garbage_bytes 20",
+                "live_bytes 5000000000",
+                "lost_synced_writes 0",
+                "rewritten_bytes_total 40",
+                "unflushed_bytes 30",
+                "write_stall_seconds_total 1.5",
+                "write_stalled 1",
+            ]
+        );
+    }
 }

@@ -170,6 +170,13 @@ metrics! {
     Gauge CLEANER_MAX_COMPACTION_DELAY_SECS = "kafka_log_logcleaner_max_compaction_delay_secs" [], "Seconds by which compaction is behind max.compaction.lag.ms.";
     Gauge CLEANER_DEAD_THREAD_COUNT = "kafka_log_logcleaner_deadthreadcount" [], "Failed compaction threads: always 0, as each compaction is a separate task.";
     Gauge OFFLINE_LOG_DIRECTORY_COUNT = "kafka_log_logmanager_offlinelogdirectorycount" [], "Data directories that cannot be written.";
+    Gauge STORE_LIVE_BYTES = "kafka_log_store_live_bytes" [], "Bytes of the store's tables and of the live records in its blob files.";
+    Gauge STORE_GARBAGE_BYTES = "kafka_log_store_garbage_bytes" [], "Bytes of deleted records that are still in blob files, counted once their keys are compacted.";
+    Gauge STORE_UNFLUSHED_BYTES = "kafka_log_store_unflushed_bytes" [], "Bytes in memtables, which a start after a crash replays from the WAL.";
+    Counter STORE_REWRITTEN_BYTES_TOTAL = "kafka_log_store_rewritten_bytes_total" [], "Bytes of live data that were rewritten to reclaim disk space.";
+    Counter STORE_WRITE_STALL_SECONDS_TOTAL = "kafka_log_store_write_stall_seconds_total" [], "Seconds that writes waited for flushes or compactions.";
+    Gauge STORE_WRITE_STALLED = "kafka_log_store_write_stalled" [], "1 while writes wait for a flush or a compaction.";
+    Gauge STORE_LOST_SYNCED_WRITES = "kafka_log_store_lost_synced_writes" [], "1 from a start that found fsynced writes missing, until the node has recovered from the loss.";
 
     Gauge TRANSACTION_PARTITIONS = "kafka_server_transaction_coordinator_metrics_num_partitions" ["state"], "Partitions of __transaction_state that this broker coordinates.";
     Gauge TRANSACTION_LOAD_TIME_AVG = "kafka_server_transaction_coordinator_metrics_partition_load_time_avg" [], "Average time to load a partition of __transaction_state in the last minute, in milliseconds; absent if none was loaded.";
