@@ -113,6 +113,8 @@ fn a_stopped_directory_opens_with_batches_of_all_sizes() {
         check_billing(connection, "cut");
     });
     check_append(&mut connect(broker.bootstrap()), "size-16000", 40);
+    let properties = fs::read_to_string(fixture.path().join("meta.properties")).expect("meta.properties");
+    assert!(properties.contains("klamm.format=3\n"), "an older klamm must not open it: {properties}");
 }
 
 /// Runs `klamm topics --list` as a SCRAM user; `None` if it fails.

@@ -4,6 +4,7 @@
 //! `data/format-1.txt` lists the records that the test does not compute.
 
 mod format_2;
+mod format_2_crashes;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -353,7 +354,7 @@ fn a_data_directory_of_format_1_opens_with_all_data() {
     assert!(upgraded.status.success(), "{upgraded:?}");
     assert!(broker.terminate().success());
     let properties = fs::read_to_string(directory.join("meta.properties")).expect("meta.properties");
-    assert!(properties.contains("klamm.format=2\n"), "an older klamm must not open it: {properties}");
+    assert!(properties.contains("klamm.format=3\n"), "an older klamm must not open it: {properties}");
     assert!(properties.contains("cluster.id=SsH7R-UiSWmpBJqHbP6Ltg\n"), "{properties}");
     broker.restart();
     check(broker.bootstrap(), &examples);
