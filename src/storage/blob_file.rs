@@ -168,7 +168,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("the disk works");
         let store = store_path(directory.path());
         let rocks = Rocks::open(directory.path(), true, None).expect("a database");
-        let sizes = [600, 70_000, 600, 600, 3_000, 9_000];
+        let sizes = [1_100, 70_000, 1_100, 1_100, 3_000, 9_000];
         let entry =
             |number: u8| (vec![b'g'; 1 + 60 * usize::from(number)], vec![number; sizes[usize::from(number)]]);
         let mut batch = Batch::default();

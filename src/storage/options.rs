@@ -15,8 +15,8 @@ const MEMTABLE_BYTES: usize = 24 << 20;
 pub(super) const MEMTABLES: u8 = 3;
 /// Size of all WAL files that are in use at a time.
 pub(super) const WAL_BYTES_MAX: u64 = MEMTABLES as u64 * MEMTABLE_BYTES as u64;
-/// Smaller values stay in the tables: a blob record and its reference would add more than a tenth to their size.
-const MIN_BLOB_BYTES: u64 = 512;
+/// Smaller values stay in the tables: a blob record and its reference take 70 bytes, and each read a system call.
+const MIN_BLOB_BYTES: u64 = 1 << 10;
 /// A blob file is rewritten as a whole, so its size bounds the free space that reclaiming needs.
 const BLOB_FILE_BYTES: u64 = 32 << 20;
 /// Starts writeback while a flush runs, so that its fsync has little left to do.
@@ -56,7 +56,6 @@ pub(super) fn on_disk(verifies_wals: bool) -> Result<Options, rocksdb::Error> {
     // RocksDB's garbage collection selects files by age. `reclaim` selects them by their garbage.
     options.set_enable_blob_gc(false);
     options.set_bytes_per_sync(BYTES_PER_SYNC);
-    options.set_max_bytes_for_level_base(BASE_LEVEL_BYTES);
     let files = Descriptors::now().store as usize - index_descriptors();
     options.set_max_open_files(i32::try_from(files).unwrap_or(i32::MAX));
     // Each shard would round its part of the limit up.
@@ -87,6 +86,7 @@ fn common(verifies_wals: bool) -> Result<Options, rocksdb::Error> {
     options.set_max_write_buffer_number(MEMTABLES.into());
     options.set_compression_type(DBCompressionType::None);
     options.set_target_file_size_base(TABLE_BYTES);
+    options.set_max_bytes_for_level_base(BASE_LEVEL_BYTES);
     options.set_max_compaction_bytes(COMPACTION_BYTES_MAX);
     options.set_level_zero_file_num_compaction_trigger(L0_FILES_BEFORE_COMPACTION);
     options.set_level_zero_slowdown_writes_trigger(L0_FILES_BEFORE_SLOWDOWN);

@@ -26,6 +26,7 @@ pub(super) type RawIterator<'a> = DBRawIterator<'a>;
 
 /// Longest wait of a maintenance write for flushes, so that it progresses under any load.
 const YIELD_STEPS: u32 = 25;
+const YIELD_BYTES_MIN: usize = 64 << 10;
 const YIELD_STEP: Duration = Duration::from_millis(2);
 
 /// Open RocksDB database.
@@ -265,7 +266,7 @@ impl Rocks {
 
     /// Writes a batch that `prepare` derives from current values, without a concurrent change to them. It reads while
     /// others write, and runs again under the write lock if an extent was rewritten meanwhile, or unless it
-    /// `reads_only_extents`. Yields to other writes while flushes are behind.
+    /// `reads_only_extents`. A large batch yields to other writes while flushes are behind.
     pub(super) fn update(
         &self,
         reads_only_extents: bool,
@@ -278,7 +279,9 @@ impl Rocks {
             return Ok(());
         }
         let is_behind = |_: &u32| self.number("rocksdb.num-immutable-mem-table") + 1 >= MEMTABLES.into();
-        (0..YIELD_STEPS).take_while(is_behind).for_each(|_| std::thread::sleep(YIELD_STEP));
+        if batch.bytes() >= YIELD_BYTES_MIN {
+            (0..YIELD_STEPS).take_while(is_behind).for_each(|_| std::thread::sleep(YIELD_STEP));
+        }
         let mut acknowledged = self.acknowledged.lock();
         if !reads_only_extents || self.rewrites() != rewrites {
             batch = prepare()?;

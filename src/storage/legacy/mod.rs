@@ -7,7 +7,7 @@
 //! If format 2's own recovery was interrupted, or listed a blob file twice, RocksDB's garbage accounting is wrong and
 //! compaction could delete live files. Then the whole database is moved, and its contents are copied to a new one.
 //!
-//! Nothing is deleted. Every step can be repeated, so the next start completes an interrupted recovery.
+//! No data is deleted. Every step can be repeated, so the next start completes an interrupted recovery.
 
 mod encoding;
 mod log_file;
@@ -46,6 +46,8 @@ const MOVED: &str = "MOVED";
 /// Files of format 2's recovery: the blob files that it was adding, and the name of its new MANIFEST.
 const ADOPTING: &str = "ADOPTING";
 const NEXT: &str = "CURRENT.next";
+/// File in which format 2 cached the positions of recent extents.
+const PLACES: &str = "PLACES";
 /// Size of the batches in which a database is copied.
 const COPY_BYTES: usize = 2 << 20;
 
@@ -57,7 +59,13 @@ pub(super) fn is_pending(directory: &Path) -> bool {
 /// Recovers a locked directory if it has an earlier format and was not shut down cleanly.
 pub(super) fn recover(directory: &Path, properties: &MetaProperties) -> Result<(), StorageError> {
     let failed = |error| file_error(directory, &error);
-    if !is_pending(directory) && !is_crashed(directory).map_err(failed)? {
+    if !is_pending(directory) && directory::has_current_format(directory).map_err(failed)? {
+        return Ok(());
+    }
+    let is_crashed = is_pending(directory) || is_crashed(directory).map_err(failed)?;
+    // Only a cache, which the blob index replaces.
+    let _ = fs::remove_file(store_path(directory).join(PLACES));
+    if !is_crashed {
         return Ok(());
     }
     tracing::info!("recovering a data directory of an earlier format after a crash");
@@ -84,7 +92,7 @@ pub(super) fn recover(directory: &Path, properties: &MetaProperties) -> Result<(
 
 fn is_crashed(directory: &Path) -> io::Result<bool> {
     let store = store_path(directory);
-    if directory::has_current_format(directory)? || !store.join(manifest::CURRENT).exists() {
+    if !store.join(manifest::CURRENT).exists() {
         return Ok(false);
     }
     let manifest = Manifest::read(&store)?;

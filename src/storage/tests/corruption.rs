@@ -27,7 +27,7 @@ fn killed() -> BTreeMap<String, Vec<u8>> {
     ops.put(&Key::BootId, b"this one".to_vec());
     store.commit_blocking(ops, Durability::Disk).unwrap();
     for offset in [0, 5] {
-        append(&store, ONE, offset, 600, 1);
+        append(&store, ONE, offset, 2_000, 1);
         store.shared.database.rocks().unwrap().flush().unwrap();
     }
     append(&store, ONE, 10, 40, 2);

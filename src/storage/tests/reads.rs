@@ -43,7 +43,8 @@ fn play(directory: &Path) {
         let key = |at: usize| Key::Extent { partition, base_offset: 5 * i64::try_from(at).unwrap() };
         let at = random.random_range(0..=log.len());
         // Few sizes, so that other records of the same size often take the place of removed ones.
-        let (bytes, filler) = ([100, 600, 9_000, 9_000, 70_000][random.random_range(0..5)], random.random());
+        let (bytes, filler) =
+            ([100, 2_000, 9_000, 9_000, 70_000][random.random_range(0..5)], random.random());
         let mut ops = Ops::new();
         match random.random_range(0..40) {
             0..2 => {

@@ -95,9 +95,9 @@ fn small_files_are_merged_with_values_of_every_family() {
     let key = |number: u8| Key::Group { offsets_partition: 0, group: format!("g{}", number % 8) };
     for number in 0..40 {
         let mut ops = Ops::new();
-        ops.put(&key(number), vec![number; 1_000]);
+        ops.put(&key(number), vec![number; 2_000]);
         store.commit_blocking(ops, Durability::Process).unwrap();
-        append(&store, STAYS, 5 * i64::from(number), 1_000, number);
+        append(&store, STAYS, 5 * i64::from(number), 2_000, number);
         rocks.flush().unwrap();
     }
     let before = extents(&store, STAYS, 0);
@@ -105,7 +105,7 @@ fn small_files_are_merged_with_values_of_every_family() {
     assert!(rocks.blob_files().unwrap().len() < 10);
     assert_eq!(extents(&store, STAYS, 0), before);
     for number in 32..40 {
-        assert_eq!(store.get(&key(number)).unwrap().unwrap(), vec![number; 1_000]);
+        assert_eq!(store.get(&key(number)).unwrap().unwrap(), vec![number; 2_000]);
     }
 }
 
