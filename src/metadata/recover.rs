@@ -49,6 +49,8 @@ pub struct Report {
     behind: Vec<String>,
     /// Partitions without a replica on this node, which restart empty.
     empty: Vec<String>,
+    /// True if the store has lost fsynced writes, and the node has not caught up since.
+    lost_writes: bool,
 }
 
 impl Recovery {
@@ -77,6 +79,7 @@ impl Recovery {
             node_id: local.id,
             cluster_id: log.cluster_id().to_owned(),
             others: voters.filter(|id| *id != local.id).collect(),
+            lost_writes: durable_state.lost_writes,
             ..Report::default()
         };
         let image = without_other_nodes(loader.image(), local, &mut report)
@@ -172,11 +175,17 @@ fn change(topic_id: Uuid, partition_id: i32, local: ReplicaKey) -> PartitionChan
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { node_id, cluster_id, others, in_sync, behind, empty } = self;
+        let Self { node_id, cluster_id, others, in_sync, behind, empty, lost_writes } = self;
         let others: Vec<String> = others.iter().map(ToString::to_string).collect();
         writeln!(f, "Node {node_id} of cluster {cluster_id}; the other nodes: {}.", others.join(", "))?;
         writeln!(f, "As a cluster of its own it is the only controller, broker and replica:")?;
         writeln!(f, "- {in_sync} partition(s) are complete, as far as this node knows;")?;
+        if *lost_writes {
+            writeln!(
+                f,
+                "- this node has lost its latest writes to disk damage: prefer a node that has not;"
+            )?;
+        }
         if !behind.is_empty() {
             let (count, names) = (behind.len(), ShortList(behind));
             writeln!(

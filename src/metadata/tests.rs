@@ -295,6 +295,25 @@ async fn a_restart_of_the_machine_after_a_clean_shutdown_loses_no_records() {
 }
 
 #[tokio::test]
+async fn the_only_voter_starts_by_itself_after_a_loss_of_fsynced_writes() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Node::start(directory.path()).await;
+    let topic = node.create("t", 1).await;
+    let store = node.logs.store().clone();
+    node.stop().await;
+    store.set_lost_synced_writes();
+    store.close().unwrap();
+    drop(store);
+    let node = Node::start(directory.path()).await;
+    assert_eq!(node.metadata.registration().previous_broker_epoch, -1);
+    assert!(node.logs.get(topic, 0).unwrap().is_leader());
+    let store = node.logs.store().clone();
+    node.create("u", 1).await;
+    node.stop().await;
+    assert!(!store.has_lost_synced_writes());
+}
+
+#[tokio::test]
 async fn failed_writes_are_not_published() {
     let directory = tempfile::tempdir().unwrap();
     let node = Node::start(directory.path()).await;

@@ -148,14 +148,39 @@ fn log_problem(problem: VoterProblem) {
     }
 }
 
-/// Logs the unreachable voters while this node has no leader, and lasting problems of the voter set. Ends with the
-/// quorum.
+/// Logs what a node that has lost fsynced writes waits for.
+fn log_catching_up(core: &QuorumCore) {
+    let voters = core.awaited_voters();
+    let waits_for = match (voters.is_empty(), core.leader()) {
+        (false, _) => format!("a response of the voters {voters:?}"),
+        (true, Some(leader)) if leader != core.local().id => format!("the metadata log of leader {leader}"),
+        (true, _) => "the other voters to elect a leader".to_owned(),
+    };
+    let advice = "start the other voters; if no majority of intact voters is left, run `klamm recover` on an intact node";
+    tracing::warn!(
+        waits_for,
+        advice,
+        "fsynced writes were lost, not taking part in elections before catching up"
+    );
+}
+
+/// Logs the unreachable voters while this node has no leader, what it waits for after a loss of writes, and lasting
+/// problems of the voter set. Ends with the quorum.
 pub(super) async fn run(shared: Arc<Shared>) {
     let mut progress = shared.progress.subscribe();
     let clock = shared.clock.clone();
     let (mut warned_ms, mut problems) = (None, VoterProblems::default());
+    let mut catch_up_logged = None;
     loop {
         let now_ms = clock.steady_ms();
+        shared.with_core(|core| {
+            let awaited = core.awaited_voters();
+            let is_news = |(at_ms, logged): &(i64, _)| now_ms - at_ms >= WARN_EVERY_MS || *logged != awaited;
+            if core.is_catching_up() && catch_up_logged.as_ref().is_none_or(is_news) {
+                log_catching_up(core);
+                catch_up_logged = Some((now_ms, awaited));
+            }
+        });
         match shared.leaderless(now_ms) {
             Some(leaderless) => {
                 if warned_ms.is_none_or(|warned_ms| now_ms - warned_ms >= WARN_EVERY_MS) {

@@ -34,7 +34,8 @@ impl Disk {
     /// Reads the state that the core starts with. Blocks.
     pub(super) fn durable_state(&self) -> Result<DurableState, StorageError> {
         let election = read_election(&self.store)?;
-        let snapshots = self.files.list()?;
+        let lost_writes = self.store.has_lost_synced_writes();
+        let mut snapshots = self.files.list()?;
         let snapshot = match snapshots.last() {
             Some(id) => self.files.open(*id)?.contents()?.map(|contents| (*id, contents)),
             None => None,
@@ -51,17 +52,21 @@ impl Disk {
             Ok(())
         })?;
         if let Some((id, _)) = &snapshot
-            && (offsets.log_end < id.end_offset || epochs.last().is_some_and(|(epoch, _)| *epoch < id.epoch))
+            && (offsets.log_end < id.end_offset
+                || epochs.last().is_some_and(|(epoch, _)| *epoch < id.epoch)
+                || (lost_writes && diverges_from(&epochs, *id)))
         {
-            // The process ended after it fetched the snapshot, and before it reset the log. Records of older epochs
-            // behind the snapshot's end were never committed.
+            // The process ended after it fetched the snapshot and before it reset the log, or the store has lost
+            // writes. Records of other epochs behind the snapshot's end were never committed.
             self.restart_log_at(id.end_offset)?;
+            self.files.delete_before(id.end_offset)?;
+            snapshots = vec![*id];
             offsets = self.log.offsets();
             epochs.clear();
             control.clear();
         }
         let log = LogView { start: offsets.log_start, end: offsets.log_end, epochs, snapshots };
-        Ok(DurableState { election, log, snapshot, control })
+        Ok(DurableState { election, log, snapshot, control, lost_writes })
     }
 
     /// Queues a batch of this leader. `extra` goes into the same write.
@@ -149,6 +154,11 @@ impl Disk {
     fn sync(&self) -> Result<(), StorageError> {
         self.store.commit_blocking(Ops::new(), Durability::Disk)
     }
+}
+
+/// True if a log with these epochs has another record at the end of the snapshot than the snapshot covers.
+fn diverges_from(epochs: &[(LeaderEpoch, Offset)], id: SnapshotId) -> bool {
+    epochs.iter().rfind(|(_, start)| *start < id.end_offset).is_some_and(|(epoch, _)| *epoch != id.epoch)
 }
 
 /// Returns the id and directory id of this node.

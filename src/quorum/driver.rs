@@ -10,15 +10,14 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tracing::{debug, error, info};
-use uuid::Uuid;
 
+use super::core::catch_up::epoch_request;
 use super::core::message::{
-    Action, Destination, Event, FetchRequest, Fetched, FetchedSnapshot, Header, Leadership, NewRecords,
-    Progress, Request, Response, RoleName, Token,
+    Action, Destination, Event, Fetched, FetchedSnapshot, Header, Leadership, NewRecords, Progress, Request,
+    Response, RoleName, Token,
 };
 use super::core::{Config, QuorumCore};
 use super::disk::Disk;
-use super::election::ReplicaKey;
 use super::handle::{Answer, Shared, Work};
 use super::meters::Meters;
 use super::voters::Voters;
@@ -117,11 +116,17 @@ impl Executor {
 
     /// Waits for the next input. Pending writes are made durable before anything is awaited.
     async fn next_input(&mut self, queue: &mut mpsc::UnboundedReceiver<Work>) -> Input {
+        // The core is asked first: if the queue is empty afterwards, all actions up to that state are executed.
+        let has_caught_up = self.disk.store.has_lost_synced_writes()
+            && self.shared.with_core(|core| !core.is_catching_up()) == Some(true);
         if let Ok(work) = queue.try_recv() {
             return Input::Work(work);
         }
         if let Err(problem) = self.write_pending().await {
             return Input::Flushed(0, Err(problem));
+        }
+        if has_caught_up && let Err(problem) = self.end_catch_up().await {
+            return Input::Flushed(0, Err(problem.into()));
         }
         let (clock, deadline) = (self.disk.clock.clone(), self.shared.deadline());
         tokio::select! {
@@ -204,6 +209,19 @@ impl Executor {
         if !self.pending.is_empty() {
             let pending = std::mem::take(&mut self.pending);
             self.disk.store.commit(pending, Durability::Disk).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores that the loss of fsynced writes no longer keeps this node out of elections.
+    async fn end_catch_up(&mut self) -> Result<(), StorageError> {
+        self.disk.store.clear_lost_synced_writes().await?;
+        if self.shared.with_core(|core| core.is_only_voter()) == Some(true) {
+            error!(
+                "fsynced writes were lost, and no other voter has a copy; the latest metadata changes may be gone"
+            );
+        } else if self.config.can_vote {
+            info!("caught up with the metadata log after the loss of fsynced writes");
         }
         Ok(())
     }
@@ -384,16 +402,7 @@ impl Executor {
             let named = voter.endpoints.iter().find(|endpoint| endpoint.listener == self.config.listener);
             let Some(endpoint) = named.or(voter.endpoints.first()) else { continue };
             let (peer, call) = (self.peer(&endpoint.host, endpoint.port, false), self.call(FIND_LEADER_MS));
-            let request = FetchRequest {
-                epoch: 0,
-                replica: ReplicaKey { id: -1, directory_id: Uuid::nil() },
-                offset: 0,
-                last_epoch: 0,
-                high_watermark: Offset::MAX,
-                bytes_max: 0,
-                wait_max_ms: 0,
-            };
-            if let Ok(Response::Fetch(header, _)) = call.send(&peer, Request::Fetch(request)).await
+            if let Ok(Response::Fetch(header, _)) = call.send(&peer, epoch_request()).await
                 && let Header { epoch, leader: Some(leader), endpoints, .. } = header
                 && leader != local
                 && !endpoints.is_empty()

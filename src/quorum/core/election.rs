@@ -140,7 +140,12 @@ impl QuorumCore {
             return Response::Vote(self.header(Some(ErrorCode::InvalidVoterKey)), false);
         }
         let up_to_date = (*last_epoch, *end_offset) >= (self.log.last_epoch(), self.log.end);
-        let granted = self.grants(*candidate, up_to_date, *pre_vote);
+        let granted = if self.is_catching_up() {
+            // The log of this node proves nothing, whether it is shorter or longer than the candidate's.
+            self.is_only_other_voter(*candidate) && self.grants(*candidate, true, *pre_vote)
+        } else {
+            self.grants(*candidate, up_to_date, *pre_vote)
+        };
         if granted && !pre_vote {
             self.vote_for(*candidate);
         }

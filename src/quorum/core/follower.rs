@@ -17,7 +17,7 @@ impl QuorumCore {
     pub(super) fn fetch_request(&self) -> Request {
         Request::Fetch(FetchRequest {
             epoch: self.epoch,
-            replica: self.config.local.key,
+            replica: self.fetching_key(),
             offset: self.log.end,
             last_epoch: self.log.last_epoch(),
             high_watermark: self.high_watermark.unwrap_or(-1),
@@ -61,10 +61,14 @@ impl QuorumCore {
         if self.installing {
             return i64::MAX;
         }
-        let Some(leader) = self.leader_destination() else { return self.fetch_from_bootstrap() };
-        if self.connections.timed_out(leader.id, self.now_ms)
-            || self.connections.backing_off(leader.id, self.now_ms).is_some()
-        {
+        let leader = self.leader_destination();
+        let is_late =
+            leader.as_ref().is_some_and(|leader| self.connections.timed_out(leader.id, self.now_ms));
+        if let Some(until_ms) = self.ask_for_epochs() {
+            return until_ms;
+        }
+        let Some(leader) = leader else { return self.fetch_from_bootstrap() };
+        if is_late || self.connections.backing_off(leader.id, self.now_ms).is_some() {
             return self.fetch_from_bootstrap();
         }
         if let Some(until_ms) = self.connections.any_waiting(self.now_ms) {
@@ -146,6 +150,9 @@ impl QuorumCore {
         }
         let taken = match fetched.progress {
             Progress::Records(batches) => {
+                if batches.is_empty() && fetched.high_watermark.is_some_and(|offset| offset <= self.log.end) {
+                    self.reached_leader();
+                }
                 let taken = self.replicate(batches);
                 if let Some(offset) = fetched.high_watermark {
                     self.commit(offset.min(self.log.end));

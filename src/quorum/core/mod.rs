@@ -7,10 +7,14 @@
 //! - [`message`]: events, actions, requests and responses; `role`: roles of a node and their state;
 //! - `election`: votes and transitions between roles; `leader`: state of the replicas, and fetches;
 //! - `follower`: replication from the leader; [`membership`]: changes of the voters (KIP-853);
-//! - `poll`: timeouts and retries; `connections`: requests in flight; [`history`]: metadata of the log.
+//! - `poll`: timeouts and retries; `connections`: requests in flight; [`history`]: metadata of the log;
+//! - [`catch_up`]: start of a node that has lost fsynced writes.
 
 #[cfg(test)]
 pub(crate) mod canonical;
+pub mod catch_up;
+#[cfg(test)]
+mod catch_up_tests;
 mod connections;
 mod election;
 mod follower;
@@ -27,6 +31,7 @@ mod tests;
 #[cfg(test)]
 mod world;
 
+use catch_up::CatchUp;
 use connections::Connections;
 use history::{LogView, Membership};
 use message::{
@@ -121,6 +126,8 @@ pub struct DurableState {
     pub snapshot: Option<(SnapshotId, SnapshotContents)>,
     /// Control records of the log behind that snapshot.
     pub control: Vec<(Offset, ControlRecord)>,
+    /// True if the store has lost fsynced writes, so that all of this may be an earlier state.
+    pub lost_writes: bool,
 }
 
 impl DurableState {
@@ -151,6 +158,8 @@ pub struct QuorumCore {
     /// True while a snapshot replaces the log on disk. Nothing is fetched meanwhile: the old log end is no longer
     /// valid, and the new one is not yet.
     installing: bool,
+    /// Set until a node that has lost writes has caught up.
+    catch_up: Option<CatchUp>,
     stopping: bool,
     reported: Option<Leadership>,
     wake_at_ms: Option<i64>,
@@ -185,7 +194,7 @@ impl QuorumCore {
     /// Starts from the state on disk. The only voter becomes leader at once, in a new epoch, as its own vote is the
     /// majority.
     pub fn start(config: Config, durable_state: DurableState, now_ms: i64) -> (Self, Vec<Action>) {
-        let DurableState { election, log, snapshot, control } = durable_state;
+        let DurableState { election, log, snapshot, control, lost_writes } = durable_state;
         let mut membership = match &config.initial_voters {
             InitialVoters::Formatted(voters) => Membership::formatted(voters.clone()),
             InitialVoters::Fixed(voters) => Membership::fixed(voters.clone()),
@@ -209,11 +218,13 @@ impl QuorumCore {
             connections,
             waiting: Vec::new(),
             installing: false,
+            catch_up: None,
             stopping: false,
             reported: None,
             wake_at_ms: None,
             actions: Vec::new(),
         };
+        core.catch_up = (lost_writes && core.config.can_vote && !core.is_only_voter()).then(CatchUp::default);
         core.restore_role(&election);
         if core.is_only_voter() {
             // Everything in the log of the only voter is committed.
@@ -245,7 +256,10 @@ impl QuorumCore {
                 preferred: Vec::new(),
                 election_at_ms: self.election_deadline(),
             })
-        } else if election.voted.is_some_and(|voted| voted.accepts(local)) && self.is_voter() {
+        } else if election.voted.is_some_and(|voted| voted.accepts(local))
+            && self.is_voter()
+            && !self.is_catching_up()
+        {
             Role::Candidate(role::Candidate {
                 tally: Tally::with_own_vote(self.membership.voters(), local.id),
                 election_at_ms: self.election_deadline(),
@@ -345,7 +359,10 @@ impl QuorumCore {
             Ok(Response::Vote(header, granted)) => self.vote_answered(node, &header, granted),
             Ok(Response::Begin(header)) => self.handle_header(&header).unwrap_or(header.error.is_none()),
             Ok(Response::End(header)) => self.end_answered(node, &header),
-            Ok(Response::Fetch(header, fetched)) => self.fetch_answered(&header, fetched),
+            Ok(Response::Fetch(header, fetched)) => {
+                self.epoch_told(node, &header);
+                self.fetch_answered(&header, fetched)
+            }
             Ok(Response::FetchSnapshot(header, fetched)) => self.fetch_snapshot_answered(&header, fetched),
             Ok(Response::AddVoter(outcome)) => self.own_change_answered(&outcome, ErrorCode::DuplicateVoter),
             Ok(Response::RemoveVoter(outcome)) => {

@@ -14,6 +14,10 @@ impl QuorumCore {
     /// Does what is due in the present role, and computes the next deadline.
     pub(super) fn poll(&mut self) {
         self.expire_fetches();
+        if self.is_catching_up() && self.is_only_voter() {
+            // The fetched records have removed all other voters.
+            self.catch_up = None;
+        }
         for _ in 0..TRANSITIONS_MAX {
             let wake_at_ms = match &self.role {
                 Role::Unattached(role) => {
@@ -47,13 +51,16 @@ impl QuorumCore {
     }
 
     fn poll_unattached(&mut self, election_at_ms: Option<i64>) -> Option<i64> {
-        let is_voter = self.is_voter();
-        match election_at_ms.filter(|_| is_voter && !self.stopping) {
+        let may_stand = self.is_voter() && !self.is_catching_up() && !self.stopping;
+        match election_at_ms.filter(|_| may_stand) {
             Some(at_ms) if at_ms <= self.now_ms => {
                 self.become_prospective();
                 None
             }
-            at_ms => Some(self.fetch_from_bootstrap().min(at_ms.unwrap_or(i64::MAX))),
+            at_ms => {
+                let next_ms = self.ask_for_epochs().unwrap_or_else(|| self.fetch_from_bootstrap());
+                Some(next_ms.min(at_ms.unwrap_or(i64::MAX)))
+            }
         }
     }
 
@@ -114,6 +121,9 @@ impl QuorumCore {
     fn poll_follower(&mut self) -> Option<i64> {
         if self.stopping {
             return Some(i64::MAX);
+        }
+        if self.is_catching_up() {
+            return Some(self.fetch_next());
         }
         if self.is_voter() { self.poll_voting_follower() } else { Some(self.poll_observer()) }
     }

@@ -38,6 +38,8 @@ pub(super) struct Disk {
     pub(super) start: Offset,
     pub(super) batches: Vec<Batch>,
     pub(super) snapshots: BTreeMap<SnapshotId, (SnapshotContents, Vec<String>)>,
+    /// True after the loss of fsynced writes, until the node has caught up.
+    pub(super) lost_writes: bool,
     download: Vec<u8>,
 }
 
@@ -59,7 +61,13 @@ impl Disk {
         let behind = snapshot.as_ref().map_or(0, |(id, _)| id.end_offset);
         let control = self.batches.iter().flat_map(|batch| batch.control.clone());
         let control = control.filter(|(offset, _)| *offset >= behind).collect();
-        DurableState { election: self.election.clone(), log, snapshot, control }
+        DurableState {
+            election: self.election.clone(),
+            log,
+            snapshot,
+            control,
+            lost_writes: self.lost_writes,
+        }
     }
 
     /// Values of all records before an offset.
@@ -156,6 +164,12 @@ impl World {
         if let Some(node) = self.nodes.get_mut(&id) {
             node.core = None;
         }
+    }
+
+    /// Kills a node, and sets its disk back to an earlier state.
+    pub(super) fn damage(&mut self, id: NodeId, earlier: Disk) {
+        let node = self.nodes.get_mut(&id).expect("it is there");
+        (node.core, node.disk, node.committed) = (None, Disk { lost_writes: true, ..earlier }, 0);
     }
 
     pub(super) fn core(&self, id: NodeId) -> &QuorumCore {
@@ -266,6 +280,9 @@ impl World {
         for action in actions {
             self.trace.push(format!("{id}: {}", super::script::show_action(&action)));
             self.do_one(id, action);
+        }
+        if let Some(Node { core: Some(core), disk, .. }) = self.nodes.get_mut(&id) {
+            disk.lost_writes &= core.is_catching_up();
         }
     }
 

@@ -168,9 +168,8 @@ impl Quorum {
         if node.leadership.role == RoleName::Leader {
             let synced = |key: ReplicaKey| {
                 let other = self.nodes.get(&key.id).filter(|other| key.accepts(other.key()));
-                let lost =
-                    || self.lost.iter().rev().find(|(other, _)| key.accepts(*other)).map(|(_, kept)| kept);
-                other.map(|other| other.disk.synced()).or_else(lost)
+                let lost = self.lost.iter().filter(|(other, _)| key.accepts(*other)).map(|(_, kept)| kept);
+                other.map(|other| other.disk.synced()).into_iter().chain(lost).collect()
             };
             let voters = kept.voters().unwrap_or(&self.bootstrap);
             History::may_commit(kept, voters, node.leadership.epoch, end, synced)?;

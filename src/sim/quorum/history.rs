@@ -144,13 +144,13 @@ impl History {
         voters: &Voters,
         epoch: LeaderEpoch,
         end: Offset,
-        synced: impl Fn(ReplicaKey) -> Option<&'a DiskState>,
+        synced: impl Fn(ReplicaKey) -> Vec<&'a DiskState>,
     ) -> Result<(), Violation> {
         let chain = kept.log.chain(end);
         let has = |voter: &ReplicaKey| {
-            synced(*voter).is_some_and(|other| {
-                other.log.start() >= end || (chain.is_some() && other.log.chain(end) == chain)
-            })
+            synced(*voter)
+                .iter()
+                .any(|other| other.log.start() >= end || (chain.is_some() && other.log.chain(end) == chain))
         };
         let (count, of) = (voters.keys().filter(has).count(), voters.0.len());
         if count * 2 <= of {

@@ -40,10 +40,12 @@ pub(in crate::sim) enum Mutant {
     PreVoteChangesEpoch,
     /// A follower truncates committed records.
     TruncatesCommitted,
+    /// A voter that has lost fsynced writes takes part as if nothing had happened.
+    DamagedVoterVotes,
 }
 
 impl Mutant {
-    pub(in crate::sim) const ALL: [Self; 16] = [
+    pub(in crate::sim) const ALL: [Self; 17] = [
         Self::NoTruncation,
         Self::VoteIgnoresLog,
         Self::FetchBeforeSync,
@@ -60,6 +62,7 @@ impl Mutant {
         Self::CandidateGrants,
         Self::PreVoteChangesEpoch,
         Self::TruncatesCommitted,
+        Self::DamagedVoterVotes,
     ];
 }
 

@@ -54,6 +54,8 @@ pub(in crate::sim) struct Node {
     pub(in crate::sim) directory_id: Uuid,
     pub(in crate::sim) port: u16,
     pub(in crate::sim) disk: Disk<DiskState>,
+    /// True after the loss of fsynced writes, until the node has caught up.
+    pub(super) lost_writes: bool,
     /// `None` while the node is down.
     pub(in crate::sim) core: Option<QuorumCore>,
     /// Number of the process; messages for a former one are dropped.
@@ -193,6 +195,7 @@ impl Quorum {
             directory_id: directory(id, 0),
             port: 1,
             disk: Disk::new(DiskState::default()),
+            lost_writes: false,
             core: None,
             life: 0,
             leadership: no_leadership(),
@@ -314,6 +317,16 @@ impl Quorum {
             node.directory_id = directory(id, node.life);
         }
         trace.note(now_ms, format_args!("n{id} is wiped"));
+    }
+
+    /// Sets the disk of a node that is down back to an earlier state, like a flipped bit in the WAL.
+    pub(super) fn damage(&mut self, id: NodeId, earlier: DiskState, trace: &mut Trace) {
+        let now_ms = self.now_ms();
+        let Some(node) = self.nodes.get_mut(&id).filter(|node| node.core.is_none()) else { return };
+        let lost = std::mem::replace(&mut node.disk, Disk::new(earlier));
+        self.lost.push((node.key(), lost.synced().clone()));
+        node.lost_writes = true;
+        trace.note(now_ms, format_args!("n{id} goes back to {:?}", Outline(node)));
     }
 
     /// Sends a request of an administrator or the controller. The response is an [`Answered`] with this token.

@@ -42,6 +42,8 @@ struct Plan {
     voter_changes: u64,
     wipes: u64,
     resignations: u64,
+    /// Losses of fsynced writes, on one node at a time.
+    damages: u64,
 }
 
 impl Plan {
@@ -68,6 +70,7 @@ impl Plan {
             voter_changes: of(&[0, 0, 4, 15]),
             wipes: of(&[0, 0, 2]),
             resignations: of(&[0, 0, 1]),
+            damages: 0,
         };
         let settings = Settings {
             crash_in_step: per_million(of(&[0, 100, 2_000, 10_000])),
@@ -79,7 +82,9 @@ impl Plan {
             mutant: None,
         };
         let plan = if settings.fixed { Self { voter_changes: 0, wipes: 0, ..plan } } else { plan };
-        (plan, settings)
+        // A damaged node relies on the voter set that it has kept, and on other voters.
+        let is_stable = plan.voter_changes == 0 && plan.wipes == 0 && plan.voters > 1;
+        (Self { damages: if is_stable { of(&[0, 3, 8]) } else { 0 }, ..plan }, settings)
     }
 }
 
@@ -99,7 +104,7 @@ impl World for QuorumRun {
         }
         trace.note(0, format_args!("{plan:?} {settings:?}"));
         let quorum = Quorum::new(settings, plan.nodes, plan.voters, random.split());
-        let mut run = Run { plan, quorum, random, steps: 0, values: 0, next_ms: 0 };
+        let mut run = Run { plan, quorum, random, steps: 0, values: 0, next_ms: 0, earlier: None };
         for id in 1..=plan.nodes {
             run.quorum.start(id, trace)?;
         }
@@ -129,6 +134,8 @@ struct Run {
     steps: u64,
     values: u64,
     next_ms: i64,
+    /// Node that is damaged next, with the state to which its disk goes back.
+    earlier: Option<(NodeId, DiskState)>,
 }
 
 impl Run {
@@ -167,9 +174,10 @@ impl Run {
         let Some(id) = self.random.pick(&ids).copied() else { return Ok(()) };
         let now_ms = self.quorum.now_ms();
         // Appends, restarts and the end of a network partition are always possible.
-        let mut choice = self
-            .random
-            .below(20 + crashes + cuts + freezes + snapshots + voter_changes + wipes + resignations);
+        let damages = self.plan.damages;
+        let mut choice = self.random.below(
+            20 + crashes + cuts + freezes + snapshots + voter_changes + wipes + resignations + damages,
+        );
         let mut is = |share: u64| {
             let chosen = choice < share;
             choice = choice.wrapping_sub(share);
@@ -203,6 +211,8 @@ impl Run {
         } else if is(wipes) {
             self.wipe(id, trace);
             Ok(())
+        } else if is(damages) {
+            self.damage(id, trace)
         } else {
             self.resign(id, trace)
         }
@@ -283,6 +293,20 @@ impl Run {
             self.quorum.crash(id, trace);
             self.quorum.wipe(id, trace);
         }
+    }
+
+    /// Notes the state of a disk; the next call restarts its node with that state, unless another one is damaged.
+    fn damage(&mut self, id: NodeId, trace: &mut Trace) -> Result<(), Violation> {
+        let Some((damaged, earlier)) = self.earlier.take() else {
+            self.earlier = self.quorum.nodes.get(&id).map(|node| (id, node.disk.synced().clone()));
+            return Ok(());
+        };
+        if self.quorum.nodes.values().any(|node| node.lost_writes && node.id != damaged) {
+            return Ok(());
+        }
+        self.quorum.crash(damaged, trace);
+        self.quorum.damage(damaged, earlier, trace);
+        self.quorum.start(damaged, trace)
     }
 
     fn resign(&mut self, id: NodeId, trace: &mut Trace) -> Result<(), Violation> {
@@ -370,7 +394,7 @@ impl Run {
         let committed = self.quorum.history.committed();
         committed > before
             && self.quorum.leader().is_some()
-            && self.quorum.nodes.values().all(|node| node.committed >= committed)
+            && self.quorum.nodes.values().all(|node| node.committed >= committed && !node.lost_writes)
     }
 
     fn stuck(&self, before: Offset, change: Option<Change>) -> Violation {

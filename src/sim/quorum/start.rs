@@ -1,5 +1,6 @@
 //! Start of a node from its disk.
 
+use super::mutants::Mutant;
 use super::nodes::{LISTENER, Node, Settings, directory};
 use crate::quorum::Voters;
 use crate::quorum::core::history::LogView;
@@ -42,7 +43,13 @@ pub(super) fn core(
         snapshots: kept.snapshots.iter().map(|snapshot| snapshot.id).collect(),
     };
     let newest = kept.first_snapshot().map(|snapshot| (snapshot.id, snapshot.contents.clone()));
-    let durable_state =
-        DurableState { election: kept.election.clone(), log, snapshot: newest, control: kept.control() };
+    let lost_writes = node.lost_writes && settings.mutant != Some(Mutant::DamagedVoterVotes);
+    let durable_state = DurableState {
+        election: kept.election.clone(),
+        log,
+        snapshot: newest,
+        control: kept.control(),
+        lost_writes,
+    };
     QuorumCore::start(config, durable_state, now_ms)
 }

@@ -1,7 +1,7 @@
 //! Event loop of the simulation.
 
 use super::mutants::Mutant;
-use super::nodes::{Planned, Quorum, Requester};
+use super::nodes::{Node, Planned, Quorum, Requester};
 use crate::quorum::ElectionState;
 use crate::quorum::core::QuorumCore;
 use crate::quorum::core::message::{Action, Event, Leadership, Request, RequestError, RoleName};
@@ -133,6 +133,13 @@ impl Quorum {
         if crash_at == Some(count) {
             self.crash(id, trace);
             return Ok(());
+        }
+        let has_caught_up =
+            |node: &Node| node.lost_writes && node.core.as_ref().is_some_and(|core| !core.is_catching_up());
+        if self.nodes.get(&id).is_some_and(has_caught_up)
+            && let Some(node) = self.nodes.get_mut(&id)
+        {
+            node.lost_writes = false;
         }
         self.plan_tick(id);
         let done = self.done;

@@ -115,8 +115,8 @@ pub(super) const LARGE: &[Scope] = &[
     with(TWO_LEADERS, Budget { appends: 2, ticks: 2, give_ups: 1, ..NOTHING }),
 ];
 
-/// Search that detects an injected bug.
-pub(super) fn of(mutant: Mutant) -> Scope {
+/// Search that detects an injected bug; `None` if that takes a fault which only the random runs have.
+pub(super) fn of(mutant: Mutant) -> Option<Scope> {
     let scope = match mutant {
         Mutant::NoTruncation | Mutant::TruncatesCommitted => TWO_LEADERS,
         Mutant::VoteIgnoresLog => LAGGING_ELECTIONS,
@@ -133,8 +133,9 @@ pub(super) fn of(mutant: Mutant) -> Scope {
         Mutant::ObserverCounts => with(OBSERVED, Budget { appends: 1, ..NOTHING }),
         Mutant::ChangesVotersTwice => with(LED, Budget { removals: 2, ..NOTHING }),
         Mutant::PreVoteChangesEpoch => with(NEW, Budget { ticks: 1, ..NOTHING }),
+        Mutant::DamagedVoterVotes => return None,
     };
-    Scope { mutant: Some(mutant), ..scope }
+    Some(Scope { mutant: Some(mutant), ..scope })
 }
 
 const fn with(scope: Scope, budget: Budget) -> Scope {

@@ -36,7 +36,8 @@ fn no_schedule_of_a_small_quorum_violates_an_invariant() {
 fn the_search_detects_every_injected_bug() {
     let mut survivors = Vec::new();
     for mutant in Mutant::ALL {
-        let seen = explore(&of(mutant), Order::Short, STATES_MAX);
+        let Some(scope) = of(mutant) else { continue };
+        let seen = explore(&scope, Order::Short, STATES_MAX);
         let what = seen.violation.as_deref().and_then(|violation| violation.split(": ").next());
         eprintln!("mutant {mutant:?} of the quorum: {} after {seen}", what.unwrap_or("not detected"));
         if what.is_none() {
