@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::task::{Context, Poll, ready};
 
 use arc_swap::ArcSwap;
@@ -555,9 +555,11 @@ impl Partition {
     /// Compares a client's leader epoch with the current one. -1 is not compared.
     ///
     /// # Errors
-    /// `FENCED_LEADER_EPOCH` for an older epoch, `UNKNOWN_LEADER_EPOCH` for a newer one.
+    /// `FENCED_LEADER_EPOCH` for an older epoch, `UNKNOWN_LEADER_EPOCH` for a newer one. `NOT_LEADER_OR_FOLLOWER`
+    /// while this node is elected but has not recovered: clients must not see the end of a shortened log.
     pub fn check_leader_epoch(&self, current_leader_epoch: LeaderEpoch) -> Result<(), ErrorCode> {
-        compare_epochs(current_leader_epoch, self.leader_epoch())
+        compare_epochs(current_leader_epoch, self.leader_epoch())?;
+        if self.awaits_recovery() { Err(ErrorCode::NotLeaderOrFollower) } else { Ok(()) }
     }
 
     /// Returns the current leader epoch.

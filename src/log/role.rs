@@ -1,6 +1,7 @@
 //! Role of this node for a partition: leader, follower, member of the quorum, or none. Also the leader's
 //! handling of follower fetches.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -53,6 +54,8 @@ pub(super) struct Follower {
     partition_epoch: i32,
     /// High watermark of the leader's last response.
     pub(super) high_watermark: Offset,
+    /// Last fetch of each replica while this node is elected but has not recovered; empty otherwise.
+    refused: BTreeMap<NodeId, Option<ReplicaFetch>>,
 }
 
 /// Role of this node for a partition.
@@ -84,6 +87,14 @@ impl Role {
         match self {
             Self::Leader(leadership) => Some(leadership),
             Self::Follower(_) | Self::Quorum { .. } | Self::Offline => None,
+        }
+    }
+
+    /// Fetches of the replicas, if this node awaits its recovery.
+    fn refused(&self) -> Option<&BTreeMap<NodeId, Option<ReplicaFetch>>> {
+        match self {
+            Self::Follower(follower) => Some(&follower.refused).filter(|refused| !refused.is_empty()),
+            Self::Leader(_) | Self::Quorum { .. } | Self::Offline => None,
         }
     }
 
@@ -213,10 +224,43 @@ impl Partition {
         }
         let is_new = leader_epoch > inner.leader_epoch || !matches!(inner.role, Role::Follower(_));
         let high_watermark = inner.high_watermark;
-        inner.role = Role::Follower(Follower { leader, partition_epoch, high_watermark });
+        inner.role =
+            Role::Follower(Follower { leader, partition_epoch, high_watermark, refused: BTreeMap::new() });
         inner.leader_epoch = inner.leader_epoch.max(leader_epoch);
         self.resign(&mut inner);
         is_new
+    }
+
+    /// Makes this node an elected leader that serves nobody yet, as its log may lack records. It starts no epoch in
+    /// the log, and keeps the fetches of these replicas for [`Self::refused_fetches`].
+    pub(crate) fn await_recovery(
+        &self,
+        leader_epoch: LeaderEpoch,
+        partition_epoch: i32,
+        replicas: &[NodeId],
+    ) {
+        let mut inner = self.inner.lock();
+        if inner.is_deleted || partition_epoch < inner.role.partition_epoch() {
+            return;
+        }
+        let known = inner.role.refused().filter(|_| leader_epoch == inner.leader_epoch);
+        let last = |id: &NodeId| known.and_then(|known| *known.get(id)?);
+        let refused = replicas.iter().map(|id| (*id, last(id))).collect();
+        let high_watermark = inner.high_watermark;
+        inner.role = Role::Follower(Follower { leader: None, partition_epoch, high_watermark, refused });
+        inner.leader_epoch = inner.leader_epoch.max(leader_epoch);
+        self.resign(&mut inner);
+    }
+
+    /// True between [`Self::await_recovery`] and the next role.
+    pub(super) fn awaits_recovery(&self) -> bool {
+        self.inner.lock().role.refused().is_some()
+    }
+
+    /// Returns the last fetch of each replica since [`Self::await_recovery`]. It tells where that replica's log ends.
+    pub(crate) fn refused_fetches(&self) -> Vec<ReplicaFetch> {
+        let inner = self.inner.lock();
+        inner.role.refused().into_iter().flat_map(BTreeMap::values).flatten().copied().collect()
     }
 
     /// Removes the role of this node, for a partition that it has no part in or a broker that stops.
@@ -329,6 +373,11 @@ impl Partition {
     ) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
         let mut inner = self.inner.lock();
         compare_epochs(fetch.current_leader_epoch, inner.leader_epoch)?;
+        if let Role::Follower(follower) = &mut inner.role
+            && let Some(last) = follower.refused.get_mut(&fetch.replica)
+        {
+            *last = Some(*fetch);
+        }
         let brokers = self.shared.brokers.load();
         let Inner { high_watermark, log_start, log_end, stored_end, .. } = *inner;
         let offset = fetch.offset;

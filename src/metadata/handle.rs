@@ -34,7 +34,7 @@ use crate::clock::Clock;
 use crate::config::cluster::Controllers;
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::error::{ApiError, ErrorCode, StorageError};
-use crate::log::LogManager;
+use crate::log::{LogManager, Partition};
 use crate::quorum::message::{self, UpgradeRequest};
 use crate::quorum::{Quorum, QuorumEvent, QuorumOptions, local_key};
 use crate::storage::Store;
@@ -199,6 +199,11 @@ impl Metadata {
             counters: Counters::default(),
         });
         let boot = BootState::open(&options.store).await?;
+        let is_replica = |log: &Arc<Partition>| log.topic_id() != CLUSTER_METADATA_TOPIC_ID;
+        if !boot.kept_everything() && options.logs.all().iter().any(is_replica) {
+            let effect = "other replicas take over; records that no other replica has may be lost";
+            tracing::warn!(effect, "unclean shutdown, the latest writes may be missing");
+        }
         let (quorum, events) = open_quorum(&options).await?;
         let mut random = StdRng::seed_from_u64(options.seed);
         let node = Node {

@@ -163,7 +163,9 @@ impl Publisher {
     /// Assigns the role of a replica.
     fn assign(&self, log: &Partition, partition: &PartitionImage) {
         let PartitionImage { leader, leader_epoch, partition_epoch, .. } = *partition;
-        if leader == self.node_id {
+        if partition.awaits_recovery(self.node_id) {
+            log.await_recovery(leader_epoch, partition_epoch, &partition.replicas);
+        } else if leader == self.node_id {
             let (replicas, isr) = (partition.replicas.clone(), partition.isr.clone());
             let (adding, offline) = (partition.adding_replicas.clone(), partition.lost().collect());
             let node_id = self.node_id;

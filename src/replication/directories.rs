@@ -75,8 +75,10 @@ impl LocalDisk {
             broker.is_some_and(|broker| directory == LOST || broker.has_online_directory(directory))
         };
         // A replica on a new disk is empty. It follows the leader once there is one. Before that it must not be
-        // reported, as it could be elected, and the other replicas would truncate their records.
-        let is_empty = ![MIGRATING, UNASSIGNED, LOST].contains(&known);
+        // reported, as it could be elected, and the other replicas would truncate their records. An
+        // eligible leader replica has caught up since the broker registered with that disk.
+        let is_empty =
+            ![MIGRATING, UNASSIGNED, LOST].contains(&known) && !partition.elr.contains(&self.node_id);
         if is_empty && partition.leader == NO_LEADER && others().any(may_have_records) {
             DirectoryCheck::Defer
         } else {
@@ -360,6 +362,11 @@ mod tests {
         }
         let leaderless = |directories| image(&[1, 2], NO_LEADER, &[3], directories);
         assert_eq!(verdict(true, &leaderless(at(GONE))), DirectoryCheck::Defer, "the others may come back");
+        let waiting = leaderless(at(GONE));
+        let mut caught_up = waiting.topics.by_id(TOPIC).unwrap().partition(0).unwrap().clone();
+        caught_up.elr = vec![3];
+        let local = LocalDisk { node_id: 3, directory: disk(3), accepts_records: true };
+        assert_eq!(local.check(&waiting, &caught_up), here, "it has every committed record");
         assert_eq!(verdict(true, &leaderless(at(LOST))), here, "the disk was only full");
         assert_eq!(verdict(true, &leaderless([GONE; 3])), here, "no replica has records");
     }

@@ -13,6 +13,7 @@ use uuid::Uuid;
 use super::directories::Directories;
 use super::fetcher::{Environment, Fetcher};
 use super::isr;
+use super::recovery_task::RecoveryTask;
 use super::replica_throttle::{ReplicationQuota, Windows, is_listed};
 use crate::client::security::PeerSecurity;
 use crate::client::{Address, ControllerChannel};
@@ -47,6 +48,7 @@ pub struct ReplicaManager {
     /// Limit of what this broker sends to throttled replicas.
     sent: ReplicationQuota,
     directories: Directories,
+    recoveries: RecoveryTask,
     state: Mutex<State>,
 }
 
@@ -120,14 +122,17 @@ impl ReplicaManager {
             listener,
             sent: ReplicationQuota::new(windows),
             directories,
+            recoveries: RecoveryTask::new(node_id),
             state: Mutex::default(),
         })
     }
 
-    /// Sends ISR changes to the controller. Ends when the replicas are stopped.
+    /// Sends ISR changes and the results of recoveries to the controller. Ends when the replicas are stopped.
     pub async fn run_isr_changes(self: Arc<Self>, channel: Arc<ControllerChannel>) {
         let stopping = self.environment.stopping.clone();
-        stopping.run_until_cancelled(isr::run(Arc::clone(&self.environment), channel)).await;
+        let changes = Box::pin(isr::run(Arc::clone(&self.environment), Arc::clone(&channel)));
+        let recoveries = Box::pin(self.recoveries.run(&self.environment, &channel));
+        stopping.run_until_cancelled(futures_util::future::join(changes, recoveries)).await;
     }
 
     /// Reports the directories of the replicas to the controller. Ends when the replicas are stopped.
@@ -294,5 +299,6 @@ impl ReplicaListener for ReplicaManager {
         }
         drop(state);
         self.directories.update(image, topics);
+        self.recoveries.update(image, topics, self.environment.clock.steady_ms());
     }
 }

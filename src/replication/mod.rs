@@ -3,12 +3,13 @@
 //! State machines without clock, network and disk:
 //! - [`lifecycle`]: registration, heartbeats and controlled shutdown of this broker;
 //! - [`follower`]: replication of one partition;
+//! - [`recovery`]: choice of the longest log when the elected leader may lack records;
 //! - [`session`]: fetch sessions (KIP-227).
 //!
 //! Tasks around them:
 //! - [`registration`]: sends what the lifecycle requests;
 //! - [`manager`]: assigns the logs of this broker to the leaders in the metadata image, each with a `fetcher`;
-//! - `isr`: sends ISR changes to the controller;
+//! - `isr`: sends ISR changes to the controller, and `recovery_task` the results of recoveries;
 //! - `directories`: reports the directory of each replica to the controller, and replicas that cannot be written;
 //! - [`replica_throttle`]: limits the rate of throttled replicas.
 
@@ -23,6 +24,10 @@ pub mod lifecycle;
 pub mod manager;
 #[cfg(test)]
 mod manager_tests;
+pub mod recovery;
+mod recovery_task;
+#[cfg(test)]
+mod recovery_tests;
 pub mod registration;
 pub mod replica_throttle;
 pub mod session;

@@ -39,8 +39,7 @@ pub fn register(context: &mut Context<'_>, registration: &Registration) -> Decis
     if same_life.is_none() {
         let last = registration.previous_broker_epoch;
         let kept = registration.kept_everything || existing.is_some_and(|broker| broker.epoch == last);
-        let elr = image.feature(super::features::ELR_VERSION) > 0;
-        let event = if elr && !kept { BrokerEvent::LostRecords(id) } else { BrokerEvent::Failed(id) };
+        let event = if kept { BrokerEvent::Failed(id) } else { BrokerEvent::LostRecords(id) };
         let goes_on = |partition: &PartitionImage| registration.kept_everything && partition.replicas == [id];
         records.extend(leaders::updates(context, event, goes_on));
     }

@@ -72,6 +72,8 @@ fn update(
         BrokerEvent::LostRecords(gone) => {
             target.isr.retain(|id| *id != gone);
             target.unclean_shutdown = Some(gone);
+            // Without ELR the last replica stays in the ISR, and is elected again.
+            target.recovering |= !rules.elr && target.isr.is_empty() && partition.replicas.len() > 1;
         }
         BrokerEvent::Returned(_) => {}
     }

@@ -4,7 +4,8 @@
 //! - Replicas in the ISR have all committed records and can lead; if the ISR is empty, the eligible replicas can.
 //! - A replica that leaves an ISR below the minimum size becomes eligible, unless it may have lost records.
 //! - If there is none left, the last leader can be elected again; others only if unclean elections are allowed. In
-//!   both cases the new leader has to recover, and is the only member of the ISR.
+//!   both cases the new leader has to recover, and is the only member of the ISR. It compares its log with those of
+//!   the other replicas first, and hands the partition over if one of them is longer.
 
 use std::collections::BTreeMap;
 

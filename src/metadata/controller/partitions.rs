@@ -11,6 +11,9 @@ use crate::types::NodeId;
 
 /// Changes the ISR of partitions; each one succeeds or fails alone. It may complete a reassignment, which can move
 /// the leadership from the sender to another broker. The result is NEW_LEADER_ELECTED then.
+///
+/// A recovering leader can hand the partition over to a replica with a longer log, by an ISR of that replica alone.
+/// Apache Kafka refuses such a request.
 pub fn alter(
     context: &Context<'_>,
     broker_id: NodeId,
@@ -45,6 +48,9 @@ fn alter_one(
     target.election = rules.election();
     target.isr = change.isr.iter().map(|(id, _)| *id).collect();
     target.recovering = change.recovering;
+    if is_handover(partition, change) {
+        target.unclean_shutdown = Some(broker_id);
+    }
     let record = record_of(image, topic, change.partition, target, &rules);
     let mut altered = partition.clone();
     if let Some(record) = &record {
@@ -52,6 +58,13 @@ fn alter_one(
     }
     let PartitionImage { leader, leader_epoch, isr, recovering, partition_epoch, .. } = altered;
     Ok((AlteredPartition { leader, leader_epoch, isr, recovering, partition_epoch }, record))
+}
+
+/// True if a recovering leader names its successor.
+fn is_handover(partition: &PartitionImage, change: &IsrChange) -> bool {
+    partition.recovering
+        && !change.recovering
+        && matches!(change.isr.as_slice(), [(successor, _)] if *successor != partition.leader)
 }
 
 /// `ReplicationControlManager.validateAlterPartitionData`.
@@ -77,8 +90,12 @@ fn check(
     let isr: Vec<NodeId> = change.isr.iter().map(|(id, _)| *id).collect();
     let repeated = isr.iter().enumerate().any(|(at, id)| isr[..at].contains(id));
     let foreign = isr.iter().any(|id| !partition.replicas.contains(id));
-    if repeated || foreign || !isr.contains(&partition.leader) {
+    let is_handover = is_handover(partition, change);
+    if repeated || foreign || !(isr.contains(&partition.leader) || is_handover) {
         return Err(ErrorCode::InvalidRequest);
+    }
+    if is_handover && !isr.iter().all(|id| image.can_lead(partition, *id)) {
+        return Err(ErrorCode::IneligibleReplica);
     }
     if change.recovering && (isr.len() > 1 || !partition.recovering) {
         return Err(ErrorCode::InvalidRequest);

@@ -122,6 +122,13 @@ impl PartitionImage {
         replicas.filter(|(_, directory)| **directory == LOST).map(|(id, _)| *id)
     }
 
+    /// True if the broker is the leader, but must not serve before it has compared its log with those of the other
+    /// replicas.
+    pub(crate) fn awaits_recovery(&self, id: NodeId) -> bool {
+        let may_have_records = |other: &NodeId| *other != id && !self.adding_replicas.contains(other);
+        self.leader == id && self.recovering && self.replicas.iter().any(may_have_records)
+    }
+
     /// True during a reassignment.
     pub fn is_reassigning(&self) -> bool {
         !self.removing_replicas.is_empty() || !self.adding_replicas.is_empty()

@@ -14,9 +14,10 @@ use crate::log::{
     BrokerStatus, Brokers, FollowerFetch, IsrAccepted, IsrOutcome, IsrProposal, LeaderAssignment,
     LeaderContext, Leadership, ReplicaFetch, SimulatedProducers,
 };
-use crate::metadata::image::{Image, PartitionImage};
+use crate::metadata::image::{Image, NO_LEADER, PartitionImage};
 use crate::replication::follower::{FetchFrom, Fetched, Follower, LogChange};
 use crate::replication::lifecycle::{Lifecycle, LifecycleSettings};
+use crate::replication::recovery::Recoveries;
 use crate::sim::disk::Disk;
 use crate::sim::runner::Violation;
 use crate::types::{LeaderEpoch, NodeId, Offset};
@@ -78,6 +79,8 @@ pub(super) struct Replica {
     pub(super) waiting: Vec<Waiting>,
     /// ISR change in flight, with its timeout.
     pub(super) proposal: Option<(IsrProposal, i64)>,
+    /// Last fetch of each follower that was refused in this leader epoch, as this replica does not lead.
+    pub(super) refused: Vec<ReplicaFetch>,
 }
 
 /// Response to a fetch of a follower.
@@ -98,6 +101,7 @@ pub(super) struct Broker {
     pub(super) image: Image,
     pub(super) brokers: Brokers,
     pub(super) replicas: Vec<Replica>,
+    pub(super) recoveries: Recoveries,
     pub(super) frozen_until_ms: i64,
     /// End of a long absence; the broker is not started before.
     pub(super) away_until_ms: i64,
@@ -131,6 +135,7 @@ impl Replica {
             leader_high_watermark: 0,
             waiting: Vec::new(),
             proposal: None,
+            refused: Vec::new(),
         }
     }
 
@@ -138,6 +143,7 @@ impl Replica {
     pub(super) fn restart(&mut self) {
         self.role = Role::Offline;
         self.waiting.clear();
+        self.refused.clear();
         self.proposal = None;
         self.high_watermark = self.disk.live().high_watermark;
         self.leader_high_watermark = 0;
@@ -178,6 +184,8 @@ impl Replica {
         if partition_epoch < self.partition_epoch() {
             return Vec::new();
         }
+        self.refused.retain(|fetch| fetch.current_leader_epoch == leader_epoch);
+        let leader = if partition.awaits_recovery(node_id) { NO_LEADER } else { leader };
         if leader == node_id {
             let previous = match std::mem::replace(&mut self.role, Role::Offline) {
                 Role::Leader(leadership) => Some(leadership),
@@ -329,7 +337,11 @@ impl Replica {
             return refused(ErrorCode::UnknownLeaderEpoch);
         }
         let store = self.disk.live();
-        let Role::Leader(leadership) = &mut self.role else { return refused(ErrorCode::NotLeaderOrFollower) };
+        let Role::Leader(leadership) = &mut self.role else {
+            self.refused.retain(|other| other.replica != fetch.replica);
+            self.refused.push(*fetch);
+            return refused(ErrorCode::NotLeaderOrFollower);
+        };
         if !leadership.has_follower(fetch.replica) {
             return refused(ErrorCode::UnknownLeaderEpoch);
         }

@@ -29,10 +29,12 @@ pub(in crate::sim) enum Mutant {
     ForgetsOlderBatches,
     /// A broker takes the roles of its former process before it is registered.
     ActsBeforeRegistration,
+    /// The last leader leads again without comparing its log with the others, like Apache Kafka.
+    SkipsRecovery,
 }
 
 impl Mutant {
-    pub(in crate::sim) const ALL: [Self; 13] = [
+    pub(in crate::sim) const ALL: [Self; 14] = [
         Self::CommitsAlone,
         Self::JoinsTooEarly,
         Self::ForgetsJoining,
@@ -46,5 +48,6 @@ impl Mutant {
         Self::JudgesAtOnce,
         Self::ForgetsOlderBatches,
         Self::ActsBeforeRegistration,
+        Self::SkipsRecovery,
     ];
 }

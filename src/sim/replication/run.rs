@@ -6,6 +6,7 @@ pub(super) mod disks;
 mod faults;
 mod invariants;
 mod processes;
+mod recoveries;
 mod replicas;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ use super::producers;
 use crate::error::ErrorCode;
 use crate::log::{Brokers, IsrProposal, LeaderContext, ReplicaFetch};
 use crate::metadata::image::{Image, PartitionImage};
+use crate::replication::recovery::Recoveries;
 use crate::sim::network::{LinkQuality, Network};
 use crate::sim::random::Random;
 use crate::sim::runner::{Counts, Violation, World};
@@ -65,6 +67,8 @@ struct Plan {
     absences: u64,
     /// Kills of all brokers at once.
     blackouts: u64,
+    /// Kills of all brokers, after which one has lost its latest writes.
+    damages: u64,
     full_disks: u64,
     cuts: u64,
     freezes: u64,
@@ -84,6 +88,7 @@ impl Plan {
         // After a kill the controller treats the disk as lost, and then does not know which replicas are complete.
         let power_losses = if min_isr >= 2 { of(&[0, 2, 6]) } else { 0 };
         let mut kills = |choices: &[u64]| if power_losses == 0 { of(choices) } else { 0 };
+        let damages = kills(&[0, 2, 6]);
         let (kills, absences, blackouts) = (kills(&[0, 1, 4]), kills(&[0, 1]), kills(&[0, 0, 1]));
         Self {
             brokers,
@@ -104,6 +109,7 @@ impl Plan {
             shutdowns: of(&[0, 1, 3]),
             absences,
             blackouts,
+            damages,
             full_disks: of(&[0, 0, 3]),
             cuts: of(&[0, 2, 8]),
             freezes: of(&[0, 1, 6]),
@@ -268,6 +274,8 @@ struct Run {
     /// Highest leader epoch that was checked, by partition.
     led: Vec<LeaderEpoch>,
     has_faults: bool,
+    /// True once a broker was damaged in this phase of faults.
+    has_damage: bool,
     /// True after an unclean election: a leader may lack records, so no invariant holds any more.
     unclean: bool,
 }
@@ -313,6 +321,7 @@ impl Run {
             image: Image::empty(),
             brokers: Brokers::default(),
             replicas: (0..plan.partitions).map(Replica::new).collect(),
+            recoveries: Recoveries::new(id),
             frozen_until_ms: 0,
             away_until_ms: 0,
             // Registered when the topic was created, and complete since.
@@ -346,6 +355,7 @@ impl Run {
             counts: Counts::default(),
             led: vec![0; plan.partitions],
             has_faults: false,
+            has_damage: false,
             unclean: false,
         };
         run.controller.fail_over(now_ms);

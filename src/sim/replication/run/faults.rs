@@ -14,7 +14,7 @@ use crate::types::{NodeId, Offset};
 
 impl Run {
     pub(super) fn inject_faults(&mut self, trace: &mut Trace) -> Result<(), Violation> {
-        self.has_faults = true;
+        (self.has_faults, self.has_damage) = (true, false);
         self.network.quality = self.plan.quality;
         let steps = self.counts.steps + 300 + self.random.below(2_000);
         trace.note(self.timeline.now_ms(), format_args!("faults start"));
@@ -35,11 +35,11 @@ impl Run {
     fn inject_fault(&mut self, trace: &mut Trace) {
         let plan = self.plan;
         let Plan { kills, power_losses, shutdowns, absences, blackouts, full_disks, .. } = plan;
-        let Plan { cuts, freezes, failovers, retentions, .. } = plan;
+        let Plan { cuts, freezes, failovers, retentions, damages, .. } = plan;
         let now_ms = self.timeline.now_ms();
         let mut ids: Vec<NodeId> = self.brokers.keys().copied().collect();
         let Some(id) = self.random.pick(&ids).copied() else { return };
-        let ends = kills + power_losses + shutdowns + absences + blackouts;
+        let ends = kills + power_losses + shutdowns + absences + blackouts + damages;
         let mut choice = self.random.below(14 + ends + full_disks + cuts + freezes + failovers + retentions);
         let mut is = |share: u64| {
             let chosen = choice < share;
@@ -67,6 +67,8 @@ impl Run {
             self.brokers.entry(id).and_modify(|broker| broker.away_until_ms = until_ms);
         } else if is(blackouts) {
             ids.into_iter().for_each(|id| self.stop(id, Stop::Killed, trace));
+        } else if is(damages) {
+            self.damage(id, trace);
         } else if is(full_disks) {
             let disk_space =
                 self.random.pick(&[DiskSpace::Plenty, DiskSpace::MetadataOnly, DiskSpace::None]).copied();

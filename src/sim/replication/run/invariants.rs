@@ -15,12 +15,15 @@ impl Run {
         if strange {
             return Err(format!("ValidControllerIsrAndElr: {registered:?}"));
         }
-        if registered.recovering && self.plan.power_losses > 0 {
+        // A last leader with a new disk is not elected again; that takes an administrator.
+        let has_no_candidate = isr.is_empty() && elr.is_empty();
+        if (registered.recovering || has_no_candidate) && self.plan.power_losses > 0 {
             self.unclean = true;
             return Ok(());
         }
         let history = &self.histories[partition];
-        for id in isr.iter().chain(elr) {
+        // A recovering leader serves nobody.
+        for id in isr.iter().chain(elr).filter(|_| !registered.recovering) {
             let Some(broker) = self.brokers.get(id) else { continue };
             let store = broker.replicas[partition].disk.live();
             if !broker.lost && !history.is_complete(store) {

@@ -6,6 +6,7 @@ use crate::log::Brokers;
 use crate::metadata::command::Heartbeat;
 use crate::metadata::image::Image;
 use crate::replication::lifecycle::{BrokerState, Communication};
+use crate::replication::recovery::Recoveries;
 use crate::sim::disk::Disk;
 use crate::sim::replication::broker::{Broker, Replica, Waiting, lifecycle};
 use crate::sim::replication::controller::BrokerRequest;
@@ -39,6 +40,7 @@ impl Run {
         broker.lifecycle = lifecycle(now_ms);
         broker.image = Image::empty();
         broker.brokers = Brokers::default();
+        broker.recoveries = Recoveries::new(id);
         broker.frozen_until_ms = 0;
         broker.planned_tick_ms = i64::MAX;
         broker.disk_space = DiskSpace::Plenty;
@@ -64,13 +66,15 @@ impl Run {
         };
         for replica in &mut broker.replicas {
             let before = replica.disk.live().log.end();
+            let digest = replica.disk.live().log.chain(before);
             match end {
                 Stop::Clean => replica.disk.sync(),
                 Stop::Killed => {}
                 Stop::PowerLost => replica.disk.crash(&mut self.random),
                 Stop::DiskReplaced => replica.disk = Disk::new(Store::default()),
             }
-            broker.lost |= replica.disk.live().log.end() < before;
+            // A lost truncation leaves other records, and possibly more of them.
+            broker.lost |= replica.disk.live().log.chain(before) != digest;
         }
         broker.disk += u32::from(end == Stop::DiskReplaced);
         self.counts.crashes += u64::from(end != Stop::Clean);
@@ -154,6 +158,9 @@ impl Run {
                     refused.extend(replica.assign(id, partition, &terms, self.rules.mutant));
                 }
             }
+        }
+        if let Some(topic) = new.filter(|_| broker.is_registered()) {
+            broker.recoveries.update(&broker.image, &[topic.id].into(), now_ms);
         }
         for (replica, history) in broker.replicas.iter_mut().zip(&mut self.histories) {
             replica.advance(&terms, self.rules.mutant, history)?;

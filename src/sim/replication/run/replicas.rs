@@ -68,6 +68,7 @@ impl Run {
         for (leader, request) in requests {
             self.send(id, leader, Planned::ListOffsets { leader, request });
         }
+        self.end_recoveries(id);
         let delay_ms = self.random.between(1, self.plan.follower_ms);
         self.timeline.after(delay_ms, Planned::FollowerTick { id, life });
         // Leaders check regularly for followers that have fallen behind.
