@@ -217,6 +217,16 @@ const FIRES: &[(&str, &[(&str, &str)])] = &[
         "KafkaOfflineLogDirectory",
         &[("kafka_log_logmanager_offlinelogdirectorycount{instance=\"a\"}", "1x30")],
     ),
+    ("KlammLostSyncedWrites", &[("kafka_log_store_lost_synced_writes{instance=\"a\"}", "1x30")]),
+    ("KlammWriteStalls", &[("kafka_log_store_write_stall_seconds_total{instance=\"a\"}", "0+30x30")]),
+    ("KlammWriteStalls", &[("kafka_log_store_write_stalled{instance=\"a\"}", "1x30")]),
+    (
+        "KlammGarbageNotReclaimed",
+        &[
+            ("kafka_log_store_garbage_bytes{instance=\"a\"}", "500000000x30"),
+            ("kafka_log_store_live_bytes{instance=\"a\"}", "1000000000x30"),
+        ],
+    ),
     (
         "KafkaConsumerGroupLag",
         &[
