@@ -24,6 +24,11 @@ const SIGKILL: i32 = 9;
 const EXIT_CODES: [i32; 2] = [1, 3];
 const NOT_REACHED: &str = "not reached";
 
+/// True for a call that changes a file or makes it durable.
+pub fn is_change(call: &str) -> bool {
+    CHANGES.split(',').any(|change| change == call)
+}
+
 /// Part of the life of a store.
 pub struct Phase {
     pub name: &'static str,
@@ -192,7 +197,7 @@ impl Phase {
         let mut points = Vec::new();
         for ((call, file), count) in self.trace(prepared) {
             let mut faults = vec![(call.as_str(), Some(Errno::Io), "EIO")];
-            if CHANGES.split(',').any(|change| change == call) {
+            if is_change(&call) {
                 faults
                     .extend([(call.as_str(), None, "kill"), (call.as_str(), Some(Errno::NoSpace), "ENOSPC")]);
             }

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::model::{GROUP, Model};
 use crate::node::{self, Node, SIZES, current_wal, fill, first, store_files};
-use crate::operations::{Phase, Run};
+use crate::operations::{Phase, Run, is_change};
 use crate::points::poll;
 use crate::regions;
 
@@ -52,6 +52,15 @@ fn is_appended(file: &str) -> bool {
     file.ends_with(".log") || file.ends_with("last-commit")
 }
 
+fn is_append(call: &str, file: &str) -> bool {
+    call == "write" && is_appended(file)
+}
+
+/// Thins out a long series of equal operations, one per record or block.
+fn is_spread(earlier: u32) -> bool {
+    earlier == 0 || earlier.is_power_of_two()
+}
+
 #[test]
 fn unsynced_appends() {
     let phase = Phase {
@@ -75,18 +84,35 @@ fn synced_appends() {
     sweep(&Phase { name: "synced append", act, expects: &[("sync", ".log")], covers, ..BASE }, node::stopped);
 }
 
-/// The second flush recycles the first WAL, so the last appends overwrite old records.
 #[test]
 fn flushes() {
     let act = |run: &mut Run| {
-        for _ in 0..2 {
-            append(run, "synced");
-            flush(run);
-        }
+        append(run, "synced");
+        flush(run);
         append(run, "plain");
     };
-    let expects = &[("sync", ".blob"), ("sync", ".sst"), ("write", "MANIFEST"), ("rename", ".log")];
-    sweep(&Phase { name: "flush", act, expects, per_core: 2 * WAITING, ..BASE }, node::stopped);
+    let expects = &[("sync", ".blob"), ("sync", ".sst"), ("write", "MANIFEST"), ("unlink", ".log")];
+    sweep(&Phase { name: "flush", act, expects, per_core: WAITING, ..BASE }, node::stopped);
+}
+
+/// No request waits for this flush, so only the store's own threads can notice that it fails.
+#[test]
+fn a_flush_by_age() {
+    let act = |run: &mut Run| {
+        let wal = current_wal(&run.node.data);
+        append(run, "plain");
+        run.wait_for("a flush", |data| current_wal(data) > wal);
+    };
+    let phase = Phase {
+        name: "flush by age",
+        act,
+        expects: &[("sync", ".blob"), ("write", "MANIFEST")],
+        covers: |call, file, _| !is_append(call, file),
+        sample: 4,
+        per_core: 3 * WAITING,
+        ..BASE
+    };
+    sweep(&phase, node::stopped);
 }
 
 /// Appends go on during this flush. Each point writes 27 MB, so of many equal operations only some are covered.
@@ -104,8 +130,7 @@ fn the_flush_of_a_full_memtable() {
         act,
         expects: &[("sync", ".blob"), ("write", "MANIFEST")],
         covers: |call, file, earlier| {
-            let is_append = is_appended(file) && call == "write";
-            if is_append { earlier == 28 } else { earlier == 0 || earlier == 12 }
+            if is_append(call, file) { earlier == 28 } else { earlier == 0 || earlier == 12 }
         },
         sample: 2,
         per_core: 2,
@@ -151,7 +176,7 @@ fn compaction() {
         name: "compaction",
         act,
         expects: &[("unlink", ".sst")],
-        covers: |_, file, _| !is_appended(file),
+        covers: |call, file, _| !is_append(call, file),
         per_core: WAITING,
         ..BASE
     };
@@ -214,30 +239,6 @@ fn reclamation_by_a_rewrite() {
     sweep(&phase, |scratch| with_a_blob_file(scratch, "gone", 6, true));
 }
 
-/// After a deletion the last writes are flushed by age, and the recycled WAL files are overwritten.
-#[test]
-fn reclamation_of_the_wal() {
-    let act = |run: &mut Run| {
-        append(run, "cut");
-        flush(run);
-        run.wait_for("short WAL files", |data| {
-            let bytes = |file: &String| fs::metadata(data.join("store").join(file)).map(|found| found.len());
-            store_files(data, ".log").iter().all(|file| bytes(file).is_ok_and(|bytes| bytes < 4_000))
-        });
-    };
-    let phase = Phase {
-        name: "WAL overwrite",
-        act,
-        expects: &[("rename", ".log"), ("truncate", ".log")],
-        // The other files are those of any flush.
-        covers: |_, file, _| is_appended(file),
-        sample: 4,
-        per_core: 2 * WAITING,
-        ..BASE
-    };
-    sweep(&phase, node::stopped);
-}
-
 #[test]
 fn shutdown() {
     let act = |run: &mut Run| {
@@ -293,27 +294,48 @@ fn fixture(scratch: &Path, name: &str, groups: &[&str], offsets: i64) -> Node {
     node
 }
 
+/// A migration opens RocksDB several times, and reads and writes each record. Of its reads and its replay only some are
+/// covered.
+const MIGRATION: Phase = Phase {
+    covers: |call, file, earlier| is_change(call) && !is_append(call, file) || is_spread(earlier),
+    ..START
+};
+
+/// Each point of these fixtures reads 25 MB. They are covered where they differ from the smaller ones: in the quarantine
+/// and in the files that records are copied to.
+const LARGE_MIGRATION: Phase = Phase {
+    covers: |call, file, earlier| {
+        let is_moved = file.contains("quarantine");
+        let is_copy =
+            is_change(call) && [".blob", ".sst", ".log"].iter().any(|suffix| file.ends_with(suffix));
+        is_moved && is_change(call)
+            || (is_moved || is_copy || file.contains("MANIFEST")) && is_spread(earlier)
+    },
+    sample: 2,
+    ..START
+};
+
 const GROUPS: [&str; 3] = ["classic-group", "new-group", "manual"];
 
 #[test]
 fn migration_of_format_1() {
-    sweep(&Phase { name: "format 1", ..START }, |scratch| fixture(scratch, "format-1", &GROUPS, 1692));
+    sweep(&Phase { name: "format 1", ..MIGRATION }, |scratch| fixture(scratch, "format-1", &GROUPS, 1692));
 }
 
 #[test]
 fn migration_of_format_2_with_an_unfinished_blob_file() {
-    let phase = Phase { name: "format 2, unflushed", sample: 12, ..START };
+    let phase = Phase { name: "format 2, unflushed", sample: 12, ..MIGRATION };
     sweep(&phase, |scratch| fixture(scratch, "format-2-unflushed", &[], 60));
 }
 
 #[test]
 fn migration_of_format_2_killed_in_a_flush() {
-    let phase = Phase { name: "format 2, killed in a flush", sample: 2, ..START };
+    let phase = Phase { name: "format 2, killed in a flush", ..LARGE_MIGRATION };
     sweep(&phase, |scratch| fixture(scratch, "format-2-killed-in-flush", &[], 869));
 }
 
 #[test]
 fn migration_of_format_2_that_its_own_version_cannot_open() {
-    let phase = Phase { name: "format 2, unopenable", sample: 2, ..START };
+    let phase = Phase { name: "format 2, unopenable", ..LARGE_MIGRATION };
     sweep(&phase, |scratch| fixture(scratch, "format-2-unopenable", &[], 869));
 }

@@ -95,7 +95,7 @@ impl Regions<'_> {
             .fold(0, |number, byte| number << 7 | usize::from(byte & 0x7f))
     }
 
-    /// Start and payload of each physical record of a WAL or MANIFEST, without what is left of a recycled file.
+    /// Start and payload of each physical record of a WAL or MANIFEST.
     fn log_records(&self) -> Vec<(usize, Range<usize>)> {
         let number: String = self.file.chars().filter(char::is_ascii_digit).collect();
         let (mut records, mut at) = (Vec::new(), 0);
