@@ -34,7 +34,8 @@ impl OfflineLog {
         };
         // `Store::open` would create a store in an empty directory.
         let owner = Store::owner(data)?.ok_or_else(nothing)?;
-        let store = Store::open(data, &StoreOptions { node_id: owner.node_id, cluster_id: None })?;
+        let options = StoreOptions { node_id: owner.node_id, cluster_id: None };
+        let store = Store::open_without_threads(data, &options, None)?;
         let logs = LogManager::open(store.clone(), Clock::system(), LogSettings::default())?;
         let log = logs.get(CLUSTER_METADATA_TOPIC_ID, 0).ok_or_else(nothing)?;
         let files = SnapshotFiles::of(store.directory());

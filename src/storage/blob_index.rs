@@ -2,14 +2,16 @@
 //!
 //! RocksDB copies a value twice on its way to a socket. With the [`Location`]s that the [`indexer`](super::indexer)
 //! stores, a fetch uses sendfile instead. Every access compares the header and key of the blob record with the index
-//! entry. An extent that this process did not flush, or that has left the page cache, is also verified against its
-//! checksum before it is sent. On any mismatch the read falls back to RocksDB, which reports the damage.
+//! entry. An extent is also verified against its checksum before it is sent, unless that was just done, or this
+//! process flushed it within the last minute and has not seen its file leave the page cache. On any mismatch the read
+//! falls back to RocksDB, which reports the damage.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -29,7 +31,9 @@ const ENTRIES_MAX: usize = 32 << 10;
 /// Entries that one lookup in RocksDB caches, by count and by the size of their extents.
 const LOOKAHEAD_ENTRIES: usize = 128;
 const LOOKAHEAD_BYTES: u64 = 8 << 20;
-/// Time for which a loaded extent is assumed to stay in the page cache, on file systems that cannot tell.
+/// Time for which a loaded extent, and a flushed file, are assumed to stay in the page cache. Later the kernel may have
+/// read them from disk again, unverified.
+const FLUSHED_FOR: Duration = Duration::from_mins(1);
 const LOADED_FOR: Duration = Duration::from_secs(5);
 /// Number and size of the read buffers that are kept for reuse.
 const BUFFERS_MAX: usize = 16;
@@ -41,15 +45,28 @@ pub(super) type Wanted = (PartitionId, Offset, usize);
 #[derive(Debug)]
 pub(super) struct BlobIndex {
     directory: PathBuf,
-    /// Files above this number were flushed by this process.
-    last_old_file: u64,
+    /// Files up to this number are not trusted: an earlier process flushed them, or one has left the page cache.
+    last_old_file: AtomicU64,
     cache: Mutex<Cache>,
     /// Open files, including those that responses still use.
-    files: Mutex<HashMap<u64, Arc<File>>>,
+    files: Mutex<HashMap<u64, OpenFile>>,
     files_max: usize,
     /// True if the file system can tell whether a read would block. tmpfs, overlayfs and FUSE cannot.
     has_nowait: OnceLock<bool>,
     buffers: Arc<Buffers>,
+}
+
+#[derive(Clone, Debug)]
+struct OpenFile {
+    file: Arc<File>,
+    /// Time from which on its extents have to be verified.
+    trusted_until: Instant,
+}
+
+impl OpenFile {
+    fn is_unused(&self) -> bool {
+        Arc::strong_count(&self.file) == 1
+    }
 }
 
 #[derive(Debug, Default)]
@@ -95,6 +112,10 @@ impl Span {
 }
 
 impl Entry {
+    fn is_loaded(&self) -> bool {
+        self.loaded.is_some_and(|loaded| loaded.elapsed() < LOADED_FOR)
+    }
+
     fn key(&self) -> Vec<u8> {
         Key::Extent { partition: self.partition, base_offset: self.base_offset }.encode()
     }
@@ -111,7 +132,7 @@ impl BlobIndex {
     pub(super) fn new(directory: &Path, last_old_file: u64) -> Self {
         Self {
             directory: directory.to_owned(),
-            last_old_file,
+            last_old_file: last_old_file.into(),
             cache: Mutex::default(),
             files: Mutex::default(),
             files_max: options::index_descriptors(),
@@ -134,7 +155,7 @@ impl BlobIndex {
     /// block, so this runs in the background.
     pub(super) fn free(&self) {
         drop(std::mem::take(&mut *self.buffers.0.lock()));
-        let unused: Vec<_> = self.files.lock().extract_if(|_, file| Arc::strong_count(file) == 1).collect();
+        let unused: Vec<_> = self.files.lock().extract_if(|_, open| open.is_unused()).collect();
         drop(unused);
     }
 
@@ -170,8 +191,8 @@ impl BlobIndex {
         missing.sort_unstable_by_key(|entry| (entry.location.file, entry.location.position));
         for entry in missing.iter().filter(|entry| self.ready(entry).is_none()) {
             // Without `RWF_NOWAIT` every extent comes here, so a trusted one is not copied just to find it cached.
-            if self.has_nowait.get() == Some(&false) && self.is_verified(entry) {
-                if self.record(entry).is_some_and(|record| record.prefetch()) {
+            if self.has_nowait.get() == Some(&false) && self.trusted(entry).is_some() {
+                if self.trusted(entry).is_some_and(|record| record.prefetch()) {
                     self.set_loaded(entry);
                 }
             } else {
@@ -184,35 +205,34 @@ impl BlobIndex {
         [entries.first(), entries.last()].into_iter().flatten().all(|entry| self.ready(entry).is_some())
     }
 
-    fn is_verified(&self, entry: &Entry) -> bool {
-        entry.loaded.is_some() || entry.location.file > self.last_old_file
+    /// Returns the blob record of an extent that needs no verification.
+    fn trusted(&self, entry: &Entry) -> Option<FilePart> {
+        let Location { file: number, position, bytes, .. } = entry.location;
+        let OpenFile { file, trusted_until } = self.file(number)?;
+        let is_fresh = number > self.last_old_file.load(Ordering::Relaxed) && Instant::now() < trusted_until;
+        let length = RECORD_HEADER_BYTES + entry.key().len() + bytes as usize;
+        (is_fresh || entry.is_loaded()).then(|| FilePart::new(file, position, length))
     }
 
     fn ready(&self, entry: &Entry) -> Option<FilePart> {
-        let mut record = self.record(entry).filter(|_| self.is_verified(entry))?;
+        let mut record = self.trusted(entry)?;
         if self.has_nowait.get() == Some(&false) {
-            entry.loaded.filter(|loaded| loaded.elapsed() < LOADED_FOR)?;
-            record.assume_cached();
+            entry.is_loaded().then(|| record.assume_cached())?;
         }
         let key = entry.key();
         let mut head = vec![0; RECORD_HEADER_BYTES + key.len()];
-        (record.peek(0, &mut head) && entry.matches(&head, &key))
-            .then(|| record.slice(head.len()..record.len()))
-    }
-
-    fn record(&self, entry: &Entry) -> Option<FilePart> {
-        let Location { file, position, bytes, .. } = entry.location;
-        Some(FilePart::new(
-            self.file(file)?,
-            position,
-            RECORD_HEADER_BYTES + entry.key().len() + bytes as usize,
-        ))
+        if !record.peek(0, &mut head) {
+            // Readahead will bring more of the file back than what is verified.
+            self.last_old_file.fetch_max(entry.location.file, Ordering::Relaxed);
+            return None;
+        }
+        entry.matches(&head, &key).then(|| record.slice(head.len()..record.len()))
     }
 
     fn read_entry(&self, entry: &Entry) -> Option<Bytes> {
         let (key, Location { file, position, bytes, checksum, .. }) = (entry.key(), entry.location);
         let value_at = RECORD_HEADER_BYTES + key.len();
-        let record = self.buffers.read(&*self.file(file)?, position, value_at + bytes as usize).ok()?;
+        let record = self.buffers.read(&self.file(file)?.file, position, value_at + bytes as usize).ok()?;
         let record = Bytes::from_owner(record);
         if !entry.matches(&record, &key) || blob_file::checksum(&key, &record[value_at..]) != checksum {
             // Also keeps sendfile away from it, if it was trusted.
@@ -234,18 +254,23 @@ impl BlobIndex {
     }
 
     /// Opens a blob file; `None` if it is gone, or if all descriptors are in use.
-    fn file(&self, number: u64) -> Option<Arc<File>> {
+    fn file(&self, number: u64) -> Option<OpenFile> {
         let mut files = self.files.lock();
-        if let Some(file) = files.get(&number) {
-            return Some(Arc::clone(file));
+        if let Some(open) = files.get(&number) {
+            return Some(open.clone());
         }
         if files.len() >= self.files_max {
-            files.extract_if(|_, file| Arc::strong_count(file) == 1).next()?;
+            files.extract_if(|_, open| open.is_unused()).next()?;
         }
         let file = Arc::new(File::open(blob_file::path(&self.directory, number)).ok()?);
         self.has_nowait.get_or_init(|| FilePart::has_nowait(&file));
-        files.insert(number, Arc::clone(&file));
-        Some(file)
+        let age = file
+            .metadata()
+            .and_then(|metadata| metadata.modified())
+            .ok()
+            .and_then(|time| time.elapsed().ok());
+        let trusted_until = Instant::now() + FLUSHED_FOR.saturating_sub(age.unwrap_or(FLUSHED_FOR));
+        Some(files.entry(number).or_insert(OpenFile { file, trusted_until }).clone())
     }
 
     /// Returns the consecutive indexed extents that a fetch asks for; `None` if the index could not be read.

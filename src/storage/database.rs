@@ -29,6 +29,8 @@ const REOPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Database {
     directory: PathBuf,
+    /// Properties of the directory, until it is known to have the current format.
+    to_upgrade: Mutex<Option<MetaProperties>>,
     memory: Option<Memory>,
     state: Mutex<State>,
     /// Lock of the files on a disk. Dropped after the database.
@@ -68,10 +70,10 @@ impl Database {
             legacy::recover(directory, properties)?;
         }
         let rocks = Rocks::open(directory, true, memory.as_ref())?;
-        directory::upgrade(directory, properties).map_err(|error| unusable(directory, &error))?;
         Ok(Self {
             _lock: lock,
             directory: directory.to_owned(),
+            to_upgrade: Mutex::new(Some(properties.clone())),
             memory,
             state: Mutex::new(State::Open(Arc::new(rocks))),
             changed: Condvar::new(),
@@ -129,7 +131,19 @@ impl Database {
             self.check_refusal()?;
             self.syncs.fetch_add(u64::from(durability == Durability::Disk), Ordering::Relaxed);
         }
+        self.upgrade()?;
         self.rocks()?.write(batch, durability)
+    }
+
+    /// Marks the directory with the current format. Must precede the first write.
+    pub(super) fn upgrade(&self) -> Result<(), StorageError> {
+        let mut to_upgrade = self.to_upgrade.lock();
+        if let Some(properties) = &*to_upgrade {
+            directory::upgrade(&self.directory, properties)
+                .map_err(|error| unusable(&self.directory, &error))?;
+            *to_upgrade = None;
+        }
+        Ok(())
     }
 
     /// Forgets the extents of a partition, because they changed other than by an append.

@@ -69,6 +69,8 @@ pub(super) struct DiskSpace {
     reserve: AtomicU64,
     /// Bytes that may be committed before the next check. A fast load would fill a small disk between two of them.
     budget: AtomicI64,
+    /// Space that a running round of reclamation has taken, and is about to return.
+    borrowed: AtomicU64,
     checking: Mutex<()>,
     directory: PathBuf,
     status: Arc<Status>,
@@ -91,6 +93,7 @@ impl DiskSpace {
             free: AtomicU64::new(UNKNOWN),
             reserve: AtomicU64::new(0),
             budget: AtomicI64::new(i64::MAX),
+            borrowed: AtomicU64::new(0),
             checking: Mutex::default(),
             directory: directory.to_owned(),
             status,
@@ -122,7 +125,19 @@ impl DiskSpace {
     /// Space for reclamation at the last check.
     pub(super) fn room(&self) -> Room {
         let bytes = self.free.load(Ordering::Relaxed).saturating_sub(METADATA_BYTES);
-        Room { bytes, is_low: self.level.load(Ordering::Acquire) > OPEN }
+        let is_low = self.level.load(Ordering::Acquire) > OPEN;
+        Room { bytes, reserve: self.reserve.load(Ordering::Relaxed), is_low }
+    }
+
+    /// Counts a rewrite. It may use the reserve without making the store refuse records.
+    pub(super) fn borrow(&self, bytes: usize) {
+        self.borrowed.fetch_add(bytes as u64 * COPIES, Ordering::Relaxed);
+    }
+
+    /// Ends a round of reclamation.
+    pub(super) fn repay(&self) {
+        self.borrowed.store(0, Ordering::Relaxed);
+        self.check();
     }
 
     /// Free bytes of the file system at this moment. Memory always has room for a compaction.
@@ -147,10 +162,14 @@ impl DiskSpace {
             self.budget.store(i64::MAX, Ordering::Relaxed);
             return;
         };
+        self.free.store(free, Ordering::Relaxed);
+        // A quarter of the reserve remains for the compaction that ends the round.
+        let is_open = self.level.load(Ordering::Acquire) == OPEN;
+        let borrowed = if is_open { self.borrowed.load(Ordering::Relaxed).min(reserve / 4 * 3) } else { 0 };
+        let free = free.saturating_add(borrowed);
         let next_level = if free >= reserve { reserve } else { reserve / 2 };
         let budget = free.checked_sub(next_level).and_then(|bytes| i64::try_from(bytes / COPIES).ok());
         self.budget.store(budget.unwrap_or(i64::MAX), Ordering::Relaxed);
-        self.free.store(free, Ordering::Relaxed);
         self.reserve.store(reserve, Ordering::Relaxed);
         let level = match free {
             free if free >= reserve => OPEN,

@@ -43,6 +43,7 @@ mod internal_key;
 pub(crate) mod key;
 mod legacy;
 mod location;
+mod log_check;
 mod memory;
 mod opening;
 mod ops;
@@ -191,7 +192,9 @@ impl Store {
         Ok(store)
     }
 
-    fn open_without_threads(
+    /// Opens the store for a tool. It does not flush, index, reclaim or recover by itself, and a directory of an earlier
+    /// format that was shut down gracefully keeps that format until something is written.
+    pub(crate) fn open_without_threads(
         directory: &Path,
         options: &StoreOptions,
         memory: Option<Memory>,
@@ -242,6 +245,7 @@ impl Store {
 
     fn start_threads(&self) -> Result<(), StorageError> {
         let Shared { threads, recoverer, reclaimer, disk_space, database, status, .. } = &*self.shared;
+        database.upgrade()?;
         let (space, watchdog) = (Arc::clone(disk_space), Arc::clone(recoverer));
         threads.start("klamm-space", move || {
             while space.pause() {

@@ -9,6 +9,7 @@ use super::commits::{self, Acknowledged, CommitFile, Loss, Tally};
 use super::directory::{RESTORE, store_path, was_never_opened};
 use super::explain::{file_error, unusable};
 use super::key::Key;
+use super::log_check::{self, Defect};
 use super::rocks::blob_files;
 use super::{Memory, blob_file, internal_key, options, quarantine};
 use crate::error::StorageError;
@@ -82,8 +83,11 @@ pub(super) fn create_wal(directory: &Path) -> Result<(), StorageError> {
 fn inspect(directory: &Path, options: &Options, expected: Option<Acknowledged>) -> Result<(), StorageError> {
     let path = store_path(directory);
     let failed = |error| open_error(directory, &error);
+    check_logs(directory, Defect::RecycledType)?;
     let db = DB::open_for_read_only(options, &path, false).map_err(failed)?;
-    let recovered = Acknowledged::recovered(last_commit(directory, &db)?);
+    let last =
+        last_commit(directory, &db).or_else(|gap| check_logs(directory, Defect::Zeros).and(Err(gap)))?;
+    let recovered = Acknowledged::recovered(last);
     let Some(expected) = expected else { return Ok(()) };
     if !matches!(expected.loss(recovered), Some(Loss::Unsynced | Loss::Synced)) {
         return Ok(());
@@ -94,6 +98,21 @@ fn inspect(directory: &Path, options: &Options, expected: Option<Acknowledged>) 
     let name = format!("commits-{}-to-{}", recovered.written + 1, expected.written);
     let preserved = quarantine::preserve(directory, &name, &live);
     preserved.map(drop).map_err(|error| unusable(&quarantine::path(directory), &error))
+}
+
+/// Refuses a store with a defect that RocksDB cannot get past, and says how to recover what precedes it.
+fn check_logs(directory: &Path, defect: Defect) -> Result<(), StorageError> {
+    let path = store_path(directory);
+    let found = log_check::find(&path, defect).map_err(|error| unusable(&path, &error))?;
+    let Some((file, position)) = found else { return Ok(()) };
+    let (is_wal, file) = (file.extension().is_some(), file.display());
+    if !is_wal {
+        return Err(damaged(directory, &format!("{file} is corrupt at byte {position}")));
+    }
+    Err(StorageError::Damaged(format!(
+        "{file} is corrupt at byte {position}; nothing was changed: restore a backup, or copy that file elsewhere and \
+         shorten it (truncate -s {position}) to start without the later writes"
+    )))
 }
 
 /// Returns the number of the last commit, after checking that no earlier one is missing.

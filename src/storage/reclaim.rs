@@ -94,6 +94,12 @@ impl Reclaimer {
     /// Compacts and rewrites until nothing is worth it any more. Blocks.
     pub(super) fn pass(&self, rocks: &Rocks, now: SystemTime) -> Result<(), StorageError> {
         let mut state = self.state.lock();
+        let result = self.rounds(&mut state, rocks, now);
+        self.disk_space.repay();
+        result
+    }
+
+    fn rounds(&self, state: &mut State, rocks: &Rocks, now: SystemTime) -> Result<(), StorageError> {
         state.compaction_time = None;
         // Damaged tables would only fail again.
         if !self.database.compacts() {
@@ -116,7 +122,7 @@ impl Reclaimer {
                     let since = garbage_since.get(file.number).unwrap_or(now_s);
                     (*file, Duration::from_secs(now_s.saturating_sub(since)))
                 });
-            self.disk_space.check();
+            self.disk_space.repay();
             let chosen = reclaim_plan::choose(candidates.collect(), self.disk_space.room());
             if chosen.is_empty() {
                 return Ok(());
@@ -186,7 +192,7 @@ impl Reclaimer {
                 }
                 Err(error) => return Err(read_error(error)),
             };
-            let mut bytes = 0;
+            let (mut bytes, mut borrowed) = (0, 0);
             rocks.update(chunk.iter().all(|record| is_extent(&record.key)), || {
                 let mut batch = Batch::default();
                 bytes = 0;
@@ -195,15 +201,17 @@ impl Reclaimer {
                         // Another value of the same size is written again needlessly, which does no harm.
                         Ok(Some(value)) if value.len() == record.header.value_bytes => {
                             batch.insert(&record.key, &value);
-                            bytes += value.len() as u64;
+                            bytes += value.len();
                         }
                         Ok(_) | Err(StorageError::Damaged(_)) => {}
                         Err(error) => return Err(error),
                     }
                 }
+                self.disk_space.borrow(bytes.saturating_sub(borrowed));
+                borrowed = bytes;
                 Ok(batch)
             })?;
-            self.rewritten_bytes.fetch_add(bytes, Ordering::Relaxed);
+            self.rewritten_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
             chunk.iter().for_each(|record| dead.mark_dead(&record.key));
         }
         rocks.write(dead, Durability::Process)

@@ -74,8 +74,9 @@ pub(super) fn compaction_room(tables: &[Table]) -> u64 {
 /// Free space of the store's file system.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Room {
-    /// Bytes that reclaiming may use.
+    /// Bytes that reclaiming may use, including the reserve.
     pub(super) bytes: u64,
+    pub(super) reserve: u64,
     /// True while records are refused.
     pub(super) is_low: bool,
 }
@@ -96,13 +97,14 @@ pub(super) fn choose(mut files: Vec<(BlobFile, Duration)>, room: Room) -> Vec<Bl
             || file.garbage > 0 && garbage_age >= GARBAGE_AGE_MAX
             || merges && is_small(&file);
         let total = bytes + file.live();
-        // The old files stay until the round ends, and the copy is also in the WAL. Half of the room is left to
-        // producers, unless a single file needs it.
+        // The old files stay until the round ends, and the copy is also in the WAL. Only a single file may
+        // need the reserve, and producers keep half of the rest.
         let needed = total + total.min(WAL_BYTES_MAX);
         let fits = if chosen.is_empty() {
             needed <= room.bytes
         } else {
-            needed <= room.bytes / 2 && total <= ROUND_BYTES.max(live / ROUND_DIVISOR)
+            needed <= room.bytes.saturating_sub(room.reserve) / 2
+                && total <= ROUND_BYTES.max(live / ROUND_DIVISOR)
         };
         if is_due && fits {
             (bytes, excess) = (total, excess.saturating_sub(file.garbage));
@@ -119,7 +121,7 @@ mod tests {
     use super::*;
 
     const MB: u64 = 1 << 20;
-    const PLENTY: Room = Room { bytes: u64::MAX, is_low: false };
+    const PLENTY: Room = Room { bytes: u64::MAX, reserve: 64 * MB, is_low: false };
 
     /// Files of 20 MB with this much garbage each.
     fn files(garbage: &[u64], age: Duration) -> Vec<(BlobFile, Duration)> {
@@ -149,11 +151,12 @@ mod tests {
 
     #[test]
     fn a_round_fits_into_the_free_space() {
-        let low = |megabytes| Room { bytes: megabytes * MB, is_low: true };
+        let low = |megabytes| Room { bytes: megabytes * MB, reserve: 64 * MB, is_low: true };
         let all = || files(&[5, 15, 10, 1], Duration::ZERO);
         assert_eq!(numbers(all(), low(9)), [0; 0]);
         assert_eq!(numbers(all(), low(10)), [1]);
-        assert_eq!(numbers(all(), low(60)), [1, 2]);
+        assert_eq!(numbers(all(), low(60)), [1]);
+        assert_eq!(numbers(all(), low(124)), [1, 2]);
         assert_eq!(numbers(all(), low(1_000)), [0, 1, 2], "the last one frees too little");
         assert_eq!(numbers(files(&[10; 100], Duration::ZERO), PLENTY).len(), 25, "256 MB");
     }

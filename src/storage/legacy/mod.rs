@@ -21,16 +21,17 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use rocksdb::{DB, IteratorMode};
+use rocksdb::{DB, Direction, IteratorMode};
 
 use super::batch::Batch;
+use super::commits::Acknowledged;
 use super::directory::{self, MetaProperties, store_path};
 use super::explain::unusable;
 use super::key::Key;
 use super::opening::{self, open_error};
 use super::quarantine::{self, sync};
 use super::rocks::Rocks;
-use super::{Durability, blob_file, options};
+use super::{Durability, blob_file, internal_key, options};
 use crate::error::StorageError;
 use crate::process::boot_id;
 use manifest::Manifest;
@@ -59,16 +60,19 @@ pub(super) fn is_pending(directory: &Path) -> bool {
 /// Recovers a locked directory if it has an earlier format and was not shut down cleanly.
 pub(super) fn recover(directory: &Path, properties: &MetaProperties) -> Result<(), StorageError> {
     let failed = |error| file_error(directory, &error);
-    if !is_pending(directory) && directory::has_current_format(directory).map_err(failed)? {
-        return Ok(());
+    if !is_pending(directory) {
+        // Only format 3 has commits, whatever a corrupt `meta.properties` says.
+        let has_commits = || Ok(Acknowledged::read(directory)?.is_some_and(|last| last.written > 0));
+        if directory::has_current_format(directory).map_err(failed)? || has_commits().map_err(failed)? {
+            return Ok(());
+        }
+        let bytes = bytes_to_recover(&store_path(directory)).map_err(failed)?;
+        // Only a cache, which the blob index replaces.
+        let _ = fs::remove_file(store_path(directory).join(PLACES));
+        let Some(bytes) = bytes else { return Ok(()) };
+        check_space(directory, bytes + bytes.min(options::WAL_BYTES_MAX))?;
     }
-    let is_crashed = is_pending(directory) || is_crashed(directory).map_err(failed)?;
-    // Only a cache, which the blob index replaces.
-    let _ = fs::remove_file(store_path(directory).join(PLACES));
-    if !is_crashed {
-        return Ok(());
-    }
-    tracing::info!("recovering a data directory of an earlier format after a crash");
+    tracing::info!("upgrading a data directory of an earlier format that was not shut down gracefully");
     let folder = quarantine::create(directory, PENDING).map_err(failed)?;
     // An earlier klamm would take the half-moved store for a whole one.
     directory::upgrade(directory, properties).map_err(failed)?;
@@ -86,30 +90,51 @@ pub(super) fn recover(directory: &Path, properties: &MetaProperties) -> Result<(
     rocks.finish()?;
     let done = free_name(&quarantine::path(directory));
     fs::rename(&folder, &done).and_then(|()| sync(&quarantine::path(directory))).map_err(failed)?;
+    let mut batch = Batch::default();
+    batch.delete(internal_key::UPGRADE_COPIED);
+    batch.delete(internal_key::UPGRADE_REPLAYED);
+    rocks.write(batch, Durability::Process)?;
     tracing::info!(folder = %done.display(), "recovered; the old files in this folder are no longer used");
     Ok(())
 }
 
-fn is_crashed(directory: &Path) -> io::Result<bool> {
-    let store = store_path(directory);
+/// Returns the size of the files that have to be written again; `None` if the store was shut down gracefully.
+fn bytes_to_recover(store: &Path) -> io::Result<Option<u64>> {
     if !store.join(manifest::CURRENT).exists() {
-        return Ok(false);
+        return Ok(None);
     }
-    let manifest = Manifest::read(&store)?;
+    let manifest = Manifest::read(store)?;
     let is_recovering = [ADOPTING, NEXT].iter().any(|name| store.join(name).exists());
-    if is_recovering || manifest.has_duplicates() {
-        return Ok(true);
-    }
-    for file in unlisted(&store, &manifest)? {
-        let is_empty_wal = match number_of(&file, "log") {
-            Some(number) => wal::is_empty(&file, number)?,
-            None => false,
-        };
-        if !is_empty_wal {
-            return Ok(true);
+    let files = if is_recovering || manifest.has_duplicates() {
+        entries(store)?
+    } else {
+        unlisted(store, &manifest)?
+    };
+    let mut bytes = None;
+    for file in files {
+        if !number_of(&file, "log").map_or(Ok(false), |number| wal::is_empty(&file, number))? {
+            *bytes.get_or_insert(0) += fs::metadata(file)?.len();
         }
     }
-    Ok(false)
+    Ok(bytes)
+}
+
+/// Refuses to begin a recovery that cannot finish, while the earlier klamm can still open the directory.
+fn check_space(directory: &Path, needed: u64) -> Result<(), StorageError> {
+    let found = rustix::fs::statvfs(directory).map_err(|error| unusable(directory, &error.into()))?;
+    let free = found.f_bavail.saturating_mul(found.f_frsize);
+    if free >= needed {
+        return Ok(());
+    }
+    Err(StorageError::Unusable {
+        path: directory.to_owned(),
+        error: format!(
+            "its upgrade after a crash needs {} MB, and {} MB are free",
+            needed.div_ceil(1 << 20),
+            free >> 20
+        ),
+        cure: "free space on the disk; nothing was changed".to_owned(),
+    })
 }
 
 /// Lists the WAL files that are not flushed, and the data files that the MANIFEST does not have.
@@ -182,9 +207,12 @@ fn copy(directory: &Path, folder: &Path, rocks: &Rocks) -> Result<(), StorageErr
     options.set_wal_dir(no_wal);
     let old = DB::open_for_read_only(&options, folder, false).map_err(failed)?;
     let mut batch = Batch::default();
-    for entry in old.iterator(IteratorMode::Start) {
+    let after =
+        rocks.get(internal_key::UPGRADE_COPIED)?.map(|key| [&key[..], &[0]].concat()).unwrap_or_default();
+    for entry in old.iterator(IteratorMode::From(&after, Direction::Forward)) {
         let (key, value) = entry.map_err(failed)?;
         batch.insert(&key, &value);
+        batch.insert(internal_key::UPGRADE_COPIED, &key);
         if batch.bytes() >= COPY_BYTES {
             rocks.write(std::mem::take(&mut batch), Durability::Process)?;
         }
@@ -198,9 +226,18 @@ fn replay(directory: &Path, folder: &Path, rocks: &Rocks) -> Result<(), StorageE
     let first_wal = fs::read_to_string(folder.join(MOVED)).map_err(failed)?.trim().parse();
     let first_wal = first_wal.map_err(|_| failed(invalid(format!("{MOVED} is corrupt"))))?;
     let mut wal = Wal::open(folder, &store_path(directory), first_wal).map_err(failed)?;
+    // Writing a batch twice would be correct, but each attempt would take the space again.
+    let replayed = rocks.get(internal_key::UPGRADE_REPLAYED)?;
+    let replayed = replayed.and_then(|count| count.first_chunk().copied()).map_or(0, u64::from_be_bytes);
+    let mut count = 0_u64;
     let end = loop {
+        count += 1;
         match wal.next().map_err(failed)? {
-            Ok(batch) => rocks.write(batch, Durability::Process)?,
+            Ok(_) if count <= replayed => {}
+            Ok(mut batch) => {
+                batch.insert(internal_key::UPGRADE_REPLAYED, &count.to_be_bytes());
+                rocks.write(batch, Durability::Process)?;
+            }
             Err(end) => break end,
         }
     };

@@ -90,6 +90,44 @@ fn corruption_is_reported_and_its_file_is_kept() {
     }
 }
 
+/// The last step is undone, as by a kill before it.
+#[test]
+fn a_repeated_recovery_writes_nothing_twice() {
+    let directory = killed();
+    recovered(directory.path());
+    let quarantine = quarantine::path(directory.path());
+    fs::rename(quarantine.join("upgrade-1"), quarantine.join(PENDING)).unwrap();
+    let rocks = Rocks::open(directory.path(), false, None).unwrap();
+    let written = [0, 1].map(|_| {
+        let before = rocks.written();
+        replay(directory.path(), &quarantine.join(PENDING), &rocks).unwrap();
+        rocks.written() - before
+    });
+    assert_eq!(written, [u64::from(EXTENTS) - 2, 0]);
+}
+
+#[test]
+fn a_recovery_without_room_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let refused = check_space(directory.path(), 1 << 60).unwrap_err().to_string();
+    assert!(refused.contains("needs 1099511627776 MB"), "{refused}");
+}
+
+#[test]
+fn a_tool_that_only_reads_keeps_the_format() {
+    let directory = tempfile::tempdir().unwrap();
+    let properties = directory::claim(directory.path(), &StoreOptions::default()).unwrap();
+    let properties = properties.render().replace("klamm.format=3", "klamm.format=2");
+    fs::write(directory.path().join("meta.properties"), &properties).unwrap();
+    let db = DB::open(&options::on_disk(true).unwrap(), store_path(directory.path())).unwrap();
+    db.put(Key::MetaProperties.encode(), properties).and_then(|()| db.flush()).unwrap();
+    drop(db);
+    let store = Store::open_without_threads(directory.path(), &StoreOptions::default(), None).unwrap();
+    assert!(!directory::has_current_format(directory.path()).unwrap());
+    store.commit_blocking(crate::storage::Ops::new(), Durability::Process).unwrap();
+    assert!(directory::has_current_format(directory.path()).unwrap());
+}
+
 #[test]
 fn a_torn_tail_is_not_corruption() {
     let directory = killed();

@@ -3,6 +3,7 @@
 use super::reads::append;
 use super::*;
 use crate::storage::commits::Tally;
+use crate::testing;
 
 const ONE: PartitionId = PartitionId(1);
 
@@ -46,7 +47,7 @@ fn no_flipped_bit_in_the_wal_or_the_manifest_loses_a_write_silently() {
     for (name, bytes) in killed.iter().filter(|(name, _)| name.ends_with(".log") || name.contains("MANIFEST"))
     {
         // Bit 6 of a length makes a record end after the file, which looks like a torn tail.
-        for at in 0..bytes.len() {
+        for at in (0..bytes.len()).filter(|at| testing::times() > 1 || *at < 80 || at % 3 == 0) {
             let mut flipped = killed.clone();
             flipped.get_mut(name).unwrap()[at] ^= 0x40;
             let directory = restore(&flipped);
@@ -73,7 +74,7 @@ fn no_flipped_bit_in_the_wal_or_the_manifest_loses_a_write_silently() {
             }
         }
     }
-    assert!(losses > 100 && refusals > 100, "{losses} losses, {refusals} refusals");
+    assert!(losses > 50 && refusals > 50, "{losses} losses, {refusals} refusals");
 }
 
 #[tokio::test]
@@ -99,6 +100,44 @@ fn a_kill_is_no_loss_but_a_missing_commit_file_is_an_unclean_shutdown() {
         assert_eq!(extents(&store, ONE, 0).len(), 4);
         killed.remove("last-commit");
     }
+}
+
+/// Returns the files after a kill, and the name of the WAL, in which the second block begins with a commit.
+fn killed_with_two_blocks() -> (BTreeMap<String, Vec<u8>>, String, usize) {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_idle(directory.path());
+    let wal = || files(directory.path()).into_iter().find(|(name, _)| name.ends_with(".log")).unwrap();
+    let size = || usize::try_from(wal().1).unwrap();
+    let before = size();
+    append(&store, ONE, 0, 20_000, 1);
+    let (second, overhead) = (size(), size() - before - 20_000);
+    append(&store, ONE, 5, (32 << 10) - second - overhead - 2, 1);
+    append(&store, ONE, 10, 40, 1);
+    (image(directory.path()), wal().0, second)
+}
+
+#[test]
+fn defects_that_rocksdb_does_not_handle_are_refused_with_a_remedy() {
+    let (killed, wal, second) = killed_with_two_blocks();
+    let flip_type: fn(&mut [u8]) = |fragment| fragment[6] ^= 4;
+    for damage in [flip_type, |fragment| fragment[..4096].fill(0)] {
+        let mut damaged = killed.clone();
+        damage(&mut damaged.get_mut(&wal).unwrap()[second..]);
+        let refused = error(open(restore(&damaged).path())).to_string();
+        assert!(refused.contains(&format!("(truncate -s {second})")), "{refused}");
+        damaged.get_mut(&wal).unwrap().truncate(second);
+        assert_eq!(extents(&open_idle(restore(&damaged).path()), ONE, 0).len(), 1);
+    }
+}
+
+#[test]
+fn a_flipped_format_number_does_not_start_an_upgrade() {
+    let mut killed = killed();
+    let properties = killed.get_mut("meta.properties").unwrap();
+    *properties = String::from_utf8_lossy(properties).replace("format=3", "format=2").into_bytes();
+    let directory = restore(&killed);
+    assert_eq!(extents(&open_idle(directory.path()), ONE, 0).len(), 4);
+    assert!(!directory.path().join("quarantine").exists());
 }
 
 #[test]

@@ -128,7 +128,6 @@ fn after_a_crash_extents_are_verified_before_they_are_sent() {
     store.flush_and_index();
     assert!(store.extent_in_file(ONE, 4).is_none(), "it is not verified yet");
     assert_eq!(sent(&store, ONE, 4), Some(batch(0, 10_000, 7)));
-    assert!(store.load_extents(&[(ONE, 0, 10_000)]).is_none(), "it is loaded");
     let (name, _) = files(directory.path()).into_iter().find(|(name, _)| name.ends_with(".blob")).unwrap();
     fs::File::options()
         .write(true)
@@ -140,6 +139,20 @@ fn after_a_crash_extents_are_verified_before_they_are_sent() {
     let reader = store.reader().unwrap();
     assert_eq!(reader.recent_extent(ONE, 5), None);
     assert!(matches!(reader.extents(ONE, 5).next_extent(), Err(StorageError::Damaged(_))));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_file_that_was_flushed_long_ago_is_verified_before_it_is_sent() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_idle(directory.path());
+    append(&store, ONE, 0, 10_000, 7);
+    store.flush_and_index();
+    let (name, _) = files(directory.path()).into_iter().find(|(name, _)| name.ends_with(".blob")).unwrap();
+    let file = fs::File::options().write(true).open(directory.path().join(name)).unwrap();
+    file.write_all_at(b"x", 5_000).unwrap();
+    file.set_modified(SystemTime::now() - Duration::from_mins(2)).unwrap();
+    assert_eq!(sent(&store, ONE, 0), None);
 }
 
 #[cfg(target_os = "linux")]
