@@ -46,7 +46,7 @@ const CASES: [Case; 18] = [
     lasting("write", "*.log", Errno::NoSpace),
     lasting("write,sync", "*.log", Errno::Quota),
     once("create,open", "*.log", Errno::TooManyFiles),
-    once("rename", "*.log", Errno::Io),
+    once("unlink", "*.log", Errno::Io),
     once("create", "*.blob", Errno::TooManyFilesInSystem),
     once("write", "*.blob", Errno::Io),
     lasting("write", "*.blob", Errno::NoSpace),
