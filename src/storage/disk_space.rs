@@ -23,6 +23,8 @@ use crate::error::StorageError;
 const RESERVE_DIVISOR: u64 = 20;
 const RESERVE_BYTES_MIN: u64 = 64 << 20;
 const RESERVE_BYTES_MAX: u64 = 256 << 20;
+/// Records are accepted again with an eighth more than the reserve. Each change makes a cluster move leaderships.
+const HYSTERESIS_DIVISOR: u64 = 8;
 /// Space that reclamation leaves to metadata.
 const METADATA_BYTES: u64 = 2 << 20;
 /// A write takes its size in the WAL, and again in the files of its flush.
@@ -167,15 +169,16 @@ impl DiskSpace {
         let is_open = self.level.load(Ordering::Acquire) == OPEN;
         let borrowed = if is_open { self.borrowed.load(Ordering::Relaxed).min(reserve / 4 * 3) } else { 0 };
         let free = free.saturating_add(borrowed);
-        let next_level = if free >= reserve { reserve } else { reserve / 2 };
-        let budget = free.checked_sub(next_level).and_then(|bytes| i64::try_from(bytes / COPIES).ok());
-        self.budget.store(budget.unwrap_or(i64::MAX), Ordering::Relaxed);
         self.reserve.store(reserve, Ordering::Relaxed);
-        let level = match free {
-            free if free >= reserve => OPEN,
-            free if free >= reserve / 2 => LOW,
-            _ => VERY_LOW,
+        let (level, next_level) = match free {
+            free if free >= reserve + if is_open { 0 } else { reserve / HYSTERESIS_DIVISOR } => {
+                (OPEN, Some(reserve))
+            }
+            free if free >= reserve / 2 => (LOW, Some(reserve / 2)),
+            _ => (VERY_LOW, None),
         };
+        let budget = next_level.and_then(|next_level| i64::try_from((free - next_level) / COPIES).ok());
+        self.budget.store(budget.unwrap_or(i64::MAX), Ordering::Relaxed);
         let before = self.level.swap(level, Ordering::AcqRel);
         self.status.set_full((level > OPEN).then(|| self.shortage()));
         if before == OPEN && level > OPEN {

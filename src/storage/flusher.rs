@@ -16,8 +16,9 @@ pub(super) fn run(database: &Database, status: &Status) {
     while status.pause(INTERVAL) {
         let Ok(rocks) = database.rocks() else { continue };
         if !status.has_failed() && age.is_due(rocks.unflushed_wal(), Instant::now()) {
-            // Recovery or the next write reports the error.
-            let _ = rocks.flush();
+            // Without compactions, small tables would pile up until reads run out of descriptors. Recovery or the
+            // next write reports an error.
+            let _ = if database.compacts() { rocks.flush() } else { rocks.sync() };
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Adds the positions of large extents to the [`BlobIndex`] after each flush, and for files of earlier formats.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -61,6 +61,8 @@ pub(super) struct Indexer {
     /// Version of the database in which every file is indexed.
     complete_version: Option<u64>,
     listing_time: Duration,
+    /// Files with a read error, which are left to RocksDB until it is opened again.
+    unreadable: HashSet<u64>,
 }
 
 impl Indexer {
@@ -84,7 +86,14 @@ impl Indexer {
         };
         let (mut done, mut result) = (Vec::new(), Ok(true));
         for file in files.iter().rev().filter(|file| indexed.get(file.number).is_none()) {
+            if self.unreadable.contains(&file.number) {
+                continue;
+            }
             match index_file(rocks, file, &stops) {
+                Err(error @ StorageError::Read(_)) => {
+                    tracing::warn!(file = file.number, %error, "cannot index a blob file, it is read without sendfile");
+                    self.unreadable.insert(file.number);
+                }
                 Ok(true) => done.push(file.number),
                 incomplete => result = incomplete,
             }

@@ -6,7 +6,7 @@
 //!
 //! Neither step changes what a read returns, so a crash at any point only delays them.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,6 +31,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_FACTOR: u32 = 10;
 /// Interval of passes without a deletion, for garbage that automatic compactions found and for small files.
 const PASS_INTERVAL: Duration = Duration::from_mins(1);
+/// Pause before another attempt to rewrite the same file.
+const RETRY_INTERVAL: Duration = Duration::from_hours(1);
 
 pub(super) struct Reclaimer {
     database: Arc<Database>,
@@ -43,8 +45,8 @@ pub(super) struct Reclaimer {
 
 #[derive(Default)]
 struct State {
-    /// Files that were rewritten. One that still exists has a damaged value, and another rewrite would not free it.
-    rewritten: HashSet<u64>,
+    /// Time of the last attempt to rewrite a file. One that still exists has a value that cannot be read.
+    attempts: HashMap<u64, Instant>,
     /// Duration of the compactions of the last round; `None` if the last pass had none.
     compaction_time: Option<Duration>,
 }
@@ -116,9 +118,9 @@ impl Reclaimer {
             let is_new = |file: &&BlobFile| file.garbage > 0 && garbage_since.get(file.number).is_none();
             let new: Vec<u64> = files.iter().filter(is_new).map(|file| file.number).collect();
             garbage_since.update(rocks, &new, now_s, &files)?;
-            state.rewritten.retain(|number| files.binary_search_by_key(number, |file| file.number).is_ok());
+            state.attempts.retain(|_, attempt| attempt.elapsed() < RETRY_INTERVAL);
             let candidates =
-                files.iter().filter(|file| !state.rewritten.contains(&file.number)).map(|file| {
+                files.iter().filter(|file| !state.attempts.contains_key(&file.number)).map(|file| {
                     let since = garbage_since.get(file.number).unwrap_or(now_s);
                     (*file, Duration::from_secs(now_s.saturating_sub(since)))
                 });
@@ -128,8 +130,13 @@ impl Reclaimer {
                 return Ok(());
             }
             for file in &chosen {
-                self.rewrite(rocks, file)?;
-                state.rewritten.insert(file.number);
+                match self.rewrite(rocks, file) {
+                    Err(error @ StorageError::Read(_)) => {
+                        tracing::warn!(file = file.number, %error, "cannot rewrite a blob file, retrying in an hour")
+                    }
+                    result => result?,
+                }
+                state.attempts.insert(file.number, Instant::now());
             }
         }
     }
@@ -157,7 +164,7 @@ impl Reclaimer {
         rocks.flush()?;
         let tables = rocks.tables()?;
         // A compaction that runs out of space would stop all writes.
-        if reclaim_plan::compaction_room(&tables) > self.disk_space.free_bytes() {
+        if reclaim_plan::compaction_room(&tables, rocks.base_level()) > self.disk_space.free_bytes() {
             return Err(StorageError::Write(
                 "the disk has too little free space for a compaction".to_owned(),
             ));

@@ -64,10 +64,9 @@ fn level_bytes(tables: &[Table], level: i32) -> u64 {
     tables.iter().filter(|table| table.level == level).map(|table| table.bytes).sum()
 }
 
-/// Free space for the largest step of a compaction: level 0 into the next level, or a part of a lower level.
-pub(super) fn compaction_room(tables: &[Table]) -> u64 {
-    let base = tables.iter().map(|table| table.level).filter(|level| *level > 0).min();
-    let first_step = level_0_bytes(tables) + base.map_or(0, |level| level_bytes(tables, level));
+/// Free space for the largest step of a compaction: level 0 into the base level, or a part of a lower level.
+pub(super) fn compaction_room(tables: &[Table], base_level: i32) -> u64 {
+    let first_step = level_0_bytes(tables) + level_bytes(tables, base_level);
     first_step.max(tables.iter().map(|table| table.bytes).sum::<u64>().min(COMPACTION_BYTES_MAX))
 }
 
@@ -90,21 +89,22 @@ pub(super) fn choose(mut files: Vec<(BlobFile, Duration)>, room: Room) -> Vec<Bl
     let small = files.iter().filter(|(file, _)| is_small(file)).count();
     let merges = small >= SMALL_FILES_MAX.max(files.len() / 8) && !room.is_low;
     files.sort_by_key(|(file, _)| u128::from(file.live()) * 1_000_000 / u128::from(file.bytes.max(1)));
+    let spare = if room.is_low { room.bytes } else { room.bytes.saturating_sub(room.reserve) };
     let (mut chosen, mut bytes) = (Vec::new(), 0);
     for (file, garbage_age) in files {
-        let is_due = (excess > 0 || room.is_low) && file.garbage * 10 >= file.bytes
+        let is_due = excess > 0 && file.garbage * 10 >= file.bytes
+            || room.is_low && file.garbage * 100 >= file.bytes
             || file.garbage * 10 >= file.bytes * 9
             || file.garbage > 0 && garbage_age >= GARBAGE_AGE_MAX
             || merges && is_small(&file);
         let total = bytes + file.live();
         // The old files stay until the round ends, and the copy is also in the WAL. Only a single file may
-        // need the reserve, and producers keep half of the rest.
+        // need the reserve while producers write, and they keep half of the rest.
         let needed = total + total.min(WAL_BYTES_MAX);
         let fits = if chosen.is_empty() {
             needed <= room.bytes
         } else {
-            needed <= room.bytes.saturating_sub(room.reserve) / 2
-                && total <= ROUND_BYTES.max(live / ROUND_DIVISOR)
+            needed <= spare / 2 && total <= ROUND_BYTES.max(live / ROUND_DIVISOR)
         };
         if is_due && fits {
             (bytes, excess) = (total, excess.saturating_sub(file.garbage));
@@ -155,9 +155,10 @@ mod tests {
         let all = || files(&[5, 15, 10, 1], Duration::ZERO);
         assert_eq!(numbers(all(), low(9)), [0; 0]);
         assert_eq!(numbers(all(), low(10)), [1]);
-        assert_eq!(numbers(all(), low(60)), [1]);
-        assert_eq!(numbers(all(), low(124)), [1, 2]);
-        assert_eq!(numbers(all(), low(1_000)), [0, 1, 2], "the last one frees too little");
+        assert_eq!(numbers(all(), low(60)), [1, 2]);
+        let tight = Room { is_low: false, ..low(70) };
+        assert_eq!(numbers(files(&[10; 100], Duration::ZERO), tight), [0], "the reserve is for one file");
+        assert_eq!(numbers(all(), low(1_000)), [0, 1, 2, 3]);
         assert_eq!(numbers(files(&[10; 100], Duration::ZERO), PLENTY).len(), 25, "256 MB");
     }
 
@@ -181,7 +182,8 @@ mod tests {
         };
         let mut tables: Vec<_> = (0..10).map(|at| table(6, at * 10, at * 10 + 9)).collect();
         tables.extend([table(0, 0, 99), table(5, 0, 99)]);
-        assert_eq!((level_0_bytes(&tables), compaction_room(&tables)), (2 * MB, 24 * MB));
+        assert_eq!((level_0_bytes(&tables), compaction_room(&tables, 5)), (2 * MB, 24 * MB));
+        assert_eq!(compaction_room(&vec![table(6, 0, 0); 100], 5), 32 * MB, "the base level is empty");
         let ranges = vec![range(71, 72), range(1, 8), range(2, 3), range(21, 22)];
         assert_eq!(join(ranges, tables), [range(1, 22), range(71, 72)]);
     }

@@ -189,6 +189,11 @@ impl Rocks {
         Ok(files.into_iter().map(table).collect())
     }
 
+    /// Level into which level 0 is compacted.
+    pub(super) fn base_level(&self) -> i32 {
+        i32::try_from(self.number("rocksdb.base-level")).unwrap_or(0)
+    }
+
     /// Cancels flushes and compactions, and the calls that wait for them. Only reads work afterwards.
     pub(super) fn cancel_work(&self) {
         self.is_cancelled.store(true, Ordering::Relaxed);
@@ -324,6 +329,15 @@ impl Rocks {
     /// Writes the memtables to files, and waits until these are on the disk.
     pub(super) fn flush(&self) -> Result<(), StorageError> {
         self.db.flush().map_err(|error| write_error(&error))
+    }
+
+    /// Fsyncs the WAL, unless that is done.
+    pub(super) fn sync(&self) -> Result<(), StorageError> {
+        let mut acknowledged = self.acknowledged.lock();
+        if acknowledged.synced == acknowledged.written {
+            return Ok(());
+        }
+        self.commit(&mut acknowledged, Batch::default(), Durability::Disk)
     }
 
     /// Flushes for a graceful shutdown, so that the next start has nothing to replay.

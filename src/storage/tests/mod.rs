@@ -356,6 +356,12 @@ async fn health_names_the_reason_for_refusing_records() {
     store.set_free_bytes(10);
     let full = health.wait_for(|health| !health.accepts_records()).await.unwrap().to_string();
     assert!(full.contains("10 bytes are left"), "{full}");
+    store.set_free_bytes(store.shared.disk_space.room().reserve + 1);
+    store.shared.disk_space.check();
+    assert!(
+        store.refusal(Purpose::Records).is_some(),
+        "it takes more than the reserve to accept records again"
+    );
     store.set_free_bytes(u64::MAX - 1);
     health.wait_for(Health::accepts_records).await.unwrap();
     store.fail_writes(true);

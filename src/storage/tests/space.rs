@@ -88,6 +88,27 @@ fn garbage_is_brought_within_its_bound_and_no_further() {
 }
 
 #[test]
+fn an_unreadable_file_does_not_stop_the_others() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_idle(directory.path());
+    let rocks = store.shared.database.rocks().unwrap();
+    for at in 0..3 {
+        append(&store, GOES, 5 * at, 200_000, 1);
+        append(&store, STAYS, 5 * at, 10_000, 2);
+        rocks.flush().unwrap();
+    }
+    // A directory can be opened, but not read.
+    let unreadable = rocks.blob_files().unwrap()[1].number;
+    let path = blob_file::path(rocks.path(), unreadable);
+    fs::remove_file(&path).and_then(|()| fs::create_dir(&path)).unwrap();
+    store.flush_and_index();
+    assert!(store.reader().unwrap().recent_extent(STAYS, 0).is_some(), "the older file is indexed");
+    delete(&store, GOES);
+    store.reclaim().unwrap();
+    assert_eq!(store.usage().rewritten_bytes, 20_000);
+}
+
+#[test]
 fn small_files_are_merged_with_values_of_every_family() {
     let directory = tempfile::tempdir().unwrap();
     let store = open_idle(directory.path());
