@@ -30,12 +30,12 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("log", &["clock", "config", "error", "metrics", "process", "protocol", "storage", "types"]),
     ("coordinator", &["clock", "config", "error", "log", "metrics", "protocol", "storage", "types"]),
     ("quorum", &["client", "clock", "config", "error", "log", "metrics", "protocol", "storage", "types"]),
-    // The controller appends through the quorum.
+    // The controller appends through the quorum. The boot id tells whether writes may be lost.
     (
         "metadata",
         &[
-            "client", "clock", "config", "error", "log", "metrics", "protocol", "quorum", "security",
-            "storage", "types",
+            "client", "clock", "config", "error", "log", "metrics", "process", "protocol", "quorum",
+            "security", "storage", "types",
         ],
     ),
     (

@@ -15,6 +15,7 @@ use crate::config::cluster::{Controllers, InitialController};
 use crate::config::dynamic::MIN_ISR_OF_FILES;
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::error::{ApiError, ErrorCode, StorageError};
+use crate::process::boot_id;
 use crate::quorum::{
     BATCH_BYTES_MAX, Config, InitialVoters, ReplicaKey, Timing, VersionRange, Voter, VoterEndpoint, Voters,
     local_key,
@@ -48,7 +49,7 @@ pub(super) struct BootState {
 impl BootState {
     /// Reads the state that the last process left.
     pub(super) async fn open(store: &Store) -> Result<Self, StorageError> {
-        let id = boot_id();
+        let id = boot_id().map(Bytes::from);
         let stored = stored_state(store)?;
         let is_clean = stored.as_ref().is_some_and(|(stored_id, _)| stored_id == CLEAN);
         let is_same_run = stored.as_ref().is_some_and(|(stored_id, _)| Some(stored_id) == id.as_ref());
@@ -107,11 +108,6 @@ async fn write_state(
     let mut ops = Ops::new();
     ops.put(&Key::BootId, [id, format!(" {epoch}").as_bytes()].concat());
     store.commit(ops, durability).await
-}
-
-/// Id of this run of the operating system; `None` if it is unknown.
-fn boot_id() -> Option<Bytes> {
-    std::fs::read("/proc/sys/kernel/random/boot_id").ok().map(|id| id.trim_ascii().to_vec().into())
 }
 
 /// Configuration of the metadata log: unlimited retention, and a sync after every append.

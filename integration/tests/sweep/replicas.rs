@@ -38,9 +38,13 @@ fn killed() -> Result<(Cluster, Model), String> {
     cluster.launch_all(NODES.len());
     ["plain", "synced", "__consumer_offsets"].into_iter().for_each(|topic| cluster.await_in_sync(topic));
     let data = cluster.node(DAMAGED).data();
-    let wal = current_wal(&data);
-    fill(&mut model, &mut client, &["synced"], PARTITIONS);
     poll(|| model.compare(&mut client).complete());
+    // The first attempt may meet the flush of what the start wrote. The next one has a whole interval.
+    let wal = poll(|| {
+        let wal = current_wal(&data);
+        fill(&mut model, &mut client, &["synced"], PARTITIONS);
+        if wal == current_wal(&data) { Ok(wal) } else { Err("the WAL is always flushed".to_owned()) }
+    });
     model.delete_topic(&mut client, "gone").map_err(|refusal| format!("{refusal:?}"))?;
     kill_all(&mut cluster);
     if wal == current_wal(&data) { Ok((cluster, model)) } else { Err("the WAL is always flushed".to_owned()) }

@@ -423,7 +423,7 @@ workloads! {
     "groups-1000" Life whole "the same with 1,000 groups" Work::Load(Load::Groups { count: 1_000 }), [];
     "idle-1000" Life quick "1,000 connections that ask for nothing" Work::Life(Life::Idle { connections: 1_000 }), [];
     "produce-stop" Produce quick "1 KB, 12 partitions, acks=all: new broker, produce, SIGTERM"
-        Work::Life(Life::ProduceAndStop { megabytes: 1_200 }), [own(Figure::WrittenThroughStop, 1.3)];
+        Work::Life(Life::ProduceAndStop { megabytes: 1_200 }), [own(Figure::WrittenThroughStop, 2.1)];
     "consume-cold" Consume quick "12 partitions from their start, after a restart, page cache dropped"
         Work::Life(Life::Cold { megabytes: 400 }), [at_most(Figure::CpuPerGb, 0.6)];
     "start" Life quick "start in a new directory" Work::Life(Life::Start { megabytes: None }),
