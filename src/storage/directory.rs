@@ -119,7 +119,7 @@ pub(super) fn claim(directory: &Path, options: &StoreOptions) -> Result<MetaProp
     };
     let properties = parse(directory, &text)?;
     properties.check(directory, options)?;
-    if !legacy::is_pending(directory) {
+    if !legacy::is_pending(directory).map_err(|error| unusable(directory, &error))? {
         check_store(directory).map_err(|error| unusable(&store_path(directory), &error))??;
     }
     Ok(properties)
@@ -175,7 +175,14 @@ pub(super) fn sync_new_directory(directory: &Path) -> io::Result<()> {
 fn read_properties(directory: &Path) -> Result<Option<String>, StorageError> {
     let path = directory.join(FILE);
     let text = read_file(&path).map_err(|error| unusable(&path, &error))?;
-    Ok(text.filter(|text| value(text, "version").is_some() || store_path(directory).exists()))
+    match text {
+        Some(text) if value(&text, "version").is_none() => {
+            let has_store =
+                store_path(directory).try_exists().map_err(|error| unusable(directory, &error))?;
+            Ok(has_store.then_some(text))
+        }
+        text => Ok(text),
+    }
 }
 
 /// Refuses a directory with other files.
@@ -267,7 +274,8 @@ fn write_new(directory: &Path, properties: &MetaProperties) -> Result<String, St
     let written = || -> io::Result<()> {
         fs::create_dir_all(directory)?;
         let path = directory.join(FILE);
-        if read_properties(directory).is_ok_and(|read_properties| read_properties.is_none()) && path.exists()
+        if read_properties(directory).is_ok_and(|read_properties| read_properties.is_none())
+            && path.try_exists()?
         {
             fs::remove_file(&path)?;
         }
@@ -340,7 +348,7 @@ fn features(text: &str) -> Option<BTreeMap<String, i16>> {
 fn check_store(directory: &Path) -> io::Result<Result<(), StorageError>> {
     let store = store_path(directory);
     let is_new = first_entry(&store)?.is_none_or(|_| only_probes(&store).unwrap_or(false));
-    if is_new || store.join("CURRENT").exists() {
+    if is_new || store.join("CURRENT").try_exists()? {
         return Ok(Ok(()));
     }
     let current = store.join("CURRENT");

@@ -93,6 +93,15 @@ pub(super) fn errno_in(text: &str) -> Option<Errno> {
     ERRORS.into_iter().find(has_message)
 }
 
+/// True for a read error of a file itself, and not for a lack of descriptors or memory, which passes.
+pub(super) fn is_unreadable(error: &StorageError) -> bool {
+    let StorageError::Read(text) = error else { return false };
+    let is_named = |shortage: Errno| {
+        io::Error::from(shortage).to_string().split(" (").next().is_some_and(|message| text.contains(message))
+    };
+    ![Errno::MFILE, Errno::NFILE, Errno::NOMEM].into_iter().any(is_named)
+}
+
 /// Returns the last error of a flush or compaction in RocksDB's log file, which is the only place that has it.
 pub(super) fn background_error(log: &Path) -> Option<String> {
     let bytes = fs::read(log).ok()?;
@@ -125,6 +134,13 @@ mod tests {
         }
         assert!(file_error("Corruption: block checksum mismatch: stored = 1, computed = 2").is_none());
         assert!(file_error("").is_none());
+    }
+
+    #[test]
+    fn a_shortage_does_not_make_a_file_unreadable() {
+        let read = |error: Errno| is_unreadable(&StorageError::Read(io::Error::from(error).to_string()));
+        assert!(read(Errno::IO) && !read(Errno::MFILE) && !read(Errno::NOMEM));
+        assert!(!is_unreadable(&StorageError::Read("IO error: 1.blob: Too many open files".to_owned())));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use super::batch::Batch;
 use super::blob_file::{BlobFile, Record};
 use super::blob_index::BlobIndex;
 use super::database::Database;
+use super::explain::is_unreadable;
 use super::file_marks::FileMarks;
 use super::internal_key;
 use super::key::Key;
@@ -90,7 +91,7 @@ impl Indexer {
                 continue;
             }
             match index_file(rocks, file, &stops) {
-                Err(error @ StorageError::Read(_)) => {
+                Err(error) if is_unreadable(&error) => {
                     tracing::warn!(file = file.number, %error, "cannot index a blob file, it is read without sendfile");
                     self.unreadable.insert(file.number);
                 }

@@ -44,7 +44,7 @@ pub(super) fn on_disk(directory: &Path, change: impl FnOnce(&mut Options)) -> Re
     let mut options = options::on_disk(true).map_err(failed)?;
     change(&mut options);
     let expected = Acknowledged::read(directory).map_err(commit_error)?;
-    if path.join("CURRENT").exists() {
+    if path.join("CURRENT").try_exists().map_err(|error| unusable(&path, &error))? {
         inspect(directory, &options, expected)?;
     }
     let db = DB::open(&options, &path).map_err(failed)?;

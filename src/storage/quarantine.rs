@@ -26,7 +26,7 @@ pub(super) fn preserve(directory: &Path, name: &str, live: &HashSet<PathBuf>) ->
     for entry in fs::read_dir(store_path(directory))? {
         let entry = entry?;
         let (file, kept) = (entry.path(), folder.join(entry.file_name()));
-        if live.contains(&file) || kept.exists() || !entry.file_type()?.is_file() {
+        if live.contains(&file) || kept.try_exists()? || !entry.file_type()?.is_file() {
             continue;
         }
         // A link needs no space, but not every file system has them.

@@ -18,6 +18,7 @@ use super::batch::{Batch, KeyRange, is_extent};
 use super::blob_file::BlobFile;
 use super::database::Database;
 use super::disk_space::DiskSpace;
+use super::explain::is_unreadable;
 use super::file_marks::FileMarks;
 use super::rocks::Rocks;
 use super::status::Status;
@@ -131,7 +132,7 @@ impl Reclaimer {
             }
             for file in &chosen {
                 match self.rewrite(rocks, file) {
-                    Err(error @ StorageError::Read(_)) => {
+                    Err(error) if is_unreadable(&error) => {
                         tracing::warn!(file = file.number, %error, "cannot rewrite a blob file, retrying in an hour")
                     }
                     result => result?,

@@ -28,7 +28,7 @@ use super::explain::{background_error, errno, errno_in};
 use super::key::Key;
 use super::status::Status;
 use super::writer::Writer;
-use super::{Durability, directory};
+use super::{Durability, directory, options};
 use crate::error::StorageError;
 
 /// Interval of the attempts to recover.
@@ -153,23 +153,31 @@ impl Recoverer {
         cause.starts_with("Corruption") || is_repeated
     }
 
-    /// Refuses records while a write hangs, because producers would only time out.
+    /// Refuses records while a write hangs, because producers would only time out, and when tables pile up.
     fn check_stall(&self) {
         let limit = Duration::from_millis(self.stall_ms.load(Ordering::Relaxed));
         let stalled = self.writer.busy_for().filter(|busy_for| *busy_for > limit);
         let reason = stalled.map(|busy_for| {
             format!("the disk does not respond, a write has been running for {} s", busy_for.as_secs())
         });
+        let reason = reason.or_else(|| self.piled_up_tables());
         self.is_stalled.store(reason.is_some(), Ordering::Relaxed);
-        if self.status.set_stalled(reason) {
-            match stalled {
-                Some(_) => tracing::error!("disk does not respond, refusing records"),
+        if self.status.set_stalled(reason.clone()) {
+            match reason {
+                Some(reason) => tracing::error!(reason, "refusing records"),
                 None => tracing::info!("disk responds again, accepting records"),
             }
         }
     }
 
-    /// True while a write hangs.
+    /// Without compactions, each flush adds a table that every read has to open. Reads must not run out of descriptors.
+    fn piled_up_tables(&self) -> Option<String> {
+        let tables = self.database.rocks().ok().filter(|_| !self.database.compacts())?.level_0_tables();
+        (tables > options::index_descriptors())
+            .then(|| format!("a corrupt table prevents the compaction of {tables} others: replace the disk"))
+    }
+
+    /// True while records are refused for one of these reasons.
     pub(super) fn is_stalled(&self) -> bool {
         self.is_stalled.load(Ordering::Relaxed)
     }

@@ -189,6 +189,11 @@ impl Rocks {
         Ok(files.into_iter().map(table).collect())
     }
 
+    pub(super) fn level_0_tables(&self) -> usize {
+        let count = self.db.property_value("rocksdb.num-files-at-level0").ok().flatten();
+        count.and_then(|count| count.parse().ok()).unwrap_or(0)
+    }
+
     /// Level into which level 0 is compacted.
     pub(super) fn base_level(&self) -> i32 {
         i32::try_from(self.number("rocksdb.base-level")).unwrap_or(0)

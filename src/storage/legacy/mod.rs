@@ -53,18 +53,25 @@ const PLACES: &str = "PLACES";
 const COPY_BYTES: usize = 2 << 20;
 
 /// True if a recovery was interrupted. The store may lack any of its files then.
-pub(super) fn is_pending(directory: &Path) -> bool {
-    quarantine::path(directory).join(PENDING).is_dir()
+pub(super) fn is_pending(directory: &Path) -> io::Result<bool> {
+    quarantine::path(directory).join(PENDING).try_exists()
 }
 
 /// Recovers a locked directory if it has an earlier format and was not shut down cleanly.
 pub(super) fn recover(directory: &Path, properties: &MetaProperties) -> Result<(), StorageError> {
     let failed = |error| file_error(directory, &error);
-    if !is_pending(directory) {
-        // Only format 3 has commits, whatever a corrupt `meta.properties` says.
-        let has_commits = || Ok(Acknowledged::read(directory)?.is_some_and(|last| last.written > 0));
-        if directory::has_current_format(directory).map_err(failed)? || has_commits().map_err(failed)? {
+    if !is_pending(directory).map_err(failed)? {
+        if directory::has_current_format(directory).map_err(failed)? {
             return Ok(());
+        }
+        // Either file may be the wrong one, and a wrong guess would lose data.
+        if Acknowledged::read(directory).map_err(failed)?.is_some_and(|last| last.written > 0) {
+            let problem = "has an earlier format in meta.properties, but the file last-commit of format 3: if you \
+                           restored an older backup into it, delete last-commit; otherwise set klamm.format=3";
+            return Err(StorageError::Mismatch {
+                directory: directory.to_owned(),
+                problem: problem.to_owned(),
+            });
         }
         let bytes = bytes_to_recover(&store_path(directory)).map_err(failed)?;
         // Only a cache, which the blob index replaces.
@@ -76,19 +83,19 @@ pub(super) fn recover(directory: &Path, properties: &MetaProperties) -> Result<(
     let folder = quarantine::create(directory, PENDING).map_err(failed)?;
     // An earlier klamm would take the half-moved store for a whole one.
     directory::upgrade(directory, properties).map_err(failed)?;
-    if !folder.join(MOVED).exists() {
+    if !folder.join(MOVED).try_exists().map_err(failed)? {
         move_files(&store_path(directory), &folder).map_err(failed)?;
     }
     opening::create_wal(directory)?;
     // A compaction could delete a blob file that the old WAL refers to.
     let rocks = Rocks::open(directory, false, None)?;
-    if folder.join(REBUILD).exists() {
+    if folder.join(REBUILD).try_exists().map_err(failed)? {
         repair(&folder).map_err(failed)?;
         copy(directory, &folder, &rocks)?;
     }
     replay(directory, &folder, &rocks)?;
     rocks.finish()?;
-    let done = free_name(&quarantine::path(directory));
+    let done = free_name(&quarantine::path(directory)).map_err(failed)?;
     fs::rename(&folder, &done).and_then(|()| sync(&quarantine::path(directory))).map_err(failed)?;
     let mut batch = Batch::default();
     batch.delete(internal_key::UPGRADE_COPIED);
@@ -100,11 +107,11 @@ pub(super) fn recover(directory: &Path, properties: &MetaProperties) -> Result<(
 
 /// Returns the size of the files that have to be written again; `None` if the store was shut down gracefully.
 fn bytes_to_recover(store: &Path) -> io::Result<Option<u64>> {
-    if !store.join(manifest::CURRENT).exists() {
+    if !store.join(manifest::CURRENT).try_exists()? {
         return Ok(None);
     }
     let manifest = Manifest::read(store)?;
-    let is_recovering = [ADOPTING, NEXT].iter().any(|name| store.join(name).exists());
+    let is_recovering = store.join(ADOPTING).try_exists()? || store.join(NEXT).try_exists()?;
     let files = if is_recovering || manifest.has_duplicates() {
         entries(store)?
     } else {
@@ -151,9 +158,9 @@ fn unlisted(store: &Path, manifest: &Manifest) -> io::Result<Vec<PathBuf>> {
 
 fn move_files(store: &Path, folder: &Path) -> io::Result<()> {
     let mut files = Vec::new();
-    if !folder.join(REBUILD).exists() {
-        let is_adopting = store.join(ADOPTING).exists();
-        if !is_adopting && store.join(NEXT).exists() {
+    if !folder.join(REBUILD).try_exists()? {
+        let is_adopting = store.join(ADOPTING).try_exists()?;
+        if !is_adopting && store.join(NEXT).try_exists()? {
             // Format 2 committed its new MANIFEST by removing the list, and only this step was left.
             fs::rename(store.join(NEXT), store.join(manifest::CURRENT))?;
             sync(store)?;
@@ -164,7 +171,7 @@ fn move_files(store: &Path, folder: &Path) -> io::Result<()> {
         }
         files = unlisted(store, &manifest)?;
     }
-    if folder.join(REBUILD).exists() {
+    if folder.join(REBUILD).try_exists()? {
         files = entries(store)?;
     }
     for file in files {
@@ -172,7 +179,7 @@ fn move_files(store: &Path, folder: &Path) -> io::Result<()> {
     }
     sync(folder)?;
     sync(store)?;
-    let manifest = Manifest::read(if folder.join(REBUILD).exists() { folder } else { store })?;
+    let manifest = Manifest::read(if folder.join(REBUILD).try_exists()? { folder } else { store })?;
     replace(folder, MOVED, format!("{}\n", manifest.first_wal).as_bytes())
 }
 
@@ -266,9 +273,13 @@ fn replace(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Returns a name for the finished folder that an earlier upgrade has not used.
-fn free_name(quarantine: &Path) -> PathBuf {
-    let mut names = (1..).map(|count| quarantine.join(format!("{DONE}-{count}")));
-    names.find(|name| !name.exists()).unwrap_or_default()
+fn free_name(quarantine: &Path) -> io::Result<PathBuf> {
+    let name = |count: u32| quarantine.join(format!("{DONE}-{count}"));
+    let mut count = 1;
+    while name(count).try_exists()? {
+        count += 1;
+    }
+    Ok(name(count))
 }
 
 fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {

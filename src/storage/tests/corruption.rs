@@ -136,8 +136,8 @@ fn a_flipped_format_number_does_not_start_an_upgrade() {
     let properties = killed.get_mut("meta.properties").unwrap();
     *properties = String::from_utf8_lossy(properties).replace("format=3", "format=2").into_bytes();
     let directory = restore(&killed);
-    assert_eq!(extents(&open_idle(directory.path()), ONE, 0).len(), 4);
-    assert!(!directory.path().join("quarantine").exists());
+    assert!(error(open(directory.path())).to_string().contains("set klamm.format=3"));
+    assert!(image(directory.path()) == killed);
 }
 
 #[test]

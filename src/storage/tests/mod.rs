@@ -600,6 +600,22 @@ async fn a_store_with_a_damaged_table_continues_without_compactions() {
 }
 
 #[tokio::test]
+async fn records_are_refused_when_tables_pile_up_without_compactions() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_idle(directory.path());
+    store.shared.database.disable_compactions();
+    store.shared.database.reopen().unwrap();
+    for offset in 0..=i64::try_from(options::index_descriptors()).unwrap() {
+        store.commit(extent_ops(PartitionId(1), offset, 1, None), Durability::Process).await.unwrap();
+        store.shared.database.rocks().unwrap().flush().unwrap();
+    }
+    store.start_threads().unwrap();
+    let refused = store.health().wait_for(|health| !health.accepts_records()).await.unwrap().to_string();
+    assert!(refused.contains("prevents the compaction"), "{refused}");
+    assert!(store.refusal(Purpose::Records).is_some() && store.refusal(Purpose::Metadata).is_none());
+}
+
+#[tokio::test]
 async fn damaged_records_are_reported_and_others_stay_readable() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path()).unwrap();
