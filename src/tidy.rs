@@ -107,6 +107,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "replication",
             "security",
             "share_partition",
+            // Sizes of the store are metrics.
+            "storage",
             "telemetry",
             "types",
         ],

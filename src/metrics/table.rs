@@ -131,7 +131,7 @@ metrics! {
     Counter ISR_EXPANDS_TOTAL = "kafka_server_replicamanager_isrexpands_total" [] also ["kafka_server_replicamanager_isrexpandspersec"], "Replicas that rejoined the ISR of a partition led by this broker.";
     Counter FAILED_ISR_UPDATES_TOTAL = "kafka_server_replicamanager_failedisrupdates_total" [], "ISR changes that the controller rejected.";
     Gauge ACTIVE_CONTROLLER_COUNT = "kafka_controller_kafkacontroller_activecontrollercount" [], "1 if this node is the active controller.";
-    Gauge OFFLINE_PARTITIONS_COUNT = "kafka_controller_kafkacontroller_offlinepartitionscount" [], "Partitions without a leader.";
+    Gauge OFFLINE_PARTITIONS_COUNT = "kafka_controller_kafkacontroller_offlinepartitionscount" [], "Partitions without a leader, or whose leader serves nobody until it has compared its log with the other replicas.";
     Counter LEADER_ELECTIONS = "kafka_controller_controllerstats_leaderelectionrateandtimems_count" [], "Leader elections while this node was the active controller.";
     Counter UNCLEAN_LEADER_ELECTIONS_TOTAL = "kafka_controller_controllerstats_uncleanleaderelections_total" [] also ["kafka_controller_controllerstats_uncleanleaderelectionspersec", "kafka_controller_controllerstats_uncleanleaderelectionspersec_total"], "Unclean leader elections among them.";
     Gauge PREFERRED_REPLICA_IMBALANCE_COUNT = "kafka_controller_kafkacontroller_preferredreplicaimbalancecount" [], "Partitions that are not led by their preferred replica.";

@@ -17,7 +17,7 @@ use crate::metadata::command::IsrChange;
 use crate::metadata::image::{Image, NO_LEADER, PartitionImage};
 use crate::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
 
-/// Time after its registration in which a last leader waits for replicas that are down. After a power loss, machines
+/// Time after its election in which a last leader waits for replicas that are down. After a power loss, machines
 /// boot at different speeds.
 pub const ABSENT_WAIT_MS: i64 = 300_000;
 /// Time after its election in which a leader waits for the fetches of active brokers.
@@ -79,27 +79,27 @@ struct Recovery {
 #[derive(Clone, Debug)]
 pub struct Recoveries {
     node_id: NodeId,
-    /// Time of the first image with the registration of this process.
-    registered_ms: Option<i64>,
-    /// Partitions that waited for this broker at that time. For any other, an administrator chose availability.
-    led_last: BTreeSet<TopicIdPartition>,
+    /// True after the first image with the registration of this process.
+    is_registered: bool,
+    /// Partitions that waited for this broker at that time, with their ELR and its broker epochs. For any other, an
+    /// administrator chose availability.
+    led_last: BTreeMap<TopicIdPartition, Vec<(NodeId, i64)>>,
     open: BTreeMap<TopicIdPartition, Recovery>,
 }
 
 impl Recoveries {
     /// Starts without recoveries.
     pub fn new(node_id: NodeId) -> Self {
-        Self { node_id, registered_ms: None, led_last: BTreeSet::new(), open: BTreeMap::new() }
+        Self { node_id, is_registered: false, led_last: BTreeMap::new(), open: BTreeMap::new() }
     }
 
     /// Applies the changed topics of an image that contains the registration of this process; all topics at first.
     pub fn update(&mut self, image: &Image, topics: &BTreeSet<Uuid>, now_ms: i64) {
         let node_id = self.node_id;
-        let is_first = self.registered_ms.is_none();
-        self.registered_ms.get_or_insert(now_ms);
+        let is_first = !std::mem::replace(&mut self.is_registered, true);
         self.open.retain(|key, recovery| {
             partition_of(image, *key).is_some_and(|partition| {
-                partition.awaits_recovery(node_id) && partition.leader_epoch == recovery.leader_epoch
+                partition.is_recovering_leader(node_id) && partition.leader_epoch == recovery.leader_epoch
             })
         });
         for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
@@ -107,9 +107,12 @@ impl Recoveries {
                 let key = TopicIdPartition { topic_id: topic.id, partition: number };
                 let is_unled = [NO_LEADER, node_id].contains(&partition.leader);
                 if is_first && is_unled && (partition.recovering || partition.last_known_elr == [node_id]) {
-                    self.led_last.insert(key);
+                    let registered = |id: &NodeId| Some((*id, image.brokers.get(id)?.epoch));
+                    // A member of the ELR is elected without an administrator.
+                    let elr = partition.elr.iter().filter(|_| !partition.elr.contains(&node_id));
+                    self.led_last.insert(key, elr.filter_map(registered).collect());
                 }
-                if partition.awaits_recovery(node_id) {
+                if partition.is_recovering_leader(node_id) {
                     self.open.entry(key).or_insert(Recovery {
                         leader_epoch: partition.leader_epoch,
                         elected_ms: now_ms,
@@ -150,9 +153,12 @@ impl Recoveries {
         }
         let passed_over: Vec<NodeId> =
             others().filter(|id| end_of(*id).is_none_or(|other| other > end)).collect();
+        // The controller elects the last leader only after every ELR member has registered again as unclean.
+        let is_unchanged =
+            |(id, epoch): &(NodeId, i64)| image.brokers.get(id).is_some_and(|broker| broker.epoch == *epoch);
         let waits_for_absent = !logs.unclean
-            && self.led_last.contains(&key)
-            && self.registered_ms.is_some_and(|since_ms| now_ms - since_ms < ABSENT_WAIT_MS);
+            && self.led_last.get(&key).is_some_and(|elr| !elr.iter().any(is_unchanged))
+            && now_ms - recovery.elected_ms < ABSENT_WAIT_MS;
         let waits_for_active = now_ms - recovery.elected_ms < ACTIVE_WAIT_MS;
         let is_awaited =
             |id: &NodeId| waits_for_absent || (waits_for_active && image.can_lead(partition, *id));
@@ -185,6 +191,6 @@ impl Recoveries {
     }
 }
 
-fn partition_of(image: &Image, key: TopicIdPartition) -> Option<&PartitionImage> {
+pub(super) fn partition_of(image: &Image, key: TopicIdPartition) -> Option<&PartitionImage> {
     image.topics.by_id(key.topic_id)?.partition(key.partition)
 }

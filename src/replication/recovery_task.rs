@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use uuid::Uuid;
 
 use super::fetcher::Environment;
-use super::recovery::{ABSENT_WAIT_MS, LogEnd, Logs, Outcome, Recoveries, Step};
+use super::recovery::{ABSENT_WAIT_MS, LogEnd, Logs, Outcome, Recoveries, Step, partition_of};
 use crate::client::ControllerChannel;
 use crate::error::ErrorCode;
 use crate::log::Partition;
@@ -37,6 +37,8 @@ struct Ending {
     log: Arc<Partition>,
     own: LogEnd,
     outcome: Outcome,
+    /// True without other replicas. The warning about the unclean shutdown covers such partitions.
+    is_alone: bool,
 }
 
 /// Result of one check of all recoveries.
@@ -73,7 +75,7 @@ impl RecoveryTask {
             } else if now_ms >= *warn_at_ms.get_or_insert(now_ms + WARN_AFTER_MS) {
                 warn_at_ms = Some(now_ms + WARN_EVERY_MS);
                 let advice = format!(
-                    "start these brokers; the wait ends {} s after the start of this one, or with \
+                    "start these brokers, or repair their disks; the wait ends {} s after the election, or with \
                      unclean.leader.election.enable=true",
                     ABSENT_WAIT_MS / 1_000
                 );
@@ -101,7 +103,9 @@ impl RecoveryTask {
                     round.awaited.extend(awaited);
                 }
                 Some(Step::End(outcome)) => {
-                    round.endings.insert(key, Ending { log, own, outcome });
+                    let is_alone =
+                        partition_of(image, key).is_some_and(|partition| partition.replicas.len() == 1);
+                    round.endings.insert(key, Ending { log, own, outcome, is_alone });
                 }
                 None => {}
             }
@@ -149,6 +153,9 @@ impl RecoveryTask {
 impl Ending {
     /// Logs the result, and what it may have cost.
     fn report(&self, node_id: NodeId) {
+        if self.is_alone {
+            return;
+        }
         let Outcome { leader, end, passed_over, .. } = &self.outcome;
         let (partition, log_end) = (self.log.name(), end.offset);
         if !passed_over.is_empty() {

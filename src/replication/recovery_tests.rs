@@ -229,6 +229,26 @@ fn the_wait_for_absent_replicas_ends() {
 }
 
 #[test]
+fn a_late_elr_member_is_awaited_while_it_is_still_fenced() {
+    let mut cluster = Cluster::new(2, 1, [10, 20, 5]);
+    cluster.fence(3);
+    cluster.fence(2);
+    cluster.restart(1, false);
+    cluster.model.now_ms = 2 * ABSENT_WAIT_MS;
+    cluster.register(2, false);
+    assert_eq!(cluster.step_with(&[]), Some(Step::Wait(vec![2, 3])));
+}
+
+#[test]
+fn a_replica_that_is_being_added_is_compared_too() {
+    let cluster = Cluster::last_leader_returns([5, 9, 9]);
+    let adding = PartitionImage { adding_replicas: vec![2, 3], ..cluster.partition().clone() };
+    assert!(adding.awaits_recovery(1));
+    let alone = PartitionImage { replicas: vec![1], ..cluster.partition().clone() };
+    assert!(!alone.awaits_recovery(1) && alone.is_recovering_leader(1));
+}
+
+#[test]
 fn a_restart_does_not_end_a_recovery() {
     let mut cluster = Cluster::last_leader_returns([5, 9, 9]);
     cluster.restart(1, true);
@@ -260,6 +280,19 @@ fn an_unclean_election_waits_for_active_brokers_only() {
     assert_eq!(cluster.outcome().leader, 3);
     cluster.model.now_ms = ACTIVE_WAIT_MS;
     assert!(matches!(cluster.step_with(&[]), Some(Step::End(Outcome { leader: 2, .. }))));
+}
+
+#[test]
+fn an_unclean_election_of_the_last_leader_does_not_wait_for_the_elr() {
+    let mut cluster = Cluster::new(2, 1, [10, 20, 10]);
+    cluster.fence(3);
+    cluster.fence(2);
+    cluster.restart(1, false);
+    assert_eq!((cluster.partition().leader, &cluster.partition().elr[..]), (-1, &[2][..]));
+    let wanted = [("t".to_owned(), 0)];
+    cluster.model.run(|context| elections::elect(context, ElectionType::Unclean, &wanted)).remove(0).unwrap();
+    cluster.publish();
+    assert_eq!((cluster.outcome().leader, cluster.outcome().passed_over), (1, vec![2, 3]));
 }
 
 #[test]

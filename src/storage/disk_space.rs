@@ -167,8 +167,9 @@ impl DiskSpace {
         self.free.store(free, Ordering::Relaxed);
         // A quarter of the reserve remains for the compaction that ends the round.
         let is_open = self.level.load(Ordering::Acquire) == OPEN;
-        let borrowed = if is_open { self.borrowed.load(Ordering::Relaxed).min(reserve / 4 * 3) } else { 0 };
-        let free = free.saturating_add(borrowed);
+        let credited = free.saturating_add(self.borrowed.load(Ordering::Relaxed).min(reserve / 4 * 3));
+        // Only space that is really free ends a shortage.
+        let free = if is_open { credited } else { credited.min(free.max(reserve)) };
         self.reserve.store(reserve, Ordering::Relaxed);
         let (level, next_level) = match free {
             free if free >= reserve + if is_open { 0 } else { reserve / HYSTERESIS_DIVISOR } => {

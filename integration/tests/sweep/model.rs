@@ -1,4 +1,4 @@
-//! What klamm has acknowledged, and the comparison with what it serves.
+//! Model of the acknowledged writes, and the comparison with what it serves.
 //!
 //! A request without an acknowledgement may or may not have had its effect. Once a consumer has seen such a batch, it
 //! counts as acknowledged.

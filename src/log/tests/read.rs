@@ -252,10 +252,12 @@ async fn large_batches_are_found_in_files() {
     for bytes in [10_000, 20_000, 10_000, 100, 10_000] {
         append(&partition, large(bytes)).await;
     }
+    world.logs().store().flush_and_index();
+    world.logs().load(&[(partition.id(), 0, usize::MAX)]).into_iter().for_each(|load| load());
     let upto = ReadUpTo::HighWatermark;
     let in_place = |offset, bytes_max| partition.read_in_place(offset, bytes_max, false, upto).unwrap();
     let all = partition.read(0, usize::MAX, true, upto).unwrap().batches.concat();
-    let (read, parts) = in_place(0, usize::MAX).expect("they were written just now");
+    let (read, parts) = in_place(0, usize::MAX).expect("they were flushed just now");
     assert!(read.batches.is_empty() && read.offsets.high_watermark == 5);
     let found = bytes_of(&parts);
     assert!(found.len() > 40_000 && found.len() < all.len() - 10_000, "up to the small one");

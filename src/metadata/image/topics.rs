@@ -125,8 +125,12 @@ impl PartitionImage {
     /// True if the broker is the leader, but must not serve before it has compared its log with those of the other
     /// replicas.
     pub(crate) fn awaits_recovery(&self, id: NodeId) -> bool {
-        let may_have_records = |other: &NodeId| *other != id && !self.adding_replicas.contains(other);
-        self.leader == id && self.recovering && self.replicas.iter().any(may_have_records)
+        self.is_recovering_leader(id) && self.replicas.iter().any(|other| *other != id)
+    }
+
+    /// True if the broker is the leader and has to report the end of its recovery, with or without other replicas.
+    pub(crate) fn is_recovering_leader(&self, id: NodeId) -> bool {
+        self.leader == id && self.recovering
     }
 
     /// True during a reassignment.

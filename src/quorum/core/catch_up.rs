@@ -17,6 +17,7 @@ use uuid::Uuid;
 use super::super::election::ReplicaKey;
 use super::QuorumCore;
 use super::message::{FetchRequest, Header, Request};
+use super::role::{Role, Unattached};
 use crate::types::{NodeId, Offset};
 
 /// Sender of a fetch that a leader serves, but does not count.
@@ -45,6 +46,14 @@ pub fn epoch_request() -> Request {
 }
 
 impl QuorumCore {
+    /// Keeps the only voter from leading an epoch twice, which would hide from observers that their logs diverge.
+    pub(super) fn skip_forgotten_epochs(&mut self) {
+        /// More elections than fit into the seconds that a WAL covers.
+        const FORGOTTEN_MAX: i32 = 1_000;
+        self.epoch = self.epoch.saturating_add(FORGOTTEN_MAX);
+        self.role = Role::Unattached(Unattached { leader: None, voted: None, election_at_ms: None });
+    }
+
     /// True until a node that has lost writes has caught up with a leader.
     pub fn is_catching_up(&self) -> bool {
         self.catch_up.is_some()

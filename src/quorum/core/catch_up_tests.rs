@@ -165,4 +165,5 @@ fn the_only_voter_leads_at_once() {
     world.damage(1, disk(&world, 1));
     world.start(1);
     assert_eq!((world.leader(), world.nodes[&1].disk.lost_writes), (Some(1), false));
+    assert!(disk(&world, 1).election.epoch > 1_000, "it may have led the next epochs already");
 }

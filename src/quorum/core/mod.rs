@@ -227,6 +227,9 @@ impl QuorumCore {
         core.catch_up = (lost_writes && core.config.can_vote && !core.is_only_voter()).then(CatchUp::default);
         core.restore_role(&election);
         if core.is_only_voter() {
+            if lost_writes {
+                core.skip_forgotten_epochs();
+            }
             // Everything in the log of the only voter is committed.
             core.commit(core.log.end);
             core.become_prospective();
