@@ -197,9 +197,9 @@ fn a_directory_of_another_cluster_or_node_is_refused() {
     fs::write(&file, edited).expect("a changed file");
     // Found only after the store is opened, which replays its log and so changes files.
     refuses(&["--data-dir", directory.to_str().expect("text")], &[], &["meta.properties"]);
-    fs::write(&file, "klamm.format=2\n").expect("a changed file");
+    fs::write(&file, "klamm.format=3\n").expect("a changed file");
     refuses_directory(&directory, &[], &[], &["meta.properties has no valid"]);
-    fs::write(&file, text.replace("klamm.format=2", "klamm.format=99")).expect("a changed file");
+    fs::write(&file, text.replace("klamm.format=3", "klamm.format=99")).expect("a changed file");
     refuses_directory(&directory, &[], &[], &["newer klamm"]);
     fs::write(&file, text).expect("the file as it was");
     let broker = Klamm::spawn_in(&directory, &[]).expect("klamm serves again");
