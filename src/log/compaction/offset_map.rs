@@ -62,9 +62,9 @@ impl Table {
 }
 
 /// Map from the hashes of keys to offsets.
-pub(super) struct OffsetMap {
+pub(super) struct OffsetMap<S = RandomState> {
     tables: Vec<Table>,
-    hashers: [RandomState; 2],
+    hashers: [S; 2],
     slots: usize,
     slots_max: usize,
     entries: usize,
@@ -72,8 +72,8 @@ pub(super) struct OffsetMap {
     latest: Offset,
 }
 
-impl OffsetMap {
-    pub(super) fn new(bound: MapBound, hashers: [RandomState; 2]) -> Self {
+impl<S: BuildHasher> OffsetMap<S> {
+    pub(super) fn new(bound: MapBound, hashers: [S; 2]) -> Self {
         let slots_max = (bound.bytes / ENTRY_BYTES).max(1);
         Self {
             tables: (0..TABLES).map(|_| Table::default()).collect(),
@@ -175,11 +175,14 @@ fn part_of(slots: usize, load_factor: f64) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use std::hash::{BuildHasherDefault, DefaultHasher};
+
     use super::*;
 
-    fn map(entries: usize) -> OffsetMap {
+    /// The hashes are fixed, because the fill of a small map depends on them.
+    fn map(entries: usize) -> OffsetMap<BuildHasherDefault<DefaultHasher>> {
         let bound = MapBound { bytes: entries * ENTRY_BYTES, load_factor: 1.0 };
-        OffsetMap::new(bound, [RandomState::new(), RandomState::new()])
+        OffsetMap::new(bound, Default::default())
     }
 
     #[test]
