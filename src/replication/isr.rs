@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
+use uuid::Uuid;
 
 use super::fetcher::Environment;
 use crate::client::ControllerChannel;
 use crate::error::ErrorCode;
 use crate::log::{IsrAccepted, IsrOutcome, IsrProposal, Partition};
 use crate::protocol::messages::*;
-use crate::types::TopicIdPartition;
+use crate::types::{NodeId, TopicIdPartition};
 
 /// Pause before a request that failed as a whole is repeated; it doubles with each further failure, up to the maximum.
 const RETRY_MS: i64 = 50;
@@ -119,10 +120,7 @@ fn request(
     pending: &BTreeMap<TopicIdPartition, PendingChange>,
 ) -> AlterPartitionRequest {
     let broker_epoch = environment.broker_epoch.load(Ordering::Relaxed);
-    let mut request = AlterPartitionRequest::default()
-        .with_broker_id(environment.node_id.into())
-        .with_broker_epoch(broker_epoch);
-    for (key, PendingChange { proposal, .. }) in pending {
+    let partitions = pending.iter().map(|(key, PendingChange { proposal, .. })| {
         let member = |member: &crate::log::IsrMember| {
             let is_local = member.id == environment.node_id;
             BrokerState::default().with_broker_id(member.id.into()).with_broker_epoch(if is_local {
@@ -136,11 +134,25 @@ fn request(
             .with_leader_epoch(proposal.leader_epoch)
             .with_partition_epoch(proposal.partition_epoch)
             .with_new_isr_with_epochs(proposal.isr.iter().map(member).collect());
+        (key.topic_id, partition)
+    });
+    alter_partition_request(environment.node_id, broker_epoch, partitions)
+}
+
+/// Builds a request from partitions that are ordered by their topic ids.
+pub(super) fn alter_partition_request(
+    node_id: NodeId,
+    broker_epoch: i64,
+    partitions: impl Iterator<Item = (Uuid, PartitionData)>,
+) -> AlterPartitionRequest {
+    let mut request =
+        AlterPartitionRequest::default().with_broker_id(node_id.into()).with_broker_epoch(broker_epoch);
+    for (topic_id, partition) in partitions {
         match request.topics.last_mut() {
-            Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(partition),
+            Some(topic) if topic.topic_id == topic_id => topic.partitions.push(partition),
             _ => request
                 .topics
-                .push(TopicData::default().with_topic_id(key.topic_id).with_partitions(vec![partition])),
+                .push(TopicData::default().with_topic_id(topic_id).with_partitions(vec![partition])),
         }
     }
     request

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
+use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
 use super::fetcher::Environment;
+use super::isr::alter_partition_request;
 use super::recovery::{ABSENT_WAIT_MS, LogEnd, Logs, Outcome, Recoveries, Step, partition_of};
 use crate::client::ControllerChannel;
 use crate::error::ErrorCode;
@@ -180,10 +181,7 @@ impl Ending {
 }
 
 fn request(environment: &Environment, endings: &BTreeMap<TopicIdPartition, Ending>) -> AlterPartitionRequest {
-    let mut request = AlterPartitionRequest::default()
-        .with_broker_id(environment.node_id.into())
-        .with_broker_epoch(environment.broker_epoch.load(Ordering::Relaxed));
-    for (key, ending) in endings {
+    let partitions = endings.iter().map(|(key, ending)| {
         let change = &ending.outcome.change;
         let member = |(id, epoch): &(NodeId, i64)| {
             BrokerState::default().with_broker_id((*id).into()).with_broker_epoch(*epoch)
@@ -193,12 +191,7 @@ fn request(environment: &Environment, endings: &BTreeMap<TopicIdPartition, Endin
             .with_leader_epoch(change.leader_epoch)
             .with_partition_epoch(change.partition_epoch)
             .with_new_isr_with_epochs(change.isr.iter().map(member).collect());
-        match request.topics.last_mut() {
-            Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(partition),
-            _ => request
-                .topics
-                .push(TopicData::default().with_topic_id(key.topic_id).with_partitions(vec![partition])),
-        }
-    }
-    request
+        (key.topic_id, partition)
+    });
+    alter_partition_request(environment.node_id, environment.broker_epoch.load(Ordering::Relaxed), partitions)
 }
