@@ -215,7 +215,7 @@ impl Database {
 
     /// Takes the database out of the state when nobody else holds it; `None` if it is closed already.
     fn take(&self) -> Option<Rocks> {
-        // Ends running compactions, and the callers that wait for them. Readers go on if this blocks.
+        // Ends running compactions, and the callers that wait for them. Readers continue if this blocks.
         self.rocks().ok()?.cancel_work();
         let began = Instant::now();
         let mut held = None;

@@ -192,7 +192,7 @@ impl Store {
         Ok(store)
     }
 
-    /// Opens the store for a tool. It does not flush, index, reclaim or recover by itself, and a directory of an earlier
+    /// Opens the store for a tool. It does not flush, index, reclaim or recover automatically, and a directory of an earlier
     /// format that was shut down gracefully keeps that format until something is written.
     pub(crate) fn open_without_threads(
         directory: &Path,
@@ -411,7 +411,7 @@ impl Store {
         self.shared.status.broken()
     }
 
-    /// Frees the space of deleted extents now, as the store does by itself a moment after a deletion. Blocks.
+    /// Frees the space of deleted extents now, as the store does automatically a moment after a deletion. Blocks.
     ///
     /// # Errors
     /// When the store cannot be read or written. Deleted data stays deleted.

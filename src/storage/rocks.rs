@@ -47,7 +47,7 @@ pub(super) struct Rocks {
 }
 
 impl Rocks {
-    /// Opens the database of a data directory. Without `compacts`, RocksDB does not compact by itself, as it stops all
+    /// Opens the database of a data directory. Without `compacts`, RocksDB does not compact automatically, as it stops all
     /// writes when that finds damaged data.
     pub(super) fn open(
         directory: &Path,

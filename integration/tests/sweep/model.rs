@@ -73,7 +73,7 @@ impl Log {
         batch.step
     }
 
-    /// Reads the whole partition, and goes on behind batches that cannot be read.
+    /// Reads the whole partition, and continues after batches that cannot be read.
     fn read(&mut self, client: &mut Client, partition: &Partition, found: &mut Findings) -> Answer<()> {
         let start = client.log_start(partition)?;
         assert!(start <= *self.start.end(), "{partition} starts at {start}, not within {:?}", self.start);
@@ -95,7 +95,10 @@ impl Log {
             for batch in BatchView::all(&batches) {
                 let batch = batch.unwrap_or_else(|error| panic!("{partition} at {position}: {error:?}"));
                 let offsets = batch.base_offset()..=batch.last_offset();
-                assert!(offsets.contains(&position), "{partition} goes on with {offsets:?}, not {position}");
+                assert!(
+                    offsets.contains(&position),
+                    "{partition} continues with {offsets:?}, not {position}"
+                );
                 found.newest_kept = found.newest_kept.max(self.compare(partition, &batch));
                 position = batch.last_offset() + 1;
             }
@@ -186,7 +189,7 @@ fn encode(step: Step, value_bytes: usize) -> Bytes {
 
 impl Model {
     /// Takes what a broker serves as acknowledged: the offsets of these groups, and all topics but `compacted`, which may
-    /// change by itself.
+    /// change automatically.
     pub fn learn(client: &mut Client, groups: &[&str]) -> Answer<Self> {
         // Later steps differ from those that wrote what is served.
         let mut model = Self { step: 1_000, ..Self::default() };

@@ -74,7 +74,7 @@ impl Run {
         });
     }
 
-    /// Checks the node after a fault: it recovers by itself or exits, and has lost nothing, also after a restart.
+    /// Checks the node after a fault: it recovers automatically or exits, and has lost nothing, also after a restart.
     fn check(&mut self, is_killed: bool, has_started: bool) -> &'static str {
         let mut outcome = "restarted";
         if has_started && !(is_killed && self.is_hit()) {

@@ -115,7 +115,7 @@ fn a_flush_by_age() {
     sweep(&phase, node::stopped);
 }
 
-/// Appends go on during this flush. Each point writes 27 MB, so of many equal operations only some are covered.
+/// Appends continue during this flush. Each point writes 27 MB, so of many equal operations only some are covered.
 #[test]
 fn the_flush_of_a_full_memtable() {
     let act = |run: &mut Run| {
