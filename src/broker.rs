@@ -5,12 +5,15 @@
 
 #[cfg(test)]
 mod address_tests;
+mod authorizer;
+mod certificates;
 #[cfg(test)]
 mod cluster_tests;
 mod controllers;
 mod dead_letters;
 #[cfg(test)]
 mod directory_tests;
+mod grants;
 mod groups;
 mod join;
 mod lifecycle;
@@ -22,6 +25,7 @@ mod security;
 #[cfg(test)]
 mod share_tests;
 mod shares;
+mod token_keys;
 mod transactions;
 
 use std::net::SocketAddr;
@@ -292,7 +296,7 @@ impl Broker {
         // Clients may log in as soon as they can connect.
         let has_seeds = !settings.users.is_empty() || !settings.acls.is_empty();
         let seeded = match leads_alone {
-            true => security::seed(&handles, settings.users, settings.acls).await,
+            true => grants::seed(&handles, settings.users, settings.acls).await,
             false if has_seeds => {
                 let cure = "use kafka-configs and kafka-acls in a cluster";
                 Err(ConfigError(format!("--user and --allow are for a single node: {cure}")).into())
@@ -469,7 +473,7 @@ async fn open(
     if is_rewound {
         logs.rewind();
     }
-    let security = security::Peers::new(config)?;
+    let security = certificates::Peers::new(config)?;
     let replicas = ReplicaManager::new(ReplicaOptions {
         node_id: config.node_id,
         logs: Arc::clone(&logs),
@@ -528,7 +532,7 @@ async fn open(
         quotas,
         controller_security: security.controllers,
         principal: security::own_principal(config)?,
-        access: security::access(config)?,
+        access: authorizer::access(config)?,
         streams_topics: StreamsTopics::default(),
         caught_up: SetOnce::new(),
         stopping,

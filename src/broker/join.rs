@@ -104,7 +104,7 @@ async fn find(
 ) -> Result<Cluster, StartError> {
     let deadline_ms = clock.steady_ms() + i64::from(config.initial_broker_registration_timeout_ms);
     let mut said = false;
-    let security = super::security::Peers::new(config)?.brokers;
+    let security = super::certificates::Peers::new(config)?.brokers;
     loop {
         let mut problem = "no server configured".to_owned();
         for (host, port) in servers {

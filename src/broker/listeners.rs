@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
-use super::security::{self, Secured};
-use super::{AdminListen, StartError, join, quotas};
+use super::security::Secured;
+use super::{AdminListen, StartError, certificates, join, quotas, token_keys};
 use crate::api::{BrokerHandles, ContainerNetwork, Listener, ListenerSecurity};
 use crate::config::BrokerConfig;
 use crate::config::cluster::Controllers;
@@ -191,10 +191,10 @@ pub(super) fn serve(
     let mut addresses = Vec::with_capacity(bound.len());
     let mut found_broker = false;
     let certificates = bound.iter().filter_map(|one| Some((one.config.clone(), one.tls.clone()?)));
-    security::run_reload(certificates.collect(), handles, tasks);
+    certificates::run_reload(certificates.collect(), handles, tasks);
     for Bound { sockets, listener, tls, config: own } in bound {
         if let Ok(own) = config.security_for(&own.name, Mechanism::OAuthBearer) {
-            security::run_keys(&own, &listener.security, handles, tasks);
+            token_keys::run_keys(&own, &listener.security, handles, tasks);
         }
         let local = sockets.local();
         let is_open = own.protocol == SecurityProtocol::Plaintext && handles.access.is_none();

@@ -1,8 +1,6 @@
-//! Security of the listeners, the authorizer, and what changes while the broker runs: certificates and the keys of an
-//! identity provider.
+//! Security settings of the listeners, and the principal of the broker.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,33 +10,21 @@ use ring::hmac;
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
-use super::StartError;
-use crate::api::access::Access;
 use crate::api::{BrokerHandles, ListenerSecurity};
 use crate::client::kerberos::principal;
-use crate::client::security::PeerSecurity;
-use crate::config::listener::{Listener, SecurityProtocol, controller_listener, inter_broker, listeners};
+use crate::config::listener::{Listener, SecurityProtocol, inter_broker, listeners};
 use crate::config::security::SecurityConfig;
 use crate::config::{BrokerConfig, ConfigError};
-use crate::metadata::command::{CredentialChange, NewCredential};
-use crate::metadata::controller::acls::{self, NewAcl};
-use crate::metadata::controller::{credentials, tokens};
+use crate::metadata::controller::tokens;
 use crate::net::tls::ListenerTls;
-use crate::security::acl::AclParts;
-use crate::security::authorizer::Authorizer;
 use crate::security::jaas::LoginModule;
-use crate::security::jwt::KeySet;
 use crate::security::kerberos::acceptor::Service;
 use crate::security::kerberos::name::{Name, UserNames};
 use crate::security::kerberos::settings::Realms;
 use crate::security::principal::Principal;
 use crate::security::principal_mapping::PrincipalMapping;
 use crate::security::sasl::Mechanism;
-use crate::security::sasl::scram::{Hash, ITERATIONS_MIN};
 use crate::security::tls::subject;
-
-/// Interval in which changed certificates are looked for.
-const RELOAD: Duration = Duration::from_secs(5);
 
 /// Security of a listener, and its certificates.
 pub(super) struct Secured {
@@ -46,7 +32,7 @@ pub(super) struct Secured {
     pub(super) tls: Option<Arc<ListenerTls>>,
 }
 
-fn invalid(listener: &Listener, problem: impl std::fmt::Display) -> ConfigError {
+pub(super) fn invalid(listener: &Listener, problem: impl std::fmt::Display) -> ConfigError {
     ConfigError(format!("listener {}: {problem}", listener.name))
 }
 
@@ -149,49 +135,6 @@ fn passwords(module: Option<LoginModule>) -> BTreeMap<String, String> {
     options.into_iter().filter_map(user).collect()
 }
 
-/// Creates the authorizer; `None` if none is configured.
-pub(super) fn access(config: &BrokerConfig) -> Result<Option<Access>, ConfigError> {
-    let security = config.security()?;
-    if !security.has_authorizer() {
-        return Ok(None);
-    }
-    let flag =
-        |key: &str| config.layers.get(key).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
-    let super_users = config.layers.get("super.users").unwrap_or_default();
-    let authorizer =
-        Authorizer::new(super_users, flag("allow.everyone.if.no.acl.found")).map_err(ConfigError)?;
-    Ok(Some(Access::new(authorizer, flag("klamm.acl.dry.run"))))
-}
-
-/// Security of connections to other brokers and to controllers.
-pub(super) struct Peers {
-    pub(super) brokers: Arc<PeerSecurity>,
-    pub(super) controllers: Arc<PeerSecurity>,
-}
-
-impl Peers {
-    /// Reads the settings. Connections to a listener have the settings of this node's listener of that name.
-    pub(super) fn new(config: &BrokerConfig) -> Result<Self, ConfigError> {
-        let listeners = listeners(config)?;
-        let own = config.security()?;
-        let brokers = match inter_broker(config, &listeners) {
-            None => PeerSecurity::default(),
-            Some(listener) => {
-                let mechanism = &config.security_of(&listener.name)?.sasl_mechanism_inter_broker_protocol;
-                PeerSecurity::new(config, &listener.name, listener.protocol, mechanism)?
-            }
-        };
-        let brokers = Arc::new(brokers);
-        let controllers = match controller_listener(config)? {
-            None => Arc::clone(&brokers),
-            Some((name, protocol)) => {
-                Arc::new(PeerSecurity::new(config, &name, protocol, &own.sasl_mechanism_controller_protocol)?)
-            }
-        };
-        Ok(Self { brokers, controllers })
-    }
-}
-
 /// User that this broker is for other brokers: that of its login, or of its certificate.
 pub(super) fn own_principal(config: &BrokerConfig) -> Result<Principal, ConfigError> {
     let listeners = listeners(config)?;
@@ -222,39 +165,6 @@ pub(super) fn own_principal(config: &BrokerConfig) -> Result<Principal, ConfigEr
     }
 }
 
-/// Looks for changed certificates until the broker stops: in their files and in the dynamic configuration.
-pub(super) fn run_reload(
-    tls: Vec<(Listener, Arc<ListenerTls>)>,
-    handles: &BrokerHandles,
-    tasks: &TaskTracker,
-) {
-    if tls.is_empty() {
-        return;
-    }
-    let (metadata, stopping) = (Arc::clone(&handles.metadata), handles.stopping.clone());
-    tasks.spawn(async move {
-        while stopping.run_until_cancelled(tokio::time::sleep(RELOAD)).await.is_some() {
-            for (listener, tls) in &tls {
-                let (config, tls, own) = (metadata.broker_config(), Arc::clone(tls), listener.clone());
-                let reloaded = tokio::task::spawn_blocking(move || reload(&config, &own, &tls)).await;
-                let name = &listener.name;
-                match reloaded {
-                    Ok(Ok(true)) => tracing::info!(listener = %name, "certificates reloaded"),
-                    Ok(Err(error)) => {
-                        tracing::error!(listener = %name, %error, "cannot reload certificates, keeping the present ones");
-                    }
-                    Ok(Ok(false)) | Err(_) => {}
-                }
-            }
-        }
-    });
-}
-
-fn reload(config: &BrokerConfig, listener: &Listener, tls: &ListenerTls) -> Result<bool, ConfigError> {
-    let settings = config.security_of(&listener.name)?.tls(&listener.name, listener.protocol.has_sasl())?;
-    tls.reload(settings).map_err(|error| invalid(listener, error))
-}
-
 /// Removes expired delegation tokens while this node is the active controller.
 pub(super) fn run_token_expiry(handles: &BrokerHandles, config: &BrokerConfig, tasks: &TaskTracker) {
     // The start has failed before if the configuration is invalid.
@@ -271,106 +181,4 @@ pub(super) fn run_token_expiry(handles: &BrokerHandles, config: &BrokerConfig, t
             }
         }
     });
-}
-
-/// Reads the keys of an identity provider from its URL.
-async fn fetch_keys(url: &str) -> Result<KeySet, String> {
-    let text = match url.strip_prefix("file:") {
-        Some(path) => {
-            let path = path.strip_prefix("//").unwrap_or(path).to_owned();
-            tokio::fs::read_to_string(path).await.map_err(|error| error.to_string())?
-        }
-        None => crate::net::http::get(url, None).await?,
-    };
-    KeySet::parse(&text)
-}
-
-/// Keeps the keys of the identity provider of a listener up to date.
-pub(super) fn run_keys(
-    config: &SecurityConfig,
-    security: &ListenerSecurity,
-    handles: &BrokerHandles,
-    tasks: &TaskTracker,
-) {
-    let Some(url) = config.sasl_oauthbearer_jwks_endpoint_url.clone() else { return };
-    if !security.mechanisms.contains(&Mechanism::OAuthBearer) {
-        return;
-    }
-    let interval =
-        Duration::from_millis(u64::try_from(config.sasl_oauthbearer_jwks_endpoint_refresh_ms).unwrap_or(1));
-    let (keys, stopping) = (Arc::clone(&security.token_keys), handles.stopping.clone());
-    let mut unknown = security.unknown_key.subscribe();
-    tasks.spawn(async move {
-        loop {
-            let pause = match stopping.run_until_cancelled(fetch_keys(&url)).await {
-                None => return,
-                Some(Ok(fetched)) => {
-                    keys.store(Arc::new(fetched));
-                    interval
-                }
-                Some(Err(error)) => {
-                    tracing::warn!(%url, %error, "cannot read keys of identity provider");
-                    Duration::from_secs(10).min(interval)
-                }
-            };
-            // A token with an unknown key may be signed with a new one. Two requests are at least a second apart.
-            let wait = async {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-                tokio::select! {
-                    () = tokio::time::sleep(pause) => {}
-                    _ = unknown.changed() => {}
-                }
-            };
-            if stopping.run_until_cancelled(wait).await.is_none() {
-                return;
-            }
-        }
-    });
-}
-
-/// Number of iterations of credentials that klamm makes.
-const ITERATIONS: NonZeroU32 = NonZeroU32::new(ITERATIONS_MIN).unwrap();
-
-/// Creates credentials and ACLs that are missing. A user whose password is the same keeps the credentials.
-pub(super) async fn seed(
-    handles: &BrokerHandles,
-    users: Vec<(String, String)>,
-    acls: Vec<AclParts>,
-) -> Result<(), StartError> {
-    let mut changes = Vec::new();
-    for (user, password) in users {
-        let image = handles.metadata.image();
-        for hash in [Hash::Sha256, Hash::Sha512] {
-            let known = image.security.credential(hash.code(), &user).and_then(|known| known.to_scram());
-            if known.is_some_and(|known| known.is_of(hash, &password)) {
-                continue;
-            }
-            let salt = uuid::Uuid::new_v4().into_bytes();
-            changes.push(CredentialChange {
-                user: user.clone(),
-                mechanism: hash.code(),
-                new: Some(NewCredential {
-                    iterations: ITERATIONS.get().try_into().unwrap_or(i32::MAX),
-                    salt: salt.to_vec().into(),
-                    salted_password: hash.salt(&password, &salt, ITERATIONS).into(),
-                }),
-            });
-        }
-    }
-    // A request may change a user once.
-    for change in changes {
-        let user = change.user.clone();
-        let results = handles.metadata.ask(move |context| credentials::alter(context, &[change])).await;
-        let result = results.and_then(|mut results| results.pop().map_or(Ok(()), |(_, result)| result));
-        result.map_err(|error| ConfigError(format!("cannot create user {user}: {error}")))?;
-    }
-    if !acls.is_empty() {
-        let new: Vec<NewAcl> = acls.into_iter().map(NewAcl::from).collect();
-        let results = handles.metadata.ask(move |context| acls::create(context, &new)).await;
-        let refused = results.map(|results| results.into_iter().find_map(Result::err));
-        if let Err(error) | Ok(Some(error)) = refused {
-            return Err(ConfigError(format!("cannot create ACL: {error}")).into());
-        }
-    }
-    Ok(())
 }

@@ -1,0 +1,19 @@
+//! Creates the authorizer from the configuration.
+
+use crate::api::access::Access;
+use crate::config::{BrokerConfig, ConfigError};
+use crate::security::authorizer::Authorizer;
+
+/// Creates the authorizer; `None` if none is configured.
+pub(super) fn access(config: &BrokerConfig) -> Result<Option<Access>, ConfigError> {
+    let security = config.security()?;
+    if !security.has_authorizer() {
+        return Ok(None);
+    }
+    let flag =
+        |key: &str| config.layers.get(key).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    let super_users = config.layers.get("super.users").unwrap_or_default();
+    let authorizer =
+        Authorizer::new(super_users, flag("allow.everyone.if.no.acl.found")).map_err(ConfigError)?;
+    Ok(Some(Access::new(authorizer, flag("klamm.acl.dry.run"))))
+}
