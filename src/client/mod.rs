@@ -12,6 +12,7 @@ mod bearer;
 mod connection;
 mod controller;
 pub(crate) mod kerberos;
+mod login;
 mod outbox;
 mod peer;
 mod properties;

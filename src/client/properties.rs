@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::bearer::TokenSource;
-use super::security::{PeerLogin, PeerSecurity, login};
+use super::login::{PeerLogin, login};
+use super::security::PeerSecurity;
 use crate::config::listener::SecurityProtocol;
 use crate::config::security::{SECURITY_KEYS, login_module};
 use crate::config::{ConfigError, key, unsupported};
