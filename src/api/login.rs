@@ -12,13 +12,12 @@ use std::fmt;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use ring::hmac;
-use tokio::sync::watch;
 
+use super::bearer::BearerTokens;
 use super::context::{BrokerHandles, Connection, Context, Disconnect};
 use super::outcome::text;
 use super::request::{Encoded, Request};
@@ -30,7 +29,6 @@ use crate::protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use crate::security::are_equal;
-use crate::security::jwt::{KeySet, TokenRules, key_id};
 use crate::security::kerberos::acceptor::Service;
 use crate::security::principal::Principal;
 use crate::security::principal_mapping::PrincipalMapping;
@@ -52,11 +50,7 @@ pub(crate) struct ListenerSecurity {
     pub(crate) mechanisms: Vec<Mechanism>,
     /// Users of PLAIN with their passwords.
     pub(crate) passwords: BTreeMap<String, String>,
-    pub(crate) token_rules: TokenRules,
-    /// Keys of the identity provider, which change while the broker runs.
-    pub(crate) token_keys: Arc<ArcSwap<KeySet>>,
-    /// Told when a token names an unknown key.
-    pub(crate) unknown_key: watch::Sender<()>,
+    pub(crate) bearer: BearerTokens,
     /// Principal of the broker for GSSAPI; `None` without it.
     pub(crate) kerberos: Option<Service>,
     /// Users by the names of client certificates.
@@ -82,9 +76,7 @@ impl ListenerSecurity {
             protocol: SecurityProtocol::Plaintext,
             mechanisms: Vec::new(),
             passwords: BTreeMap::new(),
-            token_rules: TokenRules::default(),
-            token_keys: Arc::default(),
-            unknown_key: watch::Sender::new(()),
+            bearer: BearerTokens::default(),
             kerberos: None,
             principals: PrincipalMapping::default(),
             session_ms: BTreeMap::new(),
@@ -136,11 +128,7 @@ impl Credentials for Users<'_> {
     }
 
     fn bearer(&self, token: &str, now_ms: i64) -> Result<Login, &'static str> {
-        let keys = self.listener.token_keys.load();
-        if key_id(token).is_some_and(|id| !keys.has(&id)) {
-            self.listener.unknown_key.send_replace(());
-        }
-        self.listener.token_rules.check(&keys, token, now_ms)
+        self.listener.bearer.check(token, now_ms)
     }
 
     fn kerberos(&self) -> Option<&Service> {
@@ -290,6 +278,7 @@ impl LoginState {
                 let (header, body) = request.into_parts();
                 let (body, version): (SaslAuthenticateRequest, _) =
                     (decode(&header, body)?, header.api_version);
+                connection.listener.security.bearer.prepare(&body.auth_bytes).await;
                 let (response, ended) =
                     authenticate(broker, connection, authentication, &body, version, false);
                 match ended {

@@ -18,6 +18,7 @@ mod alter_user_scram_credentials;
 mod api_versions;
 mod assign_replicas_to_dirs;
 pub(crate) mod auto_create;
+mod bearer;
 mod begin_quorum_epoch;
 pub(crate) mod broker_heartbeat;
 mod broker_registration;
@@ -132,6 +133,7 @@ use crate::protocol::header::RequestHeader;
 use crate::protocol::messages::*;
 
 pub(crate) use crate::log::{FilePart, GroupCommit};
+pub(crate) use bearer::BearerTokens;
 pub(crate) use chunk::Chunk;
 pub(crate) use client_address::ContainerNetwork;
 pub(crate) use context::{BrokerHandles, Connection, Context, Disconnect, Listener};

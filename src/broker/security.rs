@@ -5,12 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
 use ring::hmac;
-use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
-use crate::api::{BrokerHandles, ListenerSecurity};
+use crate::api::{BearerTokens, BrokerHandles, ListenerSecurity};
 use crate::client::kerberos::principal;
 use crate::config::listener::{Listener, SecurityProtocol, inter_broker, listeners};
 use crate::config::security::SecurityConfig;
@@ -58,9 +56,9 @@ impl Secured {
         let mut security = ListenerSecurity {
             protocol: listener.protocol,
             passwords: BTreeMap::new(),
-            token_rules: config.security_for(&listener.name, Mechanism::OAuthBearer)?.token_rules()?,
-            token_keys: Arc::new(ArcSwap::default()),
-            unknown_key: watch::Sender::new(()),
+            bearer: BearerTokens::new(
+                config.security_for(&listener.name, Mechanism::OAuthBearer)?.token_rules()?,
+            ),
             kerberos: None,
             principals: PrincipalMapping::parse(&own.ssl_principal_mapping_rules).map_err(ConfigError)?,
             session_ms: BTreeMap::new(),
@@ -77,7 +75,7 @@ impl Secured {
             security.session_ms.insert(mechanism, own.connections_max_reauth_ms);
             let module = config.login_module(&listener.name, mechanism)?;
             match (mechanism, own.callback_class()) {
-                (Mechanism::OAuthBearer, _) if security.token_rules.is_unsecured => {
+                (Mechanism::OAuthBearer, _) if security.bearer.is_unsecured() => {
                     tracing::warn!(listener = %listener.name, "unsigned OAUTHBEARER tokens are accepted, for development only");
                 }
                 (Mechanism::Plain, None) => security.passwords = passwords(module),

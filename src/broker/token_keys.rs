@@ -35,8 +35,8 @@ pub(super) fn run_keys(
     }
     let interval =
         Duration::from_millis(u64::try_from(config.sasl_oauthbearer_jwks_endpoint_refresh_ms).unwrap_or(1));
-    let (keys, stopping) = (Arc::clone(&security.token_keys), handles.stopping.clone());
-    let mut unknown = security.unknown_key.subscribe();
+    let (keys, stopping) = (Arc::clone(&security.bearer.keys), handles.stopping.clone());
+    let mut unknown = security.bearer.unknown_key.subscribe();
     tasks.spawn(async move {
         loop {
             let pause = match stopping.run_until_cancelled(fetch_keys(&url)).await {
