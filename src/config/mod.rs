@@ -9,6 +9,7 @@
 //! - [`listener`]: listeners and advertised addresses;
 //! - [`mod@file`]: `server.properties` and `KAFKA_*` environment variables; [`properties`]: the syntax of both;
 //! - [`security`]: TLS, SASL and access control;
+//! - [`java_options`]: system properties in `KAFKA_OPTS` and similar variables;
 //! - [`providers`]: values that are read from other sources;
 //! - `reference`: tables of the manual.
 
@@ -22,6 +23,7 @@ pub(crate) mod describe;
 pub(crate) mod dynamic;
 pub(crate) mod file;
 pub(crate) mod group;
+pub(crate) mod java_options;
 pub(crate) mod key;
 pub mod listener;
 pub(crate) mod properties;

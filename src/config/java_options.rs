@@ -1,0 +1,123 @@
+//! Java system properties (`-Dname=value`) in the variables that Kafka's start scripts and the JVM read.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+/// Splitting of a variable into options.
+#[derive(Clone, Copy)]
+enum Split {
+    /// The shell expands the variable without quotes: white space always separates.
+    Shell,
+    /// The JVM reads the variable, and quotes protect white space.
+    Jvm,
+}
+
+/// Variables in the order in which their options reach the JVM (`kafka-run-class.sh`). The last value wins.
+const VARIABLES: [(&str, Split); 10] = [
+    ("JAVA_TOOL_OPTIONS", Split::Jvm),
+    ("JDK_JAVA_OPTIONS", Split::Jvm),
+    ("KAFKA_HEAP_OPTS", Split::Shell),
+    ("KAFKA_JVM_PERFORMANCE_OPTS", Split::Shell),
+    ("KAFKA_GC_LOG_OPTS", Split::Shell),
+    ("KAFKA_JMX_OPTS", Split::Shell),
+    ("KAFKA_LOG4J_OPTS", Split::Shell),
+    ("KAFKA_OPTS", Split::Shell),
+    ("EXTRA_ARGS", Split::Shell),
+    ("_JAVA_OPTIONS", Split::Jvm),
+];
+
+/// System property with the variable that sets it. Values may be passwords.
+#[derive(Clone)]
+pub(crate) struct Property {
+    pub(crate) value: String,
+    pub(crate) variable: &'static str,
+}
+
+/// System properties by name.
+#[derive(Clone, Default)]
+pub(crate) struct JavaOptions(BTreeMap<String, Property>);
+
+impl JavaOptions {
+    /// Reads the properties from the variables that `variable` looks up.
+    pub(crate) fn read(variable: impl Fn(&str) -> Option<String>) -> Self {
+        let mut properties = BTreeMap::new();
+        for (name, split) in VARIABLES {
+            for option in words(&variable(name).unwrap_or_default(), split) {
+                let Some(pair) = option.strip_prefix("-D") else { continue };
+                let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+                properties.insert(key.to_owned(), Property { value: value.to_owned(), variable: name });
+            }
+        }
+        Self(properties)
+    }
+
+    /// Properties in the environment of this process.
+    pub(crate) fn of_process() -> &'static Self {
+        static OPTIONS: LazyLock<JavaOptions> =
+            LazyLock::new(|| JavaOptions::read(|name| std::env::var(name).ok()));
+        &OPTIONS
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Property> {
+        self.0.get(name)
+    }
+
+    pub(crate) fn value(&self, name: &str) -> Option<&str> {
+        self.get(name).map(|property| property.value.as_str())
+    }
+}
+
+/// Returns a system property from the environment of this process, like Java's `System.getProperty`.
+pub(crate) fn property(name: &str) -> Option<String> {
+    JavaOptions::of_process().value(name).map(str::to_owned)
+}
+
+fn words(text: &str, split: Split) -> Vec<String> {
+    if matches!(split, Split::Shell) {
+        // Compose's list form and `docker --env-file` keep the quotes of `KAFKA_OPTS="…"`.
+        let text = text.trim();
+        let bare = ['"', '\''].iter().find_map(|quote| text.strip_prefix(*quote)?.strip_suffix(*quote));
+        return bare.unwrap_or(text).split_ascii_whitespace().map(str::to_owned).collect();
+    }
+    let (mut found, mut word, mut quote) = (Vec::new(), String::new(), None);
+    for character in text.chars() {
+        match quote {
+            Some(open) if open == character => quote = None,
+            None if matches!(character, '"' | '\'') => quote = Some(character),
+            None if character.is_ascii_whitespace() => found.push(std::mem::take(&mut word)),
+            Some(_) | None => word.push(character),
+        }
+    }
+    found.push(word);
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(variables: &[(&str, &str)]) -> JavaOptions {
+        JavaOptions::read(|name| variables.iter().find(|pair| pair.0 == name).map(|pair| pair.1.to_owned()))
+    }
+
+    #[test]
+    fn the_last_option_that_reaches_the_jvm_wins() {
+        let options = read(&[
+            ("JAVA_TOOL_OPTIONS", "-Da=tool -Db=tool -Dc=tool"),
+            ("KAFKA_OPTS", "-Xmx1g -Db=first\n  -Db=x=y -Dc=opts -Dflag"),
+            ("EXTRA_ARGS", "-name kafkaServer -Dc=extra"),
+            ("JAVA_OPTS", "-Dd=unread"),
+        ]);
+        let values = ["a", "b", "c", "d", "flag"].map(|name| options.value(name));
+        assert_eq!(values, [Some("tool"), Some("x=y"), Some("extra"), None, Some("")]);
+        assert_eq!(options.get("c").map(|property| property.variable), Some("EXTRA_ARGS"));
+    }
+
+    #[test]
+    fn only_the_jvm_interprets_quotes() {
+        let options =
+            read(&[("JAVA_TOOL_OPTIONS", "-Da=\"x y\" '-Db=z'"), ("KAFKA_OPTS", "\"-Dc=it's -Dd=1\"")]);
+        let values = ["a", "b", "c", "d"].map(|name| options.value(name));
+        assert_eq!(values, [Some("x y"), Some("z"), Some("it's"), Some("1")]);
+    }
+}
