@@ -531,7 +531,6 @@ async fn open(
         producer_ids: transactions.producer_ids,
         quotas,
         controller_security: security.controllers,
-        principal: security::own_principal(config)?,
         access: authorizer::access(config)?,
         streams_topics: StreamsTopics::default(),
         caught_up: SetOnce::new(),

@@ -82,6 +82,10 @@ fn put_broker(sheet: &Sheet, admin: &Admin) {
     {
         sheet.put(metric, &[], i64::try_from(number).unwrap_or(i64::MAX));
     }
+    if let Some(access) = &admin.broker.access {
+        sheet.put(&table::AUTHORIZATION_DENIED, &[], access.denied());
+        sheet.put(&table::AUTHORIZER_DRY_RUN, &[], access.is_dry_run().into());
+    }
     let (sessions, partitions, evicted) = admin.broker.fetch_sessions.counts();
     for (metric, number) in [
         (&table::FETCH_SESSIONS, sessions),

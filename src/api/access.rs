@@ -6,51 +6,140 @@
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 
 use super::context::{BrokerHandles, Context};
 use super::resolve::{self, TopicRef};
+use crate::config::listener::ListenerKind;
 use crate::coordinator::group::consumer::expression::VisibleTopics;
 use crate::error::{ApiError, ErrorCode};
 use crate::metadata::{Image, ResourceType as ConfigType, TopicImage};
 use crate::security::acl::{CLUSTER, Operation, ResourceType};
 use crate::security::authorizer::{Acls, Authorizer, Requester, Rule};
-use crate::security::denials::{Action, Circumstances, Denial, Denials};
+use crate::security::denials::{Action, Circumstances, Denial, Denials, NAME_BYTES_MAX};
 use crate::security::principal::Principal;
 
 /// Number of decisions that a connection remembers.
 const REMEMBERED_MAX: usize = 10_000;
 
-/// Authorizer of a broker, with its refusals.
-#[derive(Debug, Default)]
+/// Authorizer of a broker, with its denials.
+#[derive(Debug)]
 pub(crate) struct Access {
     authorizer: Authorizer,
-    /// Logs and counts refusals, but lets the requests through.
+    /// Logs and counts denials, but lets the requests through.
     is_dry_run: bool,
+    /// Principal of this node at controllers.
+    own: Principal,
+    is_loaded: AtomicBool,
     denials: Mutex<Denials>,
+    denied: AtomicI64,
 }
 
 impl Access {
-    /// Creates the authorizer. With a dry run, refused requests are logged and served.
-    pub(crate) fn new(authorizer: Authorizer, is_dry_run: bool) -> Self {
-        Self { authorizer, is_dry_run, denials: Mutex::default() }
+    /// Creates the authorizer. With a dry run, denied requests are logged and served.
+    pub(crate) fn new(authorizer: Authorizer, is_dry_run: bool, own: Principal) -> Self {
+        let (is_loaded, denials, denied) = Default::default();
+        Self { authorizer, is_dry_run, own, is_loaded, denials, denied }
     }
 
-    /// Refusals since the start, the latest first.
+    /// Denials since the start, the latest first.
     pub(crate) fn denials(&self) -> Vec<(Action, Denial)> {
         self.denials.lock().list()
+    }
+
+    /// Number of denials since the start.
+    pub(crate) fn denied(&self) -> i64 {
+        self.denied.load(Ordering::Relaxed)
+    }
+
+    /// True if denied requests are served.
+    pub(crate) fn is_dry_run(&self) -> bool {
+        self.is_dry_run
+    }
+
+    /// True if the principal's requests can be decided. Until the metadata is loaded up to the high watermark, a missing
+    /// ACL proves nothing and a present one may be deleted (KIP-801). The exception is this node's own principal: nodes
+    /// that share it could not elect a leader otherwise.
+    fn can_decide(&self, broker: &BrokerHandles, principal: &Principal) -> bool {
+        if self.is_loaded.load(Ordering::Relaxed) {
+            return true;
+        }
+        let is_current = || {
+            let high_watermark = broker.metadata.quorum().status().and_then(|status| status.high_watermark);
+            high_watermark.is_some_and(|offset| broker.metadata.image().offset + 1 >= offset)
+        };
+        if broker.caught_up.initialized() || is_current() {
+            self.is_loaded.store(true, Ordering::Relaxed);
+            return true;
+        }
+        self.authorizer.is_super_user(principal) || *principal == self.own
+    }
+
+    fn decide(
+        &self,
+        broker: &BrokerHandles,
+        requester: Requester<'_>,
+        operation: Operation,
+        resource: (ResourceType, &str),
+    ) -> Rule {
+        if !self.can_decide(broker, requester.principal) {
+            return Rule::DefaultDeny;
+        }
+        self.authorizer.decide(broker.metadata.image().security.acls(), requester, operation, resource)
+    }
+
+    /// Counts a denial, and logs it within the rate limit.
+    fn record(&self, action: &Action, rule: &Rule, at: Circumstances<'_>) {
+        self.denied.fetch_add(1, Ordering::Relaxed);
+        let mut denials = self.denials.lock();
+        let Some(count) = denials.add(action, rule, at) else { return };
+        let unlogged = Some(denials.take_unlogged(&action.principal)).filter(|count| *count > 0);
+        drop(denials);
+        let by = match rule {
+            Rule::Acl(acl) => format!("MatchingAcl(acl={acl})"),
+            Rule::SuperUser | Rule::DefaultAllow | Rule::DefaultDeny => "DefaultDeny".to_owned(),
+        };
+        let Action { principal, operation, resource_type, resource } = action;
+        let (kind, Circumstances { host, client_id, api, .. }) = (kafka_name(*resource_type), at);
+        // Kafka's own words, which security tools know.
+        tracing::info!(
+            client_id,
+            count,
+            unlogged,
+            dry_run = self.is_dry_run.then_some(true),
+            "Principal = {principal} is Denied operation = {operation} from host = {host} on resource = {kind}:LITERAL:{resource} for request = {api} with resourceRefCount = 1 based on rule {by}",
+        );
     }
 }
 
 impl BrokerHandles {
     /// True if a user may see the state of the cluster over HTTP.
     pub(crate) fn may_describe_cluster(&self, principal: &Principal, host: IpAddr) -> bool {
+        self.may_on_cluster(principal, host, Operation::Describe, "HTTP")
+    }
+
+    /// True if an HTTP client may perform the operation on the cluster. A dry run never grants ALL.
+    pub(crate) fn may_on_cluster(
+        &self,
+        principal: &Principal,
+        host: IpAddr,
+        operation: Operation,
+        route: &'static str,
+    ) -> bool {
         let Some(access) = &self.access else { return true };
-        let requester = Requester { principal, host: host.to_canonical() };
-        let (image, resource) = (self.metadata.image(), (ResourceType::Cluster, CLUSTER));
-        access.authorizer.decide(image.security.acls(), requester, Operation::Describe, resource).allows()
-            || access.is_dry_run
+        let (requester, resource) =
+            (Requester { principal, host: host.to_canonical() }, (ResourceType::Cluster, CLUSTER));
+        // ALL is not held if one of its operations is denied.
+        let parts = if operation == Operation::All { ResourceType::Cluster.operations() } else { &[] };
+        let rules = [operation].into_iter().chain(parts.iter().copied());
+        let mut rules = rules.map(|operation| access.decide(self, requester, operation, resource));
+        let Some(rule) = rules.find(|rule| !rule.allows()) else { return true };
+        let host = &requester.host.to_string();
+        let at = Circumstances { host, client_id: "", api: route, now_ms: self.clock.now_ms() };
+        access.record(&Action::new(principal, operation, resource), &rule, at);
+        access.is_dry_run && operation != Operation::All
     }
 }
 
@@ -71,82 +160,86 @@ impl Allowed {
     }
 
     fn add(&mut self, operation: Operation, resource: (ResourceType, &str)) {
-        if self.count < REMEMBERED_MAX {
+        if self.count < REMEMBERED_MAX && resource.1.len() <= NAME_BYTES_MAX {
             self.count += 1;
             self.names.entry((operation, resource.0)).or_default().insert(resource.1.into());
         }
     }
 }
 
-/// Way in which a refusal is recorded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Audit {
-    Logged,
-    /// The question only decides what is shown, or another one follows.
-    Silent,
-}
-
 impl Context {
-    fn host(&self) -> IpAddr {
-        self.connection.peer.ip().to_canonical()
+    fn requester(&self) -> Requester<'_> {
+        Requester { principal: self.connection.principal(), host: self.connection.peer.ip().to_canonical() }
     }
 
-    fn decide(&self, operation: Operation, resource: (ResourceType, &str), audit: Audit) -> bool {
-        let Some(access) = &self.broker.access else { return true };
-        if self.connection.is_internal() {
-            return true;
-        }
+    /// Authorizer, unless there is none or the request is one of this node to itself.
+    fn access(&self) -> Option<&Access> {
+        self.broker.access.as_ref().filter(|_| !self.connection.is_internal())
+    }
+
+    /// True if ACLs apply to the request.
+    pub(super) fn is_subject_to_acls(&self) -> bool {
+        self.access().is_some()
+    }
+
+    /// False while the ACLs that decide about the client are not loaded.
+    pub(super) fn can_be_authorized(&self) -> bool {
+        let principal = self.connection.principal();
+        self.access().is_none_or(|access| access.is_dry_run || access.can_decide(&self.broker, principal))
+    }
+
+    fn waive_checks(&self) {
+        self.checks.iter().for_each(|checks| checks.waive());
+    }
+
+    /// Marks an error that Kafka returns before it authorizes the request.
+    pub(super) fn reject(&self, code: ErrorCode) -> ErrorCode {
+        self.waive_checks();
+        code
+    }
+
+    /// Returns the authorizer with the rule that denies the action; `None` if it is allowed.
+    fn denial(&self, operation: Operation, resource: (ResourceType, &str)) -> Option<(&Access, Rule)> {
+        let access = self.access()?;
         let image = self.broker.metadata.image();
-        let acls = image.security.acls();
-        if self.connection.allowed().lock().has(acls, operation, resource) {
-            return true;
+        if self.connection.allowed().lock().has(image.security.acls(), operation, resource) {
+            return None;
         }
-        let requester = Requester { principal: self.connection.principal(), host: self.host() };
-        let rule = access.authorizer.decide(acls, requester, operation, resource);
+        // A newer image than the one above only makes the next request drop what is cached.
+        let rule = access.decide(&self.broker, self.requester(), operation, resource);
         if rule.allows() {
             self.connection.allowed().lock().add(operation, resource);
-            return true;
+            return None;
         }
-        if audit == Audit::Logged {
-            self.refused(access, operation, resource, &rule);
-        }
+        Some((access, rule))
+    }
+
+    /// Same as [`Self::denial`] for a check that the API table declares.
+    fn check(&self, operation: Operation, resource: (ResourceType, &str)) -> Option<(&Access, Rule)> {
+        self.checks.iter().for_each(|checks| checks.made(operation, resource.0));
+        self.denial(operation, resource)
+    }
+
+    /// True if the client may perform the operation on the resource. A denial is recorded.
+    pub(crate) fn may(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
+        let Some((access, rule)) = self.check(operation, (kind, name)) else { return true };
+        let Requester { principal, host } = self.requester();
+        let (host, now_ms) = (&host.to_string(), self.broker.clock.now_ms());
+        let at = Circumstances { host, client_id: self.client_id(), api: self.api, now_ms };
+        access.record(&Action::new(principal, operation, (kind, name)), &rule, at);
+        self.waive_checks();
         access.is_dry_run
     }
 
-    fn refused(&self, access: &Access, operation: Operation, resource: (ResourceType, &str), rule: &Rule) {
-        let (principal, host) = (self.connection.principal(), self.host().to_string());
-        let action = Action {
-            principal: principal.clone(),
-            operation,
-            resource_type: resource.0,
-            resource: resource.1.into(),
-        };
-        let now_ms = self.broker.clock.now_ms();
-        let at = Circumstances { host: &host, client_id: self.client_id(), api: self.api, now_ms };
-        let Some(count) = access.denials.lock().add(&action, rule, at) else { return };
-        let by = match rule {
-            Rule::Acl(acl) => format!("MatchingAcl(acl={acl})"),
-            Rule::SuperUser | Rule::DefaultAllow | Rule::DefaultDeny => "DefaultDeny".to_owned(),
-        };
-        let kind = kafka_name(resource.0);
-        // Kafka's own words, which security tools know.
-        tracing::info!(
-            client_id = self.client_id(),
-            count,
-            "Principal = {principal} is Denied operation = {operation} from host = {host} on resource = {kind}:LITERAL:{} for request = {} with resourceRefCount = 1 based on rule {by}",
-            resource.1,
-            self.api,
-        );
+    /// True if the response may show the resource. Hiding it is not recorded as a denial.
+    pub(crate) fn may_see(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
+        self.check(operation, (kind, name)).is_none_or(|(access, _)| access.is_dry_run)
     }
 
-    /// True if the client may perform the operation on the resource.
-    pub(crate) fn may(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
-        self.decide(operation, (kind, name), Audit::Logged)
-    }
-
-    /// Same as [`Self::may`], without a record of the refusal.
-    pub(crate) fn may_silently(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
-        self.decide(operation, (kind, name), Audit::Silent)
+    /// True if the client holds a permission on the cluster that makes a further check unnecessary. A dry run does not grant
+    /// it, so that the further check runs and records its denial.
+    pub(crate) fn holds_on_cluster(&self, operation: Operation) -> bool {
+        self.check(operation, (ResourceType::Cluster, CLUSTER)).is_none()
     }
 
     /// Checks an operation on the cluster.
@@ -199,7 +292,7 @@ impl Context {
         if let TopicRef::Name(name) = topic {
             self.check_topic(operation, name)?;
         }
-        let found = resolve::topic(image, topic)?;
+        let found = resolve::topic(image, topic).map_err(|code| self.reject(code))?;
         if let TopicRef::Id(_) = topic {
             self.check_topic(operation, &found.name)?;
         }
@@ -208,34 +301,48 @@ impl Context {
 
     /// Topics that the client may describe.
     pub(crate) fn visible_topics(&self) -> VisibleTopics {
-        if !self.has_authorizer() || self.connection.is_internal() {
+        if !self.is_subject_to_acls() {
             return VisibleTopics::default();
         }
-        let (broker, principal, host) =
-            (Arc::clone(&self.broker), self.connection.principal().clone(), self.host());
+        let Requester { principal, host } = self.requester();
+        let (broker, principal) = (Arc::clone(&self.broker), principal.clone());
         VisibleTopics::those(move |topic| {
             let Some(access) = &broker.access else { return true };
-            let (image, requester) = (broker.metadata.image(), Requester { principal: &principal, host });
-            let resource = (ResourceType::Topic, topic);
-            access.authorizer.decide(image.security.acls(), requester, Operation::Describe, resource).allows()
-                || access.is_dry_run
+            let (requester, resource) =
+                (Requester { principal: &principal, host }, (ResourceType::Topic, topic));
+            access.is_dry_run || access.decide(&broker, requester, Operation::Describe, resource).allows()
         })
     }
 
-    /// True if the client may perform the operation on some topic (`authorizeByResourceType`).
-    pub(crate) fn may_on_any_topic(&self, operation: Operation) -> bool {
-        let Some(access) = &self.broker.access else { return true };
-        let requester = Requester { principal: self.connection.principal(), host: self.host() };
-        let image = self.broker.metadata.image();
-        let acls = image.security.acls();
-        self.connection.is_internal()
-            || access.authorizer.allows_any(acls, requester, operation, ResourceType::Topic)
-            || access.is_dry_run
+    /// True if an ACL names the operation on some topic (`authorizeByResourceType`). A dry run does not grant it.
+    pub(crate) fn holds_on_any_topic(&self, operation: Operation) -> bool {
+        self.holds_on_any(operation, ResourceType::Topic)
+    }
+
+    fn holds_on_any(&self, operation: Operation, kind: ResourceType) -> bool {
+        let Some(access) = self.access() else { return true };
+        let (image, requester) = (self.broker.metadata.image(), self.requester());
+        access.can_decide(&self.broker, requester.principal)
+            && access.authorizer.allows_any(image.security.acls(), requester, operation, kind)
+    }
+
+    /// True if the client may perform the operation on some resource of the type.
+    pub(super) fn may_on_any(&self, operation: Operation, kind: ResourceType) -> bool {
+        if self.access().is_none_or(|access| access.is_dry_run) {
+            return true;
+        }
+        if kind == ResourceType::Cluster {
+            return self.denial(operation, (kind, CLUSTER)).is_none();
+        }
+        let mut granting = kind.operations().iter().filter(|granted| granted.implies(operation));
+        granting.any(|granted| self.holds_on_any(*granted, kind))
     }
 
     /// Operations that the client may perform on the resource, one bit each.
     pub(crate) fn operations(&self, kind: ResourceType, name: &str) -> i32 {
-        let allowed = kind.operations().iter().filter(|operation| self.may_silently(**operation, kind, name));
+        let may =
+            |operation| self.denial(operation, (kind, name)).is_none_or(|(access, _)| access.is_dry_run);
+        let allowed = kind.operations().iter().filter(|operation| may(**operation));
         allowed.fold(0, |bits, operation| bits | 1 << operation.code())
     }
 
@@ -253,7 +360,18 @@ impl Context {
             Some(ConfigType::Topic) => self.check_topic(operation, name),
             Some(ConfigType::Group) => self.check_group(operation, name),
             // A request with an unknown type fails for another reason.
-            None => Ok(()),
+            None => {
+                self.waive_checks();
+                Ok(())
+            }
+            Some(ConfigType::BrokerLogger)
+                if operation == Operation::AlterConfigs
+                    && self.connection.listener.kind == ListenerKind::Controller =>
+            {
+                // This check takes the place of the one for other configurations.
+                self.waive_checks();
+                self.check_cluster(Operation::ClusterAction)
+            }
             Some(ConfigType::Broker | ConfigType::BrokerLogger | ConfigType::ClientMetrics) => {
                 self.check_cluster(operation)
             }
@@ -280,7 +398,7 @@ impl Context {
         &self,
         mut topics: impl Iterator<Item = &'a str>,
     ) -> Result<(), ApiError> {
-        let sees = |topic: &str| self.may_silently(Operation::Describe, ResourceType::Topic, topic);
+        let sees = |topic: &str| self.may_see(Operation::Describe, ResourceType::Topic, topic);
         if topics.all(sees) {
             return Ok(());
         }

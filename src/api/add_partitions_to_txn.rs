@@ -22,12 +22,16 @@ use crate::error::ErrorCode;
 use crate::metadata::Image;
 use crate::protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use crate::security::acl::Operation;
-use crate::types::TopicPartition;
+use crate::types::{TopicPartition, is_internal_topic};
 
 /// First version for brokers.
 const BATCHED_FROM: i16 = 4;
 /// First version with PRODUCER_FENCED.
 pub(super) const FENCED_FROM: i16 = 2;
+
+pub(super) fn is_of_broker(_: &Context, _: &AddPartitionsToTxnRequest, version: i16) -> bool {
+    version >= BATCHED_FROM
+}
 
 pub(super) async fn handle(
     context: &Context,
@@ -105,8 +109,13 @@ impl Transaction {
             return Errors::All(Some(code));
         }
         let error = |partition: &TopicPartition| {
-            let allowed =
-                if is_client { context.check_topic(Operation::Write, &partition.topic) } else { Ok(()) };
+            let allowed = match is_client {
+                true if is_internal_topic(&partition.topic) => {
+                    Err(context.reject(ErrorCode::TopicAuthorizationFailed))
+                }
+                true => context.check_topic(Operation::Write, &partition.topic),
+                false => Ok(()),
+            };
             allowed.err().or((!exists(&image, partition)).then_some(ErrorCode::UnknownTopicOrPartition))
         };
         let (mut known, mut unknown) = (Vec::new(), Vec::new());

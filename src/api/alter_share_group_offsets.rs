@@ -44,10 +44,10 @@ async fn alter(
     request: AlterShareGroupOffsetsRequest,
 ) -> Result<(Vec<AlteredTopic>, Failed), ApiError> {
     let group_id = text::shared(&request.group_id);
+    context.check_group(Operation::Read, &group_id)?;
     if group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    context.check_group(Operation::Read, &group_id)?;
     let (usable, hidden): (Vec<_>, Vec<_>) = request
         .topics
         .into_iter()

@@ -23,17 +23,23 @@ const DEFAULT_REPLICAS: usize = 3;
 const DEFAULT_MIN_ISR: i32 = 2;
 /// Time that this broker waits for the metadata of a topic that another node created.
 const METADATA_TIMEOUT_MS: i64 = 5_000;
+/// Timeout for finding the controller and for its response.
+const CONTROLLER_TIMEOUT_MS: i64 = 30_000;
 
 /// Client or broker for which topics are created.
-struct Creator {
-    sender: Sender,
+pub(super) struct Creator {
+    /// `None` for this broker, which the controller authorizes by the principal of its connection.
+    client: Option<Sender>,
     /// Quota for the new partitions, if this node creates them.
     quota: PartitionQuota,
 }
 
 impl Creator {
-    fn broker(broker: &BrokerHandles) -> Self {
-        Self { sender: Sender::broker(broker), quota: PartitionQuota::NONE }
+    const BROKER: Self = Self { client: None, quota: PartitionQuota::NONE };
+
+    /// Client of a request, which the caller has authorized.
+    pub(super) fn client(context: &Context) -> Self {
+        Self { client: Some(Sender::client(context)), quota: throttle::partition_quota(context, true) }
     }
 }
 
@@ -42,7 +48,7 @@ impl Creator {
 /// # Errors
 /// The reason for each topic that could not be created.
 pub(crate) async fn create(broker: &BrokerHandles, names: Vec<&str>) -> BTreeMap<String, ApiError> {
-    create_named(broker, names, Creator::broker(broker)).await
+    create_named(broker, names, Creator::BROKER).await
 }
 
 /// Creates the missing ones of these topics on behalf of a client, and counts them for its quota.
@@ -50,9 +56,7 @@ pub(crate) async fn create(broker: &BrokerHandles, names: Vec<&str>) -> BTreeMap
 /// # Errors
 /// The reason for each topic that could not be created.
 pub(super) async fn create_for(context: &Context, names: Vec<&str>) -> BTreeMap<String, ApiError> {
-    let quota = throttle::partition_quota(context, true);
-    let creator = Creator { sender: Sender::client(context), quota };
-    create_named(&context.broker, names, creator).await
+    create_named(&context.broker, names, Creator::client(context)).await
 }
 
 async fn create_named(
@@ -85,10 +89,11 @@ pub(crate) async fn create_topics(
     broker: &BrokerHandles,
     topics: Vec<NewTopic>,
 ) -> Vec<Result<(), ApiError>> {
-    create_by(broker, topics, Creator::broker(broker)).await
+    create_by(broker, topics, Creator::BROKER).await
 }
 
-async fn create_by(
+/// Same as [`create_topics`] on behalf of a client or this broker.
+pub(super) async fn create_by(
     broker: &BrokerHandles,
     topics: Vec<NewTopic>,
     creator: Creator,
@@ -97,7 +102,7 @@ async fn create_by(
         let created = broker.metadata.create_topics(topics, false, creator.quota).await;
         created.into_iter().map(|created| created.map(|_| ())).collect()
     } else {
-        create_remotely(broker, &topics, &creator.sender).await
+        create_remotely(broker, &topics, creator.client.as_ref()).await
     }
 }
 
@@ -105,12 +110,19 @@ async fn create_by(
 async fn create_remotely(
     broker: &BrokerHandles,
     topics: &[NewTopic],
-    sender: &Sender,
+    client: Option<&Sender>,
 ) -> Vec<Result<(), ApiError>> {
     let request = CreateTopicsRequest::default()
         .with_topics(topics.iter().map(creatable).collect())
         .with_timeout_ms(METADATA_TIMEOUT_MS.try_into().unwrap_or(i32::MAX));
-    let called = forward::call(broker, sender, &request, VERSION).await;
+    let called = match client {
+        Some(client) => forward::call(broker, client, &request, VERSION).await,
+        None => broker
+            .controller
+            .call(request, VERSION..=VERSION, CONTROLLER_TIMEOUT_MS)
+            .await
+            .map_err(forward::api_error),
+    };
     let mut results: Vec<Result<(), ApiError>> = match called {
         Err(error) => return topics.iter().map(|_| Err(error.clone())).collect(),
         Ok(response) => topics

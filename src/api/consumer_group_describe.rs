@@ -39,10 +39,10 @@ pub(super) async fn handle(
 }
 
 async fn describe(context: &Context, group_id: &str) -> Result<ConsumerGroupDescription, ApiError> {
+    context.check_group(Operation::Describe, group_id)?;
     if group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    context.check_group(Operation::Describe, group_id)?;
     let asked = group_id.to_owned();
     let describe = move |core: &GroupCore, _| Decision::answer(core.describe_consumer(&asked));
     let described: ConsumerGroupDescription = context.broker.groups.ask(group_id, describe).await?;

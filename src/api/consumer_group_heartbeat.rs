@@ -69,7 +69,7 @@ pub(super) fn check_enabled(context: &Context) -> Result<(), ApiError> {
     if configured && context.broker.metadata.image().feature(GROUP_VERSION) >= 1 {
         Ok(())
     } else {
-        Err(ErrorCode::UnsupportedVersion.into())
+        Err(context.reject(ErrorCode::UnsupportedVersion).into())
     }
 }
 

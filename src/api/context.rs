@@ -17,6 +17,7 @@ use super::fetch_bounds::FetchBounds;
 use super::fetch_session::FetchSessions;
 use super::login::ListenerSecurity;
 use super::peers::Peers;
+use super::permissions::Checks;
 use super::producer_ids::ProducerIds;
 use super::request::Request;
 use super::streams_topics::StreamsTopics;
@@ -80,8 +81,6 @@ pub(crate) struct BrokerHandles {
     pub(crate) quotas: Arc<Quotas>,
     /// Security of connections to controllers.
     pub(crate) controller_security: Arc<PeerSecurity>,
-    /// User that this broker is for other nodes.
-    pub(crate) principal: Principal,
     /// Authorizer; `None` if everybody may do everything.
     pub(crate) access: Option<Access>,
     /// Internal topics of streams groups that are being created.
@@ -133,6 +132,8 @@ pub(crate) struct Context {
     pub(crate) metered: Option<Arc<Metered>>,
     /// True if a broker forwarded the request to this node as the active controller.
     pub(crate) forwarded: bool,
+    /// Authorization checks that the handler owes; `None` if no ACLs apply.
+    pub(crate) checks: Option<Arc<Checks>>,
 }
 
 impl Context {
@@ -146,6 +147,19 @@ impl Context {
             request_bytes: request.body_bytes(),
             metered: None,
             forwarded: false,
+            checks: None,
+        }
+    }
+
+    /// Copy with what authorization needs.
+    pub(super) fn for_checks(&self) -> Self {
+        Self {
+            broker: Arc::clone(&self.broker),
+            connection: Arc::clone(&self.connection),
+            client_id: None,
+            metered: None,
+            checks: self.checks.clone(),
+            ..*self
         }
     }
 

@@ -17,7 +17,7 @@ use crate::error::{ApiError, ErrorCode};
 use crate::metadata::Metadata;
 use crate::metadata::command::{CreatedTopic, NewTopic, PartitionQuota};
 use crate::protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
-use crate::security::acl::{CLUSTER, Operation, ResourceType};
+use crate::security::acl::{Operation, ResourceType};
 use crate::types::CLUSTER_METADATA_TOPIC;
 
 /// First version whose clients know THROTTLING_QUOTA_EXCEEDED (KIP-599).
@@ -29,7 +29,7 @@ pub(super) async fn handle(
     version: i16,
 ) -> Result<CreateTopicsResponse, Disconnect> {
     let mut refused = Vec::new();
-    if !context.may_silently(Operation::Create, ResourceType::Cluster, CLUSTER) {
+    if !context.holds_on_cluster(Operation::Create) {
         request.topics.retain(|topic| {
             let allowed = context.check_topic(Operation::Create, &topic.name);
             let error = |code| Err(ApiError::with(code, "Authorization failed."));
@@ -40,7 +40,7 @@ pub(super) async fn handle(
     let quota = throttle::partition_quota(context, version >= STRICT_SINCE);
     let mut response = create(&context.broker.metadata, request, quota).await;
     for topic in response.topics.iter_mut().filter(|topic| topic.error_code == 0) {
-        if !context.may_silently(Operation::DescribeConfigs, ResourceType::Topic, &topic.name) {
+        if !context.may_see(Operation::DescribeConfigs, ResourceType::Topic, &topic.name) {
             topic.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
             (topic.num_partitions, topic.replication_factor, topic.configs) = (-1, -1, Some(Vec::new()));
         }

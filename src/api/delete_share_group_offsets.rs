@@ -38,10 +38,10 @@ async fn delete(
     request: DeleteShareGroupOffsetsRequest,
 ) -> Result<Vec<Outcome>, ApiError> {
     let (broker, group_id) = (&context.broker, text::shared(&request.group_id));
+    context.check_group(Operation::Delete, &group_id)?;
     if group_id.trim().is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    context.check_group(Operation::Delete, &group_id)?;
     let names = request.topics.iter().map(|topic| topic.topic_name.as_str());
     let (topics, hidden) = context.split_topics(Operation::Read, names);
     let topics: Vec<_> = topics.into_iter().map(text::shared).collect();

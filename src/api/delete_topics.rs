@@ -15,7 +15,7 @@ use crate::error::{ApiError, ErrorCode};
 use crate::metadata::command::PartitionQuota;
 use crate::metadata::{Image, Metadata};
 use crate::protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
-use crate::security::acl::{CLUSTER, Operation, ResourceType};
+use crate::security::acl::Operation;
 
 /// First version with an error code for disabled deletion.
 const DISABLED_SINCE: i16 = 3;
@@ -31,7 +31,7 @@ pub(super) async fn handle(
     version: i16,
 ) -> Result<DeleteTopicsResponse, Disconnect> {
     let quota = throttle::partition_quota(context, version >= STRICT_SINCE);
-    let may_all = context.may_silently(Operation::Delete, ResourceType::Cluster, CLUSTER);
+    let may_all = context.holds_on_cluster(Operation::Delete);
     let check = |name: Option<&str>, found: Option<&str>| match (name, found) {
         _ if may_all => Ok(()),
         // By name, nobody learns whether a hidden topic exists.

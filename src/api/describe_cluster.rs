@@ -19,11 +19,22 @@ use crate::security::acl::{CLUSTER, Operation, ResourceType};
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
+/// True if a controller serves the request. A listener for both roles goes by the endpoint type.
+pub(super) fn is_for_controllers(context: &Context, request: &DescribeClusterRequest, _: i16) -> bool {
+    let kind = context.connection.listener.kind;
+    kind.serves_controller() && (request.endpoint_type == CONTROLLERS || !kind.serves_broker())
+}
+
 pub(super) async fn handle(
     context: &Context,
     request: DescribeClusterRequest,
     version: i16,
 ) -> Result<DescribeClusterResponse, Disconnect> {
+    if is_for_controllers(context, &request, version)
+        && let Err(code) = context.check_cluster(Operation::Alter)
+    {
+        return Ok(DescribeClusterResponse::default().with_error_code(code.code()));
+    }
     let refuse = |code: ErrorCode, message: String| {
         let code = if version == 0 { ErrorCode::InvalidRequest } else { code };
         let message = Some(StrBytes::from_string(message));
@@ -37,10 +48,7 @@ pub(super) async fn handle(
     match request.endpoint_type {
         BROKERS if kind.serves_broker() => Ok(brokers(context, &request)),
         BROKERS => mismatch("controllers", "brokers"),
-        CONTROLLERS if kind.serves_controller() => match context.check_cluster(Operation::Alter) {
-            Ok(()) => Ok(controllers(context, &request)),
-            Err(code) => Ok(DescribeClusterResponse::default().with_error_code(code.code())),
-        },
+        CONTROLLERS if kind.serves_controller() => Ok(controllers(context, &request)),
         CONTROLLERS => mismatch("brokers", "controllers"),
         other => refuse(ErrorCode::UnsupportedEndpointType, format!("unknown endpoint type {other}")),
     }

@@ -44,8 +44,8 @@ fn describe(
     let may_see = |id: &str, token: &Token| {
         token.owner == client
             || token.renewers.iter().any(|renewer| renewer == client)
-            || context.may_silently(Operation::Describe, ResourceType::DelegationToken, id)
-            || context.may_silently(Operation::DescribeTokens, ResourceType::User, &token.owner)
+            || context.may_see(Operation::Describe, ResourceType::DelegationToken, id)
+            || context.may_see(Operation::DescribeTokens, ResourceType::User, &token.owner)
     };
     let image = context.broker.metadata.image();
     let selected = image.security.tokens().filter(|(id, token)| {

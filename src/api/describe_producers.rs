@@ -45,7 +45,7 @@ fn producers(
     index: i32,
 ) -> Result<Vec<ActiveProducer>, ApiError> {
     if let Some(reason) = invalid_topic_name(topic) {
-        return Err(ApiError::with(ErrorCode::InvalidTopicException, reason));
+        return Err(ApiError::with(context.reject(ErrorCode::InvalidTopicException), reason));
     }
     let topic = context.topic(image, TopicRef::Name(topic), Operation::Read)?;
     Ok(resolve::replica(&context.broker, topic, index)?.producers())

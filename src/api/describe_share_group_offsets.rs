@@ -87,7 +87,7 @@ async fn describe(context: &Context, asked: AskedGroup) -> Result<Vec<Topic>, Ap
     } else {
         for (id, initialized) in initialized(broker, &group_id).await? {
             if let Some(topic) = image.topics.by_id(id)
-                && context.may_silently(Operation::Describe, ResourceType::Topic, &topic.name)
+                && context.may_see(Operation::Describe, ResourceType::Topic, &topic.name)
             {
                 partitions.push((id, Arc::clone(&topic.name), initialized));
             }

@@ -33,7 +33,7 @@ pub(super) async fn handle(
     let named: BTreeSet<&str> = request.topics.iter().map(|topic| &*topic.name.0).collect();
     let unknown_start = request.cursor.is_some() && !named.is_empty() && !named.contains(start_topic);
     if unknown_start || start_partition < 0 {
-        return Ok(invalid(&named));
+        return Ok(invalid(&named, context.reject(ErrorCode::InvalidRequest)));
     }
     let all = named.is_empty();
     let names: Vec<&str> = if all {
@@ -59,8 +59,8 @@ pub(super) async fn handle(
     Ok(page.response)
 }
 
-fn invalid(named: &BTreeSet<&str>) -> DescribeTopicPartitionsResponse {
-    let topics = named.iter().map(|name| missing(name, ErrorCode::InvalidRequest));
+fn invalid(named: &BTreeSet<&str>, code: ErrorCode) -> DescribeTopicPartitionsResponse {
+    let topics = named.iter().map(|name| missing(name, code));
     DescribeTopicPartitionsResponse::default().with_topics(topics.collect())
 }
 
@@ -91,7 +91,7 @@ impl Page<'_> {
             return false;
         }
         let may_see = if only_existing {
-            self.context.may_silently(Operation::Describe, ResourceType::Topic, name)
+            self.context.may_see(Operation::Describe, ResourceType::Topic, name)
         } else {
             self.context.check_topic(Operation::Describe, name).is_ok()
         };

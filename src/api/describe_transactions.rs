@@ -31,7 +31,7 @@ pub(super) async fn handle(
         };
         let mut found = context.broker.transactions.ask(&transactional_id, describe).await;
         if let Ok(found) = &mut found {
-            let may_see = |topic: &str| context.may_silently(Operation::Describe, ResourceType::Topic, topic);
+            let may_see = |topic: &str| context.may_see(Operation::Describe, ResourceType::Topic, topic);
             found.partitions.retain(|partition| may_see(&partition.topic));
         }
         states.push(state(transactional_id, found));

@@ -111,6 +111,9 @@ async fn answer(context: Context, envelope: EnvelopeRequest) -> Result<Bytes, Er
     let metered = Metered::start(&broker, &connection, &request);
     let inner =
         Context { metered: metered.clone(), forwarded: true, ..Context::new(&broker, &connection, &request) };
+    if !inner.can_be_authorized() {
+        return Err(ErrorCode::NotController);
+    }
     let mut running = request.start(inner).map_err(|_| ErrorCode::UnsupportedVersion)?;
     let mut answered =
         std::future::poll_fn(|task| poll_metered(&mut running, metered.as_deref(), task)).await;

@@ -6,6 +6,7 @@
 //! session.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -13,6 +14,7 @@ use uuid::Uuid;
 
 use crate::error::ErrorCode;
 use crate::log::{Partition, ReadUpTo, Watch};
+use crate::security::principal::Principal;
 use crate::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
 
 /// Session id of requests and responses without a session.
@@ -69,9 +71,17 @@ pub(crate) struct PartitionState {
     pub(crate) is_at_end: bool,
 }
 
+/// Client of a session. A session caches what this client may read, so it does not exist for others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Owner {
+    pub(crate) principal: Principal,
+    pub(crate) host: IpAddr,
+}
+
 /// Session-related part of a request.
 #[derive(Clone, Debug)]
 pub(crate) struct SessionRequest {
+    pub(crate) owner: Owner,
     pub(crate) session_id: i32,
     pub(crate) epoch: i32,
     pub(crate) uses_topic_ids: bool,
@@ -126,7 +136,7 @@ enum Kind {
     /// Neither belongs to a session nor creates one.
     Sessionless,
     /// Requests all partitions and a new session.
-    Full { uses_topic_ids: bool, upto: ReadUpTo },
+    Full { owner: Owner, uses_topic_ids: bool, upto: ReadUpTo },
     /// Requests the partitions of its session.
     Incremental {
         session: Arc<Mutex<Session>>,
@@ -209,6 +219,7 @@ struct Cache {
 }
 
 struct Entry {
+    owner: Owner,
     session: Arc<Mutex<Session>>,
     created_ms: TimestampMs,
     last_used_ms: TimestampMs,
@@ -434,14 +445,18 @@ impl FetchSessions {
     ) -> Result<FetchContext, ErrorCode> {
         let (session_id, epoch, uses_topic_ids) = (request.session_id, request.epoch, request.uses_topic_ids);
         if epoch == INITIAL_EPOCH || epoch == FINAL_EPOCH {
-            self.0.lock().remove(session_id);
-            let full = Kind::Full { uses_topic_ids, upto: request.upto };
+            let mut cache = self.0.lock();
+            if cache.find(session_id, &request.owner).is_some() {
+                cache.remove(session_id);
+            }
+            drop(cache);
+            let full = Kind::Full { owner: request.owner, uses_topic_ids, upto: request.upto };
             let kind = if epoch == FINAL_EPOCH { Kind::Sessionless } else { full };
             return Ok(FetchContext::new(request.requested, resolver, kind));
         }
         let shared = {
             let cache = self.0.lock();
-            let entry = cache.sessions.get(&session_id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
+            let entry = cache.find(session_id, &request.owner).ok_or(ErrorCode::FetchSessionIdNotFound)?;
             Arc::clone(&entry.session)
         };
         let mut session = shared.lock();
@@ -482,9 +497,9 @@ impl FetchSessions {
     ) -> Result<(i32, Vec<bool>), (i32, ErrorCode)> {
         match &context.kind {
             Kind::Sessionless => Ok((NO_SESSION, vec![true; states.len()])),
-            Kind::Full { uses_topic_ids, upto } => {
+            Kind::Full { owner, uses_topic_ids, upto } => {
                 let session = Session::new(NO_SESSION, *uses_topic_ids, *upto);
-                let id = self.0.lock().create(session, &context.targets, states, now_ms);
+                let id = self.0.lock().create(owner, session, &context.targets, states, now_ms);
                 Ok((id.unwrap_or(NO_SESSION), vec![true; states.len()]))
             }
             Kind::Incremental { session, next_epoch, .. } => {
@@ -521,8 +536,13 @@ impl FetchSessions {
 }
 
 impl Cache {
+    fn find(&self, id: i32, owner: &Owner) -> Option<&Entry> {
+        self.sessions.get(&id).filter(|entry| entry.owner == *owner)
+    }
+
     fn create(
         &mut self,
+        owner: &Owner,
         mut session: Session,
         targets: &[Target],
         states: &[PartitionState],
@@ -542,7 +562,7 @@ impl Cache {
         }
         let size = session.len();
         let session = Arc::new(Mutex::new(session));
-        let entry = Entry { session, created_ms: now_ms, last_used_ms: now_ms, size };
+        let entry = Entry { owner: owner.clone(), session, created_ms: now_ms, last_used_ms: now_ms, size };
         self.sessions.insert(id, entry);
         self.touch(id, size, now_ms);
         Some(id)
@@ -637,7 +657,8 @@ mod tests {
     fn request(session_id: i32, epoch: i32) -> SessionRequest {
         let (requested, forgotten) = (Vec::new(), Vec::new());
         let upto = ReadUpTo::HighWatermark;
-        SessionRequest { session_id, epoch, uses_topic_ids: false, requested, forgotten, upto }
+        let owner = Owner { principal: Principal::user("alice"), host: [10, 0, 0, 1].into() };
+        SessionRequest { owner, session_id, epoch, uses_topic_ids: false, requested, forgotten, upto }
     }
 
     fn open(sessions: &FetchSessions, partitions: i32, now_ms: i64) -> i32 {
@@ -653,6 +674,23 @@ mod tests {
 
     fn order(context: &FetchContext) -> Vec<i32> {
         context.targets.iter().map(|target| target.key.partition).collect()
+    }
+
+    #[test]
+    fn another_principal_or_host_can_neither_use_nor_close_a_session() {
+        let sessions = FetchSessions::new(10);
+        let id = open(&sessions, 1, 0);
+        for (user, host) in [("bob", [10, 0, 0, 1]), ("alice", [10, 0, 0, 2])] {
+            let owner = Owner { principal: Principal::user(user), host: host.into() };
+            let begin = |epoch| {
+                sessions
+                    .begin(SessionRequest { owner: owner.clone(), ..request(id, epoch) }, &NO_PARTITIONS, 0)
+                    .err()
+            };
+            assert_eq!(begin(1), Some(ErrorCode::FetchSessionIdNotFound));
+            assert_eq!([begin(INITIAL_EPOCH), begin(FINAL_EPOCH)], [None; 2]);
+        }
+        assert_eq!(order(&next(&sessions, id, 1).unwrap()), [0]);
     }
 
     #[test]

@@ -27,6 +27,22 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
+fn has_keys_of_type(request: &FindCoordinatorRequest, version: i16, key_type: i8) -> bool {
+    request.key_type == key_type && (version < KEYS_FROM || !request.coordinator_keys.is_empty())
+}
+
+pub(super) fn is_for_group(_: &Context, request: &FindCoordinatorRequest, version: i16) -> bool {
+    has_keys_of_type(request, version, GROUP)
+}
+
+pub(super) fn is_for_transaction(_: &Context, request: &FindCoordinatorRequest, version: i16) -> bool {
+    has_keys_of_type(request, version, TRANSACTION)
+}
+
+pub(super) fn is_for_share_partition(_: &Context, request: &FindCoordinatorRequest, version: i16) -> bool {
+    version >= SHARE_FROM && has_keys_of_type(request, version, SHARE)
+}
+
 pub(super) async fn handle(
     context: &Context,
     request: FindCoordinatorRequest,

@@ -4,7 +4,7 @@
 //! If the controller cannot be reached in time, the request is handled on this broker, which returns
 //! NOT_CONTROLLER. Clients retry after that error.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::EnvelopeRequest;
@@ -68,15 +68,6 @@ impl Sender {
         }
     }
 
-    /// This broker.
-    pub(super) fn broker(broker: &BrokerHandles) -> Self {
-        Self {
-            client_id: broker.node_id.to_string(),
-            principal: Principal::of(&broker.principal, false),
-            address: Ipv4Addr::LOCALHOST.into(),
-        }
-    }
-
     fn address(&self) -> Bytes {
         match self.address {
             IpAddr::V4(address) => Bytes::copy_from_slice(&address.octets()),
@@ -85,8 +76,8 @@ impl Sender {
     }
 }
 
-/// Sends a request to the active controller on behalf of a client or of this broker. The controller checks the rights of
-/// that user, and counts the request for the quotas of a client.
+/// Sends a request to the active controller on behalf of a client. The controller authorizes that client, and counts the
+/// request for its quotas.
 ///
 /// # Errors
 /// The controller cannot be reached, or its response is invalid.
@@ -132,7 +123,7 @@ async fn send(
     }
 }
 
-fn api_error(error: ClientError) -> ApiError {
+pub(super) fn api_error(error: ClientError) -> ApiError {
     let code = match &error {
         ClientError::Unsupported { .. } => ErrorCode::UnsupportedVersion,
         ClientError::TimedOut(_) => ErrorCode::RequestTimedOut,

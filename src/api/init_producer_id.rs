@@ -14,10 +14,14 @@ use crate::coordinator::transaction::core::{InitProducerId, Producer};
 use crate::coordinator::transaction::state::{NO_EPOCH, NO_PRODUCER_ID};
 use crate::error::ErrorCode;
 use crate::protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
-use crate::security::acl::{CLUSTER, Operation, ResourceType};
+use crate::security::acl::Operation;
 
 /// First version with PRODUCER_FENCED.
 const FENCED_FROM: i16 = 4;
+
+pub(super) fn is_transactional(_: &Context, request: &InitProducerIdRequest, _: i16) -> bool {
+    request.transactional_id.is_some()
+}
 
 pub(super) async fn handle(
     context: &Context,
@@ -28,12 +32,12 @@ pub(super) async fn handle(
     let allowed = match &request.transactional_id {
         Some(id) => context.check_transactional_id(Operation::Write, id),
         // Producers are idempotent by default, so a right to write anywhere is enough (KIP-679).
-        None if context.may_silently(Operation::IdempotentWrite, ResourceType::Cluster, CLUSTER)
-            || context.may_on_any_topic(Operation::Write) =>
+        None if context.holds_on_cluster(Operation::IdempotentWrite)
+            || context.holds_on_any_topic(Operation::Write) =>
         {
             Ok(())
         }
-        None => Err(ErrorCode::ClusterAuthorizationFailed),
+        None => context.check_cluster(Operation::IdempotentWrite),
     };
     let producer = match &request.transactional_id {
         _ if allowed.is_err() => Err(allowed.err().unwrap_or(ErrorCode::ClusterAuthorizationFailed)),

@@ -23,9 +23,8 @@ pub(super) async fn handle(
     let response = ListGroupsResponse::default();
     Ok(match context.broker.groups.list(filter).await {
         Ok(groups) => {
-            let may_all = context.may_silently(Operation::Describe, ResourceType::Cluster, CLUSTER);
-            let may_see =
-                |id: &str| may_all || context.may_silently(Operation::Describe, ResourceType::Group, id);
+            let may_all = context.may_see(Operation::Describe, ResourceType::Cluster, CLUSTER);
+            let may_see = |id: &str| may_all || context.may_see(Operation::Describe, ResourceType::Group, id);
             let shown = groups.into_iter().filter(|group| may_see(&group.group_id));
             response.with_groups(shown.map(listed).collect())
         }

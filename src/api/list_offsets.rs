@@ -61,7 +61,7 @@ pub(super) async fn handle(
                 continue;
             }
             let found = if named.get(&key).is_some_and(|times| *times > 1) {
-                Err(ErrorCode::InvalidRequest)
+                context.check_topic(Operation::Describe, &topic.name).and(Err(ErrorCode::InvalidRequest))
             } else {
                 find(context, &image, &topic.name, partition, access, version)
             };
@@ -92,8 +92,9 @@ fn find(
     version: i16,
 ) -> Result<Option<FoundOffset>, ErrorCode> {
     let isolation = access.isolation;
+    context.check_topic(Operation::Describe, topic)?;
     let query = query(requested.timestamp, isolation, version)?;
-    let topic = context.topic(image, TopicRef::Name(topic), Operation::Describe)?;
+    let topic = resolve::topic(image, TopicRef::Name(topic))?;
     let resolve = if access.any_replica { resolve::replica } else { resolve::partition };
     let partition = resolve(&context.broker, topic, requested.partition_index)?;
     partition.check_leader_epoch(requested.current_leader_epoch)?;

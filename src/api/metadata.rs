@@ -33,6 +33,10 @@ const TOPIC_IDS_FROM: i16 = 12;
 /// First version in which a client can disable the creation of topics.
 const AUTO_CREATION_FLAG_FROM: i16 = 4;
 
+pub(super) fn names_topics(_: &Context, request: &MetadataRequest, version: i16) -> bool {
+    matches!(RequestedTopics::of(request, version), RequestedTopics::Names(names) if !names.is_empty())
+}
+
 pub(super) async fn handle(
     context: &Context,
     request: MetadataRequest,
@@ -54,7 +58,7 @@ pub(super) async fn handle(
         if is_named {
             context.check_topic(Operation::Describe, &topic.name).is_ok()
         } else {
-            context.may_silently(Operation::Describe, ResourceType::Topic, &topic.name)
+            context.may_see(Operation::Describe, ResourceType::Topic, &topic.name)
         }
     };
     let mut topics = view.topics(asked, &may_see);
@@ -124,7 +128,6 @@ impl RequestedTopics {
     }
 }
 
-/// Creates missing topics with valid names, if that is enabled.
 /// Removes the topics that the client may not use, and returns them.
 fn split_hidden(names: &mut BTreeSet<StrBytes>, may_use: impl Fn(&str) -> bool) -> BTreeSet<StrBytes> {
     let hidden: BTreeSet<_> = names.iter().filter(|name| !may_use(name)).cloned().collect();
@@ -132,7 +135,7 @@ fn split_hidden(names: &mut BTreeSet<StrBytes>, may_use: impl Fn(&str) -> bool) 
     hidden
 }
 
-/// Returns the missing topics that the client may not create.
+/// Creates missing topics with valid names, if that is enabled. Returns those that the client may not create.
 async fn create_missing(context: &Context, names: &mut BTreeSet<StrBytes>) -> BTreeSet<StrBytes> {
     let metadata = &context.broker.metadata;
     let image = metadata.image();
@@ -142,7 +145,7 @@ async fn create_missing(context: &Context, names: &mut BTreeSet<StrBytes>) -> BT
         return BTreeSet::new();
     }
     let mut missing: BTreeSet<StrBytes> = missing.into_iter().map(|name| name.to_owned().into()).collect();
-    let may_all = context.may_silently(Operation::Create, ResourceType::Cluster, CLUSTER);
+    let may_all = context.holds_on_cluster(Operation::Create);
     let may_create = |name: &str| may_all || context.check_topic(Operation::Create, name).is_ok();
     let hidden = split_hidden(&mut missing, may_create);
     names.retain(|name| !hidden.contains(name));

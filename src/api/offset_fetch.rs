@@ -34,6 +34,10 @@ const GROUPS_FROM: i16 = 8;
 /// First version with topic ids.
 const TOPIC_IDS_FROM: i16 = 10;
 
+pub(super) fn has_one_group(_: &Context, _: &OffsetFetchRequest, version: i16) -> bool {
+    version < GROUPS_FROM
+}
+
 pub(super) async fn handle(
     context: &Context,
     request: OffsetFetchRequest,
@@ -80,7 +84,7 @@ async fn fetch(
     let mut fetched: Vec<FetchedTopic> =
         groups.ask(group_id, |core, _| Decision::answer(core.fetch_offsets(fetch))).await?;
     if all {
-        fetched.retain(|topic| context.may_silently(Operation::Describe, ResourceType::Topic, &topic.topic));
+        fetched.retain(|topic| context.may_see(Operation::Describe, ResourceType::Topic, &topic.topic));
     }
     Ok(fetched)
 }

@@ -11,7 +11,7 @@ use super::resolve;
 use crate::error::ErrorCode;
 use crate::metadata::Image;
 use crate::protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
-use crate::security::acl::{CLUSTER, Operation, ResourceType};
+use crate::security::acl::Operation;
 use crate::types::{LeaderEpoch, Offset};
 
 pub(super) async fn handle(
@@ -40,7 +40,7 @@ fn end(
     topic: &str,
     asked: &OffsetForLeaderPartition,
 ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
-    if !context.may_silently(Operation::ClusterAction, ResourceType::Cluster, CLUSTER) {
+    if !context.holds_on_cluster(Operation::ClusterAction) {
         context.check_topic(Operation::Describe, topic)?;
     }
     let partition = resolve::named_partition(&context.broker, image, topic, asked.partition)?;

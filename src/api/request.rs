@@ -105,7 +105,7 @@ impl Request {
                 return Ok(forward::start(context, self.header, self.body));
             }
         }
-        dispatch(context, self.header, self.body)
+        dispatch(context, self.api, self.header, self.body)
     }
 }
 

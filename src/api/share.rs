@@ -41,7 +41,7 @@ pub(super) fn member(
             context.check_group(Operation::Read, group_id)?;
             Ok(ShareMember { group_id: group_id.into(), member_id: member_id.into() })
         }
-        _ => Err(ErrorCode::InvalidRequest),
+        _ => Err(context.reject(ErrorCode::InvalidRequest)),
     }
 }
 

@@ -45,7 +45,8 @@ pub(super) async fn handle(
 
 fn begin(context: &Context, request: &ShareAcknowledgeRequest) -> Result<ShareMember, ErrorCode> {
     let member = share::member(context, request.group_id.as_deref(), request.member_id.as_deref())?;
-    context.broker.shares.sessions().acknowledge(&member, request.share_session_epoch)?;
+    let owner = context.connection.principal().as_str();
+    context.broker.shares.sessions().acknowledge(owner, &member, request.share_session_epoch)?;
     Ok(member)
 }
 

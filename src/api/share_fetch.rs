@@ -122,7 +122,8 @@ fn begin(
         .collect();
     let sessions = context.broker.shares.sessions();
     let epoch = request.share_session_epoch;
-    let begun = sessions.begin(member, epoch, &requested, &forgotten, acknowledges(request))?;
+    let owner = context.connection.principal().as_str();
+    let begun = sessions.begin(owner, member, epoch, &requested, &forgotten, acknowledges(request))?;
     if let Some(ticket) = &begun.ticket {
         context.connection.set_share_session(ticket.clone());
     }

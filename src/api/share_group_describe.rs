@@ -48,10 +48,10 @@ pub(super) async fn handle(
 }
 
 async fn describe(context: &Context, group_id: Arc<str>) -> Result<ShareGroupDescription, ApiError> {
+    context.check_group(Operation::Describe, &group_id)?;
     if group_id.trim().is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    context.check_group(Operation::Describe, &group_id)?;
     let id = Arc::clone(&group_id);
     let describe = move |core: &GroupCore, _| Decision::answer(core.describe_share(&id));
     let described: ShareGroupDescription = context.broker.groups.ask(&group_id, describe).await?;

@@ -27,7 +27,7 @@ pub(super) fn check_enabled(context: &Context) -> Result<(), ApiError> {
     if context.broker.metadata.image().feature(SHARE_VERSION) >= 1 {
         Ok(())
     } else {
-        Err(ErrorCode::UnsupportedVersion.into())
+        Err(context.reject(ErrorCode::UnsupportedVersion).into())
     }
 }
 

@@ -74,10 +74,10 @@ fn topology_description(group: &StreamsGroupDescription) -> (i8, Option<Topology
 }
 
 async fn describe(context: &Context, group_id: &str) -> Result<StreamsGroupDescription, ApiError> {
+    context.check_group(Operation::Describe, group_id)?;
     if group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    context.check_group(Operation::Describe, group_id)?;
     let asked = group_id.to_owned();
     let describe = move |core: &GroupCore, _| Decision::answer(core.describe_streams(&asked));
     let described: StreamsGroupDescription = context.broker.groups.ask(group_id, describe).await?;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use super::context::{Context, Disconnect};
 use super::outcome;
+use crate::coordinator::group::streams::configured::InternalTopic;
 use crate::coordinator::group::streams::configured::{Status, StatusCode};
 use crate::coordinator::group::streams::endpoints::{EndpointPartitions, TopicPartitions};
 use crate::coordinator::group::streams::heartbeat::{StreamsHeartbeat, StreamsHeartbeatAnswer};
@@ -55,12 +56,27 @@ pub(super) async fn handle(
     let response = StreamsGroupHeartbeatResponse { error_code, error_message, ..Default::default() };
     let Ok(mut answer) = answer else { return Ok(response) };
     let missing = std::mem::take(&mut answer.missing_topics);
-    if !missing.is_empty() {
+    let denied = denied_creations(context, &missing);
+    if !denied.is_empty() {
+        let detail = format!("Unauthorized to CREATE on topics {}.", denied.join(", "));
+        match answer.statuses.iter_mut().find(|status| status.code == StatusCode::MissingInternalTopics) {
+            Some(status) => status.detail += &format!("; {detail}"),
+            None => answer.statuses.push(Status { code: StatusCode::MissingInternalTopics, detail }),
+        }
+    } else if !missing.is_empty() {
         let lifetime_ms = i64::from(answer.heartbeat_interval_ms) * 2;
-        let failed = context.broker.streams_topics.create(&context.broker, missing, lifetime_ms);
+        let failed = context.broker.streams_topics.create(context, missing, lifetime_ms);
         add_failures(&mut answer.statuses, &failed);
     }
     Ok(with_answer(response, answer))
+}
+
+/// Names of the topics that the client may not create.
+fn denied_creations<'a>(context: &Context, topics: &'a [InternalTopic]) -> Vec<&'a str> {
+    if topics.is_empty() || context.holds_on_cluster(Operation::Create) {
+        return Vec::new();
+    }
+    context.split_topics(Operation::Create, topics.iter().map(|topic| &*topic.name)).1
 }
 
 /// Checks that the streams protocol is enabled.
@@ -70,7 +86,7 @@ pub(super) fn check_enabled(context: &Context) -> Result<(), ApiError> {
     if configured && context.broker.metadata.image().feature(STREAMS_VERSION) >= 1 {
         Ok(())
     } else {
-        Err(ErrorCode::UnsupportedVersion.into())
+        Err(context.reject(ErrorCode::UnsupportedVersion).into())
     }
 }
 

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
-use super::auto_create::create_topics;
-use super::context::BrokerHandles;
+use super::auto_create::{Creator, create_by};
+use super::context::{BrokerHandles, Context};
 use crate::coordinator::group::streams::configured::InternalTopic;
 use crate::error::ErrorCode;
 use crate::metadata::command::NewTopic;
@@ -54,15 +54,15 @@ impl State {
 }
 
 impl StreamsTopics {
-    /// Starts creating the missing topics, except those that are being created or that failed within the last
-    /// `lifetime_ms`. Returns the reasons of the latter.
+    /// Starts creating the missing topics on behalf of the client, except those that are being created or that failed
+    /// within the last `lifetime_ms`. Returns the reasons of the latter.
     pub(super) fn create(
         &self,
-        broker: &Arc<BrokerHandles>,
+        context: &Context,
         topics: Vec<InternalTopic>,
         lifetime_ms: i64,
     ) -> BTreeMap<Arc<str>, String> {
-        let now_ms = broker.clock.now_ms();
+        let now_ms = context.broker.clock.now_ms();
         let mut state = self.state.lock();
         let reason = |topic: &InternalTopic| {
             let failure = state.failed.get(&topic.name).filter(|failure| now_ms < failure.until_ms)?;
@@ -75,15 +75,15 @@ impl StreamsTopics {
         });
         drop(state);
         if !due.is_empty() {
-            let broker = Arc::clone(broker);
-            tokio::spawn(async move { create(&broker, due, lifetime_ms).await });
+            let (broker, creator) = (Arc::clone(&context.broker), Creator::client(context));
+            tokio::spawn(async move { create(&broker, creator, due, lifetime_ms).await });
         }
         failed
     }
 }
 
-async fn create(broker: &BrokerHandles, topics: Vec<InternalTopic>, lifetime_ms: i64) {
-    let created = create_topics(broker, topics.iter().map(new_topic).collect()).await;
+async fn create(broker: &BrokerHandles, creator: Creator, topics: Vec<InternalTopic>, lifetime_ms: i64) {
+    let created = create_by(broker, topics.iter().map(new_topic).collect(), creator).await;
     let now_ms = broker.clock.now_ms();
     let mut state = broker.streams_topics.state.lock();
     for (topic, created) in topics.into_iter().zip(created) {

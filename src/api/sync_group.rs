@@ -18,7 +18,7 @@ pub(super) async fn handle(
     version: i16,
 ) -> Result<SyncGroupResponse, Disconnect> {
     if version >= PROTOCOL_FROM && (request.protocol_type.is_none() || request.protocol_name.is_none()) {
-        return Ok(refused(ErrorCode::InconsistentGroupProtocol));
+        return Ok(refused(context.reject(ErrorCode::InconsistentGroupProtocol)));
     }
     if let Err(code) = context.check_group(Operation::Read, &request.group_id) {
         return Ok(refused(code));

@@ -18,7 +18,7 @@ use crate::protocol::messages::write_txn_markers::{
     WritableTxnMarkerTopicResult,
 };
 use crate::protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
-use crate::security::acl::{CLUSTER, Operation, ResourceType};
+use crate::security::acl::Operation;
 use crate::types::TopicPartition;
 
 pub(super) async fn handle(
@@ -32,7 +32,7 @@ pub(super) async fn handle(
 
 async fn write(context: &Context, request: WritableTxnMarker) -> WritableTxnMarkerResult {
     // Administrators abort hanging transactions by this request, too.
-    let may_alter = context.may_silently(Operation::Alter, ResourceType::Cluster, CLUSTER);
+    let may_alter = context.holds_on_cluster(Operation::Alter);
     let allowed = if may_alter { Ok(()) } else { context.check_cluster(Operation::ClusterAction) };
     let marker = Marker {
         producer_id: request.producer_id,

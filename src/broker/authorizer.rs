@@ -1,5 +1,6 @@
 //! Creates the authorizer from the configuration.
 
+use super::security::own_principal;
 use crate::api::access::Access;
 use crate::config::{BrokerConfig, ConfigError};
 use crate::security::authorizer::Authorizer;
@@ -15,5 +16,9 @@ pub(super) fn access(config: &BrokerConfig) -> Result<Option<Access>, ConfigErro
     let super_users = config.layers.get("super.users").unwrap_or_default();
     let authorizer =
         Authorizer::new(super_users, flag("allow.everyone.if.no.acl.found")).map_err(ConfigError)?;
-    Ok(Some(Access::new(authorizer, flag("klamm.acl.dry.run"))))
+    let is_dry_run = flag("klamm.acl.dry.run");
+    if is_dry_run {
+        tracing::warn!("klamm.acl.dry.run is set: ACLs are not enforced, denials are only logged");
+    }
+    Ok(Some(Access::new(authorizer, is_dry_run, own_principal(config)?)))
 }

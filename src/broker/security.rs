@@ -10,7 +10,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::api::{BearerTokens, BrokerHandles, ListenerSecurity};
 use crate::client::kerberos::principal;
-use crate::config::listener::{Listener, SecurityProtocol, inter_broker, listeners};
+use crate::config::listener::{Listener, SecurityProtocol, controller_listener, inter_broker, listeners};
 use crate::config::security::SecurityConfig;
 use crate::config::{BrokerConfig, ConfigError};
 use crate::metadata::controller::tokens;
@@ -133,15 +133,23 @@ fn passwords(module: Option<LoginModule>) -> BTreeMap<String, String> {
     options.into_iter().filter_map(user).collect()
 }
 
-/// User that this broker is for other brokers: that of its login, or of its certificate.
+/// Principal of this node at controllers: that of its login, or of its certificate.
 pub(super) fn own_principal(config: &BrokerConfig) -> Result<Principal, ConfigError> {
     let listeners = listeners(config)?;
-    let Some(listener) = inter_broker(config, &listeners) else { return Ok(Principal::anonymous()) };
-    let own = config.security_of(&listener.name)?;
-    match listener.protocol {
+    let (name, protocol, mechanism) = match (controller_listener(config)?, inter_broker(config, &listeners)) {
+        (Some((name, protocol)), _) => {
+            (name, protocol, config.security()?.sasl_mechanism_controller_protocol)
+        }
+        (None, Some(Listener { name, protocol, .. })) => {
+            (name.clone(), *protocol, config.security_of(name)?.sasl_mechanism_inter_broker_protocol)
+        }
+        (None, None) => return Ok(Principal::anonymous()),
+    };
+    let own = config.security_of(&name)?;
+    match protocol {
         SecurityProtocol::Plaintext => Ok(Principal::anonymous()),
         SecurityProtocol::Ssl => {
-            let settings = own.tls(&listener.name, false)?;
+            let settings = own.tls(&name, false)?;
             let name = settings.certificate().ok().flatten().and_then(|certificate| subject(&certificate));
             let rules = PrincipalMapping::parse(&own.ssl_principal_mapping_rules).map_err(ConfigError)?;
             Ok(name
@@ -149,9 +157,8 @@ pub(super) fn own_principal(config: &BrokerConfig) -> Result<Principal, ConfigEr
                 .map_or_else(Principal::anonymous, |name| Principal::user(&name)))
         }
         SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => {
-            let mechanism = Mechanism::from_name(&own.sasl_mechanism_inter_broker_protocol);
-            let module =
-                mechanism.map(|mechanism| config.login_module(&listener.name, mechanism)).transpose()?;
+            let mechanism = Mechanism::from_name(&mechanism);
+            let module = mechanism.map(|mechanism| config.login_module(&name, mechanism)).transpose()?;
             let module = module.flatten();
             let user = if mechanism == Some(Mechanism::Gssapi) {
                 kerberos(&own, module).ok().and_then(|(principal, _, users)| users.user(&principal).ok())

@@ -55,6 +55,13 @@ answers! {
     UnregisterBrokerResponse,
 }
 
+impl ControllerAnswer for kafka_protocol::messages::CreateTopicsResponse {
+    fn error_code(&self) -> i16 {
+        let mut codes = self.topics.iter().map(|topic| topic.error_code);
+        codes.find(|code| *code == ErrorCode::NotController.code()).unwrap_or(0)
+    }
+}
+
 /// Sends requests to the active controller. It follows controller changes, and repeats a request until its deadline
 /// when the node is no longer the controller or cannot be reached.
 pub struct ControllerChannel {

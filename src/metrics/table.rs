@@ -90,6 +90,8 @@ metrics! {
     Gauge CONNECTION_CREATION_RATE = "kafka_server_socket_server_metrics_connection_creation_rate" ["listener"] also ["kafka_server_socketservermetrics_connection_creation_rate"], "Connections accepted per second, over the last minute.";
     Gauge CONNECTION_CLOSE_RATE = "kafka_server_socket_server_metrics_connection_close_rate" ["listener"] also ["kafka_server_socketservermetrics_connection_close_rate"], "Connections closed per second, over the last minute.";
     Gauge CONNECTIONS = "kafka_server_socket_server_metrics_connections" ["client_software_name", "client_software_version"] also ["kafka_server_socketservermetrics_connections"], "Open connections by client software, for up to a hundred names and versions.";
+    Counter AUTHORIZATION_DENIED = "kafka_server_authorizer_authorization_denied_total" [], "Actions that the authorizer denied since the start, also in a dry run; only with an authorizer.";
+    Gauge AUTHORIZER_DRY_RUN = "kafka_server_authorizer_dry_run" [], "1 if `klamm.acl.dry.run` lets denied requests through; only with an authorizer.";
     Gauge FETCH_SESSIONS = "kafka_server_fetchsessioncache_numincrementalfetchsessions" [], "Fetch sessions.";
     Gauge FETCH_SESSION_PARTITIONS = "kafka_server_fetchsessioncache_numincrementalfetchpartitionscached" [], "Partitions in all fetch sessions.";
     Counter FETCH_SESSION_EVICTIONS_TOTAL = "kafka_server_fetchsessioncache_incrementalfetchsessionevictions_total" [] also ["kafka_server_fetchsessioncache_incrementalfetchsessionevictionspersec"], "Fetch sessions that were evicted to make room for others.";

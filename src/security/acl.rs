@@ -220,16 +220,20 @@ impl Acl {
     /// denies does not (`StandardAuthorizerData.findResult`).
     #[must_use]
     pub fn covers(&self, operation: Operation) -> bool {
-        if self.operation == Operation::All || self.operation == operation {
-            return true;
-        }
-        self.permission == Permission::Allow
-            && matches!(
-                (operation, self.operation),
-                (
-                    Operation::Describe,
-                    Operation::Read | Operation::Write | Operation::Delete | Operation::Alter
-                ) | (Operation::DescribeConfigs, Operation::AlterConfigs)
+        self.operation == Operation::All
+            || self.operation == operation
+            || (self.permission == Permission::Allow && self.operation.implies(operation))
+    }
+}
+
+impl Operation {
+    /// True if allowing this operation allows the other one.
+    pub(crate) fn implies(self, other: Self) -> bool {
+        self == other
+            || matches!(
+                (other, self),
+                (Self::Describe, Self::Read | Self::Write | Self::Delete | Self::Alter)
+                    | (Self::DescribeConfigs, Self::AlterConfigs)
             )
     }
 }

@@ -1,6 +1,6 @@
 //! Refused actions, counted, each with the ACL that would have allowed it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -9,10 +9,19 @@ use super::authorizer::Rule;
 use super::principal::Principal;
 use crate::process::shell;
 
-/// Number of different refusals that are remembered. The one that was last seen longest ago makes room.
+/// Number of distinct denials that are kept. The principal with the most loses its oldest, so it cannot displace the others.
 const REMEMBERED_MAX: usize = 1_000;
-/// A repeated refusal is logged once in this time.
+/// A repeated denial is logged once in this time.
 const LOG_INTERVAL_MS: i64 = 60_000;
+/// Number of log lines for one principal in that time.
+const LINES_MAX: u32 = 100;
+/// Length after which a resource name or client id is truncated. No topic name is longer.
+pub(crate) const NAME_BYTES_MAX: usize = 255;
+
+fn truncated(name: &str) -> String {
+    let kept = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
+    if kept.len() < name.len() { format!("{kept}…") } else { name.to_owned() }
+}
 
 /// Action that was refused.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,11 +47,16 @@ pub struct Denial {
 }
 
 impl Action {
+    pub(crate) fn new(principal: &Principal, operation: Operation, resource: (ResourceType, &str)) -> Self {
+        let (resource_type, resource) = (resource.0, truncated(resource.1).into());
+        Self { principal: principal.clone(), operation, resource_type, resource }
+    }
+
     /// Sentence for the administrator, in the words of `kafka-acls`.
     #[must_use]
     pub fn cure(&self, by: Option<&Acl>) -> String {
         match by {
-            Some(acl) => format!("denied by {acl}"),
+            Some(acl) => format!("denied by {}", acl.to_string().escape_debug()),
             None => {
                 let name = match self.resource_type {
                     ResourceType::Topic => "--topic",
@@ -76,7 +90,33 @@ impl fmt::Display for Action {
 
 /// Refusals since the start.
 #[derive(Debug, Default)]
-pub struct Denials(BTreeMap<Action, Known>);
+pub struct Denials {
+    principals: BTreeMap<Principal, OfPrincipal>,
+    count: usize,
+}
+
+#[derive(Debug, Default)]
+struct OfPrincipal {
+    actions: BTreeMap<Action, Known>,
+    by_age: BTreeSet<(i64, Action)>,
+    /// End of the current log interval, and the lines in it.
+    interval_ends_ms: i64,
+    lines: u32,
+    /// Number of lines that the rate limit dropped since the last one.
+    unlogged: u64,
+}
+
+impl OfPrincipal {
+    fn may_log(&mut self, now_ms: i64) -> bool {
+        if now_ms >= self.interval_ends_ms {
+            (self.interval_ends_ms, self.lines) = (now_ms.saturating_add(LOG_INTERVAL_MS), 0);
+        }
+        let has_room = self.lines < LINES_MAX;
+        self.lines += u32::from(has_room);
+        self.unlogged += u64::from(!has_room);
+        has_room
+    }
+}
 
 /// Denial, and when it was last logged.
 #[derive(Debug)]
@@ -95,37 +135,56 @@ pub struct Circumstances<'a> {
 }
 
 impl Denials {
-    /// Counts a refusal. Returns the number of refusals to log, or `None` if the action was logged a moment ago.
+    /// Counts a refusal. Returns the number of refusals to log, or `None` if the action was logged a moment ago or its
+    /// principal is over the rate limit.
     pub fn add(&mut self, action: &Action, rule: &Rule, at: Circumstances<'_>) -> Option<u64> {
-        let by = if let Rule::Acl(acl) = rule { Some(Arc::clone(acl)) } else { None };
-        if !self.0.contains_key(action) && self.0.len() >= REMEMBERED_MAX {
-            let oldest =
-                self.0.iter().min_by_key(|(_, known)| known.denial.last_ms).map(|(action, _)| action.clone());
-            oldest.map(|oldest| self.0.remove(&oldest));
+        let of_principal = self.principals.get(&action.principal);
+        if of_principal.is_none_or(|own| !own.actions.contains_key(action)) {
+            if self.count >= REMEMBERED_MAX {
+                self.evict();
+            }
+            self.count += 1;
         }
-        let Known { denial, logged_ms } = self.0.entry(action.clone()).or_insert_with(|| {
-            let (host, client_id) = (String::new(), String::new());
-            let denial = Denial { count: 0, last_ms: at.now_ms, host, client_id, api: at.api, by: None };
-            Known { denial, logged_ms: i64::MIN }
+        let own = self.principals.entry(action.principal.clone()).or_default();
+        let (count, logged_ms) = own.actions.get(action).map_or((1, i64::MIN), |known| {
+            own.by_age.remove(&(known.denial.last_ms, action.clone()));
+            (known.denial.count + 1, known.logged_ms)
         });
-        denial.count += 1;
-        denial.last_ms = at.now_ms;
-        at.host.clone_into(&mut denial.host);
-        at.client_id.clone_into(&mut denial.client_id);
-        denial.api = at.api;
-        denial.by = by;
-        let is_due = at.now_ms >= logged_ms.saturating_add(LOG_INTERVAL_MS);
-        is_due.then(|| {
-            *logged_ms = at.now_ms;
-            denial.count
-        })
+        let is_logged = at.now_ms >= logged_ms.saturating_add(LOG_INTERVAL_MS) && own.may_log(at.now_ms);
+        let by = if let Rule::Acl(acl) = rule { Some(Arc::clone(acl)) } else { None };
+        let (host, client_id) = (at.host.to_owned(), truncated(at.client_id));
+        let denial = Denial { count, last_ms: at.now_ms, host, client_id, api: at.api, by };
+        own.actions.insert(
+            action.clone(),
+            Known { denial, logged_ms: if is_logged { at.now_ms } else { logged_ms } },
+        );
+        own.by_age.insert((at.now_ms, action.clone()));
+        is_logged.then_some(count)
+    }
+
+    /// Returns the number of a principal's lines that the rate limit dropped since the last call.
+    pub(crate) fn take_unlogged(&mut self, principal: &Principal) -> u64 {
+        self.principals.get_mut(principal).map_or(0, |own| std::mem::take(&mut own.unlogged))
+    }
+
+    fn evict(&mut self) {
+        let oldest_ms =
+            |own: &OfPrincipal| std::cmp::Reverse(own.by_age.first().map(|(last_ms, _)| *last_ms));
+        let largest = self.principals.values_mut().max_by_key(|own| (own.actions.len(), oldest_ms(own)));
+        let Some(own) = largest else { return };
+        let Some((_, action)) = own.by_age.pop_first() else { return };
+        own.actions.remove(&action);
+        self.count -= 1;
+        if own.actions.is_empty() {
+            self.principals.remove(&action.principal);
+        }
     }
 
     /// All refusals, the latest first.
     #[must_use]
     pub fn list(&self) -> Vec<(Action, Denial)> {
-        let mut all: Vec<_> =
-            self.0.iter().map(|(action, known)| (action.clone(), known.denial.clone())).collect();
+        let actions = self.principals.values().flat_map(|own| &own.actions);
+        let mut all: Vec<_> = actions.map(|(action, known)| (action.clone(), known.denial.clone())).collect();
         all.sort_by_key(|(_, denial)| std::cmp::Reverse(denial.last_ms));
         all
     }
@@ -163,6 +222,29 @@ mod tests {
             action.cure(denial.by.as_deref()),
             "kafka-acls --add --allow-principal User:alice --operation WRITE --topic 'pay ments'"
         );
+    }
+
+    #[test]
+    fn a_flood_of_one_principal_is_rate_limited_and_hides_no_other() {
+        let mut denials = Denials::default();
+        let of_bob = |topic| Action { principal: Principal::user("bob"), ..action(topic) };
+        assert_eq!(denials.add(&of_bob("first"), &Rule::DefaultDeny, at(0)), Some(1));
+        let flood = (0..20_000)
+            .filter_map(|number| denials.add(&action(&number.to_string()), &Rule::DefaultDeny, at(1)));
+        assert_eq!(flood.count(), 100);
+        assert_eq!(denials.add(&of_bob("second"), &Rule::DefaultDeny, at(2)), Some(1));
+        assert!(denials.list().iter().any(|(action, _)| *action == of_bob("first")));
+        assert_eq!(denials.add(&action("later"), &Rule::DefaultDeny, at(60_001)), Some(1));
+        let alice = Principal::user("alice");
+        assert_eq!([denials.take_unlogged(&alice), denials.take_unlogged(&alice)], [19_900, 0]);
+    }
+
+    #[test]
+    fn names_are_truncated_and_cannot_control_a_terminal() {
+        let new =
+            |name: &str| Action::new(&Principal::user("a"), Operation::Read, (ResourceType::Group, name));
+        assert_eq!(*new(&"ä".repeat(1_000)).resource, format!("{}…", "ä".repeat(127)));
+        assert!(new("a\n\x1b[0m'").cure(None).ends_with(r"--group $'a\x0a\x1b[0m\''"));
     }
 
     #[test]

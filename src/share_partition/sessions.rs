@@ -65,6 +65,8 @@ pub struct PartitionAnswer {
 
 #[derive(Debug)]
 struct Session {
+    /// Principal that started the session. Others in the group cannot continue, replace or close it.
+    owner: Arc<str>,
     number: u64,
     epoch: i32,
     /// Positions in the session order. Partitions that had records move to the end.
@@ -122,6 +124,13 @@ struct Sessions {
     evicted: u64,
 }
 
+impl Sessions {
+    fn check_owner(&self, member: &ShareMember, owner: &str) -> Result<(), ErrorCode> {
+        let is_foreign = self.by_member.get(member).is_some_and(|session| *session.owner != *owner);
+        if is_foreign { Err(ErrorCode::ShareSessionNotFound) } else { Ok(()) }
+    }
+}
+
 /// Session counts for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SessionCounts {
@@ -146,6 +155,7 @@ impl ShareSessions {
     /// for acknowledgements in the first request of a session.
     pub fn begin(
         &self,
+        owner: &str,
         member: &ShareMember,
         epoch: i32,
         wanted: &[TopicIdPartition],
@@ -153,6 +163,7 @@ impl ShareSessions {
         acknowledges: bool,
     ) -> Result<StartedFetch, ErrorCode> {
         let mut inner = self.inner.lock();
+        inner.check_owner(member, owner)?;
         match epoch {
             FINAL_EPOCH if inner.by_member.contains_key(member) => {
                 Ok(StartedFetch { context: ShareContext::Final, partitions: Vec::new(), ticket: None })
@@ -166,6 +177,7 @@ impl ShareSessions {
                 }
                 inner.next_number += 1;
                 let mut session = Session {
+                    owner: owner.into(),
                     number: inner.next_number,
                     epoch: next_epoch(INITIAL_EPOCH),
                     places: HashMap::new(),
@@ -213,11 +225,12 @@ impl ShareSessions {
     ///
     /// # Errors
     /// The same as [`Self::begin`]. An acknowledgement cannot start a session.
-    pub fn acknowledge(&self, member: &ShareMember, epoch: i32) -> Result<(), ErrorCode> {
+    pub fn acknowledge(&self, owner: &str, member: &ShareMember, epoch: i32) -> Result<(), ErrorCode> {
         if epoch == INITIAL_EPOCH {
             return Err(ErrorCode::InvalidShareSessionEpoch);
         }
         let mut inner = self.inner.lock();
+        inner.check_owner(member, owner)?;
         let session = inner.by_member.get_mut(member).ok_or(ErrorCode::ShareSessionNotFound)?;
         if epoch == FINAL_EPOCH {
             return Ok(());
@@ -268,6 +281,7 @@ impl ShareSessions {
 mod tests {
     use super::*;
 
+    const ALICE: &str = "User:alice";
     const A: TopicIdPartition = (Uuid::from_u128(1), 0);
     const B: TopicIdPartition = (Uuid::from_u128(1), 1);
 
@@ -282,19 +296,22 @@ mod tests {
     #[test]
     fn session_epoch_grows_with_each_request() {
         let (sessions, m) = (ShareSessions::new(2), member("m"));
-        let begin = |epoch| sessions.begin(&m, epoch, &[], &[], false).map(|begun| begun.partitions);
+        let begin = |epoch| sessions.begin(ALICE, &m, epoch, &[], &[], false).map(|begun| begun.partitions);
         assert_eq!(begin(1), Err(ErrorCode::ShareSessionNotFound));
         assert_eq!(begin(-1), Err(ErrorCode::ShareSessionNotFound));
-        assert_eq!(sessions.acknowledge(&m, 1), Err(ErrorCode::ShareSessionNotFound));
-        let acknowledging = sessions.begin(&m, 0, &[A], &[], true).map(|begun| begun.partitions);
+        assert_eq!(sessions.acknowledge(ALICE, &m, 1), Err(ErrorCode::ShareSessionNotFound));
+        let acknowledging = sessions.begin(ALICE, &m, 0, &[A], &[], true).map(|begun| begun.partitions);
         assert_eq!(acknowledging, Err(ErrorCode::InvalidRequest));
-        assert_eq!(sessions.begin(&m, 0, &[A, B], &[], false).map(|begun| begun.partitions), Ok(vec![A, B]));
+        assert_eq!(
+            sessions.begin(ALICE, &m, 0, &[A, B], &[], false).map(|begun| begun.partitions),
+            Ok(vec![A, B])
+        );
         assert_eq!(begin(2), Err(ErrorCode::InvalidShareSessionEpoch));
         assert_eq!(begin(1), Ok(vec![A, B]));
-        assert_eq!(sessions.acknowledge(&m, 1), Err(ErrorCode::InvalidShareSessionEpoch));
-        assert_eq!(sessions.acknowledge(&m, 0), Err(ErrorCode::InvalidShareSessionEpoch));
-        assert_eq!(sessions.acknowledge(&m, 2), Ok(()));
-        assert_eq!(sessions.begin(&m, 3, &[], &[A], false).map(|begun| begun.partitions), Ok(vec![B]));
+        assert_eq!(sessions.acknowledge(ALICE, &m, 1), Err(ErrorCode::InvalidShareSessionEpoch));
+        assert_eq!(sessions.acknowledge(ALICE, &m, 0), Err(ErrorCode::InvalidShareSessionEpoch));
+        assert_eq!(sessions.acknowledge(ALICE, &m, 2), Ok(()));
+        assert_eq!(sessions.begin(ALICE, &m, 3, &[], &[A], false).map(|begun| begun.partitions), Ok(vec![B]));
         assert_eq!(begin(-1), Ok(vec![]));
         assert_eq!(sessions.remove(&m), Some(vec![B]));
         assert_eq!(sessions.remove(&m), None);
@@ -303,7 +320,8 @@ mod tests {
     #[test]
     fn number_of_sessions_is_limited() {
         let sessions = ShareSessions::new(1);
-        let begin = |name| sessions.begin(&member(name), 0, &[A], &[], false).map(|begun| begun.partitions);
+        let begin =
+            |name| sessions.begin(ALICE, &member(name), 0, &[A], &[], false).map(|begun| begun.partitions);
         assert_eq!(begin("m"), Ok(vec![A]));
         assert_eq!(begin("n"), Err(ErrorCode::ShareSessionLimitReached));
         assert_eq!(begin("m"), Ok(vec![A]));
@@ -315,34 +333,49 @@ mod tests {
     #[test]
     fn response_includes_only_changed_partitions() {
         let (sessions, m) = (ShareSessions::new(1), member("m"));
-        let begun = sessions.begin(&m, 0, &[A], &[], false).expect("a session");
+        let begun = sessions.begin(ALICE, &m, 0, &[A], &[], false).expect("a session");
         let quiet = [answer(A, false, false), answer(B, false, false)];
         assert_eq!(sessions.finish(&m, &begun.context, &quiet[..1]), Ok(vec![true]));
-        let begun = sessions.begin(&m, 1, &[B], &[], false).expect("the next");
+        let begun = sessions.begin(ALICE, &m, 1, &[B], &[], false).expect("the next");
         assert_eq!(sessions.finish(&m, &begun.context, &quiet), Ok(vec![false, true]));
-        let begun = sessions.begin(&m, 2, &[], &[], false).expect("the next");
+        let begun = sessions.begin(ALICE, &m, 2, &[], &[], false).expect("the next");
         assert_eq!(
             sessions.finish(&m, &begun.context, &[answer(A, true, false), answer(B, false, true)]),
             Ok(vec![true; 2])
         );
         // A partition that had records moves to the end. One that had an error is included once more.
-        let begun = sessions.begin(&m, 3, &[], &[], false).expect("the next");
+        let begun = sessions.begin(ALICE, &m, 3, &[], &[], false).expect("the next");
         assert_eq!(begun.partitions, [B, A]);
         assert_eq!(sessions.finish(&m, &begun.context, &quiet), Ok(vec![false, true]));
         let late = begun.context;
-        sessions.begin(&m, 4, &[], &[], false).expect("the next");
+        sessions.begin(ALICE, &m, 4, &[], &[], false).expect("the next");
         assert_eq!(sessions.finish(&m, &late, &quiet), Err(ErrorCode::InvalidShareSessionEpoch));
     }
 
     #[test]
     fn session_ends_with_its_connection_unless_restarted() {
         let (sessions, m) = (ShareSessions::new(1), member("m"));
-        let begin = || sessions.begin(&m, 0, &[A], &[], false).expect("a session").ticket.expect("a new one");
+        let begin =
+            || sessions.begin(ALICE, &m, 0, &[A], &[], false).expect("a session").ticket.expect("a new one");
         let (old, new) = (begin(), begin());
         assert_eq!(sessions.disconnected(&old), None);
         assert!(sessions.groups().contains("g") && !sessions.groups().contains("h"));
         assert_eq!(sessions.disconnected(&new), Some(vec![A]));
         assert!(sessions.groups().is_empty());
         assert_eq!(sessions.counts().evicted, 1);
+    }
+
+    #[test]
+    fn another_principal_can_neither_use_nor_replace_nor_close_a_session() {
+        let (sessions, m) = (ShareSessions::new(10), member("m"));
+        sessions.begin(ALICE, &m, 0, &[A], &[], false).expect("a session");
+        for epoch in [INITIAL_EPOCH, 1, FINAL_EPOCH] {
+            let begun = sessions.begin("User:bob", &m, epoch, &[], &[], false);
+            assert_eq!(begun.err(), Some(ErrorCode::ShareSessionNotFound));
+        }
+        for epoch in [1, FINAL_EPOCH] {
+            assert_eq!(sessions.acknowledge("User:bob", &m, epoch), Err(ErrorCode::ShareSessionNotFound));
+        }
+        assert_eq!(sessions.begin(ALICE, &m, 1, &[], &[], false).map(|begun| begun.partitions), Ok(vec![A]));
     }
 }

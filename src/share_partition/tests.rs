@@ -281,7 +281,7 @@ async fn waiting_fetch_gets_new_released_and_timed_out_records() {
     assert_eq!(got, [(0, 1, 3)]);
     // A member leaves the group.
     let sessions = world.shares.sessions();
-    sessions.begin(&member_of("c"), INITIAL_EPOCH, &[(TOPIC, 0)], &[], false).unwrap();
+    sessions.begin("User:alice", &member_of("c"), INITIAL_EPOCH, &[(TOPIC, 0)], &[], false).unwrap();
     let (got, outcome) = tokio::join!(world.get("d"), async {
         tokio::time::sleep(SETTLED).await;
         world.shares.release_session(&member_of("c"))

@@ -25,12 +25,13 @@ use std::time::Instant;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
+pub(super) use self::quorum::is_quorum_fetch;
 use self::replica::Reader;
 use super::chunk::Chunk;
 use super::context::{Context, Disconnect};
 use super::fetch_session::{
-    FetchContext, NO_SESSION, NoRecords, PartitionKey, PartitionRequest, PartitionState, Resolved, Resolver,
-    SessionRequest, Target, TopicKey,
+    FetchContext, NO_SESSION, NoRecords, Owner, PartitionKey, PartitionRequest, PartitionState, Resolved,
+    Resolver, SessionRequest, Target, TopicKey,
 };
 use super::nodes::{self, Node};
 use super::request::Encoded;
@@ -177,13 +178,17 @@ impl PartitionAnswer {
     }
 }
 
+pub(super) fn is_of_follower(_: &Context, request: &FetchRequest, version: i16) -> bool {
+    Reader::of(request, version).is_follower()
+}
+
 /// Handles the request. Also returns whether the client is a consumer or a follower.
 pub(super) async fn handle(
     context: &Context,
     request: FetchRequest,
     header: &RequestHeader,
 ) -> Result<Encoded, Disconnect> {
-    let is_follower = Reader::of(&request, header.api_version).is_follower();
+    let is_follower = is_of_follower(context, &request, header.api_version);
     let fetcher = if is_follower { Fetcher::Follower } else { Fetcher::Consumer };
     Ok(respond(context, request, header).await?.answering(fetcher))
 }
@@ -195,7 +200,7 @@ async fn respond(
     header: &RequestHeader,
 ) -> Result<Encoded, Disconnect> {
     let version = header.api_version;
-    if quorum::is_quorum_fetch(context, &request, version) {
+    if is_quorum_fetch(context, &request, version) {
         context.metered.iter().for_each(|metered| metered.exempt());
         return quorum::handle(context, request, header).await;
     }
@@ -209,10 +214,12 @@ async fn respond(
         limits.min_bytes = limits.min_bytes.min(bytes_max);
     }
     let rack = request.rack_id.clone();
-    let mut fetch = match begin(context, session_request(request, version, &limits), &limits, &rack) {
+    let mut fetch = match begin(context, session_request(context, request, version, &limits), &limits, &rack)
+    {
         Ok(fetch) => fetch,
         Err(code) => {
-            let answer = Answer { error_code: code.code(), session_id: NO_SESSION, ..Answer::default() };
+            let error_code = context.reject(code).code();
+            let answer = Answer { error_code, session_id: NO_SESSION, ..Answer::default() };
             return encode::response(header, &answer);
         }
     };
@@ -236,9 +243,9 @@ fn begin(
     let resolve = |key: &PartitionKey| -> Resolved {
         // A follower needs a right on the cluster instead, and is refused with the error of the topic all the same.
         let found = if limits.reader.is_follower() {
-            let is_broker = context.check_cluster(Operation::ClusterAction).is_ok();
-            let found = resolve::topic(&image, topic_ref(&key.topic));
-            if is_broker { found } else { found.and(Err(ErrorCode::TopicAuthorizationFailed)) }
+            let allowed = context.check_cluster(Operation::ClusterAction);
+            allowed.or(Err(ErrorCode::TopicAuthorizationFailed))?;
+            resolve::topic(&image, topic_ref(&key.topic))
         } else {
             context.topic(&image, topic_ref(&key.topic), Operation::Read)
         };
@@ -285,7 +292,12 @@ impl Limits {
     }
 }
 
-fn session_request(request: FetchRequest, version: i16, limits: &Limits) -> SessionRequest {
+fn session_request(
+    context: &Context,
+    request: FetchRequest,
+    version: i16,
+    limits: &Limits,
+) -> SessionRequest {
     let uses_topic_ids = version >= TOPIC_IDS_FROM;
     let topic_key =
         |name: &str, id| if uses_topic_ids { TopicKey::Id(id) } else { TopicKey::Name(name.into()) };
@@ -314,7 +326,9 @@ fn session_request(request: FetchRequest, version: i16, limits: &Limits) -> Sess
     let has_session = version >= SESSIONS_FROM && upto != ReadUpTo::LogEnd;
     let (session_id, epoch) =
         if has_session { (request.session_id, request.session_epoch) } else { (NO_SESSION, -1) };
-    SessionRequest { session_id, epoch, uses_topic_ids, requested, forgotten, upto }
+    let owner =
+        Owner { principal: context.connection.principal().clone(), host: context.connection.peer.ip() };
+    SessionRequest { owner, session_id, epoch, uses_topic_ids, requested, forgotten, upto }
 }
 
 fn topic_ref(topic: &TopicKey) -> TopicRef<'_> {

@@ -32,8 +32,8 @@ const REPLICA_STATE_FROM: i16 = 15;
 /// First version with the leader's endpoint for replicas of the quorum.
 const NODE_ENDPOINTS_FROM: i16 = 17;
 
-/// True if the request comes from a replica of the metadata log.
-pub(super) fn is_quorum_fetch(context: &Context, request: &FetchRequest, version: i16) -> bool {
+/// True if the request is for the metadata log. A listener of a controller alone serves no other.
+pub(in crate::api) fn is_quorum_fetch(context: &Context, request: &FetchRequest, version: i16) -> bool {
     let names_it = |topic: &kafka_protocol::messages::fetch_request::FetchTopic| {
         if version >= TOPIC_IDS_FROM {
             topic.topic_id == CLUSTER_METADATA_TOPIC_ID
@@ -41,7 +41,8 @@ pub(super) fn is_quorum_fetch(context: &Context, request: &FetchRequest, version
             topic.topic.as_str() == CLUSTER_METADATA_TOPIC
         }
     };
-    context.connection.listener.kind.serves_controller() && request.topics.iter().any(names_it)
+    let kind = context.connection.listener.kind;
+    kind.serves_controller() && (!kind.serves_broker() || request.topics.iter().any(names_it))
 }
 
 pub(super) async fn handle(

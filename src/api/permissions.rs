@@ -1,0 +1,194 @@
+//! Permissions that the API table declares, and the guard that holds handlers to them.
+//!
+//! Handlers authorize requests themselves, because the shape of a denial and its place among other errors differ by API.
+//! The guard covers their mistakes:
+//!
+//! - If a handler skipped a declared check and the client holds no such permission, it gets no response.
+//! - In debug builds, a check that is not declared panics, so the table stays complete.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use super::context::{Context, Disconnect};
+use super::request::Running;
+use crate::security::acl::{Operation, ResourceType};
+
+/// Code path of an API for one kind of caller, such as a follower's Fetch.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Branch {
+    /// Kind of caller; empty if the API has only one.
+    pub(crate) caller: &'static str,
+    /// Empty if no ACL is needed.
+    pub(crate) requirements: &'static [Requirement],
+}
+
+/// Permission that a branch checks.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Requirement {
+    /// Any one of these is enough.
+    pub(crate) any_of: &'static [(Operation, ResourceType)],
+    /// Case in which it is checked, for the manual; empty if it always is.
+    pub(crate) condition: &'static str,
+}
+
+impl fmt::Display for Requirement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let any_of: Vec<_> =
+            self.any_of.iter().map(|(operation, kind)| format!("{operation} on {kind}")).collect();
+        f.write_str(&any_of.join(" or "))?;
+        if self.condition.is_empty() { Ok(()) } else { write!(f, " ({})", self.condition) }
+    }
+}
+
+/// Checks that the handler of a request still owes.
+#[derive(Debug)]
+pub(crate) struct Checks {
+    branch: &'static Branch,
+    /// One bit for each requirement of the branch.
+    pending: AtomicU32,
+}
+
+impl Checks {
+    /// `applies` tells for each requirement whether the request names a resource of its type.
+    fn new(branch: &'static Branch, applies: &[bool]) -> Self {
+        let requirements = branch.requirements.iter().zip(applies).enumerate();
+        let owed =
+            requirements.filter(|(_, (requirement, applies))| **applies && requirement.condition.is_empty());
+        Self { branch, pending: AtomicU32::new(owed.fold(0, |bits, (index, _)| bits | 1 << index)) }
+    }
+
+    /// Records a check.
+    pub(super) fn made(&self, operation: Operation, kind: ResourceType) {
+        let requirements = self.branch.requirements.iter().enumerate();
+        let met = requirements.filter(|(_, requirement)| requirement.any_of.contains(&(operation, kind)));
+        let met = met.fold(0, |bits, (index, _)| bits | 1 << index);
+        debug_assert!(met != 0, "the API table does not declare {operation} on {kind}: {:?}", self.branch);
+        self.pending.fetch_and(!met, Ordering::Relaxed);
+    }
+
+    /// Records that the request failed, so that no further check is due.
+    pub(super) fn waive(&self) {
+        self.pending.store(0, Ordering::Relaxed);
+    }
+
+    fn skipped(&self) -> impl Iterator<Item = &'static Requirement> {
+        let pending = self.pending.load(Ordering::Relaxed);
+        let requirements = self.branch.requirements.iter().enumerate();
+        requirements.filter(move |(index, _)| pending & 1 << index != 0).map(|(_, requirement)| requirement)
+    }
+}
+
+/// Guard of one request.
+pub(super) struct Guard(Context);
+
+impl Guard {
+    /// Selects the first branch that matches. `matches` has, for each branch, whether it serves the request and which of
+    /// its requirements apply.
+    ///
+    /// # Errors
+    /// The ACLs are not loaded yet. Clients retry after a disconnect, whereas a denial would be fatal to them.
+    pub(super) fn begin(
+        context: &mut Context,
+        branches: &'static [Branch],
+        matches: &[(bool, &[bool])],
+    ) -> Result<Self, Disconnect> {
+        let selected = branches.iter().zip(matches).find(|(_, (serves, _))| *serves);
+        let Some((branch, (_, applies))) = selected else {
+            return Err(Disconnect::Malformed(format!(
+                "{} declares no permissions for this request",
+                context.api
+            )));
+        };
+        if !branch.requirements.is_empty() && !context.can_be_authorized() {
+            return Err(Disconnect::Malformed(format!(
+                "cannot authorize {} of {} before the ACLs are loaded; if that is a node, add it to super.users",
+                context.api,
+                context.connection.principal(),
+            )));
+        }
+        context.checks = Some(Arc::new(Checks::new(branch, applies)));
+        Ok(Self(context.for_checks()))
+    }
+
+    /// Withholds the response if the handler skipped a check that the client would have failed.
+    pub(super) fn watch(self, running: Running) -> Running {
+        if self.skipped().next().is_none() {
+            return running;
+        }
+        Box::pin(async move {
+            let response = running.await?;
+            let is_held =
+                |(operation, kind): &(Operation, ResourceType)| self.0.may_on_any(*operation, *kind);
+            let missing = self.skipped().find(|requirement| !requirement.any_of.iter().any(is_held));
+            missing.map_or(Ok(response), |requirement| {
+                let (api, principal) = (self.0.api, self.0.connection.principal());
+                let reason = format!("{api} was not checked for {requirement}, which {principal} lacks");
+                Err(Disconnect::Unencodable(reason))
+            })
+        })
+    }
+
+    fn skipped(&self) -> impl Iterator<Item = &'static Requirement> {
+        self.0.checks.iter().flat_map(|checks| checks.skipped())
+    }
+}
+
+/// List of resources in a request.
+pub(super) trait Items<T> {
+    fn items(&self) -> &[T];
+}
+
+impl<T> Items<T> for Vec<T> {
+    fn items(&self) -> &[T] {
+        self
+    }
+}
+
+impl<T> Items<T> for Option<Vec<T>> {
+    fn items(&self) -> &[T] {
+        self.as_deref().unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const COMMIT: Branch = Branch {
+        caller: "",
+        requirements: &[
+            Requirement { any_of: &[(Operation::Read, ResourceType::Group)], condition: "" },
+            Requirement {
+                any_of: &[
+                    (Operation::Create, ResourceType::Cluster),
+                    (Operation::Create, ResourceType::Topic),
+                ],
+                condition: "",
+            },
+            Requirement { any_of: &[(Operation::Describe, ResourceType::Topic)], condition: "to list it" },
+        ],
+    };
+
+    fn skipped(checks: &Checks) -> Vec<String> {
+        checks.skipped().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn a_check_is_owed_until_it_is_made_or_the_request_fails() {
+        let checks = Checks::new(&COMMIT, &[true; 3]);
+        assert_eq!(skipped(&checks), ["READ on GROUP", "CREATE on CLUSTER or CREATE on TOPIC"]);
+        checks.made(Operation::Create, ResourceType::Topic);
+        assert_eq!(skipped(&checks), ["READ on GROUP"]);
+        checks.waive();
+        assert_eq!(skipped(&checks), [""; 0]);
+        assert_eq!(skipped(&Checks::new(&COMMIT, &[true, false, true])), ["READ on GROUP"]);
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "does not declare WRITE on TOPIC")]
+    fn a_check_that_is_not_declared_is_noticed() {
+        Checks::new(&COMMIT, &[true; 3]).made(Operation::Write, ResourceType::Topic);
+    }
+}
