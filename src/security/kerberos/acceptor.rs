@@ -12,7 +12,9 @@ use picky_krb::data_types::{
 use picky_krb::gss_api::{ApplicationTag0, KrbMessage};
 use picky_krb::messages::{ApRep, ApRepInner, ApReq, ApReqInner};
 
-use super::encoding::{decrypted, encoded_key, encrypted, integer, is_set, key, name, number, time_ms};
+use super::encoding::{
+    encoded_key, encrypted, integer, is_set, key, name, number, plaintext, time_ms, with_client,
+};
 use super::encryption::Key;
 use super::name::{Name, UserNames};
 use super::{SKEW_MS, Session, keytab, usage};
@@ -69,10 +71,11 @@ impl Service {
         }
         // The file may have new keys since the start.
         let keys = keytab::keys(&self.keytab, &service).map_err(|problem| refused(&problem))?;
-        let ticket = decrypted::<EncTicketPart>(&keys, usage::TICKET, &request.ticket.0.0.enc_part.0);
-        let ticket = ticket.ok_or_else(|| refused("ticket for a key that the keytab does not have"))?.0;
-        let client = name(&ticket.cname.0, &ticket.crealm.0);
-        match self.check(&request, &ticket, &client, now_ms) {
+        let ticket = plaintext(&keys, usage::TICKET, &request.ticket.0.0.enc_part.0);
+        let ticket = ticket.ok_or_else(|| refused("ticket for a key that the keytab does not have"))?;
+        let (ticket, client) = with_client::<EncTicketPart>(ticket)
+            .ok_or_else(|| refused("ticket that is malformed, or whose client's name is not UTF-8"))?;
+        match self.check(&request, &ticket.0, &client, now_ms) {
             Ok(accepted) => Ok(accepted),
             Err(reason) => Err((Some(client), reason.to_owned())),
         }
@@ -102,10 +105,12 @@ impl Service {
             return Err("ticket came through realms that no KDC has checked");
         }
         let session_key = key(&ticket.key.0).ok_or(UNREADABLE)?;
-        let authenticator =
-            decrypted::<Authenticator>([&session_key], usage::AUTHENTICATOR, &request.authenticator.0);
-        let authenticator = authenticator.ok_or("client without the key of its ticket")?.0;
-        if name(&authenticator.cname.0, &authenticator.crealm.0) != *client {
+        let authenticator = plaintext([&session_key], usage::AUTHENTICATOR, &request.authenticator.0);
+        let authenticator = authenticator.ok_or("client without the key of its ticket")?;
+        let (authenticator, author) =
+            with_client::<Authenticator>(authenticator).ok_or("unreadable authenticator")?;
+        let authenticator = authenticator.0;
+        if author != *client {
             return Err("ticket of another client");
         }
         let made_ms = time_ms(&authenticator.ctime.0).ok_or(UNREADABLE)?;

@@ -95,8 +95,50 @@ pub(super) fn decrypted<'a, T: serde::de::DeserializeOwned>(
     usage: i32,
     data: &EncryptedData,
 ) -> Option<T> {
+    picky_asn1_der::from_bytes(&plaintext(keys, usage, data)?).ok()
+}
+
+/// Same as [`decrypted`], without decoding the part.
+pub(super) fn plaintext<'a>(
+    keys: impl IntoIterator<Item = &'a Key>,
+    usage: i32,
+    data: &EncryptedData,
+) -> Option<Vec<u8>> {
     let code = number(&data.etype.0)?;
-    let fitting = keys.into_iter().filter(|key| key.encryption.code() == code);
-    let part = fitting.into_iter().find_map(|key| key.decrypt(usage, &data.cipher.0.0))?;
-    picky_asn1_der::from_bytes(&part).ok()
+    let mut fitting = keys.into_iter().filter(|key| key.encryption.code() == code);
+    fitting.find_map(|key| key.decrypt(usage, &data.cipher.0.0))
+}
+
+/// Decodes a ticket's secret part or an authenticator, whose only strings are the client's realm and name.
+///
+/// KDCs write names in UTF-8, while the decoder insists on the ASCII of RFC 4120. So they are taken out before.
+pub(super) fn with_client<T: serde::de::DeserializeOwned>(mut part: Vec<u8>) -> Option<(T, Name)> {
+    let mut strings = Vec::new();
+    take_strings(&mut part, &mut strings, 0)?;
+    let mut strings = strings.into_iter();
+    let client = Name { realm: strings.next()?, components: strings.collect() };
+    Some((picky_asn1_der::from_bytes(&part).ok()?, client))
+}
+
+/// Moves the strings of the first DER value to `strings`, and leaves question marks. Returns the bytes after the value.
+fn take_strings<'a>(bytes: &'a mut [u8], strings: &mut Vec<String>, depth: usize) -> Option<&'a mut [u8]> {
+    const GENERAL_STRING: u8 = 0x1b;
+    const CONSTRUCTED: u8 = 0x20;
+    const DEPTH_MAX: usize = 16;
+    let (&mut [tag, first], rest) = bytes.split_first_chunk_mut()?;
+    let (digits, rest) = rest.split_at_mut_checked(first.saturating_sub(0x80).into())?;
+    let mut length = if first < 0x80 { usize::from(first) } else { 0 };
+    for digit in digits {
+        length = length.checked_mul(256)? | usize::from(*digit);
+    }
+    let (mut content, after) = rest.split_at_mut_checked(length)?;
+    if tag == GENERAL_STRING {
+        strings.push(String::from_utf8(content.to_vec()).ok()?);
+        content.fill(b'?');
+    } else if tag & CONSTRUCTED != 0 {
+        while !content.is_empty() {
+            content = take_strings(content, strings, Some(depth + 1).filter(|depth| *depth <= DEPTH_MAX)?)?;
+        }
+    }
+    Some(after)
 }

@@ -4,16 +4,20 @@ use std::fs;
 use std::path::PathBuf;
 
 use picky_asn1::wrapper::{Asn1SequenceOf, OctetStringAsn1, Optional};
+use picky_krb::constants::gss_api::AP_REQ_TOKEN_ID;
 use picky_krb::data_types::{
-    EncTicketPart, EncTicketPartInner, Ticket as EncodedTicket, TicketInner, TransitedEncoding,
+    EncTicketPart, EncTicketPartInner, EncryptedData, Ticket as EncodedTicket, TicketInner, TransitedEncoding,
 };
 use picky_krb::messages::{
-    AsRep, AsReq, EncAsRepPart, EncKdcRepPart, EncTgsRepPart, KdcRep, KdcReq, TgsRep, TgsReq,
+    ApReq, AsRep, AsReq, EncAsRepPart, EncKdcRepPart, EncTgsRepPart, KdcRep, KdcReq, TgsRep, TgsReq,
 };
 use tempfile::TempDir;
 
-use super::acceptor::Service;
-use super::encoding::{encoded_key, encrypted, flags, integer, name, principal, text, time};
+use super::acceptor::{self, Service};
+use super::encoding::{
+    decrypted, encoded_key, encrypted, flags, integer, key, name, plaintext, principal, text, time,
+    with_client,
+};
 use super::encryption::{Encryption, Key};
 use super::initiator::{Asked, Shown, Ticket};
 use super::keytab::{self, Entry};
@@ -69,12 +73,7 @@ fn issue(asked: &KdcReq, client: &Name, service_key: &Key, session: &Key) -> (En
     (ticket, secret)
 }
 
-fn reply(
-    kind: i64,
-    client: &Name,
-    ticket: EncodedTicket,
-    enc_part: picky_krb::data_types::EncryptedData,
-) -> KdcRep {
+fn reply(kind: i64, client: &Name, ticket: EncodedTicket, enc_part: EncryptedData) -> KdcRep {
     KdcRep {
         pvno: integer(5).into(),
         msg_type: integer(kind).into(),
@@ -188,4 +187,47 @@ fn tickets_of_others_and_old_ones_are_refused() {
         Shown::begin(other.ticket(&named("alice"), &named("kafka/host")), NOW_MS).expect("a message");
     let (_, reason) = service.accept(&message, NOW_MS).err().expect("a refusal");
     assert!(reason.contains("key that the keytab does not have"), "{reason}");
+}
+
+#[test]
+fn names_of_clients_are_utf_8() {
+    let (realm, directory) = (Realm::new(Encryption::Aes256Sha1), TempDir::new().expect("a directory"));
+    let service = realm.service(&directory, "kafka/host").expect("a service");
+    // The encoder writes only ASCII, so a name of the same length is replaced afterwards.
+    let rename = |data: &mut EncryptedData, key: &Key, usage, name: &[u8]| {
+        let mut part = plaintext([key], usage, data).expect("the key");
+        let at = part.windows(5).position(|bytes| bytes == b"joerg").expect("the name");
+        part[at..at + 5].copy_from_slice(name);
+        data.cipher.0.0 = key.encrypt(usage, &part).expect("a usable key");
+    };
+    let log_in = |in_ticket: &[u8], in_authenticator: &[u8]| {
+        let ticket = realm.ticket(&named("joerg"), &named("kafka/host"));
+        let mut request =
+            acceptor::request(&Shown::begin(ticket, NOW_MS).expect("a message").1).expect("a request");
+        let secret = &mut request.ticket.0.0.enc_part.0;
+        let part: EncTicketPart = decrypted([&realm.service_key], usage::TICKET, secret).expect("a ticket");
+        rename(secret, &realm.service_key, usage::TICKET, in_ticket);
+        let session = key(&part.0.key.0).expect("a key");
+        rename(&mut request.authenticator.0, &session, usage::AUTHENTICATOR, in_authenticator);
+        let message = acceptor::framed(AP_REQ_TOKEN_ID, ApReq::from(request)).expect("a message");
+        service.accept(&message, NOW_MS).map(|accepted| accepted.user).map_err(|(_, reason)| reason)
+    };
+    assert_eq!(log_in("jörg".as_bytes(), "jörg".as_bytes()), Ok("jörg".to_owned()));
+    assert_eq!(log_in("jörg".as_bytes(), "jürg".as_bytes()), Err("ticket of another client".to_owned()));
+    assert!(log_in(b"j\xf6erg", b"j\xf6erg").is_err_and(|reason| reason.contains("not UTF-8")));
+}
+
+#[test]
+fn damaged_and_deeply_nested_parts_are_refused() {
+    let nested: Vec<u8> = (0..60).rev().flat_map(|inner| [0x30, 2 * inner]).collect();
+    for part in [
+        &[][..],
+        &[0x30],
+        &[0x30, 0x05, 0x1b],
+        &[0x1b, 0xff, 1],
+        &[0x30, 0x89, 1, 1, 1, 1, 1, 1, 1, 1, 1],
+        &nested,
+    ] {
+        assert!(with_client::<EncTicketPart>(part.to_vec()).is_none(), "{part:?}");
+    }
 }
