@@ -38,12 +38,12 @@ use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::admin::{self, Admin, Elections, Progress};
+use crate::admin::{self, Admin, Elections, HttpUsers, Progress};
 use crate::api::auto_create;
 use crate::api::broker_heartbeat;
 use crate::api::fetch_session::FetchSessions;
 use crate::api::local::OwnController;
-use crate::api::{BrokerHandles, FetchBounds, StreamsTopics};
+use crate::api::{BrokerHandles, FetchBounds, Logins, StreamsTopics};
 use crate::client::{ControllerChannel, PeerOptions};
 use crate::clock::{Clock, StoryClock};
 use crate::config::cluster::Controllers;
@@ -312,7 +312,7 @@ impl Broker {
         handles.controller.serve_locally(weak);
         let tasks = TaskTracker::new();
         run_isr_changes(&handles, &own_controller, &tasks);
-        let (users, tls) = (listeners::with_users(&listeners), listeners::certificates(&listeners));
+        let (users, tls) = (listeners::http_users(&listeners, &config), listeners::certificates(&listeners));
         let kafka = listeners::serve(listeners, &handles, &config, &tasks);
         let progress = Arc::new(Progress::default());
         let admin = admin.map(|sockets| {
@@ -532,6 +532,7 @@ async fn open(
         quotas,
         controller_security: security.controllers,
         access: authorizer::access(config)?,
+        logins: Logins::default(),
         streams_topics: StreamsTopics::default(),
         caught_up: SetOnce::new(),
         stopping,
@@ -622,7 +623,7 @@ fn run_cleaner(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) {
 fn admin_state(handles: &Arc<BrokerHandles>, progress: &Arc<Progress>) -> Admin {
     Admin {
         broker: Arc::clone(handles),
-        users: None,
+        users: HttpUsers::default(),
         tls: None,
         routes: None,
         metrics: Arc::clone(&handles.metrics),

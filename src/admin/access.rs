@@ -1,119 +1,313 @@
-//! Access to the HTTP server from other machines: on a broker with users, they log in here with the same passwords
-//! (HTTP's basic authentication) or with a certificate, and an authorizer asks for DESCRIBE on the cluster.
+//! Access to the HTTP server. Clients on the broker's machine need no login. Others authenticate as users of the broker,
+//! by password, bearer token or client certificate, and need the permission of the route.
 
-use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use super::Shared;
-use crate::security::denials::Denial;
+use super::origin::Sender;
+use crate::api::{Attempt, BrokerHandles, Entrance, ListenerSecurity, LoginFailure, Progress};
+use crate::metrics::HTTP_LISTENER;
+use crate::net::login::certificate_user;
+use crate::security::acl::Operation;
 use crate::security::principal::Principal;
+use crate::security::sasl::{Login, Mechanism, Refusal};
+
+/// Permission that a route requires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Permission {
+    /// None: the probes of a supervisor have no user.
+    Open,
+    /// DESCRIBE on the cluster where users have passwords. Otherwise none, as few scrapers can log in by other means.
+    Monitor,
+    /// An operation on the cluster.
+    Cluster(Operation),
+}
+
+/// Listeners whose credentials the HTTP port accepts.
+#[derive(Debug, Default)]
+pub(crate) struct HttpUsers {
+    /// Listener with PLAIN or SCRAM.
+    pub(crate) passwords: Option<Arc<ListenerSecurity>>,
+    /// Listener with signed OAUTHBEARER tokens.
+    pub(crate) tokens: Option<Arc<ListenerSecurity>>,
+    /// Listener whose TLS settings the port uses, if they ask for client certificates.
+    pub(crate) certificates: Option<Arc<ListenerSecurity>>,
+    /// True if some listener authenticates its clients, by whatever means.
+    pub(crate) is_secured: bool,
+}
 
 /// Client of a connection.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) address: SocketAddr,
+    /// True if both ends of the connection have loopback addresses.
+    pub(super) is_local: bool,
     /// Name in its certificate.
     pub(super) certificate: Option<String>,
 }
 
-/// Delay of the answer to a wrong password.
-const FAILURE_DELAY: Duration = Duration::from_millis(100);
-/// Paths that tell nothing but the health. Probes of a supervisor have no user.
-const OPEN: [&str; 2] = ["/healthz", "/readyz"];
-
-fn credentials(headers: &HeaderMap) -> Option<(String, String)> {
-    let text = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
-    let (scheme, encoded) = text.split_once(' ')?;
-    let decoded =
-        scheme.eq_ignore_ascii_case("basic").then(|| BASE64_STANDARD.decode(encoded.trim()).ok())??;
-    let (user, password) = std::str::from_utf8(&decoded).ok()?.split_once(':')?;
-    Some((user.to_owned(), password.to_owned()))
+/// Check that a request has to pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Check {
+    None,
+    /// A page of another site may have sent it.
+    Reject,
+    /// ACLs of `User:ANONYMOUS`, as on a broker where nobody logs in.
+    Anonymous(Operation),
+    Login(Operation),
 }
 
-/// Lets the users of the broker through.
-pub(super) async fn check(State(shared): State<Arc<Shared>>, request: Request, next: Next) -> Response {
-    let Some(listener) = shared.admin.users.clone().filter(|_| !OPEN.contains(&request.uri().path())) else {
-        return next.run(request).await;
-    };
-    let refuse = |status, message: &'static str| {
-        (status, [(header::WWW_AUTHENTICATE, "Basic realm=\"klamm\", charset=\"UTF-8\"")], message)
-            .into_response()
-    };
-    let client = request.extensions().get::<Client>().cloned();
-    let certificate = client.as_ref().and_then(|client| client.certificate.as_deref());
-    let principal = if let Some((user, password)) = credentials(request.headers()) {
-        let broker = Arc::clone(&shared.admin.broker);
-        // Checking a password takes milliseconds of CPU time on purpose.
-        let login = tokio::task::spawn_blocking(move || broker.log_in(&listener, &user, &password)).await;
-        let Some(principal) = login.ok().flatten() else {
-            tokio::time::sleep(FAILURE_DELAY).await;
-            return refuse(StatusCode::UNAUTHORIZED, "unknown user or wrong password\n");
+impl HttpUsers {
+    fn check(&self, permission: Permission, is_local: bool, sender: Sender) -> Check {
+        let remote = match permission {
+            Permission::Open => return Check::None,
+            Permission::Monitor if self.passwords.is_some() => Check::Login(Operation::Describe),
+            Permission::Monitor => Check::None,
+            Permission::Cluster(operation) if self.is_secured => Check::Login(operation),
+            Permission::Cluster(operation) => Check::Anonymous(operation),
         };
-        principal
-    } else if let Some(user) = certificate.and_then(|name| listener.principals.name(name)) {
-        Principal::user(&user)
-    } else {
-        return refuse(StatusCode::UNAUTHORIZED, "log in as a user of the broker\n");
-    };
-    if !client.is_some_and(|client| shared.admin.broker.may_describe_cluster(&principal, client.address.ip()))
-    {
-        return refuse(StatusCode::FORBIDDEN, "this needs the right to DESCRIBE the cluster\n");
+        match sender {
+            _ if !is_local => remote,
+            Sender::Direct => Check::None,
+            // Sidecars forward scrapes with the name of the service.
+            Sender::Named if permission == Permission::Monitor => Check::None,
+            Sender::Named => remote,
+            Sender::NamedBrowser if matches!(remote, Check::Login(_)) => remote,
+            Sender::NamedBrowser | Sender::CrossSite => Check::Reject,
+        }
     }
-    next.run(request).await
+
+    /// Accepted credentials, in words.
+    fn means(&self) -> String {
+        let means = [
+            (&self.passwords, "a user's password (basic authentication)"),
+            (&self.tokens, "a bearer token"),
+            (&self.certificates, "a client certificate over HTTPS"),
+        ];
+        let means: Vec<_> =
+            means.iter().filter(|(listener, _)| listener.is_some()).map(|(_, name)| *name).collect();
+        if means.is_empty() {
+            return "nothing, as no listener has credentials that HTTP can carry: use localhost on the broker's machine"
+                .to_owned();
+        }
+        means.join(" or ")
+    }
+
+    /// Logs which routes other machines can use without a login.
+    pub(super) fn announce(&self, address: SocketAddr, has_authorizer: bool, routes: &[(&str, Permission)]) {
+        if address.ip().to_canonical().is_loopback() {
+            return;
+        }
+        let is_open = |permission| match self.check(permission, false, Sender::Direct) {
+            Check::None => true,
+            Check::Anonymous(_) => !has_authorizer,
+            Check::Reject | Check::Login(_) => false,
+        };
+        let paths = |open: bool| {
+            let paths = routes.iter().filter(|(_, permission)| is_open(*permission) == open);
+            paths.map(|(path, _)| *path).collect::<Vec<_>>().join(" ")
+        };
+        let login = self.is_secured.then(|| self.means());
+        tracing::info!(%address, open = paths(true), restricted = paths(false), login, "HTTP access from other machines");
+    }
+
+    /// Listener, mechanism and SASL message that stand for an `Authorization` header.
+    fn credentials(&self, headers: &HeaderMap) -> Option<(&Arc<ListenerSecurity>, Mechanism, Vec<u8>)> {
+        let (scheme, value) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+        if scheme.eq_ignore_ascii_case("bearer") {
+            let message = format!("n,,\x01auth=Bearer {}\x01\x01", value.trim());
+            return Some((self.tokens.as_ref()?, Mechanism::OAuthBearer, message.into_bytes()));
+        }
+        let decoded =
+            scheme.eq_ignore_ascii_case("basic").then(|| BASE64_STANDARD.decode(value.trim()).ok())??;
+        let (user, password) = std::str::from_utf8(&decoded).ok()?.split_once(':')?;
+        Some((self.passwords.as_ref()?, Mechanism::Plain, format!("\0{user}\0{password}").into_bytes()))
+    }
+
+    async fn authenticate(
+        &self,
+        broker: &BrokerHandles,
+        client: &Client,
+        headers: &HeaderMap,
+    ) -> Result<Principal, (StatusCode, String)> {
+        let entrance = entrance(broker, client.address);
+        let login = if let Some((listener, mechanism, message)) = self.credentials(headers) {
+            let attempt = Attempt::new(listener, mechanism, client.address.ip());
+            match log_in(broker, attempt, mechanism, message).await {
+                Ok(login) => Some(login),
+                Err(failure) => {
+                    entrance.failed(&failure, listener.failure_delay_ms).await;
+                    return Err(if let LoginFailure::Unavailable(_) = failure {
+                        (
+                            StatusCode::SERVICE_UNAVAILABLE,
+                            "cannot check credentials now: try again".to_owned(),
+                        )
+                    } else if mechanism == Mechanism::Plain {
+                        (StatusCode::UNAUTHORIZED, "unknown user or wrong password".to_owned())
+                    } else {
+                        (StatusCode::UNAUTHORIZED, "invalid or expired token".to_owned())
+                    });
+                }
+            }
+        } else if let (Some(listener), Some(name)) = (&self.certificates, &client.certificate) {
+            certificate_user(listener, name, entrance).await
+        } else {
+            if headers.contains_key(header::AUTHORIZATION) {
+                let reason = "malformed Authorization header, or a scheme that no listener has".to_owned();
+                entrance.failed(&LoginFailure::Protocol(reason), 0).await;
+            }
+            None
+        };
+        let hint = || format!("log in as a user of the broker; this port accepts {}", self.means());
+        let login = login.ok_or_else(|| (StatusCode::UNAUTHORIZED, hint()))?;
+        entrance.succeeded();
+        Ok(login.principal)
+    }
 }
 
-/// Refused requests since the start, the latest first, each with the command that would allow it.
-pub(super) async fn denied(State(shared): State<Arc<Shared>>) -> String {
-    let Some(access) = &shared.admin.broker.access else {
-        return "Everybody may do everything: no authorizer is set.\n".to_owned();
-    };
-    let denials = access.denials();
-    if denials.is_empty() {
-        return "No request was refused since the start.\n".to_owned();
+/// The HTTP port as a place of authentication.
+pub(super) fn entrance(broker: &BrokerHandles, peer: SocketAddr) -> Entrance<'_> {
+    Entrance { broker, listener: HTTP_LISTENER, peer, is_reauthentication: false }
+}
+
+/// Performs a login of one message, whose session lasts for one request.
+async fn log_in(
+    broker: &BrokerHandles,
+    mut attempt: Attempt,
+    mechanism: Mechanism,
+    message: Vec<u8>,
+) -> Result<Login, LoginFailure> {
+    match attempt.step(broker, message.into()).await? {
+        Progress::Complete(_, login, Some(0)) => {
+            Err(LoginFailure::Refused(mechanism, Refusal::expired(&login)))
+        }
+        Progress::Complete(_, login, _) => Ok(login),
+        Progress::Challenge(_) => Err(attempt
+            .pending_refusal()
+            .unwrap_or_else(|| LoginFailure::Protocol("incomplete login".to_owned()))),
     }
-    let now_ms = shared.admin.clock.now_ms();
-    let mut text = String::new();
-    for (action, denial) in denials {
-        let Denial { count, last_ms, host, client_id, api, by } = &denial;
-        let ago = Duration::from_millis((now_ms - last_ms).max(0).unsigned_abs() / 1000 * 1000);
-        let cure = action.cure(by.as_deref());
-        // Text of clients cannot break lines or control the terminal.
-        let (action, client_id) = (action.to_string(), client_id.escape_debug());
-        let action = action.escape_debug();
-        let _ = writeln!(
-            text,
-            "{action}: {count} times, last {ago:?} ago, {api} from {host}, client.id {client_id}\n  {cure}"
-        );
+}
+
+/// State of the guard of one route.
+#[derive(Clone)]
+pub(super) struct Guard {
+    pub(super) shared: Arc<Shared>,
+    pub(super) path: &'static str,
+    pub(super) permission: Permission,
+}
+
+impl Guard {
+    async fn admit(&self, client: Option<&Client>, headers: &HeaderMap) -> Result<(), (StatusCode, String)> {
+        let (broker, users) = (&self.shared.admin.broker, &self.shared.admin.users);
+        let client = client.ok_or_else(|| (StatusCode::FORBIDDEN, "unknown client".to_owned()))?;
+        let (principal, operation) = match users.check(self.permission, client.is_local, Sender::of(headers))
+        {
+            Check::None => return Ok(()),
+            Check::Reject => {
+                let message = "pages of other sites cannot use this port: open it as localhost, or let the reverse \
+                               proxy send a Via header";
+                return Err((StatusCode::FORBIDDEN, message.to_owned()));
+            }
+            Check::Anonymous(operation) => (Principal::anonymous(), operation),
+            Check::Login(operation) => (users.authenticate(broker, client, headers).await?, operation),
+        };
+        if broker.may_on_cluster(&principal, client.address.ip(), operation, self.path) {
+            return Ok(());
+        }
+        Err((StatusCode::FORBIDDEN, format!("{} needs the permission {operation} on the cluster", self.path)))
     }
-    text
+
+    fn refusal(&self, status: StatusCode, message: &str) -> Response {
+        let mut response = if self.path == super::LAB.0 {
+            let body = serde_json::json!({"error": message});
+            (status, [(header::CONTENT_TYPE, "application/json")], format!("{body}\n")).into_response()
+        } else {
+            (status, format!("{message}\n")).into_response()
+        };
+        let users = &self.shared.admin.users;
+        let challenges = [
+            (&users.passwords, "Basic realm=\"klamm\", charset=\"UTF-8\""),
+            (&users.tokens, "Bearer realm=\"klamm\""),
+        ];
+        for (listener, challenge) in challenges {
+            if listener.is_some() && status == StatusCode::UNAUTHORIZED {
+                response.headers_mut().append(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+            }
+        }
+        response
+    }
+}
+
+/// Lets a request through if its client has the permission of the route.
+pub(super) async fn guard(State(guard): State<Guard>, request: Request, next: Next) -> Response {
+    let (parts, body) = request.into_parts();
+    match guard.admit(parts.extensions.get::<Client>(), &parts.headers).await {
+        Ok(()) => next.run(Request::from_parts(parts, body)).await,
+        Err((status, message)) => guard.refusal(status, &message),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn listener() -> Option<Arc<ListenerSecurity>> {
+        Some(Arc::new(ListenerSecurity::open()))
+    }
+
     #[test]
-    fn only_basic_authentication_is_read() {
-        let read = |value: &str| {
+    fn checks_depend_on_the_route_the_broker_and_the_client() {
+        let open = HttpUsers::default();
+        let passwords = HttpUsers { passwords: listener(), is_secured: true, ..HttpUsers::default() };
+        let kerberos = HttpUsers { is_secured: true, ..HttpUsers::default() };
+        let (none, reject) = (Check::None, Check::Reject);
+        let (describe, all) = (Check::Login(Operation::Describe), Check::Login(Operation::All));
+        let anonymous = Check::Anonymous(Operation::All);
+        for (users, is_local, sender, expected) in [
+            (&open, false, Sender::NamedBrowser, [none, anonymous]),
+            (&open, true, Sender::Direct, [none, none]),
+            (&open, true, Sender::Named, [none, anonymous]),
+            (&open, true, Sender::NamedBrowser, [reject, reject]),
+            (&passwords, false, Sender::Direct, [describe, all]),
+            (&passwords, true, Sender::Direct, [none, none]),
+            (&passwords, true, Sender::Named, [none, all]),
+            (&passwords, true, Sender::NamedBrowser, [describe, all]),
+            (&passwords, true, Sender::CrossSite, [reject, reject]),
+            (&kerberos, false, Sender::Direct, [none, all]),
+            (&kerberos, true, Sender::NamedBrowser, [reject, all]),
+        ] {
+            let check = |permission| users.check(permission, is_local, sender);
+            assert_eq!(check(Permission::Open), none);
+            let checks = [Permission::Monitor, Permission::Cluster(Operation::All)].map(check);
+            assert_eq!(checks, expected, "{users:?} {is_local} {sender:?}");
+        }
+    }
+
+    #[test]
+    fn authorization_headers_become_sasl_messages() {
+        let read = |users: &HttpUsers, value: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(header::AUTHORIZATION, value.parse().expect("a header"));
-            credentials(&headers)
+            users.credentials(&headers).map(|(_, mechanism, message)| (mechanism, message))
         };
-        let encoded = BASE64_STANDARD.encode("alice:se:cret");
-        assert_eq!(read(&format!("basic {encoded}")), Some(("alice".to_owned(), "se:cret".to_owned())));
-        for wrong in
-            [format!("Bearer {encoded}"), "Basic".to_owned(), "Basic *".to_owned(), "Basic YQ==".to_owned()]
-        {
-            assert_eq!(read(&wrong), None, "{wrong}");
+        let users = HttpUsers { passwords: listener(), tokens: listener(), ..HttpUsers::default() };
+        let basic = format!("basic {}", BASE64_STANDARD.encode("alice:se:cret"));
+        assert_eq!(read(&users, &basic), Some((Mechanism::Plain, b"\0alice\0se:cret".to_vec())));
+        let bearer = (Mechanism::OAuthBearer, b"n,,\x01auth=Bearer a.b.c\x01\x01".to_vec());
+        assert_eq!(read(&users, "Bearer a.b.c"), Some(bearer));
+        for wrong in ["Basic", "Basic *", "Basic YQ==", "Negotiate YQ=="] {
+            assert_eq!(read(&users, wrong), None, "{wrong}");
+        }
+        for unavailable in [&basic, "Bearer a.b.c"] {
+            assert_eq!(read(&HttpUsers::default(), unavailable), None, "{unavailable}");
         }
     }
 }

@@ -2,10 +2,12 @@
 
 mod access;
 mod coordinators;
+mod denied;
 mod elections;
 mod groups;
 mod history;
 pub mod lease;
+pub(crate) mod origin;
 mod process;
 mod readiness;
 mod scrape;
@@ -22,21 +24,24 @@ use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use tokio_util::sync::CancellationToken;
 
-use crate::api::{BrokerHandles, ListenerSecurity};
+use crate::api::BrokerHandles;
 use crate::clock::Clock;
 use crate::coordinator::group::coordinator::GroupCoordinator;
 use crate::coordinator::share_state::coordinator::ShareCoordinator;
 use crate::coordinator::transaction::coordinator::TransactionCoordinator;
 use crate::log::LogManager;
 use crate::metadata::Metadata;
-use crate::metrics::Metrics;
+use crate::metrics::{HTTP_LISTENER, Metrics};
 use crate::net::sockets::Sockets;
 use crate::net::tls::ListenerTls;
 use crate::quota::Quotas;
 use crate::replication::manager::ReplicaManager;
+use crate::security::acl::Operation;
 use crate::share_partition::manager::SharePartitionManager;
 use crate::telemetry::Telemetry;
 
+pub(crate) use access::HttpUsers;
+use access::{Guard, Permission};
 pub use elections::Elections;
 use groups::EndOffsets;
 use process::Idleness;
@@ -49,9 +54,9 @@ const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 pub struct Admin {
     /// Connections to other brokers.
     pub(crate) broker: Arc<BrokerHandles>,
-    /// Listener whose users may connect from other machines; `None` if anybody may.
-    pub(crate) users: Option<Arc<ListenerSecurity>>,
-    /// More routes, with their own state.
+    /// Listeners whose users may connect from other machines.
+    pub(crate) users: HttpUsers,
+    /// Routes of the lab, with their own state.
     pub routes: Option<Router>,
     /// Certificates for HTTPS.
     pub(crate) tls: Option<Arc<ListenerTls>>,
@@ -82,30 +87,44 @@ struct Shared {
 /// Serves until the broker stops. Starts before the broker is ready.
 pub(crate) async fn run(sockets: Sockets, admin: Admin) {
     let (stopping, tls) = (admin.stopping.clone(), admin.tls.clone());
-    let more = admin.routes.clone().unwrap_or_default();
+    let (broker, lab) = (Arc::clone(&admin.broker), admin.routes.clone().filter(Router::has_routes));
+    let mut permissions: Vec<_> = routes().iter().map(|(path, permission, _)| (*path, *permission)).collect();
+    permissions.extend(lab.is_some().then_some(LAB));
+    admin.users.announce(sockets.local(), broker.access.is_some(), &permissions);
+    if admin.users.is_secured {
+        // Alerts on an increase need the counters before the first failure.
+        broker.metrics.listener(HTTP_LISTENER);
+    }
     let shared = Arc::new(Shared { admin, idleness: Idleness::now(), ends: EndOffsets::default() });
-    let router = routes().into_iter().fold(Router::new(), |all, (path, route)| all.route(path, route));
-    let local = router.with_state(Arc::clone(&shared)).merge(more);
-    let guarded = local.clone().layer(from_fn_with_state(shared, access::check));
-    let routers = server::Routers { local, guarded };
-    server::serve(sockets, routers, tls, &stopping).await;
+    let guard = |(path, permission)| {
+        from_fn_with_state(Guard { shared: Arc::clone(&shared), path, permission }, access::guard)
+    };
+    let mut router = lab.map(|lab| lab.route_layer(guard(LAB))).unwrap_or_default();
+    for (path, permission, route) in routes() {
+        router = router.route(path, route.with_state(Arc::clone(&shared)).layer(guard((path, permission))));
+    }
+    server::serve(sockets, router, broker, tls, &stopping).await;
 }
 
-/// All routes.
-fn routes() -> [(&'static str, MethodRouter<Arc<Shared>>); 5] {
+/// All routes but the lab's, each with the permission that it requires.
+fn routes() -> [(&'static str, Permission, MethodRouter<Arc<Shared>>); 5] {
     [
-        ("/", get(index)),
-        ("/metrics", get(metrics)),
-        ("/healthz", get(health)),
-        ("/readyz", get(ready)),
-        ("/denied", get(access::denied)),
+        ("/healthz", Permission::Open, get(health)),
+        ("/readyz", Permission::Open, get(ready)),
+        ("/", Permission::Monitor, get(index)),
+        ("/metrics", Permission::Monitor, get(metrics)),
+        // It names users, hosts and topics regardless of their ACLs. With ALTER, a user can create any ACL anyway.
+        ("/denied", Permission::Cluster(Operation::Alter), get(denied::denied)),
     ]
 }
+
+/// Permission of all routes of the lab, which reads every record and breaks requests.
+const LAB: (&str, Permission) = ("/lab", Permission::Cluster(Operation::All));
 
 /// All paths.
 #[cfg(test)]
 pub(crate) fn paths() -> Vec<&'static str> {
-    routes().into_iter().map(|(path, _)| path).collect()
+    routes().into_iter().map(|(path, ..)| path).collect()
 }
 
 async fn index() -> Html<&'static str> {

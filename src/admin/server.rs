@@ -15,8 +15,10 @@ use tokio::net::TcpStream;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use super::access::Client;
+use super::access::{Client, entrance};
 use super::lease::Lease;
+use crate::api::BrokerHandles;
+use crate::net::login::handshake;
 use crate::net::sockets::Sockets;
 use crate::net::tls::{ClientStream, ListenerTls};
 use crate::process::descriptors::Descriptors;
@@ -30,16 +32,11 @@ const HEAD_BYTES_MAX: usize = 16 << 10;
 /// First byte of a TLS connection, with which no HTTP request begins.
 const TLS_HANDSHAKE: u8 = 22;
 
-/// Routes for clients on this machine, and for others.
-pub(super) struct Routers {
-    pub(super) local: Router,
-    pub(super) guarded: Router,
-}
-
 /// Serves until the broker stops.
 pub(super) async fn serve(
     mut sockets: Sockets,
-    routers: Routers,
+    router: Router,
+    broker: Arc<BrokerHandles>,
     tls: Option<Arc<ListenerTls>>,
     stopping: &CancellationToken,
 ) {
@@ -57,13 +54,13 @@ pub(super) async fn serve(
             oldest.abort();
             lease.end();
         }
-        let is_local = stream.local_addr().is_ok_and(|address| address.ip().to_canonical().is_loopback());
-        let router = if is_local { &routers.local } else { &routers.guarded };
-        let (router, tls, stopping) = (router.clone(), tls.clone(), stopping.clone());
+        let (router, broker, tls, stopping) =
+            (router.clone(), Arc::clone(&broker), tls.clone(), stopping.clone());
         let lease = Lease::default();
         let own = lease.clone();
         let task = tasks.spawn(async move {
-            let secured = stopping.run_until_cancelled(secured(stream, client, tls.as_deref())).await;
+            let secured =
+                stopping.run_until_cancelled(secured(stream, client, tls.as_deref(), &broker)).await;
             if let Some((stream, client)) = secured.flatten() {
                 let router = router.layer(Extension(client)).layer(Extension(own.clone()));
                 connection(stream, router, &own, stopping).await;
@@ -81,23 +78,19 @@ async fn secured(
     stream: TcpStream,
     address: SocketAddr,
     tls: Option<&ListenerTls>,
+    broker: &BrokerHandles,
 ) -> Option<(ClientStream, Client)> {
+    let is_local =
+        [stream.local_addr().ok()?, address].iter().all(|end| end.ip().to_canonical().is_loopback());
     if let Some(tls) = tls {
         let mut first = [0];
         tokio::time::timeout(LIFETIME, stream.peek(&mut first)).await.ok()?.ok()?;
         if first == [TLS_HANDSHAKE] {
-            return match tls.accept(stream).await {
-                Ok((stream, certificate)) => {
-                    Some((ClientStream::Tls(stream), Client { address, certificate }))
-                }
-                Err(reason) => {
-                    tracing::debug!(peer = %address, %reason, "HTTPS handshake failed");
-                    None
-                }
-            };
+            let (stream, certificate) = handshake(stream, tls, entrance(broker, address)).await?;
+            return Some((stream, Client { address, is_local, certificate }));
         }
     }
-    Some((ClientStream::Plain(stream), Client { address, certificate: None }))
+    Some((ClientStream::Plain(stream), Client { address, is_local, certificate: None }))
 }
 
 async fn connection(stream: ClientStream, router: Router, lease: &Lease, stopping: CancellationToken) {

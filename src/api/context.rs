@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use parking_lot::Mutex;
@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::ApiEntry;
 use super::access::{Access, Allowed};
+use super::authenticator::Logins;
 use super::client_address::ContainerNetwork;
 use super::fetch_bounds::FetchBounds;
 use super::fetch_session::FetchSessions;
@@ -40,7 +41,6 @@ use crate::metrics::Metrics;
 use crate::quota::Quotas;
 use crate::replication::manager::ReplicaManager;
 use crate::security::principal::Principal;
-use crate::security::sasl::server::Authentication;
 use crate::security::sasl::{Login, Mechanism, Refusal};
 use crate::share_partition::manager::SharePartitionManager;
 use crate::share_partition::persister::Persister;
@@ -83,6 +83,7 @@ pub(crate) struct BrokerHandles {
     pub(crate) controller_security: Arc<PeerSecurity>,
     /// Authorizer; `None` if everybody may do everything.
     pub(crate) access: Option<Access>,
+    pub(crate) logins: Logins,
     /// Internal topics of streams groups that are being created.
     pub(crate) streams_topics: StreamsTopics,
     /// Rules of a test about requests; `None` outside of the lab.
@@ -223,8 +224,8 @@ pub(crate) struct Connection {
     session: OnceLock<Session>,
     /// End of the session on the steady clock; `i64::MAX` for no end.
     session_ends_ms: AtomicI64,
-    /// Login that replaces the present one when it is complete.
-    renewal: Mutex<Option<Authentication>>,
+    /// True once the client has logged in with a delegation token, also in a re-authentication.
+    has_used_token: AtomicBool,
     /// True for requests of this node to itself, which need no authorization.
     is_internal: bool,
     allowed: Mutex<Allowed>,
@@ -246,7 +247,7 @@ impl Connection {
             heartbeat_broker: Mutex::new(None),
             session: OnceLock::new(),
             session_ends_ms: AtomicI64::new(i64::MAX),
-            renewal: Mutex::new(None),
+            has_used_token: AtomicBool::new(false),
             is_internal: false,
             allowed: Mutex::default(),
             active_ms: AtomicI64::new(0),
@@ -266,6 +267,7 @@ impl Connection {
 
     /// Sets the user of a client that is authenticated otherwise than by SASL.
     pub(crate) fn identify(&self, login: Login) {
+        self.has_used_token.fetch_or(login.by_token, Ordering::Relaxed);
         let _ = self.session.set(Session { login, mechanism: None });
     }
 
@@ -284,6 +286,7 @@ impl Connection {
         if session.mechanism != Some(mechanism) || session.login.principal != login.principal {
             return Err(Refusal::changed(&login));
         }
+        self.has_used_token.fetch_or(login.by_token, Ordering::Relaxed);
         self.session_ends_ms.store(ends_ms.unwrap_or(i64::MAX), Ordering::Relaxed);
         Ok(())
     }
@@ -291,16 +294,6 @@ impl Connection {
     /// End of the session on the steady clock; `None` if it has none.
     pub(crate) fn session_ends_ms(&self) -> Option<i64> {
         Some(self.session_ends_ms.load(Ordering::Relaxed)).filter(|ends_ms| *ends_ms < i64::MAX)
-    }
-
-    /// Ends the session: the next request closes the connection.
-    pub(super) fn end_session(&self) {
-        self.session_ends_ms.store(i64::MIN, Ordering::Relaxed);
-    }
-
-    /// Login that is to renew the session.
-    pub(super) fn renewal(&self) -> &Mutex<Option<Authentication>> {
-        &self.renewal
     }
 
     /// Mechanism of the login.
@@ -315,7 +308,7 @@ impl Connection {
 
     /// True for a login with a delegation token.
     pub(super) fn is_by_token(&self) -> bool {
-        self.session.get().is_some_and(|session| session.login.by_token)
+        self.has_used_token.load(Ordering::Relaxed)
     }
 
     /// Name of the user.

@@ -9,14 +9,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::num::NonZeroU32;
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use ring::hmac;
 
+use super::authenticator::{Attempt, LoginFailure, Progress};
 use super::bearer::BearerTokens;
 use super::context::{BrokerHandles, Connection, Context, Disconnect};
 use super::outcome::text;
@@ -24,17 +22,14 @@ use super::request::{Encoded, Request};
 use super::{api_versions, decode};
 use crate::config::listener::SecurityProtocol;
 use crate::error::ErrorCode;
-use crate::metadata::image::SecurityImage;
+use crate::protocol::header::RequestHeader;
 use crate::protocol::messages::{
-    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+    ApiVersionsResponse, Response, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+    SaslHandshakeResponse,
 };
-use crate::security::are_equal;
 use crate::security::kerberos::acceptor::Service;
-use crate::security::principal::Principal;
 use crate::security::principal_mapping::PrincipalMapping;
-use crate::security::sasl::scram::{Credential, Hash, ITERATIONS_MIN};
-use crate::security::sasl::server::Authentication;
-use crate::security::sasl::{Credentials, Login, Mechanism, Refusal, Step};
+use crate::security::sasl::{Mechanism, Refusal};
 
 /// Keys of the two APIs.
 pub(super) const HANDSHAKE: i16 = 17;
@@ -85,10 +80,6 @@ impl ListenerSecurity {
             frame_bytes_max: 0,
         }
     }
-
-    pub(super) fn choose(&self, name: &str) -> Option<Mechanism> {
-        Mechanism::from_name(name).filter(|mechanism| self.mechanisms.contains(mechanism))
-    }
 }
 
 /// Secret of a delegation token: the wire carries it as bytes, SCRAM takes its base64 text as password.
@@ -96,115 +87,16 @@ pub(super) fn token_secret(key: &hmac::Key, id: &str) -> Vec<u8> {
     hmac::sign(key, id.as_bytes()).as_ref().to_vec()
 }
 
-/// Users that a listener knows.
-struct Users<'a> {
-    listener: &'a ListenerSecurity,
-    stored: &'a SecurityImage,
-}
-
-impl Credentials for Users<'_> {
-    fn has_password(&self, user: &str, password: &str) -> bool {
-        if let Some(known) = self.listener.passwords.get(user) {
-            return are_equal(password.as_bytes(), known.as_bytes());
-        }
-        let known = self.scram(user, Hash::Sha256).map(|credential| (credential, Hash::Sha256));
-        let known =
-            known.or_else(|| self.scram(user, Hash::Sha512).map(|credential| (credential, Hash::Sha512)));
-        known.is_some_and(|(credential, hash)| credential.is_of(hash, password))
-    }
-
-    fn scram(&self, user: &str, hash: Hash) -> Option<Credential> {
-        self.stored.credential(hash.code(), user)?.to_scram()
-    }
-
-    fn token(&self, id: &str, hash: Hash) -> Option<(Credential, Login)> {
-        let key = self.listener.token_secret.as_ref()?;
-        let token = self.stored.token(id)?;
-        let password = BASE64_STANDARD.encode(token_secret(key, id));
-        let salt = hmac::sign(key, format!("salt of {id}").as_bytes()).as_ref()[..16].to_vec();
-        let credential = Credential::new(hash, &password, salt, NonZeroU32::new(ITERATIONS_MIN)?);
-        let principal = Principal::parse(&token.owner)?;
-        Some((credential, Login { principal, by_token: true, expires_ms: Some(token.expires_ms) }))
-    }
-
-    fn bearer(&self, token: &str, now_ms: i64) -> Result<Login, &'static str> {
-        self.listener.bearer.check(token, now_ms)
-    }
-
-    fn kerberos(&self) -> Option<&Service> {
-        self.listener.kerberos.as_ref()
-    }
-}
-
-impl BrokerHandles {
-    /// User with this password, as one of the listener. Costs some milliseconds of CPU time.
-    pub(crate) fn log_in(
-        &self,
-        listener: &ListenerSecurity,
-        user: &str,
-        password: &str,
-    ) -> Option<Principal> {
-        let image = self.metadata.image();
-        let users = Users { listener, stored: &image.security };
-        users.has_password(user, password).then(|| Principal::user(user))
-    }
-}
-
-/// Lifetime of a new session in milliseconds; 0 for no end.
-fn lifetime_ms(listener: &ListenerSecurity, mechanism: Mechanism, login: &Login, now_ms: i64) -> i64 {
-    let limit = listener.session_ms.get(&mechanism).copied().filter(|limit| *limit > 0);
-    let left = login.expires_ms.map(|expires_ms| (expires_ms - now_ms).max(1));
-    limit.into_iter().chain(left).min().unwrap_or(0)
-}
-
-/// Takes a token of the client. Returns the answer, and the lifetime of the session once the login is complete.
-fn step(
-    broker: &BrokerHandles,
-    connection: &Connection,
-    authentication: &mut Authentication,
-    token: &[u8],
-) -> Result<(Vec<u8>, Option<i64>), Refusal> {
-    let image = broker.metadata.image();
-    let listener = &connection.listener.security;
-    let users = Users { listener, stored: &image.security };
-    let nonce = uuid::Uuid::new_v4().simple().to_string();
-    let now_ms = broker.clock.now_ms();
-    match authentication.step(token, &nonce, now_ms, &users)? {
-        Step::Continue(answer) => Ok((answer, None)),
-        Step::Complete(answer, login) => {
-            let mechanism = authentication.mechanism();
-            let lifetime_ms = lifetime_ms(listener, mechanism, &login, now_ms);
-            connection.logged_in(
-                login,
-                mechanism,
-                (lifetime_ms > 0).then(|| broker.clock.steady_ms() + lifetime_ms),
-            )?;
-            Ok((answer, Some(lifetime_ms)))
-        }
-    }
-}
-
-pub(super) fn handshake_response(
-    listener: &ListenerSecurity,
-    code: Option<ErrorCode>,
-) -> SaslHandshakeResponse {
-    let names = listener.mechanisms.iter().map(|mechanism| text(mechanism.name()));
-    SaslHandshakeResponse::default()
-        .with_error_code(code.map_or(0, |code| code.code()))
-        .with_mechanisms(names.collect())
-}
-
-/// Progress of a login.
+/// Progress of a first login, or of a re-authentication.
 #[derive(Default)]
 pub(crate) enum LoginState {
     #[default]
     Begun,
     /// ApiVersions was answered.
     VersionsKnown,
-    Tokens(Authentication, TokenForm),
-    Complete,
-    /// Refused, with the reason for the log.
-    Failed(String),
+    Tokens(Box<Attempt>, TokenForm),
+    /// Re-authentication with another mechanism. Kafka accepts the handshake, and closes the connection afterwards.
+    OtherMechanism(Mechanism),
 }
 
 /// Form in which a client sends its tokens.
@@ -214,92 +106,159 @@ pub(crate) enum TokenForm {
     Raw,
 }
 
+/// Response to a frame of a login, and the end of the login if it has come.
+pub(crate) struct LoginReply {
+    pub(crate) response: Option<Encoded>,
+    pub(crate) end: Option<Result<(), LoginFailure>>,
+}
+
+impl From<Disconnect> for LoginReply {
+    fn from(reason: Disconnect) -> Self {
+        Self::closing(reason.into())
+    }
+}
+
+impl LoginReply {
+    /// Failure without a response.
+    pub(crate) fn closing(failure: LoginFailure) -> Self {
+        Self { response: None, end: Some(Err(failure)) }
+    }
+
+    fn with(header: &RequestHeader, response: &impl Response, end: Option<Result<(), LoginFailure>>) -> Self {
+        Encoded::response(header, response)
+            .map_or_else(Self::from, |response| Self { response: Some(response), end })
+    }
+}
+
+impl Connection {
+    /// True if the request begins a re-authentication (KIP-368).
+    pub(crate) fn is_reauthentication(&self, request: &Request) -> bool {
+        request.header.api_key == HANDSHAKE && self.session_ends_ms().is_some()
+    }
+}
+
 impl LoginState {
-    /// Takes a frame of the client. Returns the response, if there is one.
-    ///
-    /// # Errors
-    /// A frame that has no place in a login. The connection is closed without a response.
+    /// Takes a frame of the client.
     pub(crate) async fn receive(
         &mut self,
         broker: &Arc<BrokerHandles>,
         connection: &Arc<Connection>,
         frame: Bytes,
-    ) -> Result<Option<Encoded>, Disconnect> {
-        if let Self::Tokens(authentication, TokenForm::Raw) = self {
-            return Ok(match step(broker, connection, authentication, &frame) {
-                Ok((answer, lifetime)) => {
-                    if lifetime.is_some() {
-                        *self = Self::Complete;
-                    }
-                    Some(raw(&answer))
+    ) -> LoginReply {
+        match self {
+            Self::Tokens(attempt, TokenForm::Raw) => match step(broker, connection, attempt, frame).await {
+                Ok((answer, lifetime_ms)) => {
+                    LoginReply { response: Some(raw(&answer)), end: lifetime_ms.map(|_| Ok(())) }
                 }
-                Err(refusal) => {
-                    *self = Self::failed(authentication.mechanism(), &refusal);
-                    None
+                Err(failure) => LoginReply::closing(failure),
+            },
+            Self::OtherMechanism(mechanism) => {
+                let reason = "re-authentication with another mechanism".into();
+                LoginReply::closing(LoginFailure::Refused(
+                    *mechanism,
+                    Refusal { user: None, message: None, reason },
+                ))
+            }
+            Self::Begun | Self::VersionsKnown | Self::Tokens(_, TokenForm::Requests) => {
+                match Request::parse(frame, connection.listener.kind) {
+                    Ok(request) => self.request(broker, connection, request).await,
+                    Err(reason) => reason.into(),
                 }
-            });
+            }
         }
-        let request = Request::parse(frame, connection.listener.kind)?;
-        let out_of_place = |name: &str| {
-            Disconnect::Malformed(format!(
+    }
+
+    /// Takes a request of the client.
+    pub(crate) async fn request(
+        &mut self,
+        broker: &Arc<BrokerHandles>,
+        connection: &Arc<Connection>,
+        request: Request,
+    ) -> LoginReply {
+        let name = request.api.name;
+        let out_of_place = || {
+            LoginFailure::Protocol(format!(
                 "{name} before the login is complete: the client may not be set up for SASL"
             ))
         };
+        let illegal_state = ErrorCode::IllegalSaslState.code();
         match (request.header.api_key, &mut *self) {
             (api_versions::KEY, Self::Begun) => {
                 if request.api.serves(request.header.api_version) {
                     *self = Self::VersionsKnown;
                 }
                 let context = Context::new(broker, connection, &request);
-                request.start(context)?.await
+                let response = async { request.start(context)?.await };
+                response.await.map_or_else(LoginReply::from, |response| LoginReply { response, end: None })
             }
-            (HANDSHAKE, Self::Begun | Self::VersionsKnown) => {
-                let (header, body) = request.into_parts();
-                let chosen: SaslHandshakeRequest = decode(&header, body)?;
-                let listener = &connection.listener.security;
-                let code = match listener.choose(&chosen.mechanism) {
-                    Some(mechanism) => {
-                        let is_raw = header.api_version < WITH_HEADERS_FROM;
-                        let form = if is_raw { TokenForm::Raw } else { TokenForm::Requests };
-                        *self = Self::Tokens(Authentication::new(mechanism), form);
-                        None
-                    }
-                    None => {
-                        *self = Self::Failed(format!(
-                            "mechanism {} is not enabled",
-                            chosen.mechanism.escape_debug()
-                        ));
-                        Some(ErrorCode::UnsupportedSaslMechanism)
-                    }
-                };
-                Encoded::response(&header, &handshake_response(listener, code)).map(Some)
+            (HANDSHAKE, Self::Begun | Self::VersionsKnown) => self.handshake(connection, request),
+            (AUTHENTICATE, Self::Tokens(attempt, _)) => {
+                authenticate(broker, connection, attempt, request).await
             }
-            (AUTHENTICATE, Self::Tokens(authentication, _)) => {
-                let (header, body) = request.into_parts();
-                let (body, version): (SaslAuthenticateRequest, _) =
-                    (decode(&header, body)?, header.api_version);
-                connection.listener.security.bearer.prepare(&body.auth_bytes).await;
-                let (response, ended) =
-                    authenticate(broker, connection, authentication, &body, version, false);
-                match ended {
-                    Ended::No => {}
-                    Ended::LoggedIn => *self = Self::Complete,
-                    Ended::Refused(reason) => *self = Self::Failed(reason),
-                }
-                Encoded::response(&header, &response).map(Some)
+            (api_versions::KEY, Self::Tokens(..)) if request.api.serves(request.header.api_version) => {
+                let response = ApiVersionsResponse::default().with_error_code(illegal_state);
+                LoginReply::with(&request.header, &response, Some(Err(out_of_place())))
             }
-            _ => Err(out_of_place(request.api.name)),
+            (HANDSHAKE, Self::Tokens(..)) => {
+                let response = SaslHandshakeResponse::default().with_error_code(illegal_state);
+                LoginReply::with(&request.header, &response, Some(Err(out_of_place())))
+            }
+            _ => LoginReply::closing(out_of_place()),
         }
     }
 
-    fn failed(mechanism: Mechanism, refusal: &Refusal) -> Self {
-        Self::Failed(reason(mechanism, refusal))
+    fn handshake(&mut self, connection: &Connection, request: Request) -> LoginReply {
+        let (header, body) = request.into_parts();
+        let chosen: SaslHandshakeRequest = match decode(&header, body) {
+            Ok(chosen) => chosen,
+            Err(reason) => return reason.into(),
+        };
+        let listener = &connection.listener.security;
+        let names = listener.mechanisms.iter().map(|mechanism| text(mechanism.name()));
+        let response = SaslHandshakeResponse::default().with_mechanisms(names.collect());
+        let enabled =
+            Mechanism::from_name(&chosen.mechanism).filter(|known| listener.mechanisms.contains(known));
+        let Some(mechanism) = enabled else {
+            let failure = LoginFailure::Protocol(format!("mechanism {} is not enabled", &*chosen.mechanism));
+            let response = response.with_error_code(ErrorCode::UnsupportedSaslMechanism.code());
+            return LoginReply::with(&header, &response, Some(Err(failure)));
+        };
+        *self = if connection.mechanism().is_some_and(|before| before != mechanism) {
+            Self::OtherMechanism(mechanism)
+        } else {
+            let form =
+                if header.api_version < WITH_HEADERS_FROM { TokenForm::Raw } else { TokenForm::Requests };
+            Self::Tokens(Box::new(Attempt::new(listener, mechanism, connection.peer.ip())), form)
+        };
+        LoginReply::with(&header, &response, None)
+    }
+
+    /// Failure of a client that leaves now.
+    pub(crate) fn abandoned(&self, reason: String) -> LoginFailure {
+        let refusal = if let Self::Tokens(attempt, _) = self { attempt.pending_refusal() } else { None };
+        refusal.unwrap_or(LoginFailure::Abandoned(reason))
     }
 }
 
-fn reason(mechanism: Mechanism, refusal: &Refusal) -> String {
-    let user = refusal.user.as_ref().map_or_else(String::new, |user| format!(" as {}", user.escape_debug()));
-    format!("{mechanism}{user}: {}", refusal.reason)
+/// Takes a token of the client. Returns the answer, and once the login is complete, the lifetime of the session as the
+/// protocol writes it.
+async fn step(
+    broker: &BrokerHandles,
+    connection: &Connection,
+    attempt: &mut Attempt,
+    token: Bytes,
+) -> Result<(Vec<u8>, Option<i64>), LoginFailure> {
+    match attempt.step(broker, token).await? {
+        Progress::Challenge(challenge) => Ok((challenge, None)),
+        Progress::Complete(answer, login, lifetime_ms) => {
+            let ends_ms = lifetime_ms.map(|lifetime_ms| broker.clock.steady_ms().saturating_add(lifetime_ms));
+            let mechanism = attempt.mechanism();
+            connection
+                .logged_in(login, mechanism, ends_ms)
+                .map_err(|refusal| LoginFailure::Refused(mechanism, refusal))?;
+            Ok((answer, Some(lifetime_ms.unwrap_or(0))))
+        }
+    }
 }
 
 fn raw(token: &[u8]) -> Encoded {
@@ -309,37 +268,32 @@ fn raw(token: &[u8]) -> Encoded {
     Encoded::from_pieces(vec![frame.freeze()])
 }
 
-/// State of a login after a token.
-pub(super) enum Ended {
-    No,
-    LoggedIn,
-    /// Refused, with the reason for the log.
-    Refused(String),
-}
-
-/// Takes a token that came with SaslAuthenticate. `again` is true for a login that renews a session.
-pub(super) fn authenticate(
+/// Takes a token that came with SaslAuthenticate.
+async fn authenticate(
     broker: &BrokerHandles,
     connection: &Connection,
-    authentication: &mut Authentication,
-    request: &SaslAuthenticateRequest,
-    version: i16,
-    again: bool,
-) -> (SaslAuthenticateResponse, Ended) {
+    attempt: &mut Attempt,
+    request: Request,
+) -> LoginReply {
+    let (header, body) = request.into_parts();
+    let request: SaslAuthenticateRequest = match decode(&header, body) {
+        Ok(request) => request,
+        Err(reason) => return reason.into(),
+    };
+    let is_reauthentication = connection.mechanism().is_some();
     let response = SaslAuthenticateResponse::default();
-    match step(broker, connection, authentication, &request.auth_bytes) {
+    match step(broker, connection, attempt, request.auth_bytes).await {
         Ok((answer, lifetime_ms)) => {
-            let response = response.with_auth_bytes(answer.into());
-            let told = lifetime_ms.filter(|_| version >= LIFETIME_FROM).unwrap_or(0);
-            let ended = if lifetime_ms.is_some() { Ended::LoggedIn } else { Ended::No };
-            (response.with_session_lifetime_ms(told), ended)
+            let told = lifetime_ms.filter(|_| header.api_version >= LIFETIME_FROM).unwrap_or(0);
+            let response = response.with_auth_bytes(answer.into()).with_session_lifetime_ms(told);
+            LoginReply::with(&header, &response, lifetime_ms.map(|_| Ok(())))
         }
-        Err(refusal) => {
-            let mechanism = authentication.mechanism();
+        Err(LoginFailure::Refused(mechanism, refusal)) => {
             let response = response
                 .with_error_code(ErrorCode::SaslAuthenticationFailed.code())
-                .with_error_message(Some(text(refusal.message(mechanism, again))));
-            (response, Ended::Refused(reason(mechanism, &refusal)))
+                .with_error_message(Some(text(refusal.message(mechanism, is_reauthentication))));
+            LoginReply::with(&header, &response, Some(Err(LoginFailure::Refused(mechanism, refusal))))
         }
+        Err(failure) => LoginReply::closing(failure),
     }
 }

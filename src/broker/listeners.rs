@@ -10,7 +10,8 @@ use tokio_util::task::TaskTracker;
 
 use super::security::Secured;
 use super::{AdminListen, StartError, certificates, join, quotas, token_keys};
-use crate::api::{BrokerHandles, ContainerNetwork, Listener, ListenerSecurity};
+use crate::admin::HttpUsers;
+use crate::api::{BrokerHandles, ContainerNetwork, Listener};
 use crate::config::BrokerConfig;
 use crate::config::cluster::Controllers;
 use crate::config::listener::{
@@ -24,6 +25,7 @@ use crate::net::tls::ListenerTls;
 use crate::process::descriptors::Descriptors;
 use crate::quota::Windows;
 use crate::security::sasl::Mechanism;
+use crate::security::tls::ClientAuth;
 
 /// Time for requests in flight once the broker stops. Clients find another broker meanwhile, or wait for this one
 /// to come back.
@@ -145,15 +147,36 @@ impl Bound {
     }
 }
 
-/// Listener with users who have passwords.
-pub(super) fn with_users(bound: &[Bound]) -> Option<Arc<ListenerSecurity>> {
-    bound.iter().find(|one| one.has_passwords()).map(|one| Arc::clone(&one.listener.security))
+/// Listeners whose users can log in to the HTTP port.
+pub(super) fn http_users(bound: &[Bound], config: &BrokerConfig) -> HttpUsers {
+    let asks_for_certificates = |one: &Bound| {
+        let settings = config
+            .security_of(&one.config.name)
+            .and_then(|own| own.tls(&one.config.name, one.config.protocol.has_sasl()));
+        one.tls.is_some() && !settings.is_ok_and(|settings| settings.client_auth == ClientAuth::None)
+    };
+    let has_signed_tokens = |one: &&Bound| {
+        let security = &one.listener.security;
+        security.mechanisms.contains(&Mechanism::OAuthBearer) && !security.bearer.is_unsecured()
+    };
+    let security = |one: &Bound| Arc::clone(&one.listener.security);
+    HttpUsers {
+        passwords: bound.iter().find(|one| one.has_passwords()).map(security),
+        tokens: bound.iter().find(has_signed_tokens).map(security),
+        certificates: for_https(bound).filter(|one| asks_for_certificates(one)).map(security),
+        is_secured: bound.iter().any(|one| one.config.protocol.has_sasl() || asks_for_certificates(one)),
+    }
 }
 
-/// Certificates for HTTPS: those of a listener with users, or else of another one.
-pub(super) fn certificates(bound: &[Bound]) -> Option<Arc<ListenerTls>> {
+/// Listener whose TLS settings HTTPS uses: one with passwords, or else the first.
+fn for_https(bound: &[Bound]) -> Option<&Bound> {
     let with_tls = || bound.iter().filter(|one| one.tls.is_some());
-    with_tls().find(|one| one.has_passwords()).or_else(|| with_tls().next())?.tls.clone()
+    with_tls().find(|one| one.has_passwords()).or_else(|| with_tls().next())
+}
+
+/// Certificates for HTTPS.
+pub(super) fn certificates(bound: &[Bound]) -> Option<Arc<ListenerTls>> {
+    for_https(bound)?.tls.clone()
 }
 
 /// Starts accepting connections. Returns the local addresses, the first one that of a broker listener.
@@ -181,7 +204,6 @@ pub(super) fn serve(
         quota: connection_quota(handles, config, protected, broker_connections),
         throttled: Arc::new(Semaphore::new(usize::try_from(descriptors.throttled).unwrap_or(0))),
         memory: RequestMemory::new(config.queued_max_request_bytes),
-        failures: Arc::default(),
         tls: None,
         stopping: handles.stopping.clone(),
         tasks: tasks.clone(),

@@ -1,7 +1,6 @@
 //! The lab's interface: JSON over HTTP below `/lab`, described by `/lab/openapi.json`.
 //!
-//! A browser must not reach it from a page of another site: requests with a foreign `Origin` are refused, and with a foreign `Host`
-//! where the client is on this machine.
+//! The HTTP server asks for the permission. Besides, pages of other sites are refused, also on other machines.
 
 mod snapshots;
 
@@ -11,7 +10,7 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::extract::{Path, Query, Request, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post};
@@ -23,6 +22,7 @@ use super::cluster::{Plan, VirtualCluster};
 use super::condition::Condition;
 use super::{Lab, LabError};
 use crate::admin::lease::Lease;
+use crate::admin::origin::Sender;
 use crate::cli::topic;
 use crate::faults::rule::{Event, Rule, duration};
 use crate::metadata::command::NewTopic;
@@ -101,39 +101,8 @@ async fn to_the_end(request: Request, next: Next) -> Response {
         .unwrap_or_else(|error| Refusal(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response())
 }
 
-/// Host of an address such as `localhost:9404`, `[::1]:9404` or `http://localhost:9404`.
-fn host(address: &str) -> &str {
-    let address = address.split_once("://").map_or(address, |(_, rest)| rest);
-    match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        Some((host, _)) => host,
-        None => address.split(':').next().unwrap_or_default(),
-    }
-}
-
-fn is_local(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost")
-        || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
-}
-
-/// True if a request comes from no page, or from a page of this server.
-fn is_allowed(headers: &HeaderMap) -> bool {
-    let value = |name| headers.get(name).and_then(|value| value.to_str().ok()).map(host);
-    let Some(own) = value(header::HOST) else { return false };
-    // A page can only reach this machine under a name of its own (DNS rebinding). An address is no such name.
-    let is_known = is_local(own) || own.parse::<std::net::IpAddr>().is_ok();
-    match headers.get(header::ORIGIN) {
-        Some(_) => is_known && value(header::ORIGIN) == Some(own),
-        None => {
-            is_known
-                || headers
-                    .get(header::USER_AGENT)
-                    .is_none_or(|agent| !agent.as_bytes().starts_with(b"Mozilla"))
-        }
-    }
-}
-
 async fn only_own_pages(request: Request, next: Next) -> Response {
-    if is_allowed(request.headers()) {
+    if !Sender::of(request.headers()).may_be_foreign_page() {
         return next.run(request).await;
     }
     Refusal(StatusCode::FORBIDDEN, "pages of other sites cannot use the lab".to_owned()).into_response()
@@ -340,7 +309,13 @@ async fn wait(
 ) -> Answer {
     let (cluster, condition) = (find(&lab, &name)?, body(&bytes)?);
     let condition = Condition::parse(text_of(&condition, "for")?).map_err(invalid)?;
-    let client = cluster.client().await.map_err(|reason| Refusal(StatusCode::SERVICE_UNAVAILABLE, reason))?;
+    let client = cluster.client().await.map_err(|reason| {
+        let limit = "wait connects without TLS and without a login, so it does not work with --user or --tls";
+        Refusal(
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("cannot connect to cluster {name} ({limit}): {reason}"),
+        )
+    })?;
     condition
         .wait(client, timeout(&query)?)
         .await
@@ -373,23 +348,6 @@ async fn requests(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn pages_of_other_sites_are_refused() {
-        let allowed = |host: &'static str, origin: Option<&'static str>| {
-            let mut headers = HeaderMap::new();
-            headers.insert(header::HOST, host.parse().expect("a host"));
-            headers.insert(header::USER_AGENT, "Mozilla/5.0".parse().expect("a browser"));
-            origin.map(|origin| headers.insert(header::ORIGIN, origin.parse().expect("an origin")));
-            is_allowed(&headers)
-        };
-        assert!(allowed("localhost:9404", None) && allowed("127.0.0.1:9404", Some("http://127.0.0.1:9404")));
-        assert!(allowed("[::1]:9404", None));
-        assert!(!allowed("localhost:9404", Some("http://evil.example")));
-        assert!(!allowed("evil.example:9404", None));
-        assert!(!allowed("evil.example:9404", Some("http://evil.example:9404")));
-        assert!(!allowed("localhost:9404", Some("null")));
-    }
 
     #[test]
     fn every_route_is_described() {

@@ -14,13 +14,37 @@ const WINDOW: Duration = Duration::from_secs(60);
 /// Maximum number of distinct client software names: clients can send any name.
 const SOFTWARE_MAX: usize = 100;
 
+/// Value of the label `listener` for logins on the HTTP port. Names of Kafka's listeners are in upper case.
+pub const HTTP_LISTENER: &str = "http";
+
+/// Event of authentication that is counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoginEvent {
+    Authenticated,
+    AuthenticationFailed,
+    Reauthenticated,
+    ReauthenticationFailed,
+    /// The broker was overloaded or still starting, and did not decide.
+    Unavailable,
+    /// A connection was closed for a request after the end of its session.
+    SessionExpired,
+}
+
+const LOGIN_METRICS: [(LoginEvent, &table::Metric); 6] = [
+    (LoginEvent::Authenticated, &table::AUTHENTICATION_SUCCESSES),
+    (LoginEvent::AuthenticationFailed, &table::AUTHENTICATION_FAILURES),
+    (LoginEvent::Reauthenticated, &table::REAUTHENTICATION_SUCCESSES),
+    (LoginEvent::ReauthenticationFailed, &table::REAUTHENTICATION_FAILURES),
+    (LoginEvent::Unavailable, &table::AUTHENTICATION_UNAVAILABLE),
+    (LoginEvent::SessionExpired, &table::EXPIRED_CONNECTIONS_KILLED),
+];
+
 /// Connections of one listener.
 #[derive(Debug, Default)]
 pub struct ListenerMetrics {
     opened: Count,
     closed: Count,
-    authenticated: Count,
-    refused: Count,
+    logins: [Count; LOGIN_METRICS.len()],
     /// Totals at moments of the last minute.
     samples: Mutex<VecDeque<(Instant, [i64; 2])>>,
 }
@@ -32,10 +56,9 @@ impl ListenerMetrics {
         OpenConnection(Arc::clone(self))
     }
 
-    /// Counts a TLS handshake or a login.
-    pub fn authenticated(&self, succeeded: bool) {
-        let count = if succeeded { &self.authenticated } else { &self.refused };
-        count.increment(1);
+    /// Counts the result of a TLS handshake or a login, or the end of a session.
+    pub fn count(&self, event: LoginEvent) {
+        self.logins[event as usize].increment(1);
     }
 
     fn sample(&self, now: Instant) {
@@ -48,11 +71,15 @@ impl ListenerMetrics {
     }
 
     fn put_on(&self, sheet: &Sheet, listener: &str, now: Instant) {
+        for (event, metric) in LOGIN_METRICS {
+            sheet.put(metric, &[listener], self.logins[event as usize].get());
+        }
+        if listener == HTTP_LISTENER {
+            return;
+        }
         let totals = [self.opened.get(), self.closed.get()];
         sheet.put(&table::CONNECTION_COUNT, &[listener], totals[0] - totals[1]);
         sheet.put(&table::CONNECTION_CREATION_TOTAL, &[listener], totals[0]);
-        sheet.put(&table::AUTHENTICATION_SUCCESSES, &[listener], self.authenticated.get());
-        sheet.put(&table::AUTHENTICATION_FAILURES, &[listener], self.refused.get());
         let samples = self.samples.lock();
         let Some((since, before)) = samples.front() else { return };
         let seconds = now.duration_since(*since).as_secs_f64().max(1.0);

@@ -19,7 +19,7 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 use parking_lot::RwLock;
 
 use connections::Connections;
-pub use connections::{ListenerMetrics, OpenConnection};
+pub use connections::{HTTP_LISTENER, ListenerMetrics, LoginEvent, OpenConnection};
 pub use request::{Fetcher, RequestMetrics, RequestTimes};
 pub use share::{InFlightCounts, ShareGroupCounts, ShareMetrics, SharePartitionCounts};
 pub use sheet::Sheet;

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
-use tokio::io::AsyncRead;
+use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::net::TcpStream;
 use tokio_util::codec::FramedRead;
 use tokio_util::sync::CancellationToken;
@@ -24,14 +24,12 @@ use super::codec::{FrameCodec, FrameError, Inbound};
 use super::listener::NetOptions;
 use super::login;
 use super::outbox::{ClientWriter, MeasuredRequest, Outbox};
-use super::tls::{ClientStream, ListenerTls};
 use crate::api::{
-    ApiEntry, BrokerHandles, Connection, Context, Disconnect, Encoded, GroupCommit, Metered, Request,
-    Running, throttle_client,
+    ApiEntry, BrokerHandles, Connection, Context, Disconnect, Encoded, FailureKind, GroupCommit, Metered,
+    Request, Running, throttle_client,
 };
 use crate::clock::Clock;
-use crate::metrics::RequestTimes;
-use crate::security::sasl::Login;
+use crate::metrics::{LoginEvent, RequestTimes};
 use crate::security::tls::stream::Stream;
 
 /// Maximum number of concurrent requests of one connection. Clients send five
@@ -56,19 +54,10 @@ pub(super) async fn serve(
     let peer = connection.peer;
     tracing::debug!(%peer, listener = %connection.listener.name, "connected");
     let stopping = options.stopping.clone();
-    let identified = identify(stream, &connection, &broker, options.tls.as_deref());
-    let Some(identified) = stopping.run_until_cancelled(identified).await else { return };
-    let stream = match identified {
-        Ok(stream) => stream,
-        Err(reason) => {
-            let listener = &connection.listener.name;
-            broker.metrics.listener(listener).authenticated(false);
-            if let Some(more) = options.failures.count(peer.ip(), broker.clock.steady_ms()) {
-                tracing::info!(%peer, listener = %listener, %reason, more, "authentication failed");
-            }
-            broker.disconnected(&connection);
-            return;
-        }
+    let identified = login::identify(stream, &connection, &broker, options.tls.as_deref());
+    let Some(stream) = stopping.run_until_cancelled(Box::pin(identified)).await.flatten() else {
+        broker.disconnected(&connection);
+        return;
     };
     let session =
         |is_buffered| Session::new(Arc::clone(&connection), Arc::clone(&broker), options, is_buffered);
@@ -86,40 +75,13 @@ pub(super) async fn serve(
     match ended {
         Ok(end) => tracing::debug!(%peer, ?end, "disconnected"),
         Err(Failure::Io(error)) => tracing::debug!(%peer, %error, "disconnected"),
-        Err(Failure::Protocol(reason)) => tracing::info!(%peer, %reason, "connection closed"),
-    }
-}
-
-/// Establishes who the client is: by its certificate, by SASL, or not at all.
-async fn identify(
-    stream: TcpStream,
-    connection: &Arc<Connection>,
-    broker: &Arc<BrokerHandles>,
-    tls: Option<&ListenerTls>,
-) -> Result<ClientStream, String> {
-    let security = &connection.listener.security;
-    let mut stream = match tls {
-        None => Stream::Plain(stream),
-        Some(tls) => {
-            let (stream, certificate) = tls.accept(stream).await?;
-            if let Some(name) = certificate
-                && security.mechanisms.is_empty()
-            {
-                let user = security.principals.name(&name);
-                let user =
-                    user.ok_or_else(|| format!("no rule of ssl.principal.mapping.rules matches {name}"))?;
-                connection.identify(Login::of(&user));
+        Err(Failure::Protocol(reason)) => {
+            let now_ms = broker.clock.steady_ms();
+            if let Some(more) = broker.logins.failures.count(FailureKind::Request, peer.ip(), now_ms) {
+                tracing::info!(%peer, %reason, more, "connection closed");
             }
-            Stream::Tls(stream)
         }
-    };
-    if !security.mechanisms.is_empty() {
-        login::log_in(&mut stream, connection, broker).await.map_err(|error| error.to_string())??;
     }
-    if tls.is_some() || !security.mechanisms.is_empty() {
-        broker.metrics.listener(&connection.listener.name).authenticated(true);
-    }
-    Ok(stream)
 }
 
 /// Regular end of a connection.
@@ -128,6 +90,7 @@ enum End {
     Client,
     Idle,
     Stopped,
+    ReauthenticationFailed,
 }
 
 /// Reason why a connection was closed.
@@ -257,6 +220,14 @@ impl Session {
         let ending = self.options.stopping.child_token();
         let mut lingered = pin!(drained(ending.clone(), self.options.drain));
         loop {
+            if let Some(handshake) = self.take_reauthentication() {
+                let login = Box::pin(self.reauthenticate(handshake, &mut frames, &mut writer));
+                match ending.run_until_cancelled(login).await {
+                    Some(true) => {}
+                    Some(false) => return Ok(End::ReauthenticationFailed),
+                    None => return Ok(End::Stopped),
+                }
+            }
             self.start_waiting().await?;
             // A request that waits while its client is throttled or the broker starts is not started any more.
             let waits = self.waiting.as_ref().is_some_and(|read| !self.broker.delays(read.request.api))
@@ -297,6 +268,31 @@ impl Session {
         }
     }
 
+    /// Takes the handshake of a re-authentication, once all earlier responses are written.
+    fn take_reauthentication(&mut self) -> Option<Request> {
+        let is_quiet = self.in_flight.is_empty() && self.outbox.is_empty() && self.muted_until_ms.is_none();
+        let read =
+            self.waiting.take_if(|read| is_quiet && self.connection.is_reauthentication(&read.request))?;
+        // Other connections must not wait for this one's appends meanwhile.
+        self.gathering = None;
+        Some(read.request)
+    }
+
+    /// Hands the connection to the code of the first login until the re-authentication is over. Returns false if it failed.
+    async fn reauthenticate(
+        &mut self,
+        handshake: Request,
+        frames: &mut FramedRead<impl AsyncRead + Unpin, FrameCodec>,
+        writer: &mut impl ClientWriter,
+    ) -> bool {
+        let buffered = frames.read_buffer_mut().split();
+        let mut unread = &buffered[..];
+        let mut stream = tokio::io::join((&mut unread).chain(frames.get_mut()), writer);
+        let is_renewed = login::log_in(&mut stream, &self.connection, &self.broker, Some(handshake)).await;
+        frames.read_buffer_mut().extend_from_slice(unread);
+        is_renewed
+    }
+
     fn may_read(&self) -> bool {
         self.waiting.is_none()
             && self.taking.is_none()
@@ -334,6 +330,7 @@ impl Session {
         let request = Request::parse(frame, self.connection.listener.kind)?;
         let ends_ms = self.connection.session_ends_ms();
         if ends_ms.is_some_and(|ends_ms| ends_ms <= self.connection.active_ms()) && !request.is_login() {
+            self.broker.metrics.listener(&self.connection.listener.name).count(LoginEvent::SessionExpired);
             return Err(Failure::Protocol("session has expired".to_owned()));
         }
         let read = PendingRequest { request, memory, received: Instant::now() };
@@ -351,6 +348,7 @@ impl Session {
         let is_ordered = self.broker.faults.is_some();
         before.is_none_or(|before| before.api.pipelined && request.api.pipelined && !is_ordered)
             && !self.broker.delays(request.api)
+            && !self.connection.is_reauthentication(request)
     }
 
     async fn start_waiting(&mut self) -> Result<(), Failure> {

@@ -11,10 +11,9 @@ use tokio_util::task::TaskTracker;
 
 use super::admission::{Admission, ConnectionLimits, ConnectionQuota, RequestMemory};
 use super::connection;
-use super::failures::FailureLog;
 use super::sockets::Sockets;
 use super::tls::ListenerTls;
-use crate::api::{BrokerHandles, Connection, Listener, broker_heartbeat};
+use crate::api::{BrokerHandles, Connection, FailureKind, Listener, broker_heartbeat};
 use crate::config::listener::ListenerKind;
 use crate::metrics::OpenConnection;
 
@@ -32,7 +31,6 @@ pub(crate) struct NetOptions {
     /// they are closed at once.
     pub(crate) throttled: Arc<Semaphore>,
     pub(crate) memory: RequestMemory,
-    pub(crate) failures: Arc<FailureLog>,
     /// Certificates; `None` for a listener without TLS.
     pub(crate) tls: Option<Arc<ListenerTls>>,
     /// Cancelled when the broker stops.
@@ -86,7 +84,11 @@ async fn accept(
     let admitted = match options.quota.admit(&listener.name, peer.ip(), &addresses, limits).await {
         Admission::Admitted(admitted) => admitted,
         Admission::TooMany => {
-            tracing::info!(listener = %listener.name, %peer, "too many connections from this address");
+            let now_ms = broker.clock.steady_ms();
+            if let Some(more) = broker.logins.failures.count(FailureKind::ConnectionLimit, peer.ip(), now_ms)
+            {
+                tracing::info!(listener = %listener.name, %peer, more, "too many connections from this address");
+            }
             return;
         }
         Admission::TooFast(throttle_ms) => {

@@ -1,4 +1,4 @@
-//! Login of a client by SASL, before its requests are served.
+//! Authentication of a connection: the TLS handshake, and the frames of a SASL login or re-authentication.
 
 use std::io;
 use std::sync::Arc;
@@ -6,73 +6,152 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::time::timeout;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::codec::other_protocol;
-use crate::api::{BrokerHandles, Connection, Encoded, LoginState};
+use super::tls::{ClientStream, ListenerTls};
+use crate::api::{
+    BrokerHandles, Connection, Encoded, Entrance, ListenerSecurity, LoginFailure, LoginReply, LoginState,
+    Request, contained,
+};
+use crate::security::sasl::Login;
 
+/// Time for the first byte of a TLS handshake.
+const FIRST_BYTE: Duration = Duration::from_secs(30);
 /// Time for the whole login. Kafka has none, so that a silent client keeps its connection until it is idle for too long.
 const LOGIN: Duration = Duration::from_secs(60);
 /// Time for which the connection of a refused client stays open. Some clients lose the reason if it is closed at once.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// Logs a client in. Returns the reason where it is refused.
-///
-/// # Errors
-/// The connection was closed, or the client sent what has no place in a login.
+fn entrance<'a>(
+    connection: &'a Connection,
+    broker: &'a BrokerHandles,
+    is_reauthentication: bool,
+) -> Entrance<'a> {
+    Entrance { broker, listener: &connection.listener.name, peer: connection.peer, is_reauthentication }
+}
+
+/// Establishes who the client is: by its certificate, by SASL, or not at all. `None` if the connection is to be closed.
+pub(super) async fn identify(
+    stream: TcpStream,
+    connection: &Arc<Connection>,
+    broker: &Arc<BrokerHandles>,
+    tls: Option<&ListenerTls>,
+) -> Option<ClientStream> {
+    let (security, entrance) = (&connection.listener.security, entrance(connection, broker, false));
+    let (mut stream, certificate) = match tls {
+        None => (ClientStream::Plain(stream), None),
+        Some(tls) => handshake(stream, tls, entrance).await?,
+    };
+    if !security.mechanisms.is_empty() {
+        return log_in(&mut stream, connection, broker, None).await.then_some(stream);
+    }
+    if let Some(name) = certificate {
+        connection.identify(certificate_user(security, &name, entrance).await?);
+    }
+    if tls.is_some() {
+        entrance.succeeded();
+    }
+    Some(stream)
+}
+
+/// Performs a TLS handshake. Returns the stream and the name in the client's certificate; `None` after a failure.
+pub(crate) async fn handshake(
+    stream: TcpStream,
+    tls: &ListenerTls,
+    entrance: Entrance<'_>,
+) -> Option<(ClientStream, Option<String>)> {
+    let failure = if matches!(timeout(FIRST_BYTE, stream.peek(&mut [0])).await, Ok(Ok(1..))) {
+        match contained(Box::pin(tls.accept(stream))).await {
+            Some(Ok((stream, certificate))) => return Some((ClientStream::Tls(stream), certificate)),
+            Some(Err(reason)) => LoginFailure::Protocol(reason),
+            None => LoginFailure::Protocol("unreadable TLS handshake".to_owned()),
+        }
+    } else {
+        LoginFailure::Abandoned("the client sent nothing".to_owned())
+    };
+    entrance.failed(&failure, 0).await;
+    None
+}
+
+/// User of a client certificate with this name; `None` after a failure.
+pub(crate) async fn certificate_user(
+    security: &ListenerSecurity,
+    name: &str,
+    entrance: Entrance<'_>,
+) -> Option<Login> {
+    let user = security.principals.name(name);
+    if user.is_none() {
+        let reason = format!("no rule of ssl.principal.mapping.rules matches {name}");
+        entrance.failed(&LoginFailure::Protocol(reason), 0).await;
+    }
+    user.map(|user| Login::of(&user))
+}
+
+/// Performs a SASL login. A re-authentication begins with its `handshake`. Returns false if the connection is to be
+/// closed.
 pub(super) async fn log_in(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     connection: &Arc<Connection>,
     broker: &Arc<BrokerHandles>,
-) -> io::Result<Result<(), String>> {
-    let login = exchange(stream, connection, broker);
-    timeout(LOGIN, login)
-        .await
-        .unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "login timed out")))
-}
-
-async fn exchange(
-    stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
-    connection: &Arc<Connection>,
-    broker: &Arc<BrokerHandles>,
-) -> io::Result<Result<(), String>> {
-    let security = &connection.listener.security;
+    mut handshake: Option<Request>,
+) -> bool {
+    let (security, entrance) =
+        (&connection.listener.security, entrance(connection, broker, handshake.is_some()));
     let mut state = LoginState::default();
-    loop {
-        let frame = read_frame(stream, security.frame_bytes_max).await?;
-        connection.touch(broker.clock.steady_ms());
-        let response = state.receive(broker, connection, frame).await;
-        let response =
-            response.map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, reason.to_string()))?;
-        match state {
-            LoginState::Failed(reason) => {
-                // Guessing passwords takes time.
-                let now_ms = broker.clock.steady_ms();
-                broker.clock.sleep_until(now_ms + security.failure_delay_ms).await;
-                write(stream, response).await?;
-                let _ = timeout(LINGER, closed(stream)).await;
-                return Ok(Err(reason));
+    let exchange = async {
+        loop {
+            let reply = match handshake.take() {
+                Some(request) => state.request(broker, connection, request).await,
+                None => match read_frame(stream, security.frame_bytes_max).await? {
+                    Ok(frame) => state.receive(broker, connection, frame).await,
+                    Err(failure) => LoginReply::closing(failure),
+                },
+            };
+            connection.touch(broker.clock.steady_ms());
+            if let Some(Err(failure)) = reply.end {
+                return Ok(Err((failure, reply.response)));
             }
-            LoginState::Complete => return write(stream, response).await.map(Ok),
-            LoginState::Begun | LoginState::VersionsKnown | LoginState::Tokens(..) => {
-                write(stream, response).await?
+            write(stream, reply.response).await?;
+            if reply.end.is_some() {
+                return io::Result::Ok(Ok(()));
             }
         }
+    };
+    let (failure, response) = match timeout(LOGIN, exchange).await {
+        Ok(Ok(Ok(()))) => {
+            entrance.succeeded();
+            return true;
+        }
+        Ok(Ok(Err(failed))) => failed,
+        Ok(Err(error)) => (state.abandoned(error.to_string()), None),
+        Err(_) => (state.abandoned("login timed out".to_owned()), None),
+    };
+    entrance.failed(&failure, security.failure_delay_ms).await;
+    if response.is_some() {
+        let deadline = Instant::now() + LINGER;
+        if let Ok(Ok(())) = timeout_at(deadline, write(stream, response)).await {
+            let _ = timeout_at(deadline, closed(stream)).await;
+        }
     }
+    false
 }
 
-async fn read_frame(stream: &mut (impl AsyncRead + Unpin), bytes_max: usize) -> io::Result<Bytes> {
+async fn read_frame(
+    stream: &mut (impl AsyncRead + Unpin),
+    bytes_max: usize,
+) -> io::Result<Result<Bytes, LoginFailure>> {
     let length = stream.read_i32().await?;
     let Some(size) = usize::try_from(length).ok().filter(|size| *size <= bytes_max) else {
-        let reason = format!(
+        return Ok(Err(LoginFailure::Protocol(format!(
             "invalid frame size {length}, expected 0 to {bytes_max} before the login is complete{}",
             other_protocol(length)
-        );
-        return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+        ))));
     };
     let mut frame = vec![0; size];
     stream.read_exact(&mut frame).await?;
-    Ok(frame.into())
+    Ok(Ok(frame.into()))
 }
 
 async fn write(stream: &mut (impl AsyncWrite + Unpin), response: Option<Encoded>) -> io::Result<()> {

@@ -7,10 +7,9 @@
 pub(crate) mod admission;
 mod codec;
 mod connection;
-pub(crate) mod failures;
 pub(crate) mod http;
 pub(crate) mod listener;
-mod login;
+pub(crate) mod login;
 mod outbox;
 pub(crate) mod sockets;
 pub(crate) mod tls;

@@ -147,6 +147,12 @@ impl SecurityImage {
         self.credentials.get(&(mechanism, user.to_owned()))
     }
 
+    /// Credential of the first user that has one for a mechanism.
+    pub(crate) fn first_credential(&self, mechanism: i8) -> Option<&Arc<Credential>> {
+        let ((found, _), credential) = self.credentials.get_next(&(mechanism, String::new()))?;
+        (*found == mechanism).then_some(credential)
+    }
+
     /// Delegation tokens by id.
     pub fn tokens(&self) -> impl Iterator<Item = (&str, &Arc<Token>)> {
         self.tokens.iter().map(|(id, token)| (id.as_str(), token))

@@ -114,6 +114,11 @@ impl Refusal {
         Self::told(login.principal.name(), "Cannot change principals during re-authentication")
     }
 
+    /// Refusal of a credential that has expired.
+    pub(crate) fn expired(login: &Login) -> Self {
+        Self::untold(Some(login.principal.name()), "credential has expired")
+    }
+
     /// Sentence for the client, as Kafka writes it.
     #[must_use]
     pub fn message(&self, mechanism: Mechanism, again: bool) -> String {
@@ -132,6 +137,12 @@ pub trait Credentials {
 
     /// Credential of a user for SCRAM.
     fn scram(&self, user: &str, hash: Hash) -> Option<Credential>;
+
+    /// Salt and iterations that SCRAM shows for a user without a credential. Anybody can compute those of this default,
+    /// and so learn that the user does not exist.
+    fn decoy(&self, user: &str, hash: Hash) -> (Vec<u8>, u32) {
+        scram::decoy(hash, &[], user, None)
+    }
 
     /// Credential and owner of the delegation token with this id.
     fn token(&self, id: &str, hash: Hash) -> Option<(Credential, Login)>;

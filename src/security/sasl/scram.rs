@@ -110,6 +110,25 @@ impl Credential {
     }
 }
 
+/// Salt and iterations for an unknown user: the same each time, unpredictable without `seed`, and in the form of a real
+/// credential. The model's keys are no part of the seed, as the salt would then allow to guess its password offline.
+pub(crate) fn decoy(hash: Hash, seed: &[u8], user: &str, model: Option<&Credential>) -> (Vec<u8>, u32) {
+    const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
+    let key = hash.sign(seed, user.as_bytes());
+    let random = (0..=u8::MAX).flat_map(|block| hash.sign(&key, &[block]));
+    let Some(model) = model else { return (random.take(16).collect(), ITERATIONS_MIN) };
+    let mut salt: Vec<u8> = random.take(model.salt.len()).collect();
+    if model.salt.iter().all(|byte| DIGITS.contains(byte)) {
+        // Kafka's tools write a random number in base 36.
+        salt.iter_mut().for_each(|byte| *byte = DIGITS[usize::from(*byte) % DIGITS.len()]);
+    } else if salt.len() == 16 && model.salt[6] >> 4 == 4 && model.salt[8] >> 6 == 2 {
+        // klamm takes a UUID, which has a version and a variant.
+        salt[6] = salt[6] & 0x0f | 0x40;
+        salt[8] = salt[8] & 0x3f | 0x80;
+    }
+    (salt, model.iterations.get())
+}
+
 /// Exchange with one client, between its two messages.
 pub struct Exchange {
     hash: Hash,
@@ -193,8 +212,9 @@ impl Exchange {
         };
         let (salt, iterations) = match &known {
             Some((credential, _)) => (credential.salt.clone(), credential.iterations.get()),
-            // The same salt each time, as a real user has.
-            None => (hash.sign(b"salt of unknown users", user.as_bytes())[..16].to_vec(), ITERATIONS_MIN),
+            // Salts of delegation tokens have one form, and their ids cannot be guessed.
+            None if by_token => (hash.sign(b"unknown token", user.as_bytes())[..16].to_vec(), ITERATIONS_MIN),
+            None => credentials.decoy(&user, hash),
         };
         let nonce = format!("{client_nonce}{nonce}");
         let reply = format!("r={nonce},s={},i={iterations}", BASE64_STANDARD.encode(salt));
@@ -413,6 +433,23 @@ mod tests {
         assert_eq!(first("bob"), first("bob"));
         assert_ne!(first("bob"), first("carol"));
         assert_eq!(first("bob").len(), first("alice").len());
+    }
+
+    #[test]
+    fn decoys_have_the_form_of_real_credentials() {
+        let like = |salt: &[u8]| {
+            let iterations = NonZeroU32::new(8_192).expect("not 0");
+            let model = Credential::from_salted(Hash::Sha256, b"", salt.to_vec(), iterations);
+            let (decoy, iterations) = decoy(Hash::Sha256, b"seed", "bob", Some(&model));
+            assert_eq!((decoy.len(), iterations), (salt.len(), 8_192));
+            assert_ne!(decoy, salt);
+            decoy
+        };
+        assert!(like(b"1x9k2mfq0c7hzt4b8w3ne5ryu").iter().all(u8::is_ascii_alphanumeric));
+        let uuid = like(b"\xf0\x01\x02\x03\x04\x05\x46\x07\x88\x09\x0a\x0b\x0c\x0d\x0e\x0f");
+        assert_eq!((uuid[6] >> 4, uuid[8] >> 6), (4, 2));
+        like(&[0xff; 100]);
+        assert_ne!(decoy(Hash::Sha256, b"one", "bob", None), decoy(Hash::Sha256, b"other", "bob", None));
     }
 
     #[test]

@@ -42,6 +42,11 @@ impl Authentication {
         self.mechanism
     }
 
+    /// Refusal that follows whatever the client sends next.
+    pub(crate) fn pending_refusal(&self) -> Option<&Refusal> {
+        if let State::RefusedToken(refusal) = &self.state { Some(refusal) } else { None }
+    }
+
     /// Takes the client's next token. `nonce` is random, `now_ms` the time since 1970.
     ///
     /// # Errors

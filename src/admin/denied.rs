@@ -1,0 +1,36 @@
+//! `/denied`: requests that the authorizer refused.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::State;
+
+use super::Shared;
+use crate::security::denials::Denial;
+
+/// Refused requests since the start, the latest first, each with the command that would allow it.
+pub(super) async fn denied(State(shared): State<Arc<Shared>>) -> String {
+    let Some(access) = &shared.admin.broker.access else {
+        return "Everybody may do everything: no authorizer is set.\n".to_owned();
+    };
+    let denials = access.denials();
+    if denials.is_empty() {
+        return "No request was refused since the start.\n".to_owned();
+    }
+    let now_ms = shared.admin.clock.now_ms();
+    let mut text = String::new();
+    for (action, denial) in denials {
+        let Denial { count, last_ms, host, client_id, api, by } = &denial;
+        let ago = Duration::from_millis((now_ms - last_ms).max(0).unsigned_abs() / 1000 * 1000);
+        let cure = action.cure(by.as_deref());
+        // Text of clients cannot break lines or control the terminal.
+        let (action, client_id) = (action.to_string(), client_id.escape_debug());
+        let action = action.escape_debug();
+        let _ = writeln!(
+            text,
+            "{action}: {count} times, last {ago:?} ago, {api} from {host}, client.id {client_id}\n  {cure}"
+        );
+    }
+    text
+}

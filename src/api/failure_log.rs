@@ -1,0 +1,76 @@
+//! Rate limit for log lines that a client can cause. One that retries without a pause gets one line, not thousands.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use parking_lot::Mutex;
+
+/// Time in which the failures of an address are logged once.
+const INTERVAL_MS: i64 = 10_000;
+/// Number of addresses that are remembered for each kind.
+const ADDRESSES_MAX: usize = 1_000;
+
+/// Kind of failure. Each has its own limit, so that a scanner's garbage does not hide a wrong password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum FailureKind {
+    Credentials,
+    Handshake,
+    Unavailable,
+    /// Connection that was closed for a request after the login.
+    Request,
+    ConnectionLimit,
+}
+
+/// Time of the last line, and the number of failures since then.
+type Recent = (i64, u64);
+
+/// Recent failures by kind and address.
+#[derive(Debug, Default)]
+pub(crate) struct FailureLog(Mutex<BTreeMap<FailureKind, BTreeMap<IpAddr, Recent>>>);
+
+impl FailureLog {
+    /// Number of failures that were not logged since the last line, if this one is to be logged.
+    pub(crate) fn count(&self, kind: FailureKind, address: IpAddr, now_ms: i64) -> Option<u64> {
+        let mut kinds = self.0.lock();
+        let known = kinds.entry(kind).or_default();
+        if let Some((logged_ms, more)) = known.get_mut(&address) {
+            if now_ms < *logged_ms + INTERVAL_MS {
+                *more += 1;
+                return None;
+            }
+            *logged_ms = now_ms;
+            return Some(std::mem::take(more));
+        }
+        if known.len() >= ADDRESSES_MAX {
+            known.retain(|_, (logged_ms, _)| now_ms < *logged_ms + INTERVAL_MS);
+        }
+        // With this many addresses at once, the counter of failures tells more than the log.
+        (known.len() < ADDRESSES_MAX).then(|| known.insert(address, (now_ms, 0)).map_or(0, |(_, more)| more))
+    }
+}
+
+/// Text of a client, cut to a number of characters.
+pub(super) fn shortened(text: &str, chars_max: usize) -> Cow<'_, str> {
+    match text.char_indices().nth(chars_max) {
+        Some((end, _)) => format!("{}…", &text[..end]).into(),
+        None => text.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_gets_a_line_of_each_kind_in_ten_seconds() {
+        let log = FailureLog::default();
+        let address = |number: u32| IpAddr::from(number.to_be_bytes());
+        let count = |number, now_ms| log.count(FailureKind::Handshake, address(number), now_ms);
+        let counts = [0, 1, 9_999, 10_000, 20_000].map(|now_ms| count(1, now_ms));
+        assert_eq!(counts, [Some(0), None, None, Some(2), Some(0)]);
+        assert_eq!((2..5_000).filter_map(|number| count(number, 20_000)).count(), ADDRESSES_MAX - 1);
+        assert_eq!(log.count(FailureKind::Credentials, address(1), 20_000), Some(0));
+        assert_eq!(count(5_000, 30_000), Some(0));
+    }
+}

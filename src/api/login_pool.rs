@@ -1,0 +1,256 @@
+//! Threads for the expensive part of logins: password hashes, signatures of tokens, and Kerberos tickets.
+//!
+//! Anybody who reaches a listener can ask for this work, so it is bounded in four ways: few threads, a low priority, a
+//! bounded queue in which addresses take turns, and a pause for an address after each failure.
+
+use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
+use tokio::sync::oneshot;
+
+/// Maximum number of waiting logins.
+pub(super) const QUEUED_MAX: usize = 1_024;
+/// Pause of an address after a failure, as a multiple of the time that the failure took: a tenth of a core remains.
+const PAUSE_FACTOR: u32 = 9;
+/// Longest pause. On a busy machine, the elapsed time is much more than the CPU time.
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+/// Work that returns false if the client has proven nothing.
+type Job = Box<dyn FnOnce() -> bool + Send>;
+
+/// Pool whose threads exist only while there is work.
+pub(super) struct LoginPool {
+    shared: Arc<Shared>,
+    threads_max: usize,
+}
+
+#[derive(Default)]
+struct Shared {
+    /// Jobs, and the number of threads.
+    state: Mutex<(Queue<Job>, usize)>,
+    pushed: Condvar,
+}
+
+impl Default for LoginPool {
+    fn default() -> Self {
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        Self { shared: Arc::default(), threads_max: (cores / 4).max(1) }
+    }
+}
+
+impl LoginPool {
+    /// Runs `work` for the client at `address`. It returns its result, and whether the client has proven its identity.
+    /// `None` if the pool is overloaded.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        address: IpAddr,
+        work: impl FnOnce() -> (T, bool) + Send + 'static,
+    ) -> Option<T> {
+        let (sender, result) = oneshot::channel();
+        let job = move || {
+            if sender.is_closed() {
+                return true;
+            }
+            let (value, is_proven) = work();
+            let _ = sender.send(value);
+            is_proven
+        };
+        self.submit(address, Box::new(job));
+        result.await.ok()
+    }
+
+    fn submit(&self, address: IpAddr, job: Job) {
+        let mut state = self.shared.state.lock();
+        let (queue, threads) = &mut *state;
+        queue.push(network(address), job);
+        if *threads < self.threads_max {
+            let shared = Arc::clone(&self.shared);
+            match thread::Builder::new().name("klamm-login".to_owned()).spawn(move || shared.work()) {
+                Ok(_) => *threads += 1,
+                Err(_) if *threads == 0 => *queue = Queue::default(),
+                Err(_) => {}
+            }
+        }
+        self.shared.pushed.notify_one();
+    }
+}
+
+impl Shared {
+    fn work(&self) {
+        lower_priority();
+        let mut state = self.state.lock();
+        loop {
+            match state.0.pop(Instant::now()) {
+                Next::Job(address, job) => {
+                    drop(state);
+                    let began = Instant::now();
+                    let is_proven = job();
+                    let pause = (began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
+                    state = self.state.lock();
+                    if !is_proven {
+                        state.0.lane(address).paused_until = Some(Instant::now() + pause);
+                    }
+                }
+                Next::PausedUntil(end) => {
+                    self.pushed.wait_until(&mut state, end);
+                }
+                Next::Empty => {
+                    state.1 -= 1;
+                    return;
+                }
+            }
+        }
+    }
+}
+
+/// Lets request threads go first. Only Linux has a priority for each thread.
+fn lower_priority() {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::nice(10);
+}
+
+/// Address that counts as one client: with IPv6, a host can choose among all addresses of its /64 network.
+fn network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V4(address) => address.into(),
+        IpAddr::V6(address) => IpAddr::from((address.to_bits() >> 64 << 64).to_be_bytes()),
+    }
+}
+
+/// Waiting jobs by address, in the order in which the addresses are served.
+struct Queue<T>(VecDeque<Lane<T>>);
+
+struct Lane<T> {
+    address: IpAddr,
+    jobs: VecDeque<T>,
+    paused_until: Option<Instant>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Next<T> {
+    Job(IpAddr, T),
+    PausedUntil(Instant),
+    Empty,
+}
+
+impl<T> Default for Queue<T> {
+    fn default() -> Self {
+        Self(VecDeque::new())
+    }
+}
+
+impl<T> Queue<T> {
+    fn lane(&mut self, address: IpAddr) -> &mut Lane<T> {
+        let position = self.0.iter().position(|lane| lane.address == address).unwrap_or_else(|| {
+            self.0.push_back(Lane { address, jobs: VecDeque::new(), paused_until: None });
+            self.0.len() - 1
+        });
+        &mut self.0[position]
+    }
+
+    /// Adds a job. A full queue drops the newest job of the address that has the most.
+    fn push(&mut self, address: IpAddr, job: T) {
+        self.lane(address).jobs.push_back(job);
+        if self.0.iter().map(|lane| lane.jobs.len()).sum::<usize>() > QUEUED_MAX {
+            if let Some(longest) = self.0.iter_mut().max_by_key(|lane| lane.jobs.len()) {
+                longest.jobs.pop_back();
+            }
+            self.forget_idle();
+        }
+    }
+
+    fn forget_idle(&mut self) {
+        self.0.retain(|lane| !lane.jobs.is_empty() || lane.paused_until.is_some());
+    }
+
+    fn pop(&mut self, now: Instant) -> Next<T> {
+        for lane in &mut self.0 {
+            lane.paused_until.take_if(|end| *end <= now);
+        }
+        self.forget_idle();
+        let ready = self.0.iter().position(|lane| lane.paused_until.is_none());
+        if let Some(mut lane) = ready.and_then(|position| self.0.remove(position))
+            && let Some(job) = lane.jobs.pop_front()
+        {
+            let address = lane.address;
+            self.0.push_back(lane);
+            return Next::Job(address, job);
+        }
+        let waiting = self.0.iter().filter(|lane| !lane.jobs.is_empty());
+        waiting.filter_map(|lane| lane.paused_until).min().map_or(Next::Empty, Next::PausedUntil)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    fn address(last: u8) -> IpAddr {
+        IpAddr::from([192, 0, 2, last])
+    }
+
+    #[test]
+    fn a_flood_from_one_address_neither_delays_nor_displaces_another() {
+        let (mut queue, now) = (Queue::default(), Instant::now());
+        (0..2 * QUEUED_MAX).for_each(|job| queue.push(address(1), job));
+        queue.push(address(2), 7);
+        assert_eq!(queue.pop(now), Next::Job(address(1), 0));
+        assert_eq!(queue.pop(now), Next::Job(address(2), 7));
+        for job in 1..QUEUED_MAX - 1 {
+            assert_eq!(queue.pop(now), Next::Job(address(1), job));
+        }
+        assert_eq!(queue.pop(now), Next::Empty);
+        assert!(queue.0.is_empty());
+    }
+
+    #[test]
+    fn a_pause_holds_up_only_its_address() {
+        let (mut queue, now) = (Queue::default(), Instant::now());
+        let end = now + PAUSE_MAX;
+        queue.lane(address(1)).paused_until = Some(end);
+        assert_eq!(queue.pop(now), Next::Empty);
+        queue.push(address(1), 1);
+        queue.push(address(2), 2);
+        assert_eq!(queue.pop(now), Next::Job(address(2), 2));
+        assert_eq!(queue.pop(now), Next::PausedUntil(end));
+        assert_eq!(queue.pop(end), Next::Job(address(1), 1));
+    }
+
+    #[test]
+    fn addresses_of_one_ipv6_network_are_one_client() {
+        let of = |text: &str| network(text.parse().expect("an address"));
+        assert_eq!(of("2001:db8::1"), of("2001:db8::ffff:2"));
+        assert_ne!(of("2001:db8::1"), of("2001:db8:0:1::1"));
+        assert_eq!(of("::ffff:192.0.2.1"), address(1));
+    }
+
+    #[tokio::test]
+    async fn work_runs_on_another_thread_and_is_refused_when_the_queue_is_full() {
+        let pool = LoginPool { shared: Arc::default(), threads_max: 1 };
+        let ((began, has_begun), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
+        let mut first = Box::pin(pool.run(address(1), move || {
+            began.send(()).expect("the test waits");
+            let _ = released.recv();
+            (thread::current().name().map(str::to_owned), true)
+        }));
+        assert_eq!((&mut first).now_or_never(), None);
+        has_begun.recv().expect("the job begins");
+        let mut queued: Vec<_> =
+            (0..QUEUED_MAX).map(|job| Box::pin(pool.run(address(1), move || (job, true)))).collect();
+        assert!(queued.iter_mut().all(|job| job.now_or_never().is_none()));
+        assert_eq!(pool.run(address(1), || ((), true)).await, None);
+        drop(release);
+        assert_eq!(first.await, Some(Some("klamm-login".to_owned())));
+        for (job, result) in queued.into_iter().enumerate() {
+            assert_eq!(result.await, Some(job));
+        }
+    }
+}
