@@ -1,13 +1,32 @@
-//! Listener with TLS and a password (SASL_SSL) beside the ordinary one, configured alike for both brokers.
+//! Listeners with a password, with and without TLS, beside the ordinary one.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use crate::server::Kind;
+
+/// User who logs in.
+pub const USER: &str = "bench";
 /// Password of the user and of the key store.
-const PASSWORD: &str = "bench-secret";
+pub const PASSWORD: &str = "bench-secret";
 const LOGIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+
+/// Properties of a broker with a SASL_PLAINTEXT listener at `address`. `others` are its other listeners.
+///
+/// klamm checks the password against the user's SCRAM credential, which costs a hash. Apache Kafka cannot, and compares it
+/// with the one in its configuration.
+#[must_use]
+pub fn login_properties(kind: Kind, address: &str, others: &str) -> Vec<String> {
+    let user = if kind == Kind::Kafka { format!(" user_{USER}=\"{PASSWORD}\"") } else { String::new() };
+    vec![
+        format!("listeners={others},SASL_PLAINTEXT://{address}"),
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT".to_owned(),
+        "sasl.enabled.mechanisms=PLAIN".to_owned(),
+        format!("listener.name.sasl_plaintext.plain.sasl.jaas.config={LOGIN_MODULE}{user};"),
+    ]
+}
 
 /// Secured listener of one broker.
 #[derive(Debug)]
@@ -49,7 +68,7 @@ impl SecuredListener {
         let client = format!(
             "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nssl.truststore.type=PKCS12\n\
              ssl.truststore.location={}\nssl.truststore.password={PASSWORD}\n\
-             sasl.jaas.config={LOGIN_MODULE} username=\"bench\" password=\"{PASSWORD}\";\n",
+             sasl.jaas.config={LOGIN_MODULE} username=\"{USER}\" password=\"{PASSWORD}\";\n",
             key_store.display()
         );
         fs::write(&command_config, client)?;
@@ -74,7 +93,7 @@ impl SecuredListener {
             format!("ssl.keystore.password={PASSWORD}"),
             "sasl.enabled.mechanisms=PLAIN".to_owned(),
             format!(
-                "listener.name.sasl_ssl.plain.sasl.jaas.config={LOGIN_MODULE} user_bench=\"{PASSWORD}\";"
+                "listener.name.sasl_ssl.plain.sasl.jaas.config={LOGIN_MODULE} user_{USER}=\"{PASSWORD}\";"
             ),
         ]
     }

@@ -13,7 +13,7 @@ use rand::Rng as _;
 
 use crate::load::Broker;
 use crate::process::{self, Usage};
-use crate::secured::SecuredListener;
+use crate::secured::{SecuredListener, login_properties};
 use crate::topic;
 
 /// Time limit for a start. Apache Kafka takes minutes with 10,000 partitions on a small machine.
@@ -104,6 +104,7 @@ pub struct Server {
     properties: Vec<String>,
     port: u16,
     secured: Option<SecuredListener>,
+    has_login_listener: bool,
     child: Option<Child>,
     spawned: Instant,
 }
@@ -157,6 +158,7 @@ impl Server {
             directory,
             port: ports()?,
             secured: None,
+            has_login_listener: false,
             child: None,
             spawned: Instant::now(),
         };
@@ -208,6 +210,27 @@ impl Server {
     #[must_use]
     pub fn secured(&self) -> Option<&SecuredListener> {
         self.secured.as_ref()
+    }
+
+    /// Adds a listener with a login and without TLS in place of the secured one, before the start.
+    #[must_use]
+    pub fn with_login_listener(mut self) -> Self {
+        self.has_login_listener = true;
+        self
+    }
+
+    /// Address of that listener.
+    #[must_use]
+    pub fn login_address(&self) -> String {
+        format!("127.0.0.1:{}", self.port + 2)
+    }
+
+    /// Properties for a listener beside `others`, if there is one.
+    fn listener_properties(&self, others: &str) -> Option<Vec<String>> {
+        if self.has_login_listener {
+            return Some(login_properties(self.kind, &self.login_address(), others));
+        }
+        self.secured.as_ref().map(|secured| secured.properties(others))
     }
 
     /// Setup of the benchmark.
@@ -271,10 +294,9 @@ impl Server {
                 let admin = format!("127.0.0.1:{}", self.port + 1);
                 command.args(["--admin-listen", &admin, "--data-dir"]).arg(self.data());
                 command.args(self.properties.iter().flat_map(|property| ["--override", property.as_str()]));
-                match &self.secured {
+                match self.listener_properties(&format!("PLAINTEXT://{}", self.bootstrap())) {
                     None => command.args(["--listen", &self.bootstrap()]),
-                    Some(secured) => {
-                        let properties = secured.properties(&format!("PLAINTEXT://{}", self.bootstrap()));
+                    Some(properties) => {
                         command.args(properties.iter().flat_map(|property| ["--override", property.as_str()]))
                     }
                 };
@@ -283,12 +305,9 @@ impl Server {
             Kind::Kafka => {
                 let mut command = Command::new(self.setup.peer.join("start"));
                 command.arg(self.data()).arg(self.port.to_string()).env("KAFKA_HEAP_OPTS", KAFKA_JVM);
-                if let Some(secured) = &self.secured {
-                    let controller = self.port + 1;
-                    let others =
-                        format!("PLAINTEXT://{},CONTROLLER://127.0.0.1:{controller}", self.bootstrap());
-                    command.args(secured.properties(&others));
-                }
+                let others =
+                    format!("PLAINTEXT://{},CONTROLLER://127.0.0.1:{}", self.bootstrap(), self.port + 1);
+                command.args(self.listener_properties(&others).unwrap_or_default());
                 command
             }
         };

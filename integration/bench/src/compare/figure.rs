@@ -33,6 +33,14 @@ pub enum Figure {
     AckP99,
     /// Time from request to acknowledgement, 99.9th percentile.
     AckP999,
+    /// Time from request to acknowledgement during a flood of failing logins, 99th percentile.
+    FloodedAckP99,
+    /// That time divided by the one without the flood.
+    FloodFactor,
+    /// Rate of refused logins.
+    FailedLoginsPerS,
+    /// Time of a successful login from the address of the flood, median.
+    Login,
     /// Time from when a record is due until a consumer has it, median.
     EndToEndP50,
     /// Time from when a record is due until a consumer has it, 99th percentile.
@@ -110,6 +118,10 @@ impl Figure {
             Self::AckP50 => ("ack p50", "ms"),
             Self::AckP99 => ("ack p99", "ms"),
             Self::AckP999 => ("ack p99.9", "ms"),
+            Self::FloodedAckP99 => ("ack p99 in the flood", "ms"),
+            Self::FloodFactor => ("rise of p99", "×"),
+            Self::FailedLoginsPerS => ("failed logins", "1/s"),
+            Self::Login => ("login in the flood", "ms"),
             Self::EndToEndP50 => ("end to end p50", "ms"),
             Self::EndToEndP99 => ("end to end p99", "ms"),
             Self::EndToEndP999 => ("end to end p99.9", "ms"),

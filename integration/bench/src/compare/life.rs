@@ -107,6 +107,7 @@ pub(super) fn on_new_broker(setup: &Setup, life: Life, scale: Scale, kind: Kind)
         }
         Life::Partitions { count } => partitions(&mut server, count),
         Life::Idle { connections } => idle(&mut server, connections),
+        Life::LoginFlood { connections } => super::logins::flood(server, connections, scale),
         Life::Kill { partitions, megabytes, .. } => {
             server.start()?;
             fill(&server, partitions, scale.bytes(megabytes))?;

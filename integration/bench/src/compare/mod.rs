@@ -5,6 +5,7 @@ pub mod figure;
 pub mod floor;
 mod growth;
 mod life;
+mod logins;
 pub mod report;
 pub mod run;
 mod warm;

@@ -179,7 +179,9 @@ impl Runner {
             Life::ProduceAndStop { .. } | Life::Idle { .. } | Life::Start { megabytes: Some(_) } => {
                 self.scale.rounds.min(2)
             }
-            Life::Start { megabytes: None } | Life::Cold { .. } => self.scale.rounds,
+            Life::Start { megabytes: None } | Life::Cold { .. } | Life::LoginFlood { .. } => {
+                self.scale.rounds
+            }
         }
     }
 

@@ -64,6 +64,8 @@ pub enum Section {
     Requests,
     /// Open loop.
     Latency,
+    /// Failing logins.
+    Logins,
     /// Connections, groups, partitions and starts.
     Life,
     /// A cluster of many nodes.
@@ -72,8 +74,15 @@ pub enum Section {
 
 impl Section {
     /// All sections in order.
-    pub const ALL: [Self; 6] =
-        [Self::Produce, Self::Consume, Self::Requests, Self::Latency, Self::Life, Self::Cluster];
+    pub const ALL: [Self; 7] = [
+        Self::Produce,
+        Self::Consume,
+        Self::Requests,
+        Self::Latency,
+        Self::Logins,
+        Self::Life,
+        Self::Cluster,
+    ];
 
     /// Heading.
     #[must_use]
@@ -83,6 +92,7 @@ impl Section {
             Self::Consume => "Consume",
             Self::Requests => "Small requests",
             Self::Latency => "Latency, open loop",
+            Self::Logins => "Failing logins",
             Self::Life => "Connections, groups, partitions, starts",
             Self::Cluster => "Many nodes on this machine, klamm alone",
         }
@@ -113,6 +123,13 @@ impl Section {
                 Figure::AckP99,
                 Figure::CpuPerRecord,
                 Figure::Peak,
+            ],
+            Self::Logins => &[
+                Figure::AckP99,
+                Figure::FloodedAckP99,
+                Figure::FloodFactor,
+                Figure::FailedLoginsPerS,
+                Figure::Login,
             ],
             Self::Life => &[
                 Figure::SpawnToMetadata,
@@ -270,6 +287,11 @@ pub enum Life {
         /// Number of them.
         connections: usize,
     },
+    /// Records at a fixed rate, without and with a flood of failing logins.
+    LoginFlood {
+        /// Clients that retry a wrong password.
+        connections: usize,
+    },
     /// Many partitions: creation, restart and metadata.
     Partitions {
         /// Number of partitions, in topics of 1,000.
@@ -290,7 +312,11 @@ impl Life {
     pub fn is_long_for_kafka(self) -> bool {
         match self {
             Self::Partitions { count } | Self::Kill { partitions: count, .. } => count > 1_000,
-            Self::ProduceAndStop { .. } | Self::Cold { .. } | Self::Start { .. } | Self::Idle { .. } => false,
+            Self::ProduceAndStop { .. }
+            | Self::Cold { .. }
+            | Self::Start { .. }
+            | Self::Idle { .. }
+            | Self::LoginFlood { .. } => false,
         }
     }
 }
@@ -422,6 +448,8 @@ workloads! {
     "groups-100" Life whole "the same with 100 groups" Work::Load(Load::Groups { count: 100 }), [];
     "groups-1000" Life whole "the same with 1,000 groups" Work::Load(Load::Groups { count: 1_000 }), [];
     "idle-1000" Life quick "1,000 connections that ask for nothing" Work::Life(Life::Idle { connections: 1_000 }), [];
+    "login-flood" Logins whole "1,000 records/s while 64 clients retry a wrong PLAIN password on another listener; only klamm hashes it (SCRAM-SHA-512, 8,192 iterations)"
+        Work::Life(Life::LoginFlood { connections: 64 }), [own(Figure::FloodFactor, 2.0)];
     "produce-stop" Produce quick "1 KB, 12 partitions, acks=all: new broker, produce, SIGTERM"
         Work::Life(Life::ProduceAndStop { megabytes: 1_200 }), [own(Figure::WrittenThroughStop, 2.1)];
     "consume-cold" Consume quick "12 partitions from their start, after a restart, page cache dropped"
