@@ -1,6 +1,8 @@
 //! Secured brokers: client libraries and the built-in tools that log in over TLS, and a cluster whose nodes authenticate
 //! each other.
 
+mod logins;
+
 use std::fs;
 use std::io::Write as _;
 use std::net::TcpListener;
