@@ -29,7 +29,11 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("storage", &["clock", "config", "error", "metrics", "process", "types"]),
     ("log", &["clock", "config", "error", "metrics", "process", "protocol", "storage", "types"]),
     ("coordinator", &["clock", "config", "error", "log", "metrics", "protocol", "storage", "types"]),
-    ("quorum", &["client", "clock", "config", "error", "log", "metrics", "protocol", "storage", "types"]),
+    // Snapshots and exports hold credentials, so their files are private.
+    (
+        "quorum",
+        &["client", "clock", "config", "error", "log", "metrics", "process", "protocol", "storage", "types"],
+    ),
     // The controller appends through the quorum. The boot id tells whether writes may be lost.
     (
         "metadata",

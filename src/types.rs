@@ -28,6 +28,9 @@ pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 pub const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
 /// Topic of the cluster's metadata, which has partition 0 only.
 pub const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
+/// Name of the directory with the CA and the node secret. In a container it is inside the data directory, which is
+/// the volume.
+pub(crate) const SECRETS_DIRECTORY: &str = "klamm-tls";
 /// Topic id that Kafka reserves for the metadata log (`Uuid.METADATA_TOPIC_ID`).
 pub const CLUSTER_METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
 

@@ -4,6 +4,7 @@
 //! - [`signals`] handles requests to stop.
 //! - [`descriptors`] divides the limit of open files.
 //! - [`temporary`] makes directories that are removed with the process, however it ends.
+//! - [`private`] creates directories and files that only their owner can read.
 //! - [`notify`] reports the state to the service manager.
 //! - [`network`] finds the addresses of this machine; [`shell`] quotes words of commands for users.
 //! - [`end`] exits at once, and defines which panics do so.
@@ -13,6 +14,7 @@ pub mod end;
 pub mod network;
 pub mod notify;
 pub mod output;
+pub(crate) mod private;
 pub mod shell;
 pub mod signals;
 pub mod temporary;

@@ -7,7 +7,7 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub struct Temporary {
 }
 
 impl Temporary {
-    /// Makes a directory in `parent`, and removes in the background those that ended processes left there.
+    /// Makes a private directory in `parent`, and removes in the background those that ended processes left there.
     ///
     /// # Errors
     /// Errors of the file system.
@@ -42,7 +42,9 @@ impl Temporary {
         let _ =
             thread::Builder::new().name("klamm-sweep".to_owned()).spawn(move || remove_abandoned(&abandoned));
         for _ in 0..ATTEMPTS {
-            let path = tempfile::Builder::new().prefix(PREFIX).tempdir_in(parent)?.keep();
+            let private = fs::Permissions::from_mode(super::private::DIRECTORY_MODE);
+            let path =
+                tempfile::Builder::new().prefix(PREFIX).permissions(private).tempdir_in(parent)?.keep();
             if let Some(lock) = lock(&path, true) {
                 DIRECTORIES.lock().push(path.clone());
                 return Ok(Self { path, _lock: lock });
@@ -138,6 +140,7 @@ mod tests {
             assert!(kept.exists(), "{}", kept.display());
         }
         let path = used.path().to_owned();
+        assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o700);
         drop(used);
         assert!(!path.exists());
     }

@@ -1,6 +1,5 @@
 //! Exports the metadata log as a file that Kafka's tools read.
 
-use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
@@ -8,6 +7,7 @@ use super::disk::for_each_batch;
 use super::offline::OfflineLog;
 use crate::error::StorageError;
 use crate::log::Partition;
+use crate::process::private;
 
 /// Name of the first segment of a log in Kafka.
 const SEGMENT: &str = "00000000000000000000.log";
@@ -20,8 +20,8 @@ const SEGMENT: &str = "00000000000000000000.log";
 pub fn export(log: &Partition, directory: &Path) -> Result<PathBuf, StorageError> {
     let path = directory.join(SEGMENT);
     let failed = |error: io::Error| StorageError::Write(format!("{}: {error}", path.display()));
-    fs::create_dir_all(directory).map_err(failed)?;
-    let mut file = io::BufWriter::new(File::create(&path).map_err(failed)?);
+    private::create_directory(directory).map_err(failed)?;
+    let mut file = io::BufWriter::new(private::create_file(&path).map_err(failed)?);
     for_each_batch(log, |batch| file.write_all(batch.bytes()).map_err(failed))?;
     file.into_inner().map_err(|error| failed(error.into_error()))?.sync_all().map_err(failed)?;
     Ok(path)

@@ -13,6 +13,7 @@ use super::control::ControlRecord;
 use super::core::message::{SnapshotContents, SnapshotId};
 use crate::error::StorageError;
 use crate::log::batch::{BatchBuilder, BatchView, LENGTH_PREFIX_BYTES, batch_length};
+use crate::process::private;
 use crate::types::{Offset, TimestampMs};
 
 /// Name of the directory within the data directory, as in Kafka.
@@ -87,7 +88,7 @@ impl SnapshotFiles {
         last_timestamp_ms: TimestampMs,
         records: impl Iterator<Item = Bytes>,
     ) -> io::Result<()> {
-        fs::create_dir_all(&self.directory)?;
+        private::create_directory(&self.directory)?;
         let mut file = BufWriter::new(File::create(part)?);
         let new_batch = || BatchBuilder::new().leader_epoch(id.epoch);
         let mut header = vec![ControlRecord::SnapshotHeader { last_timestamp_ms }];
@@ -120,7 +121,7 @@ impl SnapshotFiles {
     pub fn write_bytes(&self, id: SnapshotId, position: u64, bytes: &[u8]) -> Result<(), StorageError> {
         let part = self.path(id, PART_SUFFIX);
         let write = || {
-            fs::create_dir_all(&self.directory)?;
+            private::create_directory(&self.directory)?;
             let mut file = File::options().write(true).create(true).truncate(position == 0).open(&part)?;
             file.seek(SeekFrom::Start(position))?;
             file.write_all(bytes)

@@ -16,7 +16,8 @@ use super::explain::unusable;
 use super::{StoreOptions, legacy};
 use crate::config::cluster::{InitialController, initial_controllers};
 use crate::error::StorageError;
-use crate::types::{NodeId, kafka_id, parse_kafka_id, random_kafka_id};
+use crate::process::private;
+use crate::types::{NodeId, SECRETS_DIRECTORY, kafka_id, parse_kafka_id, random_kafka_id};
 
 /// Version of the store's layout. An older klamm cannot read a newer one. Version 2 wrote blob files
 /// past the WAL, see [`legacy`]. Version 3 has internal keys, which every writer has to maintain.
@@ -145,7 +146,7 @@ pub(super) fn upgrade(directory: &Path, properties: &MetaProperties) -> io::Resu
 /// but the files are inspected before that is taken.
 pub(super) fn lock(directory: &Path) -> Result<fs::File, StorageError> {
     let store = store_path(directory);
-    let opened = fs::create_dir_all(&store).and_then(|()| fs::File::open(&store));
+    let opened = private::create_directory(&store).and_then(|()| fs::File::open(&store));
     let file = opened.map_err(|error| unusable(&store, &error))?;
     match file.try_lock() {
         Err(fs::TryLockError::WouldBlock) => Err(StorageError::Locked { directory: directory.to_owned() }),
@@ -214,7 +215,7 @@ fn is_leftover(name: &str) -> bool {
     })
 }
 
-/// Returns the first entry that belongs neither to the file system nor to an unfinished `meta.properties`.
+/// Returns the first entry that is not that of the file system, the secrets or an unfinished `meta.properties`.
 fn first_entry(directory: &Path) -> io::Result<Option<String>> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
@@ -223,7 +224,7 @@ fn first_entry(directory: &Path) -> io::Result<Option<String>> {
     };
     for entry in entries {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        if name != "lost+found" && name != FILE && !is_leftover(&name) {
+        if !["lost+found", SECRETS_DIRECTORY, FILE].contains(&name.as_str()) && !is_leftover(&name) {
             return Ok(Some(name));
         }
     }
@@ -272,7 +273,7 @@ fn unnamed(directory: &Path, text: &str) -> io::Result<NamedTempFile> {
 fn write_new(directory: &Path, properties: &MetaProperties) -> Result<String, StorageError> {
     let text = properties.render();
     let written = || -> io::Result<()> {
-        fs::create_dir_all(directory)?;
+        private::create_directory(directory)?;
         let path = directory.join(FILE);
         if read_properties(directory).is_ok_and(|read_properties| read_properties.is_none())
             && path.try_exists()?

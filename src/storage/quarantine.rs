@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::directory::store_path;
+use crate::process::private;
 
 pub(super) fn path(directory: &Path) -> PathBuf {
     directory.join("quarantine")
@@ -14,6 +15,7 @@ pub(super) fn path(directory: &Path) -> PathBuf {
 /// Creates a folder in the quarantine, durably.
 pub(super) fn create(directory: &Path, name: &str) -> io::Result<PathBuf> {
     let folder = path(directory).join(name);
+    private::create_directory(&path(directory))?;
     fs::create_dir_all(&folder)?;
     sync(&path(directory))?;
     sync(directory)?;

@@ -17,6 +17,7 @@ use super::key::Key;
 use super::rocks::Rocks;
 use super::{Durability, Memory, Store, quarantine};
 use crate::error::StorageError;
+use crate::types::SECRETS_DIRECTORY;
 
 /// Size of the batches in which entries are copied.
 const BATCH_BYTES: usize = 1 << 20;
@@ -183,7 +184,8 @@ fn files(directory: &Path) -> io::Result<Vec<(PathBuf, Vec<u8>)>> {
     let mut files = Vec::new();
     for folder in fs::read_dir(directory)? {
         let folder = folder?.path();
-        if !folder.is_dir() || folder == store_path(directory) || folder == quarantine::path(directory) {
+        let skipped = [store_path(directory), quarantine::path(directory), directory.join(SECRETS_DIRECTORY)];
+        if !folder.is_dir() || skipped.contains(&folder) {
             continue;
         }
         for file in fs::read_dir(&folder)? {
