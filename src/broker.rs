@@ -18,6 +18,7 @@ mod groups;
 mod join;
 mod lifecycle;
 mod listeners;
+mod protection;
 mod quotas;
 #[cfg(test)]
 mod replica_tests;
@@ -64,6 +65,7 @@ use crate::security::acl::AclParts;
 use crate::storage::{Memory, Store, StoreOptions};
 use crate::telemetry::Telemetry;
 use crate::types::NodeId;
+use grants::Grants;
 use listeners::{Bound, Endpoints};
 use shares::Shares;
 use transactions::Transactions;
@@ -83,7 +85,8 @@ pub struct Settings {
     pub cluster_id: Option<String>,
     /// Topics that are created at the start unless they exist.
     pub topics: Vec<NewTopic>,
-    /// Users with their passwords, who get SCRAM credentials at the start.
+    /// Users with their passwords, who get SCRAM credentials at the start. Credentials and ACLs that an earlier
+    /// start of this node created are removed if they are no longer listed.
     pub users: Vec<(String, String)>,
     /// ACLs that are created at the start unless they exist.
     pub acls: Vec<AclParts>,
@@ -242,13 +245,13 @@ impl Broker {
             () = &mut stopped => return Err(StartError::Stopped),
             prepared = Prepared::new(settings, &clock) => prepared?,
         };
-        let (mut broker, topics) = Self::open(prepared, extension, clock).await?;
+        let (mut broker, topics, grants) = Self::open(prepared, extension, clock).await?;
         let broken = broker.broken();
         let joined = tokio::select! {
             biased;
             () = &mut stopped => Err(StartError::Stopped),
             error = broken => Err(error.into()),
-            joined = broker.join(topics) => joined,
+            joined = broker.join(topics, grants) => joined,
         };
         if let Err(error) = joined {
             broker.shutdown().await;
@@ -260,12 +263,12 @@ impl Broker {
     }
 
     /// Opens the store and accepts connections, as other nodes may have to reach this one before it can join them.
-    /// Also returns the topics that still have to be created.
+    /// Also returns the topics and grants that still have to be stored.
     async fn open(
         prepared: Prepared,
         extension: Extension,
         clock: Clock,
-    ) -> Result<(Self, Vec<NewTopic>), StartError> {
+    ) -> Result<(Self, Vec<NewTopic>, Option<Grants>), StartError> {
         let Prepared { settings, is_new, listeners, admin } = prepared;
         let config = Arc::new(settings.config);
         let (data, temporary) = match settings.data {
@@ -294,16 +297,10 @@ impl Broker {
             return Err(error);
         }
         // Clients may log in as soon as they can connect.
-        let has_seeds = !settings.users.is_empty() || !settings.acls.is_empty();
-        let seeded = match leads_alone {
-            true => grants::seed(&handles, settings.users, settings.acls).await,
-            false if has_seeds => {
-                let cure = "use kafka-configs and kafka-acls in a cluster";
-                Err(ConfigError(format!("--user and --allow are for a single node: {cure}")).into())
-            }
-            false => Ok(()),
-        };
-        if let Err(error) = seeded {
+        let mut grants = Some(Grants { users: settings.users, acls: settings.acls });
+        if let Some(grants) = grants.take_if(|_| leads_alone)
+            && let Err(error) = Box::pin(grants::store(&handles, grants)).await
+        {
             handles.metadata.shutdown().await;
             return Err(error);
         }
@@ -338,13 +335,17 @@ impl Broker {
             lifecycle: None,
             progress,
         };
-        Ok((broker, topics))
+        Ok((broker, topics, grants))
     }
 
     /// Waits until this node has loaded the metadata and is registered, then creates the missing topics.
-    async fn join(&mut self, topics: Vec<NewTopic>) -> Result<(), StartError> {
+    async fn join(&mut self, topics: Vec<NewTopic>, grants: Option<Grants>) -> Result<(), StartError> {
         let handles = &self.handles;
         handles.metadata.loaded().await?;
+        // Before the registration, after which clients are served.
+        if let Some(grants) = grants {
+            Box::pin(grants::store(handles, grants)).await?;
+        }
         let roles = handles.metadata.broker_config().roles();
         if roles.controller {
             run_controller_registration(handles, &self.own_controller, &self.tasks);

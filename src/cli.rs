@@ -19,19 +19,28 @@ mod clients;
 mod cluster;
 mod environment;
 mod format;
+mod invocation;
 mod lab;
+mod logins;
+mod protocols;
+mod secrets;
 mod security;
 mod topics;
+mod users;
 mod warnings;
 
 pub use clients::ClientSettings;
 pub use cluster::ClusterError;
 pub use environment::Environment;
 pub use format::Formatting;
+pub use invocation::Invocation;
+#[cfg(test)]
+pub(crate) use invocation::command;
 pub use lab::LabOptions;
-pub use security::{User, denied};
+pub use security::denied;
 pub use topics::SeedTopic;
 pub(crate) use topics::parse as topic;
+pub use users::User;
 
 const LONG_ABOUT: &str = "\
 A Kafka-compatible broker in one binary.
@@ -53,6 +62,8 @@ Examples:
   klamm --join kafka1:9092 --listen 0.0.0.0:9092
                                              another node for the cluster of kafka1
   klamm cluster --nodes 3                    a cluster on this machine, for development
+  klamm cluster --tls --users-file users --allow 'admin: all'
+                                             the same with TLS, users and ACLs
   klamm export-metadata --data-dir DIR --to OUT
                                              the metadata log for Kafka's tools
   klamm doctor kafka1:9092                   why clients do not reach a cluster, and what to
@@ -120,11 +131,12 @@ pub struct Options {
     /// orders:3:retention.ms=60000; repeatable (variable: KLAMM_TOPICS, separated by commas)
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:KEY=VALUE…]]", global = true)]
     pub topics: Vec<String>,
-    /// Encrypt all listeners with TLS, by certificates for development. The authority that clients have to trust is
-    /// klamm-tls/ca.pem beside klamm's default data directory
+    /// Encrypt all listeners with TLS (variable: KLAMM_TLS). Those without a keystore get a certificate for
+    /// development, whose CA is ca.pem in --secrets-dir
     #[arg(long)]
     pub tls: bool,
-    /// User who can log in, with PLAIN or SCRAM; repeatable (variable: KLAMM_USERS, separated by commas)
+    /// User who can authenticate with PLAIN or SCRAM, which all listeners then require; repeatable (variable:
+    /// KLAMM_USERS, separated by commas). The process list shows the password: prefer --users-file
     #[arg(long = "user", value_name = "NAME:PASSWORD")]
     pub users: Vec<String>,
     /// Rights of a user; repeatable (variable: KLAMM_ALLOW, separated by semicolons). With one, everything else is
@@ -301,33 +313,36 @@ impl Options {
             values.insert("listeners".to_owned(), listener::listen_value(&self.listen)?);
         }
         self.join(&mut values)?;
-        self.secure(&mut values, environment.data_home().as_deref())?;
+        if given(&self.advertise) {
+            let open = BrokerConfig::from_static(values.clone())?.listeners;
+            let advertised = listener::advertise_value(&self.advertise, &open)?;
+            values.insert("advertised.listeners".to_owned(), advertised);
+        }
+        let protocols = self.protect_listeners(&mut values, environment)?;
         warnings::refuse(&values)?;
         warnings.extend(warnings::collect(&values));
         let data_dir = self.data_dir(&values, environment, &mut warnings)?;
         if !self.ephemeral {
             values.insert("log.dirs".to_owned(), data_dir.display().to_string());
         }
-        if given(&self.advertise) {
-            let open = BrokerConfig::from_static(values.clone())?.listeners;
-            let advertised = listener::advertise_value(&self.advertise, &open)?;
-            values.insert("advertised.listeners".to_owned(), advertised);
-        }
+        let secured = self.secure(&mut values, &protocols, environment, &data_dir)?;
+        warnings.extend(secured.warnings);
         let broker = BrokerConfig::from_static(values)?.pinned(overrides.keys());
         warnings.extend(broker.cluster_warnings());
         let admin_listen = self.admin_listen.as_deref().filter(|address| !address.is_empty());
         let admin_listen = admin_listen.map(listener::parse_host_port).transpose();
         let admin_listen = admin_listen.map_err(|error| ConfigError(format!("--admin-listen: {error}")))?;
         let listeners = listener::listeners(&broker)?;
+        security::check_inter_broker(&broker, &listeners)?;
         Ok(Settings {
             controllers: broker.controllers(&listeners),
             seed: self.seed_file(environment, &listeners)?,
             listeners,
             topics: self.seed_topics(environment, &broker)?,
-            users: self.users()?,
-            acls: self.grants()?,
+            users: secured.users,
+            acls: secured.acls,
             lab: self.lab,
-            clients: self.client_settings(&broker)?,
+            clients: secured.clients,
             broker,
             data_dir,
             ephemeral: self.ephemeral,

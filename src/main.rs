@@ -5,9 +5,8 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use clap::Parser as _;
 use klamm::broker::{AdminListen, Broker, DataDirectory, Extension, Settings, StartError};
-use klamm::cli::{self, ClientSettings, Command, Environment, FormatOptions, Formatting, LogFormat, Options};
+use klamm::cli::{self, ClientSettings, Command, FormatOptions, Formatting, Invocation, LogFormat};
 use klamm::clock::{Clock, StoryClock};
 use klamm::faults::Faults;
 use klamm::lab::Lab;
@@ -35,7 +34,8 @@ fn main() {
     if let Some(code) = klamm::tools::run(&arguments) {
         end(code);
     }
-    let code = match run_command(Options::parse_from(arguments)) {
+    let invocation = Invocation::parse(&arguments, std::env::vars_os()).unwrap_or_else(|error| error.exit());
+    let code = match run_command(invocation) {
         Ok(()) => 0,
         Err(error) => {
             output::stderr().say(&format!("klamm: {error}"));
@@ -45,12 +45,15 @@ fn main() {
     end(code)
 }
 
-fn run_command(options: Options) -> Result<(), Box<dyn Error>> {
-    let environment: Environment = std::env::vars_os().collect();
+fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
+    let Invocation { options, environment, warnings, .. } = invocation;
     let options = options.with_environment(&environment)?;
     let settings = options.settings(&environment)?;
     let levels = start_logging(settings.log_format, environment.text("RUST_LOG")?);
     exit_on_panic();
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
     match &options.command {
         Some(Command::ExportMetadata { to }) => export_metadata(&settings, to),
         Some(Command::Format(how)) => format(&settings, how),
@@ -65,7 +68,7 @@ fn run_command(options: Options) -> Result<(), Box<dyn Error>> {
         }
         Some(Command::Cluster(cluster)) => {
             let stopping = signals::stop_requests()?;
-            block_on(options.run_cluster(cluster, &stopping))
+            block_on(options.run_cluster_in(&environment, cluster, &stopping))
         }
         None => {
             for warning in &settings.warnings {
@@ -162,7 +165,10 @@ fn start_logging(format: LogFormat, rust_log: Option<&str>) -> LogLevels {
     // `reload` fails only after the subscriber is dropped, when nothing is logged any more.
     match format {
         LogFormat::Text => {
-            let lines = lines.with_env_filter(levels.filter()).with_filter_reloading();
+            let lines = lines
+                .fmt_fields(klamm::logging::EscapedFields)
+                .with_env_filter(levels.filter())
+                .with_filter_reloading();
             let handle = lines.reload_handle();
             lines.init();
             levels.with_subscriber(move |filter| drop(handle.reload(filter)))
@@ -215,6 +221,7 @@ struct Extras {
 /// Serves until the process is asked to stop.
 async fn run(settings: Settings, extras: Extras) -> Result<(), Box<dyn Error>> {
     let Extras { clients, seed, has_lab } = extras;
+    let listeners = settings.listeners.clone();
     let stopping = signals::stop_requests()?;
     descriptors::raise_limit();
     let (mut extension, clock) = (Extension::default(), Clock::system());
@@ -254,7 +261,8 @@ async fn run(settings: Settings, extras: Extras) -> Result<(), Box<dyn Error>> {
             }
             output::stdout().say(&broker.ready_line());
             if let Some(clients) = clients {
-                output::stdout().say(&clients.text(&broker.kafka_addr().to_string()));
+                output::stdout()
+                    .say(&clients.text(&ClientSettings::address(&listeners, broker.kafka_addr())));
             }
             notify::notify(notify::READY);
             tokio::select! {

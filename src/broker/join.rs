@@ -7,11 +7,12 @@ use std::sync::Arc;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::Node;
 use kafka_protocol::messages::{
-    DescribeClusterRequest, DescribeQuorumRequest, InitProducerIdRequest, TopicName,
+    DescribeAclsRequest, DescribeClusterRequest, DescribeQuorumRequest, InitProducerIdRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 
 use super::{Settings, StartError};
+use crate::client::security::PeerSecurity;
 use crate::client::{Address, ClientError, Peer, PeerOptions};
 use crate::clock::Clock;
 use crate::config::BrokerConfig;
@@ -19,6 +20,9 @@ use crate::config::cluster::Controllers;
 use crate::config::key::ConfigError;
 use crate::error::ErrorCode;
 use crate::process::network::local_addresses;
+use crate::protocol::messages::ApiVersionsRequest;
+use crate::security::acl::{CLUSTER, PatternType, ResourceType};
+use crate::security::principal::NODE_USER;
 use crate::storage::MetaProperties;
 use crate::types::CLUSTER_METADATA_TOPIC;
 
@@ -28,6 +32,8 @@ const RESPONSE_TIMEOUT_MS: i64 = 3_000;
 const CONCURRENT_JOINS: i64 = 8;
 /// Time between two rounds of requests to all servers.
 const ROUND_MS: i64 = 250;
+/// Time after which a node gives up if every server refuses it. A starting server may refuse for a moment.
+const REFUSED_MS: i64 = 2_000;
 /// `DescribeClusterRequest.EndpointType`: the request may go to a broker or to a controller, and each accepts only
 /// its own type.
 const ENDPOINT_TYPES: [i8; 2] = [1, 2];
@@ -39,6 +45,38 @@ struct Cluster {
     node_ids: BTreeSet<i32>,
     /// Number that the asked node gives to no other node; `None` if it has none to give.
     ticket: Option<i64>,
+}
+
+/// Reason why a server did not describe its cluster.
+struct Problem {
+    text: String,
+    /// True if the security settings of the two nodes do not match, so that waiting does not help.
+    is_refusal: bool,
+}
+
+impl From<String> for Problem {
+    fn from(text: String) -> Self {
+        Self { text, is_refusal: false }
+    }
+}
+
+impl From<ClientError> for Problem {
+    /// A listener with SASL closes the connection of a client that skips the login.
+    fn from(error: ClientError) -> Self {
+        let is_refusal = matches!(
+            error,
+            ClientError::Unreachable { is_denied: true, .. } | ClientError::Disconnected { .. }
+        );
+        Self { text: error.to_string(), is_refusal }
+    }
+}
+
+/// Questions to a server besides the description of its cluster.
+#[derive(Clone, Copy)]
+struct Questions {
+    ticket: bool,
+    /// True if this node enforces ACLs; `None` if the cluster may differ in that.
+    enforces_acls: Option<bool>,
 }
 
 impl Cluster {
@@ -75,7 +113,11 @@ pub(super) async fn resolve(
     if owner.is_some() {
         return Ok(settings);
     }
-    let found = find(servers, is_chosen, &settings.config, clock).await?;
+    let config = &settings.config;
+    let has_options = !settings.acls.is_empty()
+        || config.layers.get("super.users").is_some_and(|users| users.contains(NODE_USER));
+    let enforces_acls = has_options.then_some(config.security()?.has_authorizer());
+    let found = find(servers, Questions { ticket: is_chosen, enforces_acls }, config, clock).await?;
     let config = if is_chosen {
         let free = found.free_id().unwrap_or(settings.config.node_id);
         Arc::unwrap_or_clone(with_node_id(&settings.config, free)?)
@@ -98,30 +140,39 @@ fn with_node_id(config: &BrokerConfig, id: i32) -> Result<Arc<BrokerConfig>, Sta
 /// Asks the servers in turn until one answers.
 async fn find(
     servers: &[(String, u16)],
-    with_ticket: bool,
+    questions: Questions,
     config: &BrokerConfig,
     clock: &Clock,
 ) -> Result<Cluster, StartError> {
     let deadline_ms = clock.steady_ms() + i64::from(config.initial_broker_registration_timeout_ms);
-    let mut said = false;
-    let security = super::certificates::Peers::new(config)?.brokers;
+    let peers = super::certificates::Peers::new(config)?;
+    // `controller.quorum.bootstrap.servers` names controller listeners, and `--join` may name a broker listener.
+    let mut securities = vec![peers.controllers, peers.brokers];
+    securities.dedup_by(|one, other| Arc::ptr_eq(one, other));
+    // A SCRAM user may be created while this node waits.
+    let may_give_up = !config.security()?.sasl_mechanism_inter_broker_protocol.starts_with("SCRAM");
+    let (mut said, mut accepted_ms) = (false, clock.steady_ms());
     loop {
-        let mut problem = "no server configured".to_owned();
+        let mut problems: Vec<Problem> = Vec::new();
         for (host, port) in servers {
             let address = Address { host: host.as_str().into(), port: *port };
-            let options = PeerOptions {
-                connect_timeout_ms: RESPONSE_TIMEOUT_MS,
-                ..PeerOptions::new("join", clock.clone()).with_security(&security)
-            };
-            let peer = Peer::new(address.clone(), options);
-            match ask(&peer).await {
-                Ok(found) if !with_ticket => return Ok(found),
-                Ok(found) => match ticket(&peer).await {
-                    Ok(ticket) => return Ok(Cluster { ticket, ..found }),
-                    Err(error) => problem = error,
-                },
-                Err(error) => problem = error,
+            for security in &securities {
+                match Box::pin(ask_server(&address, security, questions, clock)).await {
+                    Ok(found) => return Ok(found),
+                    Err(problem) => problems.push(problem),
+                }
             }
+        }
+        let mut texts: Vec<&str> = problems.iter().map(|problem| problem.text.as_str()).collect();
+        texts.dedup();
+        let problem = if texts.is_empty() { "no server configured".to_owned() } else { texts.join("; ") };
+        if !may_give_up || !problems.iter().all(|problem| problem.is_refusal) {
+            accepted_ms = clock.steady_ms();
+        } else if clock.steady_ms() >= accepted_ms + REFUSED_MS {
+            return Err(StartError::Join(format!(
+                "{problem}. All nodes need the same security settings. With --tls, --user or --allow, give this \
+                 node the options of the first node, and a copy of its secrets directory (--secrets-dir)"
+            )));
         }
         if clock.steady_ms() >= deadline_ms {
             return Err(StartError::Join(problem));
@@ -134,12 +185,57 @@ async fn find(
     }
 }
 
-async fn ask(peer: &Peer) -> Result<Cluster, String> {
-    let shown = |error: ClientError| error.to_string();
+async fn ask_server(
+    address: &Address,
+    security: &Arc<PeerSecurity>,
+    questions: Questions,
+    clock: &Clock,
+) -> Result<Cluster, Problem> {
+    let options =
+        || PeerOptions { connect_timeout_ms: RESPONSE_TIMEOUT_MS, ..PeerOptions::new("join", clock.clone()) };
+    let peer = Peer::new(address.clone(), options().with_security(security));
+    let found = match ask(&peer).await {
+        // A plaintext listener closes a TLS connection without a word, as a server does that is not up yet.
+        Err(problem) if !problem.is_refusal && security.tls.is_some() => {
+            let plaintext = Peer::new(address.clone(), options());
+            let answer = plaintext.call(ApiVersionsRequest::default(), 0..=0, RESPONSE_TIMEOUT_MS).await;
+            let refusal = |_| Problem { text: format!("{address} does not use TLS"), is_refusal: true };
+            return Err(answer.map_or(problem, refusal));
+        }
+        found => found?,
+    };
+    if let Some(own) = questions.enforces_acls
+        && own != enforces_acls(&peer).await?
+    {
+        let difference = if own {
+            "enforces no ACLs, but this node would"
+        } else {
+            "enforces ACLs, but this node would not"
+        };
+        return Err(Problem { text: format!("{address} {difference}"), is_refusal: true });
+    }
+    let ticket = if questions.ticket { ticket(&peer).await? } else { None };
+    Ok(Cluster { ticket, ..found })
+}
+
+/// True if the server has an authorizer.
+async fn enforces_acls(peer: &Peer) -> Result<bool, ClientError> {
+    const ANY: i8 = 1;
+    let request = DescribeAclsRequest::default()
+        .with_resource_type_filter(ResourceType::Cluster.code())
+        .with_resource_name_filter(Some(StrBytes::from_static_str(CLUSTER)))
+        .with_pattern_type_filter(PatternType::Literal.code())
+        .with_operation(ANY)
+        .with_permission_type(ANY);
+    let answer = peer.call(request, 1..=3, RESPONSE_TIMEOUT_MS).await?;
+    Ok(answer.response.error_code != ErrorCode::SecurityDisabled.code())
+}
+
+async fn ask(peer: &Peer) -> Result<Cluster, Problem> {
     let mut cluster = Err(format!("{} did not describe its cluster", peer.address()));
     for endpoint_type in ENDPOINT_TYPES {
         let request = DescribeClusterRequest::default().with_endpoint_type(endpoint_type);
-        let answer = peer.call(request, 1..=2, RESPONSE_TIMEOUT_MS).await.map_err(shown)?.response;
+        let answer = peer.call(request, 1..=2, RESPONSE_TIMEOUT_MS).await?.response;
         if answer.error_code == 0 {
             let ids = answer.brokers.iter().map(|broker| broker.broker_id.0).collect::<BTreeSet<_>>();
             cluster = Ok((answer.cluster_id.to_string(), ids));
@@ -152,7 +248,14 @@ async fn ask(peer: &Peer) -> Result<Cluster, String> {
         .with_topic_name(TopicName(StrBytes::from_static_str(CLUSTER_METADATA_TOPIC)))
         .with_partitions(vec![partition]);
     let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-    let answer = peer.call(request, 2..=2, RESPONSE_TIMEOUT_MS).await.map_err(shown)?.response;
+    let answer = peer.call(request, 2..=2, RESPONSE_TIMEOUT_MS).await?.response;
+    if answer.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
+        let text = format!(
+            "{} does not authorize this node: its principal has to be in super.users",
+            peer.address()
+        );
+        return Err(Problem { text, is_refusal: true });
+    }
     let described = answer.topics.first().and_then(|topic| topic.partitions.first());
     let described =
         described.filter(|one| one.error_code == 0 && answer.error_code == 0 && one.leader_id.0 >= 0);
@@ -162,7 +265,7 @@ async fn ask(peer: &Peer) -> Result<Cluster, String> {
     let endpoint = |node: &Node| node.listeners.first().map(|one| (one.host.to_string(), one.port));
     let controllers: Vec<_> = answer.nodes.iter().filter_map(endpoint).collect();
     if controllers.is_empty() {
-        return Err(format!("{} reported no controllers", peer.address()));
+        return Err(format!("{} reported no controllers", peer.address()).into());
     }
     Ok(Cluster { id, controllers, node_ids, ticket: None })
 }

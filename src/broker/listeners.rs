@@ -9,14 +9,12 @@ use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
 use super::security::Secured;
-use super::{AdminListen, StartError, certificates, join, quotas, token_keys};
+use super::{AdminListen, StartError, certificates, join, protection, quotas, token_keys};
 use crate::admin::HttpUsers;
 use crate::api::{BrokerHandles, ContainerNetwork, Listener};
 use crate::config::BrokerConfig;
 use crate::config::cluster::Controllers;
-use crate::config::listener::{
-    Listener as ListenerConfig, ListenerKind, SecurityProtocol, host_port, inter_broker,
-};
+use crate::config::listener::{Listener as ListenerConfig, ListenerKind, host_port, inter_broker};
 use crate::metadata::image::Endpoint;
 use crate::net::admission::{ConnectionQuota, RequestMemory};
 use crate::net::listener::{self, NetOptions};
@@ -212,6 +210,8 @@ pub(super) fn serve(
     let controller = NetOptions { quota, ..options.clone() };
     let mut addresses = Vec::with_capacity(bound.len());
     let mut found_broker = false;
+    let sockets: Vec<_> = bound.iter().map(|one| (&one.config, one.sockets.local())).collect();
+    protection::log(&handles.metadata.broker_config(), &sockets);
     let certificates = bound.iter().filter_map(|one| Some((one.config.clone(), one.tls.clone()?)));
     certificates::run_reload(certificates.collect(), handles, tasks);
     for Bound { sockets, listener, tls, config: own } in bound {
@@ -219,10 +219,6 @@ pub(super) fn serve(
             token_keys::run_keys(&own, &listener.security, handles, tasks);
         }
         let local = sockets.local();
-        let is_open = own.protocol == SecurityProtocol::Plaintext && handles.access.is_none();
-        if is_open && !local.ip().to_canonical().is_loopback() {
-            tracing::info!(listener = %own.name, address = %local, "listener is open to everybody who reaches it");
-        }
         if listener.kind.serves_broker() && !found_broker {
             found_broker = true;
             addresses.insert(0, local);

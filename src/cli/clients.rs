@@ -1,9 +1,10 @@
 //! Settings for clients of a secured broker, as each client library names them.
 
 use std::fmt::Write as _;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::config::listener::SecurityProtocol;
+use crate::config::listener::{Listener, SecurityProtocol, host_port};
 
 /// Security that clients have to be set up for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +21,18 @@ fn literal(text: &str) -> String {
 }
 
 impl ClientSettings {
+    /// Address for clients of the first broker listener, which is bound to `local`. The certificate of `--tls` has
+    /// its host.
+    pub fn address(listeners: &[Listener], local: SocketAddr) -> String {
+        let first = listeners.iter().find(|listener| listener.kind.serves_broker());
+        match first.and_then(|listener| listener.advertised.as_ref()) {
+            Some((host, 0)) => host_port(host, local.port()),
+            Some((host, port)) => host_port(host, *port),
+            None if local.ip().is_unspecified() => host_port("localhost", local.port()),
+            None => local.to_string(),
+        }
+    }
+
     /// Settings for clients of this address. The word PASSWORD stands for the password.
     pub fn text(&self, server: &str) -> String {
         let authority = self.authority.as_ref().map(|path| path.display().to_string());
@@ -52,11 +65,14 @@ impl ClientSettings {
                 write!(node, ", sasl: {{ mechanism: \"plain\", username: {user}, password: \"PASSWORD\" }}");
             let _ = write!(go, ", kgo.SASL(plain.Auth{{User: {user}, Pass: \"PASSWORD\"}}.AsMechanism())");
         }
-        let kcat: Vec<String> =
-            librdkafka[1..].iter().map(|(key, value)| format!(" -X '{key}={value}'")).collect();
+        let kcat: Vec<String> = librdkafka[1..]
+            .iter()
+            .map(|(key, value)| format!(" -X '{key}={}'", value.replace('\'', r"'\''")))
+            .collect();
         let python: Vec<String> =
             librdkafka.iter().map(|(key, value)| format!("{}: {}", literal(key), literal(value))).collect();
-        let java: Vec<String> = java.iter().map(|(key, value)| format!("  {key}={value}")).collect();
+        let java: Vec<String> =
+            java.iter().map(|(key, value)| format!("  {key}={}", value.replace('\\', r"\\"))).collect();
         let server_text = literal(server);
         format!(
             "Clients connect with these settings:\n\

@@ -4,9 +4,11 @@
 //! A node that exits is not restarted, so that a user can try out a failure. The log shows the command that starts
 //! it again.
 
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -19,14 +21,15 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::topics::{self, SeedTopic};
-use super::{ClusterOptions, LogFormat, Options};
+use super::{ClusterOptions, Environment, Invocation, LogFormat, Options, Settings, secrets, users};
+use crate::client::security::PeerSecurity;
 use crate::client::{Address, Peer, PeerOptions};
 use crate::clock::Clock;
 use crate::config::key::ConfigError;
-use crate::config::listener::{host_port, parse_host_port};
+use crate::config::listener::{SecurityProtocol, host_port, parse_host_port};
 use crate::error::ErrorCode;
 use crate::process::temporary::Temporary;
-use crate::process::{output, shell};
+use crate::process::{output, private, shell};
 
 /// Time that a node gets to stop before it is killed: longer than the drain of its requests.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -35,6 +38,11 @@ const HOST: &str = "127.0.0.1";
 const HOST_NAME: &str = "localhost";
 /// Timeout for creating topics, in milliseconds.
 const CREATE_TOPICS_TIMEOUT_MS: i32 = 30_000;
+
+/// Variable that the nodes must not inherit: they get all users in a file.
+const USERS_VARIABLE: &str = "KLAMM_USERS";
+/// Beginning of the line with which a node reports that it serves.
+const READY: &str = "klamm ready";
 
 /// Reason why a cluster on this machine ended.
 #[derive(Debug, thiserror::Error)]
@@ -76,6 +84,17 @@ impl NodeCommand {
         let arguments: Vec<String> = self.arguments.iter().map(|argument| shell::word(argument)).collect();
         format!("klamm {}", arguments.join(" "))
     }
+
+    /// Returns the settings that the node will have.
+    fn settings(&self, environment: &Environment) -> Result<Settings, ConfigError> {
+        let arguments = ["klamm"].into_iter().chain(self.arguments.iter().map(String::as_str));
+        let arguments: Vec<OsString> = arguments.map(OsString::from).collect();
+        let variables = environment.texts().into_iter().filter(|(name, _)| name != USERS_VARIABLE);
+        let Invocation { options, environment, .. } =
+            Invocation::parse(&arguments, variables.map(|(name, value)| (name.into(), value.into())))
+                .map_err(|error| ConfigError(error.to_string()))?;
+        options.with_environment(&environment)?.settings(&environment)
+    }
 }
 
 /// Creates the command lines of the nodes. With three or more nodes, all topics have three replicas, and a write
@@ -85,6 +104,7 @@ fn node_commands(
     cluster: &ClusterOptions,
     directory: &Path,
     ports: &[u16],
+    security: &[String],
 ) -> Vec<NodeCommand> {
     let replicas = cluster.nodes.min(3);
     let in_sync = if replicas < 3 { 1 } else { 2 };
@@ -120,6 +140,7 @@ fn node_commands(
         if id > 1 {
             add("--join", host_port(HOST, first));
         }
+        arguments.extend_from_slice(security);
         NodeCommand { id, address, arguments }
     };
     (1..).zip(ports).map(plan).collect()
@@ -152,6 +173,19 @@ impl Options {
         cluster: &ClusterOptions,
         stopping: &CancellationToken,
     ) -> Result<(), ClusterError> {
+        self.run_cluster_in(&std::env::vars_os().collect(), cluster, stopping).await
+    }
+
+    /// Runs the cluster with the variables of an [`Invocation`].
+    ///
+    /// # Errors
+    /// As [`Self::run_cluster`].
+    pub async fn run_cluster_in(
+        &self,
+        environment: &Environment,
+        cluster: &ClusterOptions,
+        stopping: &CancellationToken,
+    ) -> Result<(), ClusterError> {
         let began = Instant::now();
         if cluster.port == 0 && !self.ephemeral {
             return Err(ClusterError::NoPort);
@@ -159,20 +193,31 @@ impl Options {
         let temporary = self.ephemeral.then(|| Temporary::create(&std::env::temp_dir())).transpose()?;
         let directory = match &temporary {
             Some(temporary) => temporary.path().to_owned(),
-            None => self.cluster_directory(cluster)?,
+            None => self.cluster_directory(environment, cluster)?,
         };
         let topics: Vec<SeedTopic> =
             self.topics.iter().map(|topic| topics::parse(topic)).collect::<Result<_, _>>()?;
-        let node_commands = node_commands(self, cluster, &directory, &ports(cluster)?);
+        let (security, _users_file) = self.security_arguments(environment)?;
+        let node_commands = node_commands(self, cluster, &directory, &ports(cluster)?, &security);
+        // Invalid settings are reported once, before any node runs.
+        let settings = node_commands.iter().map(|plan| plan.settings(environment));
+        let settings: Vec<Settings> = settings.collect::<Result<_, _>>()?;
+        let Some((plan, first)) = node_commands.first().zip(settings.first()) else {
+            return Err(ClusterError::AllExited);
+        };
+        private::create_directory(&directory)?;
         let mut nodes = Nodes::start(&node_commands)?;
         let serving = async {
             nodes.serve(&node_commands).await?;
-            create_topics(&node_commands, &topics).await?;
+            create_topics(plan, first, &topics).await?;
             let bootstrap: Vec<&str> = node_commands.iter().map(|plan| plan.address.as_str()).collect();
             let (bootstrap, data, milliseconds) =
                 (bootstrap.join(","), directory.display(), began.elapsed().as_millis());
             output::stdout()
                 .say(&format!("klamm cluster ready: kafka={bootstrap} data={data} in {milliseconds} ms"));
+            if let Some(clients) = &first.clients {
+                output::stdout().say(&clients.text(&bootstrap));
+            }
             nodes.watch(&node_commands).await
         };
         let outcome = stopping.run_until_cancelled(serving).await;
@@ -180,27 +225,61 @@ impl Options {
         outcome.unwrap_or(Ok(()))
     }
 
-    fn cluster_directory(&self, cluster: &ClusterOptions) -> Result<PathBuf, ClusterError> {
-        if let Some(directory) = &self.data_dir {
-            return Ok(directory.clone());
+    fn cluster_directory(
+        &self,
+        environment: &Environment,
+        cluster: &ClusterOptions,
+    ) -> Result<PathBuf, ClusterError> {
+        let default = || environment.data_home().map(|share| share.join("klamm-cluster"));
+        self.data_dir.clone().or_else(default).ok_or(ClusterError::NoDirectory { nodes: cluster.nodes })
+    }
+
+    /// Arguments that pass `--tls`, the users and `--allow` on to a node. Passwords must not appear in a command line,
+    /// so they are in a file of the returned directory.
+    fn security_arguments(
+        &self,
+        environment: &Environment,
+    ) -> Result<(Vec<String>, Option<Temporary>), ClusterError> {
+        let mut arguments: Vec<String> = self.allow.iter().map(|rule| format!("--allow={rule}")).collect();
+        let users = self.users(environment)?;
+        if self.tls {
+            arguments.push("--tls".to_owned());
         }
-        let absolute =
-            |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-        let share = absolute("XDG_DATA_HOME")
-            .or_else(|| absolute("HOME").map(|home| home.join(".local").join("share")));
-        share
-            .map(|share| share.join("klamm-cluster"))
-            .ok_or(ClusterError::NoDirectory { nodes: cluster.nodes })
+        if self.tls || !users.is_empty() {
+            arguments
+                .extend(["--secrets-dir".to_owned(), secrets::directory(environment)?.display().to_string()]);
+        }
+        if users.is_empty() {
+            return Ok((arguments, None));
+        }
+        let temporary = Temporary::create(&std::env::temp_dir())?;
+        let file = temporary.path().join("users");
+        private::replace_file(&file, users::render(&users).as_bytes())?;
+        arguments.extend(["--users-file".to_owned(), file.display().to_string()]);
+        Ok((arguments, Some(temporary)))
+    }
+}
+
+/// Security with which other nodes connect to a node, which has one listener.
+fn peer_security(settings: &Settings) -> Result<PeerSecurity, ConfigError> {
+    match settings.listeners.first().filter(|listener| listener.protocol != SecurityProtocol::Plaintext) {
+        None => Ok(PeerSecurity::default()),
+        Some(listener) => {
+            let mechanism = settings.broker.security_of(&listener.name)?.sasl_mechanism_inter_broker_protocol;
+            PeerSecurity::new(&settings.broker, &listener.name, listener.protocol, &mechanism)
+        }
     }
 }
 
 /// Creates the missing topics once all nodes run, so that the replicas can be spread over them.
-async fn create_topics(node_commands: &[NodeCommand], topics: &[SeedTopic]) -> Result<(), ClusterError> {
-    let Some((host, port)) = node_commands.first().and_then(|plan| parse_host_port(&plan.address).ok())
-    else {
-        return Ok(());
-    };
-    let options = PeerOptions::new("cluster", Clock::system());
+async fn create_topics(
+    plan: &NodeCommand,
+    settings: &Settings,
+    topics: &[SeedTopic],
+) -> Result<(), ClusterError> {
+    let (host, port) = parse_host_port(&plan.address)?;
+    let options =
+        PeerOptions::new("cluster", Clock::system()).with_security(&Arc::new(peer_security(settings)?));
     let node = Peer::new(Address { host: host.into(), port }, options);
     for SeedTopic { name, partitions, configs } in topics {
         let refused = |problem: String| ClusterError::Topic { name: name.clone(), problem };
@@ -244,6 +323,7 @@ impl Nodes {
             let mut child = Command::new(&program)
                 .args(&plan.arguments)
                 .arg("--end-with-stdin")
+                .env_remove(USERS_VARIABLE)
                 // Never written to. Stays open as long as this process lives.
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
@@ -338,8 +418,12 @@ async fn forward_lines(
 ) {
     let mut lines = BufReader::new(from).lines();
     while let Ok(Some(line)) = lines.next_line().await {
+        // The rest of standard output is the settings for clients, which the cluster prints once.
+        if ready.is_some() && !line.starts_with(READY) {
+            continue;
+        }
         to.say(&format!("node {id} | {line}"));
-        if let Some(ready) = ready.as_ref().filter(|_| line.starts_with("klamm ready")) {
+        if let Some(ready) = &ready {
             // Nobody receives events during a stop.
             let _ = ready.send(Event::Ready).await;
         }
@@ -357,7 +441,7 @@ mod tests {
         let options = Options::try_parse_from(["klamm"].iter().chain(arguments)).unwrap();
         let Some(crate::cli::Command::Cluster(cluster)) = &options.command else { panic!("not a cluster") };
         let ports = ports(cluster).unwrap();
-        let lines = node_commands(&options, cluster, Path::new("/d"), &ports);
+        let lines = node_commands(&options, cluster, Path::new("/d"), &ports, &[]);
         lines.iter().map(|plan| plan.arguments.join(" ")).collect()
     }
 

@@ -6,6 +6,7 @@ use super::{FormatOptions, Settings};
 use crate::config::cluster::{InitialController, VoterAddress, initial_controllers};
 use crate::config::key::ConfigError;
 use crate::metadata::controller::bootstrap::{self, FeatureLevels, RequestedFeatures};
+use crate::security::principal::NODE_USER;
 use crate::security::sasl::initial::InitialCredential;
 use crate::types::{kafka_id, random_kafka_id};
 
@@ -32,7 +33,12 @@ impl Settings {
         let refuse = |text: String| Err(ConfigError(text));
         let credential = |text: &String| {
             let credential = InitialCredential::parse(text, rand::random());
-            credential.map_err(|error| ConfigError(format!("--add-scram: {error}")))
+            match credential {
+                Ok(new) if new.user == NODE_USER => {
+                    Err(ConfigError(format!("--add-scram: the name {NODE_USER} is reserved for the nodes")))
+                }
+                credential => credential.map_err(|error| ConfigError(format!("--add-scram: {error}"))),
+            }
         };
         let users = options.add_scram.iter().map(credential).collect::<Result<_, _>>()?;
         let node_id = self.broker.node_id;

@@ -1,60 +1,65 @@
-//! `--tls`, `--user` and `--allow`: security for development in one word each. They set the keys that a configuration file
-//! would contain.
+//! `--tls`, `--user` and `--allow`: they set the keys that a configuration file would contain. They apply to every
+//! listener, and only add to what the configuration asks for.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use super::Options;
 use super::clients::ClientSettings;
+use super::invocation::USERS_FILE;
+use super::protocols::{self, Protocols, listener_key};
+use super::secrets::Secrets;
+use super::users::{self, User};
+use super::{Environment, Options, logins};
 use crate::config::BrokerConfig;
+use crate::config::cluster::Controllers;
 use crate::config::key::ConfigError;
-use crate::config::listener::{SecurityProtocol, host_port, parse_host_port};
+use crate::config::listener::{self, Listener, SecurityProtocol};
 use crate::net::http;
-use crate::process::network::local_addresses;
-use crate::security::acl::AclParts;
+use crate::security::acl::{AclParts, EVERYBODY};
 use crate::security::grants::Grant;
-use crate::security::sasl::Mechanism;
-use crate::security::tls::DevelopmentCertificates;
+use crate::security::principal::Principal;
+use crate::security::tls::ClientAuth;
 
-/// Listener without a configuration.
-const DEFAULT_LISTENER: &str = "PLAINTEXT://localhost:9092";
+type Values = BTreeMap<String, String>;
 
-/// User with a password, for `--user`.
-#[derive(Clone, PartialEq, Eq)]
-pub struct User {
-    pub name: String,
-    pub password: String,
+const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+
+/// Results of the options, besides the keys that they set.
+#[derive(Default)]
+pub(super) struct Secured {
+    pub(super) users: Vec<User>,
+    pub(super) acls: Vec<AclParts>,
+    pub(super) clients: Option<ClientSettings>,
+    pub(super) warnings: Vec<String>,
 }
 
-impl std::fmt::Debug for User {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.name)
-    }
-}
-
-/// Text as a quoted value of a login module.
-fn quoted(text: &str) -> String {
-    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+/// Node that is being secured, after its listeners got their protocols.
+struct Node<'a> {
+    config: BrokerConfig,
+    listeners: Vec<Listener>,
+    controllers: Controllers,
+    environment: &'a Environment,
+    data_dir: &'a Path,
 }
 
 impl Options {
-    /// Reads `--user`.
-    pub(super) fn users(&self) -> Result<Vec<User>, ConfigError> {
-        let user = |text: &String| {
-            let found =
-                text.split_once(':').filter(|(name, password)| !name.is_empty() && !password.is_empty());
-            let (name, password) = found.ok_or_else(|| {
-                let name = text.split(':').next().unwrap_or_default();
-                ConfigError(format!("--user {name}: write NAME:PASSWORD"))
-            })?;
-            Ok(User { name: name.to_owned(), password: password.to_owned() })
-        };
-        self.users.iter().map(user).collect()
+    /// Reads `--user` and `--users-file`. Of several entries with one name, the last counts, and `--user` comes last.
+    pub(super) fn users(&self, environment: &Environment) -> Result<Vec<User>, ConfigError> {
+        let file = environment.path(USERS_FILE).map(|path| users::from_file(&path)).transpose()?;
+        let mut all = file.unwrap_or_default();
+        for user in users::from_option(&self.users)? {
+            match all.iter_mut().find(|other| other.name == user.name) {
+                Some(other) => *other = user,
+                None => all.push(user),
+            }
+        }
+        Ok(all)
     }
 
     /// Reads `--allow`.
-    pub(super) fn grants(&self) -> Result<Vec<AclParts>, ConfigError> {
+    fn grants(&self) -> Result<Vec<AclParts>, ConfigError> {
         let mut acls = Vec::new();
         for text in &self.allow {
             let grant =
@@ -64,95 +69,223 @@ impl Options {
         Ok(acls)
     }
 
-    /// Settings for clients, where these options secure the broker.
-    pub(super) fn client_settings(
+    /// Gives every listener the protocol that the options ask for. Returns none if they ask for nothing.
+    pub(super) fn protect_listeners(
         &self,
-        config: &BrokerConfig,
-    ) -> Result<Option<ClientSettings>, ConfigError> {
-        let user = self.users()?.into_iter().next().map(|user| user.name);
-        let authority = config.layers.get("ssl.truststore.location").filter(|_| self.tls).map(PathBuf::from);
-        Ok((self.tls || user.is_some()).then_some(ClientSettings { authority, user }))
-    }
-
-    /// Sets the keys for these options. Certificates are made where the user's other data is, so that all brokers of
-    /// this machine have the same authority.
-    pub(super) fn secure(
-        &self,
-        values: &mut BTreeMap<String, String>,
-        home: Option<&Path>,
-    ) -> Result<(), ConfigError> {
-        let users = self.users()?;
-        if !self.allow.is_empty() {
-            let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-            values.entry("authorizer.class.name".to_owned()).or_insert_with(|| authorizer.to_owned());
-        }
-        let protocol = SecurityProtocol::of(self.tls, !users.is_empty());
-        if protocol == SecurityProtocol::Plaintext {
-            return Ok(());
-        }
-        let protocol = protocol.name();
-        if !self.join.is_empty() {
-            let cure = "write the ssl.* and sasl.* keys of the cluster into a configuration file";
-            return Err(ConfigError(format!("--tls and --user are for a single node: {cure}")));
-        }
-        let listeners = values.get("listeners").map_or(DEFAULT_LISTENER, String::as_str).to_owned();
-        let renamed: Vec<String> = listeners
-            .split(',')
-            .map(|listener| match listener.trim().split_once("://") {
-                // PLAINTEXT2 and so on stand for further listeners without a name.
-                Some((name, address)) => match name.strip_prefix("PLAINTEXT") {
-                    Some(number) => format!("{protocol}{number}://{address}"),
-                    None => listener.trim().to_owned(),
-                },
-                None => listener.trim().to_owned(),
-            })
-            .collect();
-        let names: Vec<&str> =
-            renamed.iter().filter_map(|one| one.split_once("://").map(|(name, _)| name)).collect();
-        let map: Vec<String> = names.iter().map(|name| format!("{name}:{protocol}")).collect();
-        values.entry("listener.security.protocol.map".to_owned()).or_insert_with(|| map.join(","));
-        if let Some(User { name: own, password }) = users.first() {
-            let mechanisms = "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512".to_owned();
-            values.entry("sasl.enabled.mechanisms".to_owned()).or_insert(mechanisms);
-            let known: String =
-                users.iter().map(|user| format!(" user_{}={}", user.name, quoted(&user.password))).collect();
-            // The node has no others to log in at, but a configuration with SASL has to say how it would.
-            values
-                .entry("sasl.mechanism.inter.broker.protocol".to_owned())
-                .or_insert_with(|| "PLAIN".to_owned());
-            let own = format!("username={} password={}", quoted(own), quoted(password));
-            for name in &names {
-                let key = format!("listener.name.{}.plain.sasl.jaas.config", name.to_lowercase());
-                values
-                    .entry(key)
-                    .or_insert_with(|| format!("{} required {own}{known};", Mechanism::Plain.login_class()));
+        values: &mut Values,
+        environment: &Environment,
+    ) -> Result<Protocols, ConfigError> {
+        let has_users = !self.users.is_empty() || environment.path(USERS_FILE).is_some();
+        match SecurityProtocol::of(self.tls, has_users) {
+            SecurityProtocol::Plaintext => Ok(Protocols::new()),
+            wanted
+            @ (SecurityProtocol::Ssl | SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl) => {
+                protocols::raise(values, wanted)
             }
         }
-        if self.tls {
-            let hosts = renamed.iter().filter_map(|one| parse_host_port(one.split_once("://")?.1).ok());
-            let hosts: Vec<String> = hosts.map(|(host, _)| host).chain(self.advertised_hosts()).collect();
-            let home = home.ok_or_else(|| {
-                ConfigError("--tls: no home directory for the certificates: set HOME".to_owned())
-            })?;
-            let made = DevelopmentCertificates::make(&home.join("klamm-tls"), &names_of(&hosts), year());
-            let made =
-                made.map_err(|error| ConfigError(format!("--tls: cannot make certificates: {error}")))?;
-            let mut set = |key: &str, path: &PathBuf| {
-                values.entry(key.to_owned()).or_insert_with(|| path.display().to_string());
-            };
-            set("ssl.keystore.location", &made.server);
-            set("ssl.truststore.location", &made.authority);
-        }
-        values.insert("listeners".to_owned(), renamed.join(","));
-        Ok(())
     }
 
-    fn advertised_hosts(&self) -> impl Iterator<Item = String> {
-        self.advertise.iter().filter_map(|one| {
-            let address = one.split_once("://").map_or(one.as_str(), |(_, address)| address);
-            parse_host_port(address).ok().map(|(host, _)| host)
-        })
+    /// Sets the keys of certificates, logins and the authorizer. Only a broker reads and creates secrets: subcommands
+    /// get the same variables in a container, and must leave the files alone.
+    pub(super) fn secure(
+        &self,
+        values: &mut Values,
+        protocols: &Protocols,
+        environment: &Environment,
+        data_dir: &Path,
+    ) -> Result<Secured, ConfigError> {
+        if self.command.is_some() || protocols.is_empty() && self.allow.is_empty() {
+            return Ok(Secured::default());
+        }
+        let mut secured =
+            Secured { users: self.users(environment)?, acls: self.grants()?, ..Secured::default() };
+        let config = BrokerConfig::from_static(values.clone())?;
+        let listeners = listener::listeners(&config)?;
+        let node =
+            Node { controllers: config.controllers(&listeners), config, listeners, environment, data_dir };
+        if !secured.acls.is_empty() {
+            secured.warnings.extend(node.enforce_acls(values, &secured.acls)?);
+        }
+        if !secured.users.is_empty() {
+            secured.warnings.extend(node.add_logins(values, protocols)?);
+        }
+        let authority = if self.tls { node.add_certificate(values, protocols)? } else { None };
+        secured.clients = node.client_settings(values, authority, secured.users.first());
+        Ok(secured)
     }
+}
+
+impl Node<'_> {
+    /// Hosts of the other controllers, as far as the configuration has them.
+    fn other_hosts(&self) -> Vec<&str> {
+        match &self.controllers {
+            Controllers::ThisNode | Controllers::Formatted(_) => Vec::new(),
+            Controllers::Bootstrap(servers) => servers.iter().map(|(host, _)| host.as_str()).collect(),
+            Controllers::Fixed(voters) => {
+                let others = voters.iter().filter(|voter| voter.id != self.config.node_id);
+                others.map(|voter| voter.host.as_str()).collect()
+            }
+        }
+    }
+
+    fn is_alone(&self) -> bool {
+        self.other_hosts().is_empty()
+    }
+
+    /// Secrets are created by the first node, or by any if all run on this machine and so share the directory.
+    fn secrets(&self) -> Result<Secrets, ConfigError> {
+        let is_local =
+            |host: &&str| *host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let is_first =
+            self.config.quorum_voters().iter().map(|voter| voter.id).min() == Some(self.config.node_id);
+        Secrets::new(self.environment, self.data_dir, is_first || self.other_hosts().iter().all(is_local))
+    }
+
+    fn authenticates(&self, name: &str, protocol: SecurityProtocol) -> Result<bool, ConfigError> {
+        Ok(protocol.has_sasl()
+            || protocol.has_tls()
+                && self.config.security_of(name)?.tls(name, false)?.client_auth != ClientAuth::None)
+    }
+
+    /// Enables the authorizer. Returns warnings.
+    fn enforce_acls(&self, values: &mut Values, acls: &[AclParts]) -> Result<Vec<String>, ConfigError> {
+        let mut warnings = Vec::new();
+        values.insert("authorizer.class.name".to_owned(), AUTHORIZER.to_owned());
+        if let Some(value) =
+            values.get_mut(ALLOW_EVERYONE).filter(|value| value.trim().eq_ignore_ascii_case("true"))
+        {
+            *value = "false".to_owned();
+            warnings
+                .push(format!("{ALLOW_EVERYONE} is false because of --allow: what no rule allows is denied"));
+        }
+        let mut anonymous = Vec::new();
+        for listener in &self.listeners {
+            if !self.authenticates(&listener.name, listener.protocol)? {
+                anonymous.push(listener);
+            }
+        }
+        let nobody = Principal::anonymous();
+        let is_super = self
+            .config
+            .layers
+            .get("super.users")
+            .unwrap_or_default()
+            .split(';')
+            .any(|user| user.trim() == nobody.as_str());
+        let between = listener::inter_broker(&self.config, &self.listeners);
+        let for_nodes = anonymous.iter().find(|one| one.kind.serves_controller() || between == Some(**one));
+        if let Some(listener) = for_nodes.filter(|_| !self.is_alone() && !is_super) {
+            return Err(ConfigError(format!(
+                "--allow: nodes do not authenticate on listener {}, so they would deny each other: add --user",
+                listener.name
+            )));
+        }
+        let applies = |acl: &AclParts| acl.principal == EVERYBODY || acl.principal == nobody.as_str();
+        if anonymous.len() == self.listeners.len() && !acls.iter().any(applies) {
+            return Err(ConfigError(
+                "--allow names users, but no listener authenticates anybody: add --user or --users-file"
+                    .to_owned(),
+            ));
+        }
+        let rights = if is_super { "a super user" } else { "subject to the rules for ANONYMOUS and * only" };
+        warnings.extend(anonymous.iter().map(|listener| {
+            format!("--allow: every client of listener {} is {nobody}, {rights}: add --user", listener.name)
+        }));
+        Ok(warnings)
+    }
+
+    /// Enables SASL for users and nodes. Returns a warning if a single node could not be joined.
+    fn add_logins(&self, values: &mut Values, protocols: &Protocols) -> Result<Option<String>, ConfigError> {
+        logins::enable_mechanisms(values, protocols)?;
+        let outgoing = logins::choose_node_mechanisms(values, &self.config, &self.listeners)?;
+        if outgoing.is_empty() {
+            return Ok(None);
+        }
+        let secret = match outgoing.iter().find(|name| !logins::has_plain(values, name)) {
+            Some(name) => Err(ConfigError(format!(
+                "nodes authenticate with PLAIN, which listener {name} does not accept: add it to {}",
+                listener_key(name, "sasl.enabled.mechanisms")
+            ))),
+            None => self.secrets().and_then(|secrets| secrets.node_secret()),
+        };
+        let (secret, warning) = match secret {
+            Ok(secret) => (secret, None),
+            // A single node must also run without a writable home directory.
+            Err(error) if self.is_alone() => {
+                let secret = format!("{:032x}", rand::random::<u128>());
+                (secret, Some(format!("other nodes cannot connect to this one: {error}")))
+            }
+            Err(error) => return Err(error),
+        };
+        logins::add_node_login(values, protocols, &outgoing, &secret)?;
+        Ok(warning)
+    }
+
+    /// Gives listeners without a keystore a certificate of the development CA, and returns the path of that CA. The
+    /// key stays in memory: brokers that share the CA have different names.
+    fn add_certificate(
+        &self,
+        values: &mut Values,
+        protocols: &Protocols,
+    ) -> Result<Option<PathBuf>, ConfigError> {
+        if protocols.keys().all(|name| self.has_keystore(name)) {
+            return Ok(None);
+        }
+        let advertised = self.listeners.iter().filter_map(|one| one.advertised.clone()).map(|(host, _)| host);
+        let voter = self.config.quorum_voters().into_iter().filter(|voter| voter.id == self.config.node_id);
+        let hosts = self.listeners.iter().map(|listener| listener.host.clone());
+        let hosts: Vec<String> = hosts.chain(advertised).chain(voter.map(|voter| voter.host)).collect();
+        let (authority, key, chain) = self.secrets()?.certificate(&hosts)?;
+        values.insert("ssl.keystore.key".to_owned(), key);
+        values.insert("ssl.keystore.certificate.chain".to_owned(), chain);
+        if !self.is_set("ssl.truststore.location") && !self.is_set("ssl.truststore.certificates") {
+            values.insert("ssl.truststore.location".to_owned(), authority.display().to_string());
+        }
+        Ok(Some(authority))
+    }
+
+    fn is_set(&self, key: &str) -> bool {
+        self.config.layers.get(key).is_some_and(|value| !value.trim().is_empty())
+    }
+
+    /// True if the configuration has a keystore for this listener.
+    fn has_keystore(&self, listener: &str) -> bool {
+        let keys = ["ssl.keystore.location", "ssl.keystore.key"];
+        keys.iter().any(|key| self.is_set(key) || self.is_set(&listener_key(listener, key)))
+    }
+
+    /// Settings for clients of the first listener; `None` if they need more than the options provide.
+    fn client_settings(
+        &self,
+        values: &Values,
+        authority: Option<PathBuf>,
+        user: Option<&User>,
+    ) -> Option<ClientSettings> {
+        let Listener { name, protocol, .. } = self.listeners.iter().find(|one| one.kind.serves_broker())?;
+        let authority = authority.filter(|_| !self.has_keystore(name));
+        let user = user.filter(|_| logins::has_plain(values, name)).map(|user| user.name.clone());
+        let is_complete = *protocol == SecurityProtocol::of(authority.is_some(), user.is_some());
+        (is_complete && *protocol != SecurityProtocol::Plaintext)
+            .then_some(ClientSettings { authority, user })
+    }
+}
+
+/// Refuses a `security.inter.broker.protocol` that is stronger than that of the listener between brokers.
+pub(super) fn check_inter_broker(config: &BrokerConfig, listeners: &[Listener]) -> Result<(), ConfigError> {
+    let wanted = SecurityProtocol::named(&config.security_inter_broker_protocol);
+    let (Some(wanted), Some(listener)) = (wanted, listener::inter_broker(config, listeners)) else {
+        return Ok(());
+    };
+    let protocol = listener.protocol;
+    if wanted.has_tls() && !protocol.has_tls() || wanted.has_sasl() && !protocol.has_sasl() {
+        let (wanted, name) = (wanted.name(), &listener.name);
+        return Err(ConfigError(format!(
+            "security.inter.broker.protocol is {wanted}, but brokers would use listener {name} with {}: add a \
+             listener named {wanted}, or set inter.broker.listener.name instead",
+            protocol.name()
+        )));
+    }
+    Ok(())
 }
 
 /// Refused requests of a broker, for `klamm denied`.
@@ -168,22 +301,4 @@ pub async fn denied(address: &str, authority: Option<&Path>) -> Result<String, C
         let cure = if is_unknown { ": name the authority that signed it with --ca FILE" } else { "" };
         ConfigError(format!("cannot ask {host}: {error}{cure}"))
     })
-}
-
-/// Names that the certificate holds: those of the configuration and all of this machine.
-fn names_of(hosts: &[String]) -> Vec<String> {
-    let mut names: Vec<String> = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).into();
-    names.extend(hosts.iter().filter(|host| !["", "0.0.0.0", "::"].contains(&host.as_str())).cloned());
-    names.extend(fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned()));
-    names.extend(local_addresses().iter().map(ToString::to_string));
-    names.sort();
-    names.dedup();
-    names.retain(|name| !name.is_empty() && host_port(name, 0).len() < 250);
-    names
-}
-
-/// This year, from which the certificates count.
-fn year() -> i32 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    1970 + i32::try_from(since.as_secs() / 31_556_952).unwrap_or(0)
 }

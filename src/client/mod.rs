@@ -26,6 +26,7 @@ use std::io;
 use std::sync::Arc;
 
 pub use connection::is_refused;
+pub(crate) use controller::ControllerAnswer;
 pub use controller::{ActiveController, ControllerChannel, LocalController};
 pub use outbox::Outbox;
 pub use peer::{Peer, PeerOptions, Traffic};

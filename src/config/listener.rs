@@ -159,7 +159,7 @@ fn endpoints(key: &str, items: &[String]) -> Result<Vec<Endpoint>, ConfigError> 
 }
 
 /// Parses `listener.security.protocol.map`.
-fn protocol_map(text: &str) -> Result<BTreeMap<String, SecurityProtocol>, ConfigError> {
+pub(crate) fn protocol_map(text: &str) -> Result<BTreeMap<String, SecurityProtocol>, ConfigError> {
     let key = "listener.security.protocol.map";
     let pairs = text.split(',').map(str::trim).filter(|pair| !pair.is_empty());
     pairs

@@ -62,6 +62,12 @@ config_keys! {
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms: i64 = "10000", ReadOnly, Any, "Maximum pause in milliseconds between these requests." idle reason::FIXED_BACKOFF;
 }
 
+/// Keys of the keystore and of the truststore: as a file, and as PEM text.
+const STORE_FORMS: [[&[&str]; 2]; 2] = [
+    [&["ssl.keystore.location"], &["ssl.keystore.key", "ssl.keystore.certificate.chain"]],
+    [&["ssl.truststore.location"], &["ssl.truststore.certificates"]],
+];
+
 /// Class of Kafka's authorizer.
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
@@ -146,6 +152,18 @@ impl BrokerConfig {
                 .iter()
                 .filter_map(|(name, value)| Some((name.strip_prefix(prefix)?.to_owned(), value.clone())))
                 .collect();
+            // A listener's store replaces the general one, also if one is a file and the other PEM text, as that
+            // of `--tls` is.
+            for forms in STORE_FORMS {
+                let is_own = |keys: &[&str]| {
+                    keys.iter().any(|key| own.get(*key).is_some_and(|value| !value.is_empty()))
+                };
+                for (one, other) in [(forms[0], forms[1]), (forms[1], forms[0])] {
+                    if is_own(one) {
+                        values.retain(|key, _| !other.contains(&key.as_str()));
+                    }
+                }
+            }
             values.extend(own);
         }
         SecurityConfig::read(&values, std::sync::Arc::clone(&self.layers))

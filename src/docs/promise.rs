@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use clap::{Arg, ArgAction, Command, CommandFactory as _};
+use clap::{Arg, ArgAction, Command};
 
 use crate::cli::{Environment, Options};
 use crate::config::broker::BROKER_KEYS;
@@ -212,7 +212,7 @@ fn add_apis(lines: &mut BTreeSet<String>) {
 /// All current interfaces.
 fn surface() -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
-    let mut command = Options::command();
+    let mut command = crate::cli::command();
     // Adds the global options and --help to the subcommands.
     command.build();
     add_command(&mut lines, "", &command);

@@ -7,6 +7,8 @@ use std::sync::Arc;
 const USER: &str = "User";
 /// Name of a client that did not authenticate. ACLs and `super.users` may contain it as any other name.
 const ANONYMOUS: &str = "ANONYMOUS";
+/// Super user as which nodes that were started with `--user` authenticate to each other. No SCRAM user has this name.
+pub(crate) const NODE_USER: &str = "__klamm_node";
 
 /// A user with its type, `User:alice` as text.
 ///

@@ -7,6 +7,7 @@ use super::{Context, Decision};
 use crate::error::{ApiError, ErrorCode};
 use crate::metadata::command::{CredentialChange, NewCredential};
 use crate::metadata::metadata_record::{Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
+use crate::security::principal::NODE_USER;
 use crate::security::sasl::initial::InitialCredential;
 use crate::security::sasl::scram::{Credential, Hash, ITERATIONS_MAX, ITERATIONS_MIN};
 
@@ -74,6 +75,12 @@ fn alter_one(context: &Context<'_>, change: &CredentialChange) -> Result<Record,
         let record = RemoveUserScramCredentialRecord { name, mechanism, ..Default::default() };
         return Ok(record.into());
     };
+    if name == NODE_USER {
+        return refuse(
+            ErrorCode::UnacceptableCredential,
+            "This user name is reserved for the nodes of the cluster",
+        );
+    }
     let iterations = u32::try_from(*iterations).ok().and_then(NonZeroU32::new).unwrap_or(NonZeroU32::MIN);
     if iterations.get() < ITERATIONS_MIN {
         return refuse(ErrorCode::UnacceptableCredential, "Too few iterations");

@@ -12,6 +12,7 @@ use crate::metadata::metadata_record::{
 };
 use crate::security::acl::{Acl, AclParts, Operation, PatternType, Permission, ResourceType};
 use crate::security::authorizer::Acls;
+use crate::security::principal::NODE_USER;
 use crate::security::sasl::scram;
 
 /// ACLs, credentials and delegation tokens.
@@ -142,9 +143,9 @@ impl SecurityImage {
         of_user.map(|(mechanism, _, iterations)| (mechanism, iterations))
     }
 
-    /// Credential of a user for a mechanism.
+    /// Credential of a user for a mechanism. The nodes' user has none, even if another controller stored one.
     pub fn credential(&self, mechanism: i8, user: &str) -> Option<&Arc<Credential>> {
-        self.credentials.get(&(mechanism, user.to_owned()))
+        self.credentials.get(&(mechanism, user.to_owned())).filter(|_| user != NODE_USER)
     }
 
     /// Credential of the first user that has one for a mechanism.

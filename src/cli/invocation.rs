@@ -1,0 +1,131 @@
+//! Complete command line: [`Options`], and the options that stand for a variable or may follow `cluster`.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::error::{ContextKind, ErrorKind};
+use clap::{Arg, ArgMatches, CommandFactory as _, FromArgMatches as _, value_parser};
+
+use super::{Command, Environment, Options};
+
+pub(super) const USERS_FILE: &str = "KLAMM_USERS_FILE";
+pub(super) const SECRETS_DIR: &str = "KLAMM_SECRETS_DIR";
+
+/// Options that may also follow `cluster`. They are not global: clap would drop the values before a subcommand if
+/// there are some after it.
+const SECURITY: [&str; 5] = ["tls", "users", "allow", USERS_FILE, SECRETS_DIR];
+
+/// Arguments and variables of a process.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Invocation {
+    pub options: Options,
+    /// Variables, with the values of `--users-file` and `--secrets-dir`.
+    pub environment: Environment,
+    /// Warnings about the arguments.
+    pub warnings: Vec<String>,
+}
+
+/// Definition of the command line.
+pub(crate) fn command() -> clap::Command {
+    let path = |variable: &'static str, long: &'static str| {
+        Arg::new(variable).long(long).value_parser(value_parser!(PathBuf))
+    };
+    let command = Options::command()
+        .arg(
+            path(USERS_FILE, "users-file")
+                .value_name("FILE")
+                .help("File with users as for --user, one NAME:PASSWORD a line (variable: KLAMM_USERS_FILE)"),
+        )
+        .arg(path(SECRETS_DIR, "secrets-dir").value_name("DIR").help(
+            "Directory with the CA of --tls and the secret with which nodes authenticate to each other; the \
+             nodes of a cluster need the same files (variable: KLAMM_SECRETS_DIR) [default: \
+             ~/.local/share/klamm-tls]",
+        ));
+    let security = command.get_arguments().filter(|one| SECURITY.contains(&one.get_id().as_str()));
+    let security: Vec<Arg> = security.cloned().collect();
+    command.mut_subcommand("cluster", |cluster| cluster.args(security))
+}
+
+impl Invocation {
+    /// Parses the arguments, of which the first is the name of the program.
+    ///
+    /// # Errors
+    /// Invalid arguments, and requests for help or the version.
+    pub fn parse(
+        arguments: &[OsString],
+        variables: impl IntoIterator<Item = (OsString, OsString)>,
+    ) -> Result<Self, clap::Error> {
+        let matches =
+            command().try_get_matches_from(arguments).map_err(|error| without_password(error, arguments))?;
+        let mut options = Options::from_arg_matches(&matches)?;
+        let after = matches.subcommand_matches("cluster");
+        if let Some(after) = after {
+            let list = |id: &str| after.get_many::<String>(id).into_iter().flatten().cloned();
+            options.tls |= after.get_flag("tls");
+            options.users.extend(list("users"));
+            options.allow.extend(list("allow"));
+        }
+        let mut variables: Vec<(OsString, OsString)> = variables.into_iter().collect();
+        for (variable, option) in [(USERS_FILE, "--users-file"), (SECRETS_DIR, "--secrets-dir")] {
+            let value = |matches: &ArgMatches| matches.get_one::<PathBuf>(variable).cloned();
+            match (value(&matches), after.and_then(value)) {
+                (Some(_), Some(_)) => {
+                    let text = format!("the argument '{option}' cannot be used multiple times");
+                    return Err(command().error(ErrorKind::ArgumentConflict, text));
+                }
+                (Some(path), None) | (None, Some(path)) => {
+                    variables.retain(|(name, _)| name != variable);
+                    variables.push((variable.into(), path.into()));
+                }
+                (None, None) => {}
+            }
+        }
+        let warnings = warnings(&options, &matches);
+        Ok(Self { options, environment: variables.into_iter().collect(), warnings })
+    }
+}
+
+fn warnings(options: &Options, matches: &ArgMatches) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let unused: &[&str] = match options.command {
+        None => &[],
+        Some(Command::Cluster(_)) => &["listen", "advertise", "join", "admin_listen", "seed", "lab"],
+        Some(_) => &SECURITY,
+    };
+    if let Some(subcommand) = matches.subcommand_name() {
+        let is_given = |id: &str| matches.value_source(id) == Some(clap::parser::ValueSource::CommandLine);
+        let command = command();
+        let given = command.get_arguments().filter(|one| {
+            let id = one.get_id().as_str();
+            unused.contains(&id) && is_given(id)
+        });
+        let names = given.filter_map(Arg::get_long);
+        warnings.extend(names.map(|name| format!("--{name} has no effect on klamm {subcommand}")));
+    }
+    if !options.users.is_empty() {
+        warnings.push("the passwords of --user are visible in the process list: use --users-file".to_owned());
+    }
+    warnings
+}
+
+/// Replaces an error that would quote the word after a `--user`, which is a password or the rest of one.
+fn without_password(error: clap::Error, arguments: &[OsString]) -> clap::Error {
+    let kinds = [ContextKind::InvalidArg, ContextKind::InvalidSubcommand];
+    let Some(quoted) = kinds.into_iter().find_map(|kind| error.get(kind)).map(ToString::to_string) else {
+        return error;
+    };
+    let words: Vec<_> = arguments.iter().map(|word| word.to_string_lossy()).collect();
+    let follows_user = |at: usize| {
+        let before = |distance: usize| at.checked_sub(distance).map(|at| &*words[at]);
+        before(2) == Some("--user") || before(1).is_some_and(|word| word.starts_with("--user="))
+    };
+    let is_password =
+        |at: usize| words[at].starts_with(&quoted) && !quoted.starts_with("--") && follows_user(at);
+    if !(0..words.len()).any(is_password) {
+        return error;
+    }
+    let text =
+        "unexpected word after --user: write NAME:PASSWORD as one argument, in quotes if it has spaces";
+    command().error(ErrorKind::UnknownArgument, text)
+}

@@ -1,0 +1,108 @@
+//! Raises the security protocol of every listener to what `--tls` and `--user` ask for.
+
+use std::collections::BTreeMap;
+
+use crate::config::BrokerConfig;
+use crate::config::key::ConfigError;
+use crate::config::listener::{SecurityProtocol, protocol_map};
+
+const MAP: &str = "listener.security.protocol.map";
+const CONTROLLER_NAMES: &str = "controller.listener.names";
+
+/// Protocols by listener name, including controller listeners that only other nodes have.
+pub(super) type Protocols = BTreeMap<String, SecurityProtocol>;
+
+/// Adds TLS and SASL, where `wanted` has them, to each listener. Nothing is taken away.
+pub(super) fn raise(
+    values: &mut BTreeMap<String, String>,
+    wanted: SecurityProtocol,
+) -> Result<Protocols, ConfigError> {
+    let config = BrokerConfig::from_static(values.clone())?;
+    let map = protocol_map(&config.listener_security_protocol_map)?;
+    let own: Vec<String> = config.listeners.iter().map(|item| name_of(item)).collect();
+    let controllers: Vec<String> =
+        config.controller_listener_names.iter().map(|name| name_of(name)).collect();
+    let mut names = own.clone();
+    values.insert("listeners".to_owned(), config.listeners.join(","));
+    if values.contains_key(CONTROLLER_NAMES) {
+        names.extend(controllers.iter().filter(|name| !own.contains(name)).cloned());
+    } else if controllers.iter().any(|name| own.contains(name)) {
+        // Connections to controllers take their security from this key.
+        values.insert(CONTROLLER_NAMES.to_owned(), controllers.join(","));
+    } else if !config.roles().broker {
+        values.insert(CONTROLLER_NAMES.to_owned(), own.join(","));
+    }
+    let mut protocols = Protocols::new();
+    for name in &names {
+        // A name such as PLAINTEXT_HOST would mislead. PLAINTEXT2 and so on are further listeners without a name.
+        let renamed = name.strip_prefix("PLAINTEXT").map(|rest| format!("{}{rest}", wanted.name()));
+        let renamed = renamed.filter(|renamed| !names.contains(renamed));
+        let configured = match [Some(name), renamed.as_ref()].map(|name| map.get(name?)) {
+            [Some(protocol), _] | [None, Some(protocol)] => *protocol,
+            [None, None] if values.contains_key(MAP) && own.contains(name) => {
+                return Err(ConfigError(format!(
+                    "No security protocol defined for listener {name}: add {name}:{} to {MAP}",
+                    wanted.name()
+                )));
+            }
+            [None, None] => SecurityProtocol::Plaintext,
+        };
+        let protocol = SecurityProtocol::of(
+            wanted.has_tls() || configured.has_tls(),
+            wanted.has_sasl() || configured.has_sasl(),
+        );
+        let renamed = renamed.filter(|_| protocol == wanted);
+        if let Some(renamed) = &renamed {
+            rename(values, name, renamed);
+        }
+        let name = renamed.unwrap_or_else(|| name.clone());
+        // With SASL, only the listener's own key asks for client certificates.
+        if protocol == SecurityProtocol::SaslSsl
+            && !configured.has_sasl()
+            && let Some(general) = values.get("ssl.client.auth").cloned()
+        {
+            values.entry(listener_key(&name, "ssl.client.auth")).or_insert(general);
+        }
+        protocols.insert(name, protocol);
+    }
+    let pairs: Vec<String> =
+        protocols.iter().map(|(name, protocol)| format!("{name}:{}", protocol.name())).collect();
+    values.insert(MAP.to_owned(), pairs.join(","));
+    Ok(protocols)
+}
+
+/// Name of a key that applies to one listener.
+pub(super) fn listener_key(listener: &str, key: &str) -> String {
+    format!("listener.name.{}.{key}", listener.to_lowercase())
+}
+
+/// Normalized name in `NAME` or `NAME://HOST:PORT`.
+fn name_of(item: &str) -> String {
+    item.split_once("://").map_or(item, |(name, _)| name).trim().to_ascii_uppercase()
+}
+
+/// Renames a listener in all values and keys that refer to it.
+fn rename(values: &mut BTreeMap<String, String>, old: &str, new: &str) {
+    let references = [
+        "listeners",
+        "advertised.listeners",
+        "inter.broker.listener.name",
+        "security.inter.broker.protocol",
+        "early.start.listeners",
+        CONTROLLER_NAMES,
+    ];
+    for key in references {
+        let Some(list) = values.get_mut(key) else { continue };
+        let item = |item: &str| match item.split_once("://") {
+            _ if name_of(item) != old => item.to_owned(),
+            Some((_, address)) => format!("{new}://{address}"),
+            None => new.to_owned(),
+        };
+        *list = list.split(',').map(item).collect::<Vec<_>>().join(",");
+    }
+    let prefix = listener_key(old, "");
+    let moved: Vec<_> = values.extract_if(.., |key, _| key.starts_with(&prefix)).collect();
+    for (key, value) in moved {
+        values.entry(listener_key(new, &key[prefix.len()..])).or_insert(value);
+    }
+}

@@ -1,0 +1,145 @@
+//! Secrets directory: the CA of `--tls`, and the secret with which nodes authenticate to each other.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+
+use super::Environment;
+use super::invocation::SECRETS_DIR;
+use crate::config::key::ConfigError;
+use crate::config::listener::host_port;
+use crate::process::network::local_addresses;
+use crate::process::private;
+use crate::security::tls::DevelopmentCertificates;
+use crate::types::SECRETS_DIRECTORY;
+
+const NODE_SECRET: &str = "node-secret";
+const SECRET_CHARACTERS: std::ops::RangeInclusive<usize> = 16..=1024;
+/// Time for the first node to fill a shared volume, when all nodes start at once.
+const SHARED_VOLUME_WAIT: Duration = Duration::from_secs(5);
+
+/// Secrets directory of a node.
+pub(super) struct Secrets {
+    directory: PathBuf,
+    data_dir: PathBuf,
+    /// False on a node that has to use the files of a node on another machine.
+    may_create: bool,
+}
+
+/// Path of the secrets directory.
+pub(super) fn directory(environment: &Environment) -> Result<PathBuf, ConfigError> {
+    let directory = environment.path(SECRETS_DIR);
+    let directory = directory.or_else(|| Some(environment.data_home()?.join(SECRETS_DIRECTORY)));
+    let directory = directory.ok_or_else(|| {
+        ConfigError("no home directory for the CA and the node secret: set --secrets-dir".to_owned())
+    })?;
+    Ok(std::path::absolute(&directory).unwrap_or(directory))
+}
+
+impl Secrets {
+    pub(super) fn new(
+        environment: &Environment,
+        data_dir: &Path,
+        may_create: bool,
+    ) -> Result<Self, ConfigError> {
+        let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
+        Ok(Self { directory: directory(environment)?, data_dir, may_create })
+    }
+
+    /// Reads the node secret, which the first node creates.
+    pub(super) fn node_secret(&self) -> Result<String, ConfigError> {
+        let path = self.directory.join(NODE_SECRET);
+        self.provide(&path, || {
+            let mut file = tempfile::NamedTempFile::new_in(&self.directory)?;
+            writeln!(file, "{}", BASE64_URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>()))?;
+            file.as_file().sync_all()?;
+            // Of several nodes that start at once, all use the secret of the first.
+            match file.persist_noclobber(&path) {
+                Err(error) if error.error.kind() != io::ErrorKind::AlreadyExists => Err(error.error),
+                _ => fs::File::open(&self.directory)?.sync_all(),
+            }
+        })?;
+        let shown = path.display();
+        let text = fs::read_to_string(&path)
+            .map_err(|error| ConfigError(format!("cannot read {shown}: {error}")))?;
+        let secret = text.trim_start_matches('\u{feff}').trim();
+        if !SECRET_CHARACTERS.contains(&secret.chars().count()) || secret.contains(char::is_control) {
+            let (least, most) = SECRET_CHARACTERS.into_inner();
+            return Err(ConfigError(format!(
+                "{shown} must be one line of {least} to {most} characters, such as the output of: openssl rand -hex 32"
+            )));
+        }
+        Ok(secret.to_owned())
+    }
+
+    /// Issues a certificate for these hosts and this machine. Returns the path of the CA's certificate, and key and
+    /// chain as PEM text.
+    pub(super) fn certificate(&self, hosts: &[String]) -> Result<(PathBuf, String, String), ConfigError> {
+        let authority = DevelopmentCertificates::authority_in(&self.directory);
+        self.provide(&authority, || DevelopmentCertificates::create_authority(&self.directory, year()))?;
+        let issued =
+            DevelopmentCertificates::issue(&self.directory, &names_of(hosts), year()).map_err(|error| {
+                ConfigError(format!(
+                    "--tls: cannot use the CA in {}: {error}. Each node needs both ca.pem and ca-key.pem",
+                    self.directory.display()
+                ))
+            })?;
+        Ok((authority, issued.key, issued.chain))
+    }
+
+    /// Ensures that a file exists. Writes nothing if it does, so that the directory may be read-only.
+    fn provide(&self, path: &Path, create: impl FnOnce() -> io::Result<()>) -> Result<(), ConfigError> {
+        let shown = path.display();
+        if path.exists() {
+            return Ok(());
+        }
+        if self.may_create {
+            return self.create_directory().and_then(|()| create()).map_err(|error| {
+                ConfigError(format!(
+                    "cannot create {shown}: {error}. Set --secrets-dir to a writable directory"
+                ))
+            });
+        }
+        let deadline = Instant::now() + SHARED_VOLUME_WAIT;
+        while self.directory.is_dir() && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(50));
+            if path.exists() {
+                return Ok(());
+            }
+        }
+        Err(ConfigError(format!(
+            "{shown} is missing, and all nodes of a cluster need the same one: copy or mount the secrets directory \
+             of the first node there, or name it with --secrets-dir (KLAMM_SECRETS_DIR)"
+        )))
+    }
+
+    /// Creates the directory with the usual mode: clients read `ca.pem`, and the other files are private.
+    fn create_directory(&self) -> io::Result<()> {
+        if self.directory.starts_with(&self.data_dir) {
+            private::create_directory(&self.data_dir)?;
+        }
+        fs::create_dir_all(&self.directory)
+    }
+}
+
+/// Names in the certificate: those of the configuration and all of this machine.
+fn names_of(hosts: &[String]) -> Vec<String> {
+    let mut names: Vec<String> = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).into();
+    names.extend(hosts.iter().filter(|host| !["", "0.0.0.0", "::"].contains(&host.as_str())).cloned());
+    names.extend(fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned()));
+    names.extend(local_addresses().iter().map(ToString::to_string));
+    names.sort();
+    names.dedup();
+    names.retain(|name| !name.is_empty() && host_port(name, 0).len() < 250);
+    names
+}
+
+/// Current year, from which certificates are valid.
+fn year() -> i32 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    1970 + i32::try_from(since.as_secs() / 31_556_952).unwrap_or(0)
+}
