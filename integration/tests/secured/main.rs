@@ -1,6 +1,7 @@
 //! Secured brokers: client libraries and the built-in tools that log in over TLS, and a cluster whose nodes authenticate
 //! each other.
 
+mod audit;
 mod logins;
 
 use std::fs;
