@@ -9,10 +9,11 @@ use std::path::PathBuf;
 use clap::{Parser, Subcommand, ValueEnum};
 
 use crate::config::cluster::Controllers;
+use crate::config::draft::Draft;
 use crate::config::dynamic::{self, ConfigResource};
 use crate::config::key::ConfigError;
 use crate::config::listener::{self, Listener, SecurityProtocol};
-use crate::config::{BrokerConfig, file, providers};
+use crate::config::{BrokerConfig, file, overrides, providers};
 use crate::security::acl::AclParts;
 
 mod clients;
@@ -325,8 +326,15 @@ impl Options {
         if !self.ephemeral {
             values.insert("log.dirs".to_owned(), data_dir.display().to_string());
         }
-        let secured = self.secure(&mut values, &protocols, environment, &data_dir)?;
-        warnings.extend(secured.warnings);
+        let mut draft = Draft::new(values, &environment.texts())?;
+        let mut secured = self.secure(&mut draft.values, &protocols, environment, &data_dir)?;
+        let Draft { values, warnings: unused, users, .. } = draft.finish()?;
+        warnings.extend(secured.warnings.into_iter().chain(unused));
+        for (name, password) in users {
+            if secured.users.iter().all(|user| user.name != name) {
+                secured.users.push(User { name, password });
+            }
+        }
         let broker = BrokerConfig::from_static(values)?.pinned(overrides.keys());
         warnings.extend(broker.cluster_warnings());
         let admin_listen = self.admin_listen.as_deref().filter(|address| !address.is_empty());
@@ -405,15 +413,11 @@ impl Options {
     /// Pairs of `KLAMM_OVERRIDE`, then those of `--override`.
     fn overrides(&self, environment: &Environment) -> Result<BTreeMap<String, String>, ConfigError> {
         let variable = environment.text("KLAMM_OVERRIDE")?.unwrap_or_default();
-        let set = variable.split([';', '\n']).map(str::trim).filter(|pair| !pair.is_empty());
-        set.chain(self.overrides.iter().map(String::as_str))
-            .map(|pair| match pair.split_once('=') {
-                Some((name, value)) if !name.trim().is_empty() => {
-                    Ok((name.trim().to_owned(), value.to_owned()))
-                }
-                _ => Err(ConfigError(format!("--override {pair}: write KEY=VALUE"))),
-            })
-            .collect()
+        let options = self.overrides.iter().map(|pair| match pair.split_once('=') {
+            Some((name, value)) if !name.trim().is_empty() => Ok((name.trim().to_owned(), value.to_owned())),
+            _ => Err(ConfigError(format!("--override {pair}: write KEY=VALUE"))),
+        });
+        overrides::parse(variable)?.into_iter().map(Ok).chain(options).collect()
     }
 
     fn data_dir(

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 /// Texts for `fuzz_targets/security.rs`, after the number of their parser.
-const SECURITY: [(u8, &str); 9] = [
+const SECURITY: [(u8, &str); 10] = [
     (0, r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="a" user_a="b\"c";"#),
     (1, r#"{"keys":[{"kty":"RSA","kid":"1","n":"AQAB","e":"AQAB"}]}"#),
     (2, "alice: read orders-*, write topic payments, group app"),
@@ -13,8 +13,9 @@ const SECURITY: [(u8, &str); 9] = [
     (4, "User:alice"),
     (5, "RULE:^CN=(.*?),OU=(.*)$/$1@$2/L,DEFAULT"),
     (7, "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----"),
-    (9, "n,,n=alice,r=abcdef,tokenauth=true\nc=biws,r=abcdefnonce,p=AAAA"),
-    (9, "n,,\u{1}auth=Bearer eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIiwiZXhwIjo5OTk5OTk5OTk5fQ.\u{1}\u{1}"),
+    (12, "n,,n=alice,r=abcdef,tokenauth=true\nc=biws,r=abcdefnonce,p=AAAA"),
+    (12, "n,,\u{1}auth=Bearer eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIiwiZXhwIjo5OTk5OTk5OTk5fQ.\u{1}\u{1}"),
+    (13, r#"KafkaServer { a.A required u="${a}${{b}}${/}" /* c */ p=q; b.B optional; }; // d"#),
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -12,13 +12,12 @@ use crate::api::{BearerTokens, BrokerHandles, ListenerSecurity};
 use crate::client::kerberos::principal;
 use crate::config::listener::{Listener, SecurityProtocol, controller_listener, inter_broker, listeners};
 use crate::config::security::SecurityConfig;
-use crate::config::{BrokerConfig, ConfigError};
+use crate::config::{BrokerConfig, ConfigError, java_security};
 use crate::metadata::controller::tokens;
 use crate::net::tls::ListenerTls;
 use crate::security::jaas::LoginModule;
 use crate::security::kerberos::acceptor::Service;
 use crate::security::kerberos::name::{Name, UserNames};
-use crate::security::kerberos::settings::Realms;
 use crate::security::principal::Principal;
 use crate::security::principal_mapping::PrincipalMapping;
 use crate::security::sasl::Mechanism;
@@ -119,7 +118,7 @@ fn kerberos(
     config: &SecurityConfig,
     module: Option<LoginModule>,
 ) -> Result<(Name, PathBuf, UserNames), String> {
-    let realms = Realms::of_machine();
+    let realms = java_security::realms();
     let (own, keytab) = principal(&module.map(|module| module.options).unwrap_or_default(), &realms)?;
     let default_realm = realms.default_realm.as_ref().unwrap_or(&own.realm);
     let users = UserNames::parse(&config.sasl_kerberos_principal_to_local_rules, default_realm)?;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::broker::{BROKER_KEYS, listener_limit};
+use crate::config::broker::BROKER_KEYS;
 use crate::config::key::{ConfigError, ConfigKey};
-use crate::config::providers;
 use crate::config::security::SECURITY_KEYS;
+use crate::config::spelling::nearest;
 use crate::config::topic::TOPIC_KEYS;
 use crate::config::unsupported::{self, reason};
+use crate::config::{providers, unused};
 
 /// Returns an error if a key is set that must not be ignored.
 pub(super) fn refuse(values: &BTreeMap<String, String>) -> Result<(), ConfigError> {
@@ -23,10 +24,11 @@ pub(super) fn refuse(values: &BTreeMap<String, String>) -> Result<(), ConfigErro
     }
 }
 
-/// Returns one warning for each reason, and one for each key that Kafka does not know either.
+/// Returns one warning for each reason, and one for each key that Kafka does not know either. Security keys
+/// that depend on the listeners are left to [`unused`].
 pub(super) fn collect(values: &BTreeMap<String, String>) -> Vec<String> {
     let mut without_effect: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let mut warnings = Vec::new();
+    let (mut warnings, mut has_pem_lines) = (Vec::new(), false);
     for (name, value) in values {
         match key_status(name, value) {
             KeyStatus::Supported => {}
@@ -34,12 +36,13 @@ pub(super) fn collect(values: &BTreeMap<String, String>) -> Vec<String> {
             KeyStatus::Unknown(hint) => {
                 warnings.push(format!("{name} is an unknown key{hint}"));
             }
+            KeyStatus::PemLine => has_pem_lines = true,
         }
     }
-    let grouped = without_effect.into_iter().map(|(why, names)| {
-        let verb = if names.len() == 1 { "has" } else { "have" };
-        format!("{} {verb} no effect: {why}", names.join(", "))
-    });
+    if has_pem_lines {
+        warnings.push("lines of Base64 are read as keys: end each line of a PEM value with \\n\\".to_owned());
+    }
+    let grouped = without_effect.into_iter().map(|(why, names)| unused::no_effect(&names, why));
     grouped.chain(warnings).collect()
 }
 
@@ -47,6 +50,8 @@ enum KeyStatus {
     Supported,
     NoEffect(&'static str),
     Unknown(String),
+    /// Line of a PEM value that was not continued. It may be part of a private key.
+    PemLine,
 }
 
 fn key_in(table: &'static [ConfigKey], name: &str) -> Option<&'static ConfigKey> {
@@ -71,32 +76,48 @@ fn key_status(name: &str, value: &str) -> KeyStatus {
     if name.starts_with("zookeeper.") {
         return KeyStatus::NoEffect("klamm keeps its metadata itself, as Kafka does since 4.0");
     }
-    if name == "super.users" || name == "allow.everyone.if.no.acl.found" {
-        return KeyStatus::Supported;
-    }
-    if listener_limit(name).is_some() || providers::is_provider_key(name) {
+    if unused::covers(name) || providers::is_provider_key(name) {
         return KeyStatus::Supported;
     }
     if let Some((_, own)) = name.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')) {
-        let is_security = SECURITY_KEYS.iter().any(|key| own.ends_with(key.name));
+        let is_security = own.contains("ssl.") || own.contains("sasl.");
         let shared = KeyStatus::NoEffect("all listeners share the broker's keys");
-        return if is_security { KeyStatus::Supported } else { shared };
+        return if is_security { KeyStatus::Unknown(String::new()) } else { shared };
+    }
+    if ["security.protocol", "sasl.mechanism"].contains(&name) {
+        let fix = "it is for clients; set listener.security.protocol.map and sasl.enabled.mechanisms";
+        return KeyStatus::Unknown(format!(" of a broker: {fix}"));
+    }
+    let is_base64 = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '+' | '/');
+    if name.len() >= 40 && name.chars().all(is_base64) {
+        return KeyStatus::PemLine;
     }
     if key_in(TOPIC_KEYS, name).is_some() {
         return KeyStatus::Unknown(" of a broker: set it on a topic".to_owned());
     }
-    let near = BROKER_KEYS.iter().find(|key| is_near(key.name, name));
-    KeyStatus::Unknown(near.map_or_else(String::new, |key| format!(": did you mean {}?", key.name)))
+    let near = nearest(name, BROKER_KEYS.iter().map(|key| key.name));
+    KeyStatus::Unknown(near.map_or_else(String::new, |key| format!(": did you mean {key}?")))
 }
 
-/// True if two names differ only in case, separators or one letter.
-fn is_near(known: &str, name: &str) -> bool {
-    let plain = |text: &str| -> Vec<char> {
-        text.chars().filter(char::is_ascii_alphanumeric).map(|letter| letter.to_ascii_lowercase()).collect()
-    };
-    let (known, name) = (plain(known), plain(name));
-    let same = known.iter().zip(&name).take_while(|(one, two)| one == two).count();
-    let rest = known.len().max(name.len()) - same;
-    let tail = known.iter().rev().zip(name.iter().rev()).take_while(|(one, two)| one == two).count();
-    rest <= tail + 1 && known.len().abs_diff(name.len()) <= 1
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn warnings(name: &str) -> Vec<String> {
+        collect(&[(name.to_owned(), "true".to_owned())].into())
+    }
+
+    #[test]
+    fn the_dry_run_is_a_known_key_and_invented_security_keys_are_not() {
+        assert_eq!(warnings("klamm.acl.dry.run"), [""; 0]);
+        for name in ["ssl.verify", "listener.name.a.ssl.verify", "sasl.mechanism", "authorizer.mode"] {
+            assert!(warnings(name)[0].starts_with(&format!("{name} is an unknown key")), "{name}");
+        }
+    }
+
+    #[test]
+    fn lines_of_a_private_key_are_not_logged() {
+        let warnings = warnings(&"Ab+/".repeat(16));
+        assert!(warnings.len() == 1 && warnings[0].starts_with("lines of Base64"), "{warnings:?}");
+    }
 }

@@ -12,6 +12,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::security::{failed, invalid};
+use crate::config::java_security;
 use crate::security::kerberos::initiator::{Asked, Ticket};
 use crate::security::kerberos::keytab;
 use crate::security::kerberos::name::Name;
@@ -53,7 +54,7 @@ impl Account {
     /// # Errors
     /// Options without a keytab or principal.
     pub(super) fn new(options: &BTreeMap<String, String>, service: Option<&str>) -> Result<Self, String> {
-        let realms = Realms::of_machine();
+        let realms = java_security::realms();
         let (principal, keytab) = principal(options, &realms)?;
         let service = options.get("serviceName").map(String::as_str).or(service);
         let service = service.ok_or("sasl.kerberos.service.name is missing: set it to the name of the brokers' service, such as kafka")?;

@@ -2,10 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{self, Read as _};
 use std::path::Path;
 
 use super::key::ConfigError;
-use super::properties;
+use super::{broker, images, properties};
+
+/// Maximum size of a JAAS file, or of a file with a value.
+const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// Variables of the apache/kafka image for the JVM and its logging, not for the broker.
 const JVM_VARIABLES: &[&str] = &[
@@ -26,6 +30,17 @@ const JVM_VARIABLES: &[&str] = &[
     "KAFKA_CLUSTER_ID",
     "KAFKA_KRAFT_CLUSTER_ID",
 ];
+
+/// Reads a file of at most [`FILE_BYTES_MAX`].
+pub(super) fn read_limited(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let mut file = fs::File::open(path)?.take(FILE_BYTES_MAX + 1);
+    file.read_to_end(&mut bytes)?;
+    if file.limit() == 0 {
+        return Err(io::Error::other(format!("the file is larger than {} MiB", FILE_BYTES_MAX >> 20)));
+    }
+    Ok(bytes)
+}
 
 /// Reads a file of Java properties. Also returns warnings.
 ///
@@ -61,13 +76,13 @@ pub fn from_environment<'a>(
     let mut values = BTreeMap::new();
     let mut prefixed = Vec::new();
     for (variable, value) in variables {
-        if is_not_for_broker(variable) {
+        if is_not_for_broker(variable) || images::interprets(variable) {
             continue;
         }
         let read =
             || properties::parse_value(value).map_err(|error| ConfigError(format!("{variable}: {error}")));
         if let Some(name) = variable.strip_prefix("KAFKA_CFG_") {
-            prefixed.push((key_of(name), read()?));
+            prefixed.push((with_protocol_name(key_of(name)), read()?));
         } else if let Some(name) = variable.strip_prefix("KAFKA_")
             && !is_service_link(name, value)
         {
@@ -95,6 +110,20 @@ fn key_of(name: &str) -> String {
     name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_")
 }
 
+/// Restores the underscore of the listeners SASL_SSL and SASL_PLAINTEXT, as Bitnami's image does. A listener named
+/// SASL keeps its `ssl.*` keys.
+fn with_protocol_name(key: String) -> String {
+    match key.strip_prefix("listener.name.sasl.") {
+        Some(rest)
+            if (rest.starts_with("ssl.") || rest.starts_with("plaintext."))
+                && broker::known(rest).is_none() =>
+        {
+            format!("listener.name.sasl_{rest}")
+        }
+        Some(_) | None => key,
+    }
+}
+
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests {
@@ -111,6 +140,14 @@ mod tests {
             ("KAFKA_CFG_LOG_RETENTION_MS", Some("log.retention.ms")),
             ("KAFKA_NODE_ID", Some("node.id")),
             ("KAFKA_LISTENER_NAME_SASL__SSL_X", Some("listener.name.sasl_ssl.x")),
+            (
+                "KAFKA_CFG_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH",
+                Some("listener.name.sasl_ssl.ssl.client.auth"),
+            ),
+            ("KAFKA_CFG_LISTENER_NAME_SASL_SSL_CLIENT_AUTH", Some("listener.name.sasl.ssl.client.auth")),
+            ("KAFKA_CFG_SASL_ENABLED_MECHANISMS", Some("sasl.enabled.mechanisms")),
+            ("KAFKA_CLIENT_PASSWORDS_FILE", None),
+            ("KAFKA_SSL_KEY_CREDENTIALS", None),
             ("KAFKA_A___B", Some("a-b")),
             ("KAFKA_HEAP_OPTS", None),
             ("KAFKA_VERSION", None),

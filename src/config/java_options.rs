@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use super::file;
+
 /// Splitting of a variable into options.
 #[derive(Clone, Copy)]
 enum Split {
@@ -35,20 +37,38 @@ pub(crate) struct Property {
 
 /// System properties by name.
 #[derive(Clone, Default)]
-pub(crate) struct JavaOptions(BTreeMap<String, Property>);
+pub(crate) struct JavaOptions {
+    properties: BTreeMap<String, Property>,
+    /// Properties that the JVM sets itself.
+    builtin: BTreeMap<&'static str, String>,
+}
 
 impl JavaOptions {
     /// Reads the properties from the variables that `variable` looks up.
     pub(crate) fn read(variable: impl Fn(&str) -> Option<String>) -> Self {
         let mut properties = BTreeMap::new();
         for (name, split) in VARIABLES {
-            for option in words(&variable(name).unwrap_or_default(), split) {
+            // Bitnami's image reads this one from a file too, and `images` reports an unreadable file.
+            let path = variable("KAFKA_OPTS_FILE").filter(|_| name == "KAFKA_OPTS");
+            let bytes = path.and_then(|path| file::read_limited(path.as_ref()).ok());
+            let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok()).or_else(|| variable(name));
+            for option in words(&text.unwrap_or_default(), split) {
                 let Some(pair) = option.strip_prefix("-D") else { continue };
                 let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
                 properties.insert(key.to_owned(), Property { value: value.to_owned(), variable: name });
             }
         }
-        Self(properties)
+        let builtin = [
+            ("user.home", variable("HOME")),
+            ("user.name", variable("USER")),
+            ("user.dir", std::env::current_dir().ok().map(|path| path.display().to_string())),
+            ("file.separator", Some("/".to_owned())),
+            ("java.io.tmpdir", Some("/tmp".to_owned())),
+        ];
+        Self {
+            properties,
+            builtin: builtin.into_iter().filter_map(|(name, value)| Some((name, value?))).collect(),
+        }
     }
 
     /// Properties in the environment of this process.
@@ -59,7 +79,16 @@ impl JavaOptions {
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Property> {
-        self.0.get(name)
+        self.properties.get(name)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &Property)> {
+        self.properties.iter().map(|(name, property)| (name.as_str(), property))
+    }
+
+    /// Returns a property that is set, or that the JVM would set.
+    pub(crate) fn with_builtin(&self, name: &str) -> Option<String> {
+        self.value(name).map(str::to_owned).or_else(|| self.builtin.get(name).cloned())
     }
 
     pub(crate) fn value(&self, name: &str) -> Option<&str> {

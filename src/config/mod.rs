@@ -9,7 +9,9 @@
 //! - [`listener`]: listeners and advertised addresses;
 //! - [`mod@file`]: `server.properties` and `KAFKA_*` environment variables; [`properties`]: the syntax of both;
 //! - [`security`]: TLS, SASL and access control;
-//! - [`java_options`]: system properties in `KAFKA_OPTS` and similar variables;
+//! - [`draft`]: keys from other sources: variables of `images`, and system properties ([`java_options`]) about
+//!   security ([`java_security`]); [`unused`]: security keys without effect; [`spelling`]: misspelt keys;
+//! - [`overrides`]: syntax of `KLAMM_OVERRIDE`;
 //! - [`providers`]: values that are read from other sources;
 //! - `reference`: tables of the manual.
 
@@ -20,19 +22,25 @@ pub(crate) mod broker;
 mod checks;
 pub(crate) mod cluster;
 pub(crate) mod describe;
+pub(crate) mod draft;
 pub(crate) mod dynamic;
 pub(crate) mod file;
 pub(crate) mod group;
+mod images;
 pub(crate) mod java_options;
+pub(crate) mod java_security;
 pub(crate) mod key;
 pub mod listener;
+pub(crate) mod overrides;
 pub(crate) mod properties;
 pub(crate) mod providers;
 #[cfg(test)]
 pub(crate) mod reference;
 pub(crate) mod security;
+pub(crate) mod spelling;
 pub(crate) mod topic;
 pub(crate) mod unsupported;
+pub(crate) mod unused;
 
 pub use broker::BrokerConfig;
 pub use group::{ClientMetricsConfig, GroupConfig};

@@ -42,6 +42,7 @@ pub fn resolve(
         .collect::<Result<BTreeMap<_, _>, ConfigError>>()?;
     let mut unknown = BTreeSet::new();
     for (name, value) in values.iter_mut().filter(|(name, _)| !is_provider_key(name)) {
+        let is_secret = ["password", "secret", "jaas", ".key"].iter().any(|word| name.contains(word));
         let mut problem = None;
         let replaced = VARIABLE.replace_all(value, |variable: &Captures<'_>| {
             let part = |index| variable.get(index).map_or("", |part| part.as_str());
@@ -52,6 +53,8 @@ pub fn resolve(
                     problem.get_or_insert_with(|| ConfigError(format!("{name}: cannot resolve {whole}: {why}")));
                 }
                 None => {
+                    // Text that looks like a variable may be part of a password.
+                    let (provider, whole) = if is_secret { ("such provider", "its ${…}") } else { (provider, whole) };
                     unknown.insert(format!(
                         "{name} is taken as it stands: {PROVIDERS} names no {provider}, so nothing replaces {whole}"
                     ));
@@ -123,7 +126,7 @@ impl<'a> Provider<'a> {
             }
             Self::Environment(variables, pattern) => {
                 if pattern.as_ref().is_some_and(|pattern| !pattern.is_match(key)) {
-                    return Err("allowlist.pattern does not match {key}".to_owned());
+                    return Err(format!("allowlist.pattern does not match {key}"));
                 }
                 let value = variables.get(key);
                 value.cloned().ok_or_else(|| format!("the environment variable {key} is not set"))

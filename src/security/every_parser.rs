@@ -4,7 +4,7 @@
 use std::num::NonZeroU32;
 
 use crate::security::grants::Grant;
-use crate::security::jaas::LoginModule;
+use crate::security::jaas::{self, LoginModule};
 use crate::security::jwt::{KeySet, TokenRules};
 use crate::security::kerberos::name::UserNames;
 use crate::security::kerberos::{acceptor, keytab};
@@ -37,7 +37,7 @@ impl Credentials for Users {
 }
 
 /// Number of parsers.
-pub const PARSERS: u8 = 13;
+pub const PARSERS: u8 = 14;
 
 /// Feeds the bytes to one of the parsers.
 pub fn read(parser: u8, bytes: &[u8]) {
@@ -62,6 +62,7 @@ pub fn read(parser: u8, bytes: &[u8]) {
         9 => drop(keytab::parse(bytes)),
         10 => drop(UserNames::parse(&[text.into_owned()], "EXAMPLE.COM")),
         11 => drop(acceptor::request(bytes)),
+        13 => drop(jaas::file::parse(&text, &|name| (name.len() < 5).then(|| name.to_owned()))),
         _ => Mechanism::ALL.into_iter().for_each(|mechanism| log_in(mechanism, bytes)),
     }
 }

@@ -10,6 +10,8 @@ use std::fmt;
 use std::iter::Peekable;
 use std::str::Chars;
 
+pub(crate) mod file;
+
 /// Login module with its options. Options are secrets: `Debug` does not print them.
 #[derive(Clone, PartialEq, Eq)]
 pub struct LoginModule {
@@ -55,9 +57,9 @@ impl Tokens<'_> {
         loop {
             let Some(first) = self.0.next() else { return Ok(None) };
             return match first {
-                _ if first.is_whitespace() => continue,
+                _ if first.is_whitespace() || first < ' ' => continue,
                 '/' if self.0.peek() == Some(&'/') => {
-                    self.0.by_ref().find(|character| *character == '\n');
+                    self.0.by_ref().find(|character| matches!(character, '\n' | '\r'));
                     continue;
                 }
                 '/' if self.0.peek() == Some(&'*') => {
@@ -119,7 +121,7 @@ impl Tokens<'_> {
 }
 
 fn is_word(character: char) -> bool {
-    character.is_alphanumeric() || matches!(character, '_' | '-' | '$' | '.')
+    character.is_alphanumeric() || matches!(character, '_' | '-' | '$' | '.' | '*')
 }
 
 impl LoginModule {
@@ -154,6 +156,17 @@ impl LoginModule {
             return Err(JaasError::MoreModules);
         }
         Ok(Self { class, options })
+    }
+
+    /// Formats the module as a value of `sasl.jaas.config`, with its secrets.
+    pub(crate) fn text(&self) -> String {
+        let quoted = |text: &str| {
+            let escaped = text.replace('\\', "\\\\").replace('"', "\\\"");
+            format!("\"{}\"", escaped.replace('\n', "\\n").replace('\r', "\\r"))
+        };
+        let options =
+            self.options.iter().map(|(name, value)| [" ", &quoted(name), "=", &quoted(value)].concat());
+        format!("{} required{};", self.class, options.collect::<String>())
     }
 }
 
@@ -209,10 +222,9 @@ mod tests {
         #![proptest_config(crate::testing::properties(256))]
 
         #[test]
-        fn quoted_values_come_back(value in "[^\n\r]{0,20}") {
-            let quoted = value.replace('\\', "\\\\").replace('"', "\\\"");
-            let read = options(&format!("M required key=\"{quoted}\";"));
-            prop_assert_eq!(read, [("key".to_owned(), value)]);
+        fn formatted_options_come_back(key in "(?s).{0,9}", value in "[\\\\\"\n\r'a0]{0,9}(?s).{0,9}") {
+            let module = LoginModule { class: "M".to_owned(), options: [(key, value)].into() };
+            prop_assert_eq!(LoginModule::parse(&module.text()), Ok(module));
         }
 
         #[test]

@@ -5,7 +5,8 @@ use proptest::prelude::*;
 use super::every_parser::{PARSERS, read};
 
 /// Valid texts, which the properties damage.
-const SAMPLES: [&str; 8] = [
+const SAMPLES: [&str; 9] = [
+    r#"KafkaServer { a.A required u="${a}${{b}}${/}" /* c */ p=q; b.B optional; }; // d"#,
     r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="a" user_a="b\"c";"#,
     r#"{"keys":[{"kty":"RSA","kid":"1","n":"AQAB","e":"AQAB"}]}"#,
     "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIiwiZXhwIjo5OTk5OTk5OTk5fQ.",

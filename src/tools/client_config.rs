@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use super::failure::Failure;
 use crate::client::security::PeerSecurity;
-use crate::config::file;
+use crate::config::java_options::JavaOptions;
 use crate::config::key::ConfigError;
+use crate::config::{file, java_security};
 
 /// Properties by name.
 pub(crate) type Properties = BTreeMap<String, String>;
@@ -32,7 +33,8 @@ impl ClientConfig {
     /// # Errors
     /// A value is invalid or not supported.
     pub(crate) fn new(properties: &Properties, client_id: &str) -> Result<Self, Failure> {
-        let (security, warnings) = PeerSecurity::of_client(properties)?;
+        let completed = java_security::complete_client(properties, JavaOptions::of_process())?;
+        let (security, warnings) = PeerSecurity::of_client(&completed)?;
         for warning in warnings {
             writeln!(io::stderr(), "{warning}")?;
         }

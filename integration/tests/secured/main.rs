@@ -2,6 +2,7 @@
 //! each other.
 
 mod audit;
+mod deployments;
 mod logins;
 
 use std::fs;

@@ -29,6 +29,13 @@ impl Realms {
         realms
     }
 
+    /// Reads one file.
+    pub(crate) fn of_file(file: &Path) -> Self {
+        let mut realms = Self::default();
+        realms.read(file, 0);
+        realms
+    }
+
     fn read(&mut self, file: &Path, depth: usize) {
         if depth < DEPTH_MAX
             && let Ok(text) = std::fs::read_to_string(file)
