@@ -30,6 +30,7 @@ fn docs_tables_are_current() {
         ("compatibility.md", "apis", parity::table_markdown(KAFKA_ADVERTISES)),
         ("configuration.md", "differences", config::reference::differences_markdown()),
         ("configuration.md", "configuration", config::reference::reference_markdown()),
+        ("permissions.md", "permissions", parity::permissions_markdown()),
         ("metrics.md", "metrics", metrics::table::table_markdown()),
     ];
     for (page, name, table) in sections {

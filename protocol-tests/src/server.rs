@@ -97,6 +97,14 @@ impl Server {
     }
 }
 
+/// Binds a free port without listening: a broker can still listen there, and nobody else is given the port.
+pub fn reserve_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    socket
+}
+
 /// Broker in this process that checks ACLs, with a PLAINTEXT listener, whose user `ANONYMOUS` is a super user, and two
 /// listeners with SASL. The user of PLAIN `NAME` has the password `NAME-secret`; `admin` is a super user too.
 ///
@@ -121,12 +129,7 @@ impl SecuredServer {
             return Self { server, sasl: address(2), controller: address(1), _reserved: Vec::new() };
         }
         // A broker tells the port of its first listener alone, so the others need a port that is known before.
-        let reserved = [(); 2].map(|()| {
-            let socket = TcpSocket::new_v4().unwrap();
-            socket.set_reuseaddr(true).unwrap();
-            socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-            socket
-        });
+        let reserved = [reserve_port(), reserve_port()];
         let [sasl, controller] = [0, 1].map(|index: usize| reserved[index].local_addr().unwrap().to_string());
         let listeners = format!("PLAINTEXT://127.0.0.1:0,SASL://{sasl},CONTROLLER://{controller}");
         let users: String = users.iter().map(|user| format!(" user_{user}=\"{user}-secret\"")).collect();
@@ -148,6 +151,23 @@ impl SecuredServer {
         values.extend(config);
         let server = Server::with_clock(&values, clock).await;
         Self { server, sasl, controller, _reserved: reserved.into() }
+    }
+
+    /// Starts a broker in this process whose listener with SASL serves the controller's APIs too. Its user is `alice`.
+    pub async fn without_controller_listener() -> Self {
+        let reserved = reserve_port();
+        let sasl = reserved.local_addr().unwrap().to_string();
+        let listeners = format!("PLAINTEXT://127.0.0.1:0,SASL://{sasl}");
+        let module = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="admin"
+            password="admin-secret" user_admin="admin-secret" user_alice="alice-secret";"#;
+        let config = [
+            ("listeners", listeners.as_str()),
+            ("inter.broker.listener.name", "SASL"),
+            ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
+            ("listener.name.sasl.plain.sasl.jaas.config", module),
+        ];
+        let started = Self::start(&[], &config, Clock::system()).await;
+        Self { server: started.server, controller: sasl.clone(), sasl, _reserved: vec![reserved] }
     }
 
     /// Connects as a super user.

@@ -6,7 +6,7 @@
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 
@@ -32,7 +32,6 @@ pub(crate) struct Access {
     is_dry_run: bool,
     /// Principal of this node at controllers.
     own: Principal,
-    is_loaded: AtomicBool,
     denials: Mutex<Denials>,
     denied: AtomicI64,
 }
@@ -40,8 +39,7 @@ pub(crate) struct Access {
 impl Access {
     /// Creates the authorizer. With a dry run, denied requests are logged and served.
     pub(crate) fn new(authorizer: Authorizer, is_dry_run: bool, own: Principal) -> Self {
-        let (is_loaded, denials, denied) = Default::default();
-        Self { authorizer, is_dry_run, own, is_loaded, denials, denied }
+        Self { authorizer, is_dry_run, own, denials: Mutex::default(), denied: AtomicI64::new(0) }
     }
 
     /// Denials since the start, the latest first.
@@ -63,18 +61,7 @@ impl Access {
     /// ACL proves nothing and a present one may be deleted (KIP-801). The exception is this node's own principal: nodes
     /// that share it could not elect a leader otherwise.
     fn can_decide(&self, broker: &BrokerHandles, principal: &Principal) -> bool {
-        if self.is_loaded.load(Ordering::Relaxed) {
-            return true;
-        }
-        let is_current = || {
-            let high_watermark = broker.metadata.quorum().status().and_then(|status| status.high_watermark);
-            high_watermark.is_some_and(|offset| broker.metadata.image().offset + 1 >= offset)
-        };
-        if broker.caught_up.initialized() || is_current() {
-            self.is_loaded.store(true, Ordering::Relaxed);
-            return true;
-        }
-        self.authorizer.is_super_user(principal) || *principal == self.own
+        broker.has_loaded_metadata() || self.authorizer.is_super_user(principal) || *principal == self.own
     }
 
     fn decide(
@@ -115,11 +102,6 @@ impl Access {
 }
 
 impl BrokerHandles {
-    /// True if a user may see the state of the cluster over HTTP.
-    pub(crate) fn may_describe_cluster(&self, principal: &Principal, host: IpAddr) -> bool {
-        self.may_on_cluster(principal, host, Operation::Describe, "HTTP")
-    }
-
     /// True if an HTTP client may perform the operation on the cluster. A dry run never grants ALL.
     pub(crate) fn may_on_cluster(
         &self,

@@ -72,10 +72,13 @@ impl Checks {
         self.pending.store(0, Ordering::Relaxed);
     }
 
-    fn skipped(&self) -> impl Iterator<Item = &'static Requirement> {
+    /// Returns a requirement that was not checked, and that the client does not meet.
+    fn unmet(&self, holds: impl Fn(Operation, ResourceType) -> bool) -> Option<&'static Requirement> {
         let pending = self.pending.load(Ordering::Relaxed);
         let requirements = self.branch.requirements.iter().enumerate();
-        requirements.filter(move |(index, _)| pending & 1 << index != 0).map(|(_, requirement)| requirement)
+        let mut skipped =
+            requirements.filter(|(index, _)| pending & 1 << index != 0).map(|(_, skipped)| skipped);
+        skipped.find(|skipped| !skipped.any_of.iter().any(|(operation, kind)| holds(*operation, *kind)))
     }
 }
 
@@ -113,24 +116,19 @@ impl Guard {
 
     /// Withholds the response if the handler skipped a check that the client would have failed.
     pub(super) fn watch(self, running: Running) -> Running {
-        if self.skipped().next().is_none() {
+        if self.0.checks.as_ref().is_none_or(|checks| checks.unmet(|_, _| false).is_none()) {
             return running;
         }
         Box::pin(async move {
             let response = running.await?;
-            let is_held =
-                |(operation, kind): &(Operation, ResourceType)| self.0.may_on_any(*operation, *kind);
-            let missing = self.skipped().find(|requirement| !requirement.any_of.iter().any(is_held));
+            let holds = |operation, kind| self.0.may_on_any(operation, kind);
+            let missing = self.0.checks.as_ref().and_then(|checks| checks.unmet(holds));
             missing.map_or(Ok(response), |requirement| {
                 let (api, principal) = (self.0.api, self.0.connection.principal());
                 let reason = format!("{api} was not checked for {requirement}, which {principal} lacks");
                 Err(Disconnect::Unencodable(reason))
             })
         })
-    }
-
-    fn skipped(&self) -> impl Iterator<Item = &'static Requirement> {
-        self.0.checks.iter().flat_map(|checks| checks.skipped())
     }
 }
 
@@ -170,19 +168,25 @@ mod tests {
         ],
     };
 
-    fn skipped(checks: &Checks) -> Vec<String> {
-        checks.skipped().map(ToString::to_string).collect()
+    /// Requirement that a client with permissions on resources of one type misses.
+    fn unmet(checks: &Checks, held: ResourceType) -> Option<String> {
+        checks.unmet(|_, kind| kind == held).map(ToString::to_string)
     }
 
     #[test]
     fn a_check_is_owed_until_it_is_made_or_the_request_fails() {
         let checks = Checks::new(&COMMIT, &[true; 3]);
-        assert_eq!(skipped(&checks), ["READ on GROUP", "CREATE on CLUSTER or CREATE on TOPIC"]);
+        assert_eq!(unmet(&checks, ResourceType::Topic).as_deref(), Some("READ on GROUP"));
+        assert_eq!(
+            unmet(&checks, ResourceType::Group).as_deref(),
+            Some("CREATE on CLUSTER or CREATE on TOPIC")
+        );
         checks.made(Operation::Create, ResourceType::Topic);
-        assert_eq!(skipped(&checks), ["READ on GROUP"]);
+        assert_eq!(unmet(&checks, ResourceType::Group), None);
+        assert_eq!(unmet(&checks, ResourceType::User).as_deref(), Some("READ on GROUP"));
         checks.waive();
-        assert_eq!(skipped(&checks), [""; 0]);
-        assert_eq!(skipped(&Checks::new(&COMMIT, &[true, false, true])), ["READ on GROUP"]);
+        assert_eq!(unmet(&checks, ResourceType::User), None);
+        assert_eq!(unmet(&Checks::new(&COMMIT, &[true, false, true]), ResourceType::Group), None);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Table of the manual that compares the APIs of Apache Kafka 4.4.0 and klamm.
+//! Tables of the manual about the APIs: their versions in Apache Kafka 4.4.0 and klamm, and their permissions.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -87,4 +87,17 @@ fn differences_have_a_reason() {
     let telemetry = format!("| 71 | GetTelemetrySubscriptions |  | 0–0 |  |  | {why} |\n");
     assert!(table.contains(&telemetry), "{table}");
     assert!(table.contains("| 1 | Fetch |  | 4–18 |  | 4–18 | not yet |\n"), "{table}");
+}
+
+/// Renders the permissions of each API and kind of caller.
+pub(super) fn permissions_markdown() -> String {
+    let mut table = "| API | caller or request | permissions |\n|---|---|---|\n".to_owned();
+    for api in advertised() {
+        for branch in api.branches {
+            let all: Vec<_> = branch.requirements.iter().map(ToString::to_string).collect();
+            let all = if all.is_empty() { "none".to_owned() } else { all.join("; ") };
+            table += &format!("| {} | {} | {all} |\n", api.name, branch.caller);
+        }
+    }
+    table
 }

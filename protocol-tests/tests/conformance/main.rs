@@ -13,6 +13,7 @@ mod authorization;
 mod compaction;
 mod connection;
 mod consumer_groups;
+mod denials;
 mod errors;
 mod fetch;
 mod forwarding;
