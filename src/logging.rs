@@ -4,6 +4,8 @@
 //! `RUST_LOG` names, or `root`, the parent of all others. A logger without a level of its own inherits that of the
 //! longest name that its own name begins with. Levels set at run time are lost when the process ends.
 
+mod fields;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -14,6 +16,8 @@ use tracing_subscriber::filter::LevelFilter;
 
 use crate::config::dynamic::ConfigOp;
 use crate::error::{ApiError, ErrorCode};
+
+pub use fields::EscapedFields;
 
 /// Levels without `RUST_LOG`: klamm's notable events, and warnings of libraries.
 const DEFAULT_FILTER: &str = "warn,klamm=info";
