@@ -42,6 +42,7 @@ use tokio_util::task::TaskTracker;
 use crate::admin::{self, Admin, Elections, HttpUsers, Progress};
 use crate::api::auto_create;
 use crate::api::broker_heartbeat;
+use crate::api::certificates::Certificates;
 use crate::api::fetch_session::FetchSessions;
 use crate::api::local::OwnController;
 use crate::api::{BrokerHandles, FetchBounds, Logins, StreamsTopics};
@@ -187,6 +188,7 @@ struct Prepared {
     is_new: bool,
     listeners: Vec<Bound>,
     admin: Option<Sockets>,
+    certificates: Arc<Certificates>,
 }
 
 impl Prepared {
@@ -201,9 +203,15 @@ impl Prepared {
             receive_buffer_bytes: settings.config.socket_receive_buffer_bytes,
             send_buffer_bytes: settings.config.socket_send_buffer_bytes,
         };
-        let listeners = listeners::bind(settings.listeners.clone(), sockets, &settings.config).await?;
+        let directory = match &settings.data {
+            DataDirectory::Kept(path) => Some(path.as_path()),
+            DataDirectory::Temporary(_) => None,
+        };
+        let certificates = certificates::open(&settings.config, &settings.listeners, directory, clock)?;
+        let listeners =
+            listeners::bind(settings.listeners.clone(), sockets, &settings.config, &certificates).await?;
         let admin = listeners::bind_admin(settings.admin.clone(), sockets).await?;
-        Ok(Self { settings, is_new: owner.is_none(), listeners, admin })
+        Ok(Self { settings, is_new: owner.is_none(), listeners, admin, certificates })
     }
 }
 
@@ -269,7 +277,7 @@ impl Broker {
         extension: Extension,
         clock: Clock,
     ) -> Result<(Self, Vec<NewTopic>, Option<Grants>), StartError> {
-        let Prepared { settings, is_new, listeners, admin } = prepared;
+        let Prepared { settings, is_new, listeners, admin, certificates } = prepared;
         let config = Arc::new(settings.config);
         let (data, temporary) = match settings.data {
             DataDirectory::Kept(path) => (path, None),
@@ -284,8 +292,15 @@ impl Broker {
         let options = StoreOptions { node_id: config.node_id, cluster_id };
         let Extension { faults, memory, routes, is_rewound, story } = extension;
         let story = story.unwrap_or_else(|| clock.clone().into());
-        let environment =
-            Environment { data: &data, clock, story, levels: settings.levels, faults, is_rewound };
+        let environment = Environment {
+            data: &data,
+            clock,
+            story,
+            levels: settings.levels,
+            faults,
+            is_rewound,
+            certificates,
+        };
         let store = Store::open_in(&data, &options, memory)?;
         let handles = open(store, &config, endpoints, environment).await?;
         let leads_alone = handles.metadata.is_active();
@@ -310,6 +325,7 @@ impl Broker {
         let tasks = TaskTracker::new();
         run_isr_changes(&handles, &own_controller, &tasks);
         let (users, tls) = (listeners::http_users(&listeners, &config), listeners::certificates(&listeners));
+        certificates::run_reload(&handles, &tasks).await;
         let kafka = listeners::serve(listeners, &handles, &config, &tasks);
         let progress = Arc::new(Progress::default());
         let admin = admin.map(|sockets| {
@@ -455,6 +471,7 @@ struct Environment<'a> {
     levels: LogLevels,
     faults: Option<Arc<Faults>>,
     is_rewound: bool,
+    certificates: Arc<Certificates>,
 }
 
 /// Opens the parts in the order of their dependencies.
@@ -464,7 +481,7 @@ async fn open(
     endpoints: Endpoints,
     environment: Environment<'_>,
 ) -> Result<Arc<BrokerHandles>, StartError> {
-    let Environment { data, clock, story, levels, faults, is_rewound } = environment;
+    let Environment { data, clock, story, levels, faults, is_rewound, certificates } = environment;
     let settings = LogSettings {
         producer_id_expiration_ms: config.producer_id_expiration_ms.into(),
         replica_lag_time_max_ms: config.replica_lag_time_max_ms,
@@ -474,7 +491,7 @@ async fn open(
     if is_rewound {
         logs.rewind();
     }
-    let security = certificates::Peers::new(config)?;
+    let security = certificates::Peers::following(config, &certificates)?;
     let replicas = ReplicaManager::new(ReplicaOptions {
         node_id: config.node_id,
         logs: Arc::clone(&logs),
@@ -531,6 +548,7 @@ async fn open(
         fetch_bounds: FetchBounds::default(),
         producer_ids: transactions.producer_ids,
         quotas,
+        certificates,
         controller_security: security.controllers,
         access: authorizer::access(config)?,
         logins: Logins::default(),

@@ -1,7 +1,8 @@
 //! Blocking Kafka connection. Several requests can be in flight.
 
 use std::collections::VecDeque;
-use std::io::{self, Read as _, Write as _};
+use std::fmt::Debug;
+use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
@@ -12,10 +13,15 @@ use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as 
 /// Response timeout. Generous, as other tests run at the same time.
 const PATIENCE: Duration = Duration::from_secs(120);
 
+/// Socket, with or without TLS.
+pub trait Transport: Read + Write + Debug + Send + Sync {}
+
+impl<T: Read + Write + Debug + Send + Sync> Transport for T {}
+
 /// Connection to a broker. Responses arrive in the order of the requests.
 #[derive(Debug)]
 pub struct Connection {
-    stream: TcpStream,
+    stream: Box<dyn Transport>,
     next: i32,
     awaited: VecDeque<i32>,
 }
@@ -29,7 +35,7 @@ impl Connection {
         let stream = TcpStream::connect(bootstrap)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(PATIENCE))?;
-        Ok(Self { stream, next: 0, awaited: VecDeque::new() })
+        Ok(Self::over(stream))
     }
 
     /// Connects with a timeout, and sets the response timeout.
@@ -42,7 +48,12 @@ impl Connection {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(answer))?;
         stream.set_write_timeout(Some(answer))?;
-        Ok(Self { stream, next: 0, awaited: VecDeque::new() })
+        Ok(Self::over(stream))
+    }
+
+    /// Uses an open socket.
+    pub fn over(stream: impl Transport + 'static) -> Self {
+        Self { stream: Box::new(stream), next: 0, awaited: VecDeque::new() }
     }
 
     /// Sends a request without waiting for its response.

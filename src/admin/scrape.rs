@@ -67,6 +67,7 @@ fn write(shared: &Shared, collected: &Collected) -> String {
         transactions.put_on(&sheet);
     }
     let of_clients = admin.telemetry.render(&sheet, now_ms);
+    admin.broker.certificates.put_metrics(&sheet);
     admin.shares.put_metrics(&sheet);
     admin.share_state.put_metrics(&sheet);
     admin.metrics.render(&sheet) + &of_clients

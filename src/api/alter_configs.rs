@@ -3,41 +3,93 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 
+use super::certificates::{self, is_of_one_broker};
 use super::context::{Context, Disconnect};
+use super::forward::{self, Sender};
 use super::incremental_alter_configs::{alterable, refuse_duplicates};
 use super::outcome::{code_and_message, in_order};
+use crate::config::{BrokerConfig, dynamic};
 use crate::error::{ApiError, ErrorCode};
 use crate::metadata::Metadata;
 use crate::metadata::command::ConfigReplacement;
 use crate::metadata::image::ConfigValues;
-use crate::protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
+use crate::protocol::messages::{AlterConfigsRequest, AlterConfigsResponse, Body as _};
 use crate::security::acl::Operation;
+
+pub(super) const KEY: i16 = 33;
 
 pub(super) async fn handle(
     context: &Context,
     mut request: AlterConfigsRequest,
-    _version: i16,
+    version: i16,
 ) -> Result<AlterConfigsResponse, Disconnect> {
     let mut refused = Vec::new();
     request.resources.retain(|resource| {
         let (kind, name) = (resource.resource_type, &resource.resource_name);
         let allowed = context.check_config(Operation::AlterConfigs, kind, name);
-        refused.extend(allowed.err().map(|code| {
-            let (code, message) = code_and_message::<()>(&Err(code.into()));
-            AlterConfigsResourceResponse::default()
-                .with_resource_type(kind)
-                .with_resource_name(name.clone())
-                .with_error_code(code)
-                .with_error_message(message)
-        }));
+        refused.extend(allowed.err().map(|code| answer(resource.clone(), &Err(code.into()))));
         allowed.is_ok()
     });
-    let mut response = alter(&context.broker.metadata, request).await;
-    response.responses.extend(refused);
-    Ok(response)
+    for (index, error) in check_tls(context, &request.resources).await.into_iter().rev() {
+        refused.push(answer(request.resources.remove(index), &Err(error)));
+    }
+    let mut responses = if request.resources.is_empty() {
+        Vec::new()
+    } else if forward::is_needed(context) {
+        forward::call(&context.broker, &Sender::client(context), &request, version).await.map_or_else(
+            |error| request.resources.iter().map(|one| answer(one.clone(), &Err(error.clone()))).collect(),
+            |response| response.responses,
+        )
+    } else {
+        alter(&context.broker.metadata, request).await.responses
+    };
+    responses.extend(refused);
+    Ok(AlterConfigsResponse::default().with_responses(responses))
+}
+
+/// True if a request that would be forwarded may change TLS keys, which the broker itself has to try.
+pub(super) fn is_for_this_broker(version: i16, body: &Bytes) -> bool {
+    // An invalid request is forwarded, and rejected by the controller.
+    AlterConfigsRequest::decode(&mut body.clone(), version).is_ok_and(|request| {
+        request.resources.iter().any(|one| is_of_one_broker(one.resource_type, &one.resource_name))
+    })
+}
+
+/// Returns the positions of the resources whose TLS keys are refused, with the reasons.
+async fn check_tls(context: &Context, resources: &[AlterConfigsResource]) -> Vec<(usize, ApiError)> {
+    let mut read: Vec<_> =
+        resources.iter().map(|one| Ok(is_of_one_broker(one.resource_type, &one.resource_name))).collect();
+    refuse_duplicates(&mut read, resources.iter().map(|one| (one.resource_type, one.resource_name.as_str())));
+    let mut refused = Vec::new();
+    for (index, resource) in resources.iter().enumerate().filter(|(index, _)| read[*index] == Ok(true)) {
+        let Ok(ConfigReplacement { resource: target, values }) = replacement(resource) else { continue };
+        // Stored keys that the request omits are deleted.
+        let image = context.broker.metadata.image();
+        let named = values
+            .keys()
+            .chain(image.config(&target).into_iter().flat_map(|stored| stored.keys()))
+            .cloned()
+            .collect();
+        let change = |own: &dynamic::ConfigResource, config: &BrokerConfig| {
+            dynamic::validate(own, &values, config).map(|()| values.clone())
+        };
+        let checked = certificates::check_change(context, &resource.resource_name, named, change).await;
+        refused.extend(checked.err().map(|error| (index, error)));
+    }
+    refused
+}
+
+fn answer(resource: AlterConfigsResource, result: &Result<(), ApiError>) -> AlterConfigsResourceResponse {
+    let (code, message) = code_and_message(result);
+    AlterConfigsResourceResponse::default()
+        .with_resource_type(resource.resource_type)
+        .with_resource_name(resource.resource_name)
+        .with_error_code(code)
+        .with_error_message(message)
 }
 
 pub(super) async fn alter(metadata: &Metadata, request: AlterConfigsRequest) -> AlterConfigsResponse {
@@ -48,15 +100,8 @@ pub(super) async fn alter(metadata: &Metadata, request: AlterConfigsRequest) -> 
     );
     let replacements: Vec<_> = read.iter().filter_map(|one| one.as_ref().ok().cloned()).collect();
     let results = metadata.alter_configs(replacements, request.validate_only).await;
-    let answer = |(resource, result): (AlterConfigsResource, Result<(), ApiError>)| {
-        let (code, message) = code_and_message(&result);
-        AlterConfigsResourceResponse::default()
-            .with_resource_type(resource.resource_type)
-            .with_resource_name(resource.resource_name)
-            .with_error_code(code)
-            .with_error_message(message)
-    };
-    let responses = request.resources.into_iter().zip(in_order(read, results)).map(answer).collect();
+    let results = request.resources.into_iter().zip(in_order(read, results));
+    let responses = results.map(|(resource, result)| answer(resource, &result)).collect();
     AlterConfigsResponse::default().with_responses(responses)
 }
 

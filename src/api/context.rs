@@ -79,6 +79,8 @@ pub(crate) struct BrokerHandles {
     pub(crate) fetch_bounds: FetchBounds,
     pub(crate) producer_ids: Arc<ProducerIds>,
     pub(crate) quotas: Arc<Quotas>,
+    /// TLS material of listeners and of connections to other nodes.
+    pub(crate) certificates: Arc<super::certificates::Certificates>,
     /// Security of connections to controllers.
     pub(crate) controller_security: Arc<PeerSecurity>,
     /// Authorizer; `None` if everybody may do everything.

@@ -3,7 +3,7 @@
 //!
 //! Each resource is changed independently, and completely or not at all. A broker without a name means all brokers.
 //! Log levels (KIP-412) are changed on the broker that receives the request, until it stops; all other changes go
-//! to the active controller.
+//! to the active controller. A broker first tries the keystores and truststores that a change of its keys names.
 
 use std::collections::HashMap;
 
@@ -11,10 +11,12 @@ use bytes::Bytes;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 
+use super::certificates::{self, is_of_one_broker};
 use super::context::{BrokerHandles, Context, Disconnect};
 use super::forward::{self, Sender};
 use super::outcome::{code_and_message, in_order};
-use crate::config::dynamic::{ConfigOp, read_ops};
+use crate::config::BrokerConfig;
+use crate::config::dynamic::{self, ConfigOp, is_dynamic_tls, read_ops};
 use crate::error::{ApiError, ErrorCode};
 use crate::metadata::command::ConfigChange;
 use crate::metadata::{ConfigResource, Metadata, ResourceType};
@@ -36,6 +38,9 @@ pub(super) async fn handle(
         refused.extend(allowed.err().map(|code| answer(resource.clone(), &Err(code.into()))));
         allowed.is_ok()
     });
+    for (index, error) in check_tls(context, &request.resources).await.into_iter().rev() {
+        refused.push(answer(request.resources.remove(index), &Err(error)));
+    }
     let order: Vec<bool> = request.resources.iter().map(is_logger).collect();
     let (loggers, others) = std::mem::take(&mut request.resources).into_iter().partition(is_logger);
     let validate_only = request.validate_only;
@@ -61,7 +66,29 @@ pub(super) async fn handle(
 pub(super) fn is_for_this_broker(version: i16, body: &Bytes) -> bool {
     // An invalid request is forwarded, and rejected by the controller.
     IncrementalAlterConfigsRequest::decode(&mut body.clone(), version)
-        .is_ok_and(|request| request.resources.iter().any(is_logger))
+        .is_ok_and(|request| request.resources.iter().any(|one| is_logger(one) || changes_tls(one)))
+}
+
+fn changes_tls(resource: &AlterConfigsResource) -> bool {
+    is_of_one_broker(resource.resource_type, &resource.resource_name)
+        && resource.configs.iter().any(|config| is_dynamic_tls(&config.name))
+}
+
+/// Returns the positions of the resources whose TLS keys are refused, with the reasons.
+async fn check_tls(context: &Context, resources: &[AlterConfigsResource]) -> Vec<(usize, ApiError)> {
+    let mut read: Vec<_> = resources.iter().map(|one| Ok(changes_tls(one))).collect();
+    refuse_duplicates(&mut read, resources.iter().map(|one| (one.resource_type, one.resource_name.as_str())));
+    let mut refused = Vec::new();
+    for (index, resource) in resources.iter().enumerate().filter(|(index, _)| read[*index] == Ok(true)) {
+        let named = resource.configs.iter().map(|config| config.name.to_string());
+        let change = |own: &dynamic::ConfigResource, config: &BrokerConfig| {
+            dynamic::incremental(own, &config.layers.broker, &operations(resource)?, config)
+        };
+        let checked =
+            certificates::check_change(context, &resource.resource_name, named.collect(), change).await;
+        refused.extend(checked.err().map(|error| (index, error)));
+    }
+    refused
 }
 
 fn is_logger(resource: &AlterConfigsResource) -> bool {

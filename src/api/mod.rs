@@ -23,6 +23,7 @@ mod bearer;
 mod begin_quorum_epoch;
 pub(crate) mod broker_heartbeat;
 mod broker_registration;
+pub(crate) mod certificates;
 mod chunk;
 mod client_address;
 mod consumer_group_describe;

@@ -7,7 +7,9 @@ use super::chunk::Chunk;
 use super::context::{Context, Disconnect};
 use super::fetch_bounds::UnsentBytes;
 use super::throttle::throttle_at;
-use super::{ApiEntry, api_versions, dispatch, entry, faults, forward, incremental_alter_configs, login};
+use super::{
+    ApiEntry, alter_configs, api_versions, dispatch, entry, faults, forward, incremental_alter_configs, login,
+};
 use crate::config::listener::ListenerKind;
 use crate::metrics::Fetcher;
 use crate::protocol::guard;
@@ -100,8 +102,14 @@ impl Request {
         }
         guard::check(key, version, &self.body).map_err(|error| Disconnect::Malformed(error.to_string()))?;
         if self.api.forwarded && forward::is_needed(&context) {
-            let own = key == incremental_alter_configs::KEY;
-            if !(own && incremental_alter_configs::is_for_this_broker(version, &self.body)) {
+            let is_own = match key {
+                alter_configs::KEY => alter_configs::is_for_this_broker(version, &self.body),
+                incremental_alter_configs::KEY => {
+                    incremental_alter_configs::is_for_this_broker(version, &self.body)
+                }
+                _ => false,
+            };
+            if !is_own {
                 return Ok(forward::start(context, self.header, self.body));
             }
         }

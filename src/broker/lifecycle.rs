@@ -118,6 +118,8 @@ pub(super) async fn unfenced(handles: &BrokerHandles, lifecycle: &BrokerLifecycl
     if lifecycle.wait_for_state(BrokerState::Recovery).await == BrokerState::ShuttingDown {
         return Err(not_taken_in(lifecycle));
     }
+    // Broker listeners open now, so the stored TLS keys have to be applied.
+    handles.reload_certificates().await;
     let _ = handles.caught_up.set(());
     if handles.access.is_none() && handles.metadata.image().security.acls_with_ids().next().is_some() {
         tracing::warn!("no authorizer, ACLs have no effect");

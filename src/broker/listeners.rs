@@ -9,8 +9,9 @@ use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
 use super::security::Secured;
-use super::{AdminListen, StartError, certificates, join, protection, quotas, token_keys};
+use super::{AdminListen, StartError, join, protection, quotas, token_keys};
 use crate::admin::HttpUsers;
+use crate::api::certificates::Certificates;
 use crate::api::{BrokerHandles, ContainerNetwork, Listener};
 use crate::config::BrokerConfig;
 use crate::config::cluster::Controllers;
@@ -68,11 +69,13 @@ pub(super) async fn bind(
     listeners: Vec<ListenerConfig>,
     options: SocketOptions,
     broker: &BrokerConfig,
+    certificates: &Certificates,
 ) -> Result<Vec<Bound>, StartError> {
     let mut bound = Vec::with_capacity(listeners.len());
     let container_network = Arc::new(ContainerNetwork::read());
     for mut config in listeners {
-        let Secured { listener: security, tls } = Secured::new(broker, &config)?;
+        let security = Secured::new(broker, &config)?.listener;
+        let tls = certificates.source(&config.name).map(|source| Arc::new(ListenerTls(source)));
         let sockets = bind_one(&config.host, config.port, options).await?;
         if let Some((_, port @ 0)) = &mut config.advertised {
             *port = sockets.local().port();
@@ -212,8 +215,6 @@ pub(super) fn serve(
     let mut found_broker = false;
     let sockets: Vec<_> = bound.iter().map(|one| (&one.config, one.sockets.local())).collect();
     protection::log(&handles.metadata.broker_config(), &sockets);
-    let certificates = bound.iter().filter_map(|one| Some((one.config.clone(), one.tls.clone()?)));
-    certificates::run_reload(certificates.collect(), handles, tasks);
     for Bound { sockets, listener, tls, config: own } in bound {
         if let Ok(own) = config.security_for(&own.name, Mechanism::OAuthBearer) {
             token_keys::run_keys(&own, &listener.security, handles, tasks);

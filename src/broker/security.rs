@@ -14,7 +14,6 @@ use crate::config::listener::{Listener, SecurityProtocol, controller_listener, i
 use crate::config::security::SecurityConfig;
 use crate::config::{BrokerConfig, ConfigError, java_security};
 use crate::metadata::controller::tokens;
-use crate::net::tls::ListenerTls;
 use crate::security::jaas::LoginModule;
 use crate::security::kerberos::acceptor::Service;
 use crate::security::kerberos::name::{Name, UserNames};
@@ -23,10 +22,9 @@ use crate::security::principal_mapping::PrincipalMapping;
 use crate::security::sasl::Mechanism;
 use crate::security::tls::subject;
 
-/// Security of a listener, and its certificates.
+/// Security of a listener.
 pub(super) struct Secured {
     pub(super) listener: Arc<ListenerSecurity>,
-    pub(super) tls: Option<Arc<ListenerTls>>,
 }
 
 pub(super) fn invalid(listener: &Listener, problem: impl std::fmt::Display) -> ConfigError {
@@ -34,23 +32,16 @@ pub(super) fn invalid(listener: &Listener, problem: impl std::fmt::Display) -> C
 }
 
 impl Secured {
-    /// Reads the settings and the stores of a listener.
+    /// Reads the settings of a listener.
     ///
     /// # Errors
     /// Settings with which the listener could serve nobody.
     pub(super) fn new(config: &BrokerConfig, listener: &Listener) -> Result<Self, ConfigError> {
         let own = config.security_of(&listener.name)?;
         if listener.protocol == SecurityProtocol::Plaintext {
-            return Ok(Self { listener: Arc::new(ListenerSecurity::open()), tls: None });
+            return Ok(Self { listener: Arc::new(ListenerSecurity::open()) });
         }
-        let (has_tls, has_sasl) = (listener.protocol.has_tls(), listener.protocol.has_sasl());
-        let tls = if has_tls {
-            let tls = ListenerTls::new(own.tls(&listener.name, has_sasl)?)
-                .map_err(|error| invalid(listener, error))?;
-            Some(Arc::new(tls))
-        } else {
-            None
-        };
+        let has_sasl = listener.protocol.has_sasl();
         let mechanisms = if has_sasl { mechanisms(&own, listener)? } else { Vec::new() };
         let mut security = ListenerSecurity {
             protocol: listener.protocol,
@@ -94,7 +85,7 @@ impl Secured {
                 }
             }
         }
-        Ok(Self { listener: Arc::new(security), tls })
+        Ok(Self { listener: Arc::new(security) })
     }
 }
 

@@ -14,8 +14,8 @@ pub use super::login::PeerLogin;
 use super::{Address, PeerOptions};
 use crate::config::listener::SecurityProtocol;
 use crate::config::{BrokerConfig, ConfigError};
-use crate::security::tls::explain;
 use crate::security::tls::stream::Stream;
+use crate::security::tls::{TlsError, explain};
 
 /// Part of a session after which a new connection replaces the present one, in percent.
 const RENEWAL_PERCENT: i64 = 85;
@@ -48,12 +48,21 @@ impl PeerSecurity {
         mechanism: &str,
     ) -> Result<Self, ConfigError> {
         let own = config.security_of(listener)?;
-        let (has_tls, has_sasl) = (protocol.has_tls(), protocol.has_sasl());
-        let invalid = |problem: String| ConfigError(format!("listener {listener}: {problem}"));
-        let tls = has_tls
-            .then(|| own.tls(listener, has_sasl)?.client().map_err(|error| invalid(error.to_string())));
-        let login = has_sasl.then(|| PeerLogin::of_listener(config, listener, mechanism)).transpose()?;
-        Ok(Self { tls: tls.transpose()?.map(Arc::new), login })
+        let settings = protocol.has_tls().then(|| own.tls(listener, protocol.has_sasl())).transpose()?;
+        Self::with_tls(settings.map(|settings| settings.client()), config, listener, protocol, mechanism)
+    }
+
+    /// As [`Self::new`], with TLS from another source than the files at this moment.
+    pub(crate) fn with_tls(
+        tls: Option<Result<ClientConfig, TlsError>>,
+        config: &BrokerConfig,
+        listener: &str,
+        protocol: SecurityProtocol,
+        mechanism: &str,
+    ) -> Result<Self, ConfigError> {
+        let tls = tls.transpose().map_err(|error| ConfigError(format!("listener {listener}: {error}")))?;
+        let login = protocol.has_sasl().then(|| PeerLogin::of_listener(config, listener, mechanism));
+        Ok(Self { tls: tls.map(Arc::new), login: login.transpose()? })
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::broker::{BrokerConfig, known};
 use super::group::{CLIENT_METRICS_KEYS, ClientMetricsConfig, GROUP_KEYS, GroupConfig, client_pattern};
 use super::key::{ConfigType, Scope, find, parse_type};
+use super::security::SECURITY_KEYS;
 use super::topic::{TOPIC_KEYS, TopicConfig};
 use super::unsupported;
 use crate::error::{ApiError, ErrorCode};
@@ -17,6 +18,27 @@ const VALUE_BYTES_MAX: usize = 32_767;
 /// Internal key beside the cluster-wide `min.insync.replicas`. It has the last value that came from a configuration
 /// file, which distinguishes an administrator's value from one that follows the files. It is not shown to clients.
 pub const MIN_ISR_OF_FILES: &str = "klamm.min.insync.replicas.of.files";
+
+/// Keys of keystores and truststores, which change only for one listener (`SslConfigs.RECONFIGURABLE_CONFIGS`).
+const STORE_KEYS: [&str; 10] = [
+    "ssl.key.password",
+    "ssl.keystore.certificate.chain",
+    "ssl.keystore.key",
+    "ssl.keystore.location",
+    "ssl.keystore.password",
+    "ssl.keystore.type",
+    "ssl.truststore.certificates",
+    "ssl.truststore.location",
+    "ssl.truststore.password",
+    "ssl.truststore.type",
+];
+/// Other TLS keys that klamm applies to running listeners. Kafka stores them for listeners that are added later.
+const TLS_POLICY_KEYS: [&str; 4] = [
+    "ssl.cipher.suites",
+    "ssl.client.auth",
+    "ssl.enabled.protocols",
+    "ssl.endpoint.identification.algorithm",
+];
 
 /// Resource that can be configured.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -270,12 +292,17 @@ fn validate_broker(
     if let Some(names) = names_with(&|name| scope(name) == Some(Scope::ReadOnly)) {
         return Err(invalid_request(format!("Cannot update these configs dynamically: [{names}]")));
     }
-    let is_security = |name: &str| {
-        unsupported::refused().iter().any(|key| key.name == name) || unsupported::listener_key(name).is_some()
-    };
-    if let Some(names) = names_with(&is_security) {
+    // Values that an earlier version has stored must not block other changes.
+    let held = if id.is_some() { &broker.layers.broker } else { &broker.layers.cluster };
+    let is_new = |name: &str| values.get(name) != held.get(name);
+    if let Some(names) = names_with(&|name| is_new(name) && STORE_KEYS.contains(&name)) {
         return Err(invalid_request(format!(
-            "klamm does not support security yet, so these keys cannot be set: [{names}]"
+            "These security configs can be dynamically updated only per-listener using the listener prefix: [{names}]"
+        )));
+    }
+    if let Some(names) = names_with(&|name| is_new(name) && is_security(name) && !is_dynamic_tls(name)) {
+        return Err(invalid_request(format!(
+            "Configs cannot be updated dynamically for existing listeners, set them in the broker's file and restart it: [{names}]"
         )));
     }
     for (name, text) in values {
@@ -295,6 +322,27 @@ fn validate_broker(
         None => broker.with_dynamic(values, &broker.layers.broker),
     };
     new.and_then(|new| broker.check_change(&new)).map_err(|error| invalid_request(error.0))
+}
+
+/// Key without the prefix of a listener.
+fn in_listener(name: &str) -> &str {
+    name.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')).map_or(name, |(_, key)| key)
+}
+
+/// True for a key about TLS, SASL or principals, also with the prefix of a listener and a mechanism.
+pub(crate) fn is_security(name: &str) -> bool {
+    let key = in_listener(name);
+    let of_mechanism = key.split_once('.').filter(|_| key != name).map(|(_, key)| key);
+    [key].into_iter().chain(of_mechanism).any(|key| {
+        key.starts_with("ssl.")
+            || key.starts_with("sasl.")
+            || SECURITY_KEYS.iter().chain(unsupported::refused()).any(|known| known.name == key)
+    })
+}
+
+/// True for the security keys that a running node applies. All others are read at the start.
+pub(crate) fn is_dynamic_tls(name: &str) -> bool {
+    STORE_KEYS.iter().chain(&TLS_POLICY_KEYS).any(|key| *key == in_listener(name))
 }
 
 /// Update mode of a broker key; `None` for an unknown key.

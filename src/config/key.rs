@@ -438,6 +438,11 @@ macro_rules! config_keys {
             $valid:ident $(($($bound:expr),*))?, $documentation:literal
             $(differs $kafka:literal $why:literal)? $(idle $idle:expr)?;
         )*
+        // A released struct gets no new fields. These keys are read from its layers.
+        $(without fields: $(
+            $later:literal : $later_type:ty = $later_default:tt, $later_scope:ident, $later_valid:ident,
+            $later_documentation:literal;
+        )*)?
     ) => {
         $(#[$meta])*
         #[derive(Clone, Debug, PartialEq)]
@@ -459,7 +464,18 @@ macro_rules! config_keys {
                 documentation: $documentation,
                 idle: config_keys!(@option $($idle)?),
             },
-        )*];
+        )* $($(
+            $crate::config::key::ConfigKey {
+                name: $later,
+                kind: <$later_type as $crate::config::key::FieldType>::KIND,
+                default: config_keys!(@default $later_default),
+                differs: None,
+                scope: $crate::config::key::Scope::$later_scope,
+                valid: $crate::config::key::Valid::$later_valid,
+                documentation: $later_documentation,
+                idle: None,
+            },
+        )*)?];
 
         impl $struct {
             /// Reads all fields from the given values, with defaults for missing ones. Unknown names are ignored.

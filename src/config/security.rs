@@ -9,7 +9,7 @@ use super::unsupported::reason;
 use crate::security::jaas::LoginModule;
 use crate::security::jwt::TokenRules;
 use crate::security::sasl::Mechanism;
-use crate::security::tls::TlsSettings;
+use crate::security::tls::{AllowedChanges, PROTOCOLS, TlsSettings};
 
 config_keys! {
     /// Security settings of a broker or of one of its listeners.
@@ -34,7 +34,7 @@ config_keys! {
     "ssl.truststore.certificates" ssl_truststore_certificates: Option<Password> = null, PerBroker, Any, "Trusted certificates as PEM text, instead of a file.";
     "ssl.truststore.type" ssl_truststore_type: String = "JKS", PerBroker, Any, "Type of the truststore. klamm recognizes it by the content.";
     "ssl.client.auth" ssl_client_auth: String = "none", PerBroker, OneOf(&["required", "requested", "none"]), "Client certificates: required, requested or none. For SASL_SSL listeners, only the key with the listener's name counts.";
-    "ssl.enabled.protocols" ssl_enabled_protocols: Vec<String> = "TLSv1.2,TLSv1.3", PerBroker, ListOf(&["TLSv1.2", "TLSv1.3"]), "Enabled versions of TLS.";
+    "ssl.enabled.protocols" ssl_enabled_protocols: Vec<String> = "TLSv1.2,TLSv1.3", PerBroker, ListOf(PROTOCOLS), "Enabled versions of TLS. As in Java, versions before 1.2 may be listed and stay disabled.";
     "ssl.endpoint.identification.algorithm" ssl_endpoint_identification_algorithm: String = "https", PerBroker, OneOf(&["https", "HTTPS", ""]), "Checks that the certificate of another node has the name under which it is reached; an empty value disables that.";
     "ssl.principal.mapping.rules" ssl_principal_mapping_rules: String = "DEFAULT", ReadOnly, Any, "Rules that turn the name of a client certificate into a user name, as `RULE:pattern/replacement/[LU]` or `DEFAULT`.";
 
@@ -60,6 +60,11 @@ config_keys! {
     "sasl.oauthbearer.sub.claim.name" sasl_oauthbearer_sub_claim_name: String = "sub", ReadOnly, Any, "Claim of a token with the user name.";
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_ms: i64 = "100", ReadOnly, Any, "Pause in milliseconds before the public keys are requested again after an error." idle reason::FIXED_BACKOFF;
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms: i64 = "10000", ReadOnly, Any, "Maximum pause in milliseconds between these requests." idle reason::FIXED_BACKOFF;
+
+    without fields:
+    "ssl.cipher.suites": Vec<String> = "", PerBroker, Distinct, "Enabled cipher suites, by their IANA names; empty for all. Those that klamm lacks are skipped, and one has to remain.";
+    "ssl.allow.dn.changes": bool = "false", ReadOnly, Any, "Lets AlterConfigs set a keystore whose certificate has another subject.";
+    "ssl.allow.san.changes": bool = "false", ReadOnly, Any, "Lets AlterConfigs set a keystore whose certificate lacks subject alternative names of the present one.";
 }
 
 /// Keys of the keystore and of the truststore: as a file, and as PEM text.
@@ -186,6 +191,23 @@ impl SecurityConfig {
         !self.authorizer_class_name.is_empty()
     }
 
+    /// Value of a key that has no field; the listener's own takes precedence.
+    fn value_for(&self, listener: &str, name: &str) -> Option<&str> {
+        let own = format!("listener.name.{}.{name}", listener.to_lowercase());
+        self.layers.get(&own).or_else(|| self.layers.get(name))
+    }
+
+    /// Differences that a listener's new certificate may have from the present one.
+    pub(crate) fn allowed_changes(&self, listener: &str) -> AllowedChanges {
+        let is_true = |name| {
+            self.value_for(listener, name).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+        };
+        AllowedChanges {
+            subject: is_true("ssl.allow.dn.changes"),
+            alternative_names: is_true("ssl.allow.san.changes"),
+        }
+    }
+
     /// Settings of TLS. `has_sasl` says that the listener also has SASL: client certificates then need the listener's own
     /// key, as `ssl.client.auth` alone is about SSL listeners (`ChannelBuilders`).
     ///
@@ -208,6 +230,7 @@ impl SecurityConfig {
             "ssl.truststore.certificates" => text(&self.ssl_truststore_certificates),
             "ssl.client.auth" => Some(client_auth.to_owned()),
             "ssl.enabled.protocols" => Some(self.ssl_enabled_protocols.join(",")),
+            "ssl.cipher.suites" => self.value_for(listener, name).map(|list| list.trim().to_owned()),
             "ssl.endpoint.identification.algorithm" => {
                 Some(self.ssl_endpoint_identification_algorithm.clone())
             }

@@ -25,8 +25,6 @@ pub mod reason {
     pub const PURGATORY: &str = "klamm wakes waiting requests directly and has no purgatory";
     pub const QUEUE: &str = "klamm has no request queue: each connection has its own limit";
     pub const SECURITY: &str = "klamm does not support this kind of protection yet, and does not start without it; remove the key to start";
-    pub const CIPHERS: &str = "klamm enables only cipher suites that are safe";
-    pub const CERTIFICATES: &str = "klamm accepts every new certificate whose store it can read";
     pub const KERBEROS: &str = "klamm gets tickets by keytab, when it needs them";
     pub const LOGIN: &str = "klamm logs in at other nodes with a password, which does not expire";
     pub const TLS: &str = "klamm's TLS is not part of a Java runtime";
@@ -275,9 +273,6 @@ static WITHOUT_EFFECT: &[ConfigKey] = &[
     row("ssl.keymanager.algorithm", String, Some("SunX509"), PerBroker, reason::TLS),
     row("ssl.trustmanager.algorithm", String, Some("PKIX"), PerBroker, reason::TLS),
     row("security.providers", String, None, ReadOnly, reason::TLS),
-    row("ssl.cipher.suites", List, Some(""), PerBroker, reason::CIPHERS).valid(Distinct),
-    row("ssl.allow.dn.changes", Boolean, Some("false"), ReadOnly, reason::CERTIFICATES),
-    row("ssl.allow.san.changes", Boolean, Some("false"), ReadOnly, reason::CERTIFICATES),
     row("sasl.kerberos.kinit.cmd", String, Some("/usr/bin/kinit"), PerBroker, reason::KERBEROS),
     row("sasl.kerberos.min.time.before.relogin", Long, Some("60000"), PerBroker, reason::KERBEROS),
     row("sasl.kerberos.ticket.renew.jitter", Double, Some("0.05"), PerBroker, reason::KERBEROS),

@@ -4,6 +4,8 @@
 mod audit;
 mod deployments;
 mod logins;
+mod rotation;
+mod trust;
 
 use std::fs;
 use std::io::Write as _;

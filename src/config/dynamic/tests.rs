@@ -139,7 +139,14 @@ fn changes_broker_values_within_their_scope() {
             "0",
             Some("log.retention.ms must be unlimited (-1) or, greater than or equal to 1"),
         ),
-        (&one, "ssl.keystore.location", "/k", None),
+        (
+            &one,
+            "ssl.keystore.location",
+            "/k",
+            Some(
+                "These security configs can be dynamically updated only per-listener using the listener prefix: [ssl.keystore.location]",
+            ),
+        ),
         (&one, "listener.name.a.ssl.keystore.location", "/k", None),
         (
             &all,
@@ -157,6 +164,37 @@ fn changes_broker_values_within_their_scope() {
     }
     let other = validate(&ConfigResource::Broker(Some(7)), &map(&[]), &BrokerConfig::default());
     assert_eq!(other.unwrap_err().to_string(), "Unexpected broker id, expected 1, but received 7");
+}
+
+#[test]
+fn security_keys_are_applied_or_refused() {
+    let (one, broker) = (ConfigResource::Broker(Some(1)), BrokerConfig::default());
+    let tables = SECURITY_KEYS.iter().chain(unsupported::without_effect()).chain(unsupported::refused());
+    let mut accepted = BTreeSet::new();
+    for key in tables.filter(|key| is_security(key.name)) {
+        for prefix in ["", "listener.name.a.", "listener.name.a.plain."] {
+            let name = format!("{prefix}{}", key.name);
+            if validate(&one, &map(&[(&name, key.default.unwrap_or("x"))]), &broker).is_ok() {
+                accepted.insert(name);
+            }
+        }
+    }
+    let of_listener = STORE_KEYS.iter().chain(&TLS_POLICY_KEYS).map(|key| format!("listener.name.a.{key}"));
+    assert_eq!(accepted, of_listener.chain(TLS_POLICY_KEYS.map(str::to_owned)).collect());
+}
+
+#[test]
+fn security_keys_that_an_earlier_version_stored_block_no_change() {
+    let stored = map(&[("ssl.truststore.location", "/t"), ("listener.name.a.plain.sasl.jaas.config", "x")]);
+    let broker = BrokerConfig::default().with_dynamic(&BTreeMap::new(), &stored).unwrap();
+    let change = |name: &str, op| {
+        incremental(&ConfigResource::Broker(Some(1)), &stored, &[(name.to_owned(), op)], &broker)
+    };
+    assert!(change("message.max.bytes", ConfigOp::Set("1000".to_owned())).is_ok());
+    for name in stored.keys() {
+        assert!(change(name, ConfigOp::Delete).is_ok());
+        assert!(change(name, ConfigOp::Set("y".to_owned())).is_err());
+    }
 }
 
 /// Changes that a running broker of Apache Kafka 4.3.1 with default values accepts and rejects: key, value, other

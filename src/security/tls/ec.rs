@@ -4,29 +4,14 @@ use x509_parser::der_parser::ber::BerObject;
 use x509_parser::der_parser::der::parse_der;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use super::der::{self, SEQUENCE, field};
+
 const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
 const OCTET_STRING: u8 = 0x04;
 const OBJECT_IDENTIFIER: u8 = 0x06;
-const SEQUENCE: u8 = 0x30;
 /// Field `publicKey` of `ECPrivateKey` (RFC 5915).
 const PUBLIC_KEY: u8 = 0xa1;
-
-/// Value of DER with its tag and length. Keys are shorter than 64 KB.
-fn field(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let value = parts.concat();
-    let mut bytes = vec![tag];
-    match u8::try_from(value.len()) {
-        Ok(length @ 0..0x80) => bytes.push(length),
-        Ok(length) => bytes.extend([0x81, length]),
-        Err(_) => {
-            bytes.push(0x82);
-            bytes.extend(u16::try_from(value.len()).unwrap_or(u16::MAX).to_be_bytes());
-        }
-    }
-    bytes.extend(value);
-    bytes
-}
 
 /// Writes a PKCS#8 key. `algorithm` is the field of that name of another key.
 fn encode(algorithm: &BerObject<'_>, secret: &[u8], public: Option<&[u8]>) -> Option<Vec<u8>> {
@@ -47,6 +32,11 @@ fn decode(pkcs8: &[u8]) -> Option<(BerObject<'_>, Vec<u8>)> {
     let (_, key) = parse_der(key.as_slice().ok()?).ok()?;
     let secret = key.as_sequence().ok()?.get(1)?.as_slice().ok()?.to_vec();
     Some((algorithm.clone(), secret))
+}
+
+/// Secret of a key in the format PKCS#8 or SEC1.
+pub(super) fn secret(key: &[u8]) -> Option<Vec<u8>> {
+    decode(key).map(|(_, secret)| secret).or_else(|| Some(der::fields(key)?.get(1)?.to_vec()))
 }
 
 /// Writes the public key of the certificate into a PKCS#8 key. `None` if this is no key of an elliptic curve.

@@ -51,6 +51,15 @@ pub(super) fn read(
     password: Option<&str>,
     key_password: Option<&str>,
 ) -> Result<Contents, StoreError> {
+    let mut contents = read_protected(bytes, password)?;
+    for entry in &mut contents.keys {
+        entry.key = reveal(&entry.key, key_password.or(password).ok_or(StoreError::Password)?)?;
+    }
+    Ok(contents)
+}
+
+/// Reads a store, and leaves its keys encrypted.
+pub(super) fn read_protected(bytes: &[u8], password: Option<&str>) -> Result<Contents, StoreError> {
     let body = bytes.len().checked_sub(DIGEST_BYTES).ok_or(StoreError::Damaged)?;
     let (stored, digest) = bytes.split_at(body);
     if let Some(password) = password
@@ -75,8 +84,7 @@ pub(super) fn read(
                 for _ in 0..reader.number()? {
                     chain.push(reader.certificate()?);
                 }
-                let password = key_password.or(password).ok_or(StoreError::Password)?;
-                contents.keys.push(KeyEntry { key: reveal(protected, password)?, chain });
+                contents.keys.push(KeyEntry { key: protected.to_vec(), chain });
             }
             2 => contents.certificates.push(reader.certificate()?),
             _ => return Err(StoreError::Damaged),

@@ -4,6 +4,7 @@
 
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use pkcs8::EncryptedPrivateKeyInfoRef;
+use x509_parser::asn1_rs::{Any, FromDer as _};
 
 use super::{jks, pem};
 
@@ -47,12 +48,41 @@ impl Contents {
         if jks::is_jks(bytes) {
             return jks::read(bytes, password, key_password);
         }
-        if let Ok(text) = std::str::from_utf8(bytes)
-            && text.contains("-----BEGIN ")
-        {
-            return read_pem(text, key_password.or(password));
+        match pem_text(bytes) {
+            Some(text) => read_pem(text, key_password.or(password)),
+            None => read_pkcs12(bytes, password.unwrap_or_default()),
         }
-        read_pkcs12(bytes, password.unwrap_or_default())
+    }
+}
+
+/// Reads the certificates that a store makes trusted. As in Java, a key entry contributes its own certificate and not
+/// its issuers. PEM has no entries: all its certificates count.
+pub(super) fn trusted(bytes: &[u8], password: Option<&str>) -> Result<Vec<Vec<u8>>, StoreError> {
+    let contents = if jks::is_jks(bytes) {
+        jks::read_protected(bytes, password)?
+    } else if let Some(text) = pem_text(bytes) {
+        let sections = pem::sections(text).ok_or(StoreError::Damaged)?.into_iter();
+        return Ok(sections.filter_map(|section| certificate(&section)).collect());
+    } else {
+        read_pkcs12(bytes, password.unwrap_or_default())?
+    };
+    let own = contents.keys.into_iter().filter_map(|entry| entry.chain.into_iter().next());
+    Ok(contents.certificates.into_iter().chain(own).collect())
+}
+
+fn pem_text(bytes: &[u8]) -> Option<&str> {
+    std::str::from_utf8(bytes).ok().filter(|text| text.contains("-----BEGIN "))
+}
+
+fn certificate(section: &pem::Section<'_>) -> Option<Vec<u8>> {
+    match section.label {
+        "CERTIFICATE" | "X509 CERTIFICATE" => Some(section.der.clone()),
+        // OpenSSL appends its trust settings.
+        "TRUSTED CERTIFICATE" => {
+            let settings = Any::from_der(&section.der).map_or(0, |(rest, _)| rest.len());
+            Some(section.der[..section.der.len() - settings].to_vec())
+        }
+        _ => None,
     }
 }
 
@@ -65,10 +95,8 @@ fn read_pem(text: &str, password: Option<&str>) -> Result<Contents, StoreError> 
         if section.is_encrypted {
             return Err(StoreError::Unsupported(cure.to_owned()));
         }
+        contents.certificates.extend(certificate(&section));
         match section.label {
-            "CERTIFICATE" | "X509 CERTIFICATE" | "TRUSTED CERTIFICATE" => {
-                contents.certificates.push(section.der)
-            }
             "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" => key = Some(section.der),
             "ENCRYPTED PRIVATE KEY" => {
                 let password = password.ok_or(StoreError::Password)?;

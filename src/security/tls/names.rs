@@ -6,7 +6,7 @@
 
 use std::fmt::Write as _;
 
-use x509_parser::asn1_rs::ToDer as _;
+use x509_parser::asn1_rs::{Tag, ToDer as _};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 /// Types with a word in RFC 2253.
@@ -29,7 +29,7 @@ pub fn subject(certificate: &[u8]) -> Option<String> {
     Some(text(certificate.subject()))
 }
 
-fn text(name: &X509Name<'_>) -> String {
+pub(super) fn text(name: &X509Name<'_>) -> String {
     let parts: Vec<_> =
         name.iter_rdn().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+")).collect();
     parts.into_iter().rev().collect::<Vec<_>>().join(",")
@@ -38,8 +38,8 @@ fn text(name: &X509Name<'_>) -> String {
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     let number = attribute.attr_type().to_id_string();
     let word = WORDS.iter().find(|(known, _)| *known == number);
-    if let (Some((_, word)), Ok(value)) = (word, attribute.as_str()) {
-        return format!("{word}={}", escaped(value));
+    if let (Some((_, word)), Some(value)) = (word, string(attribute)) {
+        return format!("{word}={}", escaped(&value));
     }
     let mut text = format!("{}=#", word.map_or(&*number, |(_, word)| word));
     for byte in attribute.attr_value().to_der_vec().unwrap_or_default() {
@@ -48,17 +48,69 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     text
 }
 
+/// Value of an attribute, if it has one of the types that Java takes for text.
+pub(super) fn string(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
+    let (tag, bytes) = (attribute.attr_value().tag(), attribute.attr_value().data);
+    if tag == Tag::Utf8String {
+        Some(String::from_utf8_lossy(bytes).into_owned())
+    } else if tag == Tag::BmpString {
+        let (pairs, rest) = bytes.as_chunks();
+        let units: Vec<_> = pairs.iter().copied().map(u16::from_be_bytes).collect();
+        rest.is_empty().then(|| String::from_utf16_lossy(&units))
+    } else {
+        let is_latin1 =
+            [Tag::PrintableString, Tag::T61String, Tag::Ia5String, Tag::GeneralString].contains(&tag);
+        is_latin1.then(|| bytes.iter().copied().map(char::from).collect())
+    }
+}
+
+/// Escapes as Java's `AVA.toRFC2253String` does, which is more than the RFC asks for.
 fn escaped(value: &str) -> String {
+    let blank = [' ', '\r'];
+    let inner = value.len() - value.trim_start_matches(blank).len()..value.trim_end_matches(blank).len();
     let mut text = String::with_capacity(value.len());
-    let last = value.chars().count().saturating_sub(1);
-    for (index, character) in value.chars().enumerate() {
-        let at_edge = character == ' ' && (index == 0 || index == last) || character == '#' && index == 0;
-        if at_edge || ",+\"\\<>;".contains(character) {
+    for (index, character) in value.char_indices() {
+        if character == '\0' {
+            text.push_str("\\00");
+            continue;
+        }
+        if !inner.contains(&index) || ",=+<>#;\"\\".contains(character) {
             text.push('\\');
         }
         text.push(character);
     }
     text
+}
+
+/// Name in the form in which Java compares names: case, repeated spaces and the choice between `PrintableString` and
+/// `UTF8String` do not matter.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Canonical(Vec<Vec<(Vec<u8>, u32, Vec<u8>)>>);
+
+impl Canonical {
+    pub(super) fn of(name: &X509Name<'_>) -> Self {
+        let attribute = |attribute: &AttributeTypeAndValue<'_>| {
+            let (kind, value) = (attribute.attr_type().as_bytes().to_vec(), attribute.attr_value());
+            match string(attribute).filter(|_| [Tag::PrintableString, Tag::Utf8String].contains(&value.tag()))
+            {
+                Some(text) => {
+                    let words: Vec<_> = text.split(' ').filter(|word| !word.is_empty()).collect();
+                    (kind, Tag::Utf8String.0, words.join(" ").to_lowercase().into_bytes())
+                }
+                None => (kind, value.tag().0, value.data.to_vec()),
+            }
+        };
+        let parts = name.iter_rdn().map(|part| {
+            let mut attributes: Vec<_> = part.iter().map(attribute).collect();
+            attributes.sort();
+            attributes
+        });
+        Self(parts.collect())
+    }
+
+    pub(super) fn starts_with(&self, base: &Self) -> bool {
+        self.0.starts_with(&base.0)
+    }
 }
 
 #[cfg(test)]
@@ -87,6 +139,9 @@ mod tests {
         ];
         assert_eq!(name_of(&parts), "CN=\\#alice\\ ,1.2.840.113549.1.9.1=#0c057840792e7a,O=a\\, b\\+c,C=DE");
         assert_eq!(name_of(&[(DnType::CommonName, "Jürgen")]), "CN=Jürgen");
+        let parts = [(DnType::OrganizationName, "R#D"), (DnType::CommonName, "YWJj==")];
+        assert_eq!(name_of(&parts), r"CN=YWJj\=\=,O=R\#D");
+        assert_eq!(name_of(&[(DnType::CommonName, "  a\0 b  ")]), r"CN=\ \ a\00 b\ \ ");
         assert_eq!(subject(b"no certificate"), None);
     }
 }

@@ -1,13 +1,23 @@
 //! The `ssl.*` keys of a listener.
 
 use std::fmt;
-use std::fs;
+use std::fs::{self, File};
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use rustls::SupportedProtocolVersion;
+use rustls::crypto::CryptoProvider;
+use rustls::version::{TLS12, TLS13};
+use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
-use super::keystore::{Contents, KeyEntry, StoreError};
-use super::version;
+use super::keystore::{Contents, StoreError};
+use super::provider;
+
+/// Maximum size of a keystore or truststore.
+const STORE_BYTES_MAX: u64 = 16 << 20;
+
+/// Values of `ssl.enabled.protocols`. Java disables all but the first two whatever the key says, and so does klamm.
+pub(crate) const PROTOCOLS: &[&str] = &["TLSv1.2", "TLSv1.3", "TLSv1.1", "TLSv1", "SSLv3", "SSLv2Hello"];
 
 /// Reason why TLS cannot be set up. No text contains a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -20,7 +30,7 @@ pub enum TlsError {
     NoKey,
     #[error("ssl.truststore.location is missing: it says which client certificates are accepted")]
     NoTrust,
-    #[error("the private key is neither RSA (2048 bits or more), ECDSA (P-256, P-384) nor Ed25519")]
+    #[error("the private key is neither RSA (2048 bits or more), ECDSA (P-256, P-384, P-521) nor Ed25519")]
     Key,
     #[error("{key}: invalid value {value}, expected {expected}")]
     Value { key: &'static str, value: String, expected: &'static str },
@@ -62,19 +72,49 @@ impl StoreSettings {
         self.location.as_deref()
     }
 
-    fn read(&self, key_password: Option<&str>) -> Result<Option<Contents>, TlsError> {
-        let (name, bytes) = match (&self.location, &self.text) {
-            (Some(location), _) => {
-                let path = location.display().to_string();
-                let bytes = fs::read(location)
-                    .map_err(|error| TlsError::Read { path: path.clone(), reason: error.to_string() })?;
-                (path, bytes)
-            }
-            (None, Some(text)) => ("PEM text of the configuration".to_owned(), text.clone().into_bytes()),
-            (None, None) => return Ok(None),
-        };
-        let contents = Contents::read(&bytes, self.password.as_deref(), key_password);
-        contents.map(Some).map_err(|reason| TlsError::Store { path: name, reason })
+    pub(super) fn password(&self) -> Option<&str> {
+        self.password.as_deref()
+    }
+
+    pub(super) fn is_set(&self) -> bool {
+        self.location.is_some() || self.text.is_some()
+    }
+
+    pub(super) fn is_same_place(&self, other: &Self) -> bool {
+        self.location == other.location && self.text == other.text
+    }
+
+    /// Name of the store in messages.
+    pub(super) fn name(&self) -> String {
+        let name = |location: &PathBuf| location.display().to_string().replace(char::is_control, "\u{fffd}");
+        self.location.as_ref().map_or_else(|| "PEM text of the configuration".to_owned(), name)
+    }
+
+    pub(super) fn error(&self, reason: StoreError) -> TlsError {
+        TlsError::Store { path: self.name(), reason }
+    }
+
+    fn unreadable(&self, reason: impl fmt::Display) -> TlsError {
+        TlsError::Read { path: self.name(), reason: reason.to_string() }
+    }
+
+    /// Rejects pipes and devices, which could block a running node for ever.
+    pub(super) fn check_is_file(&self) -> Result<(), TlsError> {
+        let Some(location) = &self.location else { return Ok(()) };
+        let is_file = fs::metadata(location).map_err(|error| self.unreadable(error))?.is_file();
+        is_file.then_some(()).ok_or_else(|| self.unreadable("it is not a regular file"))
+    }
+
+    /// Content of the store; `None` if it is not set.
+    pub(super) fn bytes(&self) -> Result<Option<Vec<u8>>, TlsError> {
+        let Some(location) = &self.location else { return Ok(self.text.clone().map(String::into_bytes)) };
+        let mut bytes = Vec::new();
+        let read =
+            File::open(location).and_then(|file| file.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes));
+        if read.map_err(|error| self.unreadable(error))? as u64 > STORE_BYTES_MAX {
+            return Err(self.unreadable("it is larger than 16 MiB"));
+        }
+        Ok(Some(bytes))
     }
 }
 
@@ -85,9 +125,11 @@ pub struct TlsSettings {
     pub truststore: StoreSettings,
     pub client_auth: ClientAuth,
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
+    /// Enabled cipher suites of the enabled versions.
+    pub(super) suites: Vec<SupportedCipherSuite>,
     /// False where `ssl.endpoint.identification.algorithm` is empty: the name of a server need not match.
     pub(super) checks_names: bool,
-    key_password: Option<String>,
+    pub(super) key_password: Option<String>,
 }
 
 impl fmt::Debug for TlsSettings {
@@ -135,19 +177,16 @@ impl TlsSettings {
                 return Err(TlsError::Value { key: "ssl.client.auth", value: other.to_owned(), expected });
             }
         };
-        let names = set("ssl.enabled.protocols").unwrap_or_else(|| "TLSv1.2,TLSv1.3".to_owned());
-        let versions = names.split(',').map(str::trim).map(|name| {
-            version(name).ok_or_else(|| TlsError::Value {
-                key: "ssl.enabled.protocols",
-                value: name.to_owned(),
-                expected: "TLSv1.2 and TLSv1.3: older ones are not safe",
-            })
-        });
+        let mut versions =
+            versions(&set("ssl.enabled.protocols").unwrap_or_else(|| "TLSv1.2,TLSv1.3".to_owned()))?;
+        let suites = suites(set("ssl.cipher.suites"), &versions)?;
+        versions.retain(|version| suites.iter().any(|suite| suite.version() == *version));
         Ok(Self {
             keystore: store("keystore", key_text)?,
             truststore: store("truststore", set("ssl.truststore.certificates"))?,
             client_auth,
-            versions: versions.collect::<Result<_, _>>()?,
+            versions,
+            suites,
             checks_names: value("ssl.endpoint.identification.algorithm")
                 .is_none_or(|algorithm| !algorithm.is_empty()),
             key_password: set("ssl.key.password"),
@@ -159,21 +198,49 @@ impl TlsSettings {
     /// # Errors
     /// A keystore that cannot be read.
     pub fn certificate(&self) -> Result<Option<Vec<u8>>, TlsError> {
-        Ok(self.keys()?.into_iter().next().and_then(|entry| entry.chain.into_iter().next()))
+        let store = &self.keystore;
+        let Some(bytes) = store.bytes()? else { return Ok(None) };
+        let contents = Contents::read(&bytes, store.password(), self.key_password.as_deref());
+        let entry = contents.map_err(|reason| store.error(reason))?.keys.into_iter().next();
+        Ok(entry.and_then(|entry| entry.chain.into_iter().next()))
     }
 
-    /// Keys with their chains.
-    pub(super) fn keys(&self) -> Result<Vec<KeyEntry>, TlsError> {
-        let contents = self.keystore.read(self.key_password.as_deref())?;
-        Ok(contents.map(|contents| contents.keys).unwrap_or_default())
+    /// Cryptography with the enabled cipher suites.
+    pub(super) fn provider(&self) -> Arc<CryptoProvider> {
+        Arc::new(CryptoProvider { cipher_suites: self.suites.clone(), ..provider() })
     }
+}
 
-    /// Trusted certificates; `None` without a truststore. Chains of keys count too, as a PEM file may be both stores.
-    pub(super) fn trusted(&self) -> Result<Option<Vec<Vec<u8>>>, TlsError> {
-        let contents = self.truststore.read(None)?;
-        Ok(contents.map(|contents| {
-            let chains = contents.keys.into_iter().flat_map(|entry| entry.chain);
-            contents.certificates.into_iter().chain(chains).collect()
-        }))
+fn versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, TlsError> {
+    let names: Vec<_> = list.split(',').map(str::trim).collect();
+    let enabled =
+        [("TLSv1.2", &TLS12), ("TLSv1.3", &TLS13)].into_iter().filter(|(name, _)| names.contains(name));
+    let versions: Vec<_> = enabled.map(|(_, version)| version).collect();
+    if versions.is_empty() || !names.iter().all(|name| PROTOCOLS.contains(name)) {
+        let expected = "TLSv1.2 or TLSv1.3: older ones are not safe";
+        return Err(TlsError::Value { key: "ssl.enabled.protocols", value: list.to_owned(), expected });
     }
+    Ok(versions)
+}
+
+/// The listed suites that are available, or all without a list.
+fn suites(
+    list: Option<String>,
+    versions: &[&SupportedProtocolVersion],
+) -> Result<Vec<SupportedCipherSuite>, TlsError> {
+    let mut available = provider().cipher_suites;
+    available.retain(|suite| versions.contains(&suite.version()));
+    let Some(list) = list else { return Ok(available) };
+    // Java has IANA's names, rustls marks those of TLS 1.3.
+    let name =
+        |suite: &SupportedCipherSuite| suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
+    let find = |wanted: &str| available.iter().find(|suite| name(suite) == wanted.trim()).copied();
+    let suites: Vec<_> = list.split(',').filter_map(find).collect();
+    if suites.is_empty() {
+        let names = available.iter().map(name).collect::<Vec<_>>().join(", ");
+        return Err(TlsError::Other(format!(
+            "ssl.cipher.suites: no listed suite is available with the enabled protocols: add one of {names}"
+        )));
+    }
+    Ok(suites)
 }

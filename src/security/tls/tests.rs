@@ -3,15 +3,9 @@
 use std::path::Path;
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
-use rustls::pki_types::ServerName;
-use rustls::{ClientConnection, ServerConnection};
 
+use super::testing::{client_of, connect, settings};
 use super::*;
-
-/// Settings with these keys.
-fn settings(keys: &[(&str, &str)]) -> Result<TlsSettings, TlsError> {
-    TlsSettings::new(|name| keys.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned()))
-}
 
 fn path(path: &Path) -> &str {
     path.to_str().expect("a path of text")
@@ -21,31 +15,7 @@ fn path(path: &Path) -> &str {
 fn shake(server: &TlsSettings, client: &TlsSettings, name: &str) -> Result<Option<String>, String> {
     let server = server.server().map_err(|error| error.to_string())?;
     let client = client.client().map_err(|error| error.to_string())?;
-    let name = ServerName::try_from(name.to_owned()).expect("a name");
-    let mut server = ServerConnection::new(Arc::new(server)).expect("a server");
-    let mut client = ClientConnection::new(Arc::new(client), name).expect("a client");
-    let mut bytes = Vec::new();
-    while server.is_handshaking() || client.is_handshaking() || client.wants_write() || server.wants_write() {
-        bytes.clear();
-        while client.wants_write() {
-            client.write_tls(&mut bytes).expect("memory");
-        }
-        let mut read = &*bytes;
-        while !read.is_empty() {
-            server.read_tls(&mut read).expect("memory");
-            server.process_new_packets().map_err(|error| format!("server: {}", explain(&error)))?;
-        }
-        bytes.clear();
-        while server.wants_write() {
-            server.write_tls(&mut bytes).expect("memory");
-        }
-        let mut read = &*bytes;
-        while !read.is_empty() {
-            client.read_tls(&mut read).expect("memory");
-            client.process_new_packets().map_err(|error| format!("client: {}", explain(&error)))?;
-        }
-    }
-    Ok(server.peer_certificates().and_then(|chain| subject(chain.first()?)))
+    connect(Arc::new(server), Arc::new(client), name).map(|server| client_of(&server))
 }
 
 #[test]

@@ -1,186 +1,117 @@
-//! Checks of certificates, where rustls is stricter than Java.
-//!
-//! - A client certificate that stands in the truststore itself is accepted, also if it is marked as that of an authority,
-//!   as `openssl req -x509` makes it.
-//! - Names of servers need not match where `ssl.endpoint.identification.algorithm` is empty, and stand in the common name
-//!   where a certificate has no other.
+//! Adapters by which rustls asks for trust decisions and client certificates.
 
+use std::fmt;
 use std::sync::Arc;
 
-use rustls::client::WebPkiServerVerifier;
+use rustls::client::ResolvesClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
-};
-use x509_parser::time::ASN1Time;
+use rustls::sign::CertifiedKey;
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use super::provider;
+use super::certificate::{Certificate, Purpose};
+use super::source::TlsSource;
+use super::trust::Trust;
+use super::{algorithms, hosts};
 
-/// True if a certificate is valid now.
-fn is_in_time(certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
-    let now = i64::try_from(now.as_secs()).ok().and_then(|seconds| ASN1Time::from_timestamp(seconds).ok());
-    let parsed = x509_parser::parse_x509_certificate(certificate).ok();
-    parsed.zip(now).is_some_and(|((_, certificate), now)| certificate.validity().is_valid_at(now))
+fn seconds(time: UnixTime) -> i64 {
+    i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// Trusted certificates.
-pub(super) struct Trusted {
-    roots: Arc<RootCertStore>,
-    certificates: Vec<CertificateDer<'static>>,
+/// Methods that the verifiers of both sides have.
+macro_rules! handshake_signatures {
+    () => {
+        fn verify_tls12_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer<'_>,
+            signed: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            Certificate::parse(certificate)?.key.verify_handshake(message, signed, false)?;
+            Ok(HandshakeSignatureValid::assertion())
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer<'_>,
+            signed: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            Certificate::parse(certificate)?.key.verify_handshake(message, signed, true)?;
+            Ok(HandshakeSignatureValid::assertion())
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            algorithms::schemes().map(|(scheme, _)| scheme).collect()
+        }
+    };
 }
 
-impl Trusted {
-    /// Takes the certificates of a truststore.
-    pub(super) fn new(certificates: Vec<Vec<u8>>) -> Self {
-        let certificates: Vec<_> = certificates.into_iter().map(CertificateDer::from).collect();
-        let mut roots = RootCertStore::empty();
-        // A certificate that cannot be an authority still counts by itself.
-        roots.add_parsable_certificates(certificates.iter().cloned());
-        Self { roots: Arc::new(roots), certificates }
+/// Verifies the clients of a listener.
+pub(super) struct Incoming {
+    pub(super) trust: Arc<Trust>,
+    pub(super) is_required: bool,
+}
+
+impl fmt::Debug for Incoming {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} trusted certificates", self.trust.certificates.len())
     }
-
-    /// The authorities that browsers know.
-    pub(super) fn well_known() -> Self {
-        let roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
-        Self { roots: Arc::new(roots), certificates: Vec::new() }
-    }
 }
 
-/// Checks client certificates.
-#[derive(Debug)]
-pub(super) struct ClientVerifier {
-    chains: Arc<dyn ClientCertVerifier>,
-    trusted: Vec<CertificateDer<'static>>,
-}
-
-impl ClientVerifier {
-    pub(super) fn new(trusted: Trusted, is_required: bool) -> Result<Arc<Self>, String> {
-        let builder = WebPkiClientVerifier::builder_with_provider(trusted.roots, provider());
-        let builder = if is_required { builder } else { builder.allow_unauthenticated() };
-        let chains = builder.build().map_err(|error| format!("truststore: {error}"))?;
-        Ok(Arc::new(Self { chains, trusted: trusted.certificates }))
-    }
-}
-
-impl ClientCertVerifier for ClientVerifier {
+impl ClientCertVerifier for Incoming {
     fn client_auth_mandatory(&self) -> bool {
-        self.chains.client_auth_mandatory()
+        self.is_required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.chains.root_hint_subjects()
+        &self.trust.subjects
     }
 
     fn verify_client_cert(
         &self,
         end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
+        others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let checked = self.chains.verify_client_cert(end_entity, intermediates, now);
-        if checked.is_err() && self.trusted.contains(end_entity) && is_in_time(end_entity, now) {
-            return Ok(ClientCertVerified::assertion());
-        }
-        checked
+        self.trust.verify(&Certificate::parse(end_entity)?, others, Purpose::Client, seconds(now))?;
+        Ok(ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chains.supported_verify_schemes()
-    }
+    handshake_signatures!();
 }
 
-/// Checks the certificates of other nodes.
+/// Verifies servers and presents the client certificate, with the material that the source has at each handshake.
 #[derive(Debug)]
-pub(super) struct ServerVerifier {
-    chains: Arc<WebPkiServerVerifier>,
-    trusted: Vec<CertificateDer<'static>>,
-    checks_names: bool,
-}
+pub(super) struct Outgoing(pub(super) Arc<TlsSource>);
 
-impl ServerVerifier {
-    pub(super) fn new(trusted: Trusted, checks_names: bool) -> Result<Arc<Self>, String> {
-        let chains = WebPkiServerVerifier::builder_with_provider(trusted.roots, provider()).build();
-        let chains = chains.map_err(|error| format!("truststore: {error}"))?;
-        Ok(Arc::new(Self { chains, trusted: trusted.certificates, checks_names }))
-    }
-}
-
-/// True if the common name is that of the server, and no other name stands in the certificate.
-fn has_common_name(certificate: &CertificateDer<'_>, server: &ServerName<'_>) -> bool {
-    let Ok((_, certificate)) = x509_parser::parse_x509_certificate(certificate) else { return false };
-    let names = certificate.subject().iter_common_name().filter_map(|name| name.as_str().ok());
-    let server = server.to_str();
-    let is_alone = certificate.subject_alternative_name().is_ok_and(|names| names.is_none());
-    is_alone && names.into_iter().any(|name| name.eq_ignore_ascii_case(&server))
-}
-
-impl ServerCertVerifier for ServerVerifier {
+impl ServerCertVerifier for Outgoing {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        others: &[CertificateDer<'_>],
+        server: &ServerName<'_>,
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        use CertificateError::{NotValidForName, NotValidForNameContext};
-        let checked =
-            self.chains.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now);
-        let has_name = || !self.checks_names || has_common_name(end_entity, server_name);
-        match checked {
-            // Names are checked last: the chain is good.
-            Err(Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. })) if has_name() => {
-                Ok(ServerCertVerified::assertion())
-            }
-            Err(Error::InvalidCertificate(CertificateError::Other(_)))
-                if !self.checks_names && self.trusted.contains(end_entity) && is_in_time(end_entity, now) =>
-            {
-                Ok(ServerCertVerified::assertion())
-            }
-            checked => checked,
+        let (material, end_entity) = (self.0.material(), Certificate::parse(end_entity)?);
+        material.trust_in(Purpose::Server).verify(&end_entity, others, Purpose::Server, seconds(now))?;
+        if material.settings.checks_names {
+            hosts::check(&end_entity, server)?;
         }
+        Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls12_signature(message, certificate, signed)
+    handshake_signatures!();
+}
+
+impl ResolvesClientCert for Outgoing {
+    fn resolve(&self, issuers: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.0.material().keys.value.choose(schemes, issuers)
     }
 
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chains.supported_verify_schemes()
+    fn has_certs(&self) -> bool {
+        !self.0.material().keys.value.0.is_empty()
     }
 }
