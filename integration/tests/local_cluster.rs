@@ -4,6 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Mutex;
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -110,8 +111,14 @@ fn free_ports(count: u16) -> u16 {
     let free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let candidates =
         (12_000..15_000).step_by(10).skip(usize::try_from(std::process::id() % 200).unwrap_or(0));
-    let mut candidates = candidates.filter(|first| (*first..first + count).all(free));
-    candidates.next().expect("free ports")
+    // Tests run in parallel, and their nodes bind the ports later.
+    static TAKEN: Mutex<Vec<u16>> = Mutex::new(Vec::new());
+    let mut taken = TAKEN.lock().expect("no test has panicked here");
+    let mut candidates =
+        candidates.filter(|first| !taken.contains(first) && (*first..first + count).all(free));
+    let first = candidates.next().expect("free ports");
+    taken.push(first);
+    first
 }
 
 #[test]
@@ -141,6 +148,63 @@ fn a_local_cluster_starts_stops_and_restarts() {
     signal("KILL", cluster.nodes()[2]);
     cluster.line("exited: signal: 9");
     cluster.routes().create_topic("without-one", 1, 2, &[]);
+    assert!(cluster.interrupt().success());
+}
+
+#[test]
+fn a_secured_cluster_is_one_command_and_survives_a_restart() {
+    let scratch = TempDir::new().expect("a temporary directory");
+    let (data, secrets) = (scratch.path().join("data"), scratch.path().join("secrets").display().to_string());
+    let port = free_ports(3).to_string();
+    let options = [
+        "--port",
+        &port,
+        "--secrets-dir",
+        &secrets,
+        "--tls",
+        "--user",
+        "admin:hunter2",
+        "--allow",
+        "admin: all",
+    ];
+    let topics = |address: &str, user: &str, line: &str| {
+        let file = scratch.path().join("client.properties");
+        let properties = format!(
+            "security.protocol=SASL_SSL\nssl.truststore.location={secrets}/ca.pem\nsasl.mechanism=PLAIN\nsasl.jaas.config=\
+             org.apache.kafka.common.security.plain.PlainLoginModule required username=\"{user}\" password=\"hunter2\";"
+        );
+        std::fs::write(&file, properties).expect("a file for the tool");
+        let mut command = Command::new(binary());
+        command
+            .args(["topics", "--bootstrap-server", address, "--command-config"])
+            .arg(file)
+            .args(line.split(' '));
+        let output = command.output().expect("klamm can be started");
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    };
+    let cluster =
+        LocalCluster::start(&data, &[&options[..], &["--user", "bob:hunter2", "--topic", "orders"]].concat());
+    for address in &cluster.bootstrap {
+        let answer = topics(address, "bob", "--create --topic own");
+        assert!(answer.contains("Authorization failed"), "{answer}");
+    }
+    let secret = std::fs::read_to_string(format!("{secrets}/node-secret")).expect("the node secret");
+    for node in cluster.nodes() {
+        let line = std::fs::read_to_string(format!("/proc/{node}/cmdline")).expect("a command line");
+        assert!(!line.contains("hunter2") && !line.contains(secret.trim()), "{line}");
+    }
+    assert!(cluster.interrupt().success());
+    let cluster = LocalCluster::start(&data, &options);
+    for address in &cluster.bootstrap {
+        until("three replicas in sync", PATIENCE, || {
+            let described = topics(address, "admin", "--describe --topic orders");
+            let in_sync = described.split("Isr: ").nth(1)?.split_whitespace().next()?;
+            (in_sync.split(',').count() == 3).then_some(())
+        });
+        until("the removal of a user", PATIENCE, || {
+            topics(address, "bob", "--list").contains("Authentication failed").then_some(())
+        });
+    }
     assert!(cluster.interrupt().success());
 }
 

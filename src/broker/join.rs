@@ -34,6 +34,10 @@ const CONCURRENT_JOINS: i64 = 8;
 const ROUND_MS: i64 = 250;
 /// Time after which a node gives up if every server refuses it. A starting server may refuse for a moment.
 const REFUSED_MS: i64 = 2_000;
+/// Time that a restarting node waits for another one to check its secret.
+const CHECK_TIMEOUT_MS: i64 = 500;
+const SAME_SECURITY: &str = "All nodes need the same security settings. With --tls, --user or --allow, give this \
+                             node the options of the first node, and a copy of its secrets directory (--secrets-dir)";
 /// `DescribeClusterRequest.EndpointType`: the request may go to a broker or to a controller, and each accepts only
 /// its own type.
 const ENDPOINT_TYPES: [i8; 2] = [1, 2];
@@ -105,6 +109,9 @@ pub(super) async fn resolve(
         }
         _ => settings,
     };
+    if owner.is_some() || matches!(settings.controllers, Controllers::Fixed(_)) {
+        Box::pin(check_node_secret(&settings, clock)).await?;
+    }
     let formatted = owner.and_then(|owner| owner.initial_controllers.clone());
     if let Some(controllers) = formatted.filter(|controllers| !controllers.is_empty()) {
         return Ok(Settings { controllers: Controllers::Formatted(controllers), ..settings });
@@ -114,8 +121,7 @@ pub(super) async fn resolve(
         return Ok(settings);
     }
     let config = &settings.config;
-    let has_options = !settings.acls.is_empty()
-        || config.layers.get("super.users").is_some_and(|users| users.contains(NODE_USER));
+    let has_options = !settings.acls.is_empty() || has_node_secret(config);
     let enforces_acls = has_options.then_some(config.security()?.has_authorizer());
     let found = find(servers, Questions { ticket: is_chosen, enforces_acls }, config, clock).await?;
     let config = if is_chosen {
@@ -137,6 +143,58 @@ fn with_node_id(config: &BrokerConfig, id: i32) -> Result<Arc<BrokerConfig>, Sta
     config.with_node_id(id).map(Arc::new).map_err(|error: ConfigError| StartError::Join(error.0))
 }
 
+/// True if this node authenticates with the secret of `--user`.
+fn has_node_secret(config: &BrokerConfig) -> bool {
+    config.layers.get("super.users").is_some_and(|users| users.contains(NODE_USER))
+}
+
+/// Security of connections to bootstrap servers, in the order in which to try it:
+/// `controller.quorum.bootstrap.servers` names controller listeners, and `--join` may name a broker listener.
+fn securities(config: &BrokerConfig) -> Result<Vec<Arc<PeerSecurity>>, ConfigError> {
+    let peers = super::certificates::Peers::new(config)?;
+    let mut securities = vec![peers.controllers, peers.brokers];
+    securities.dedup_by(|one, other| Arc::ptr_eq(one, other));
+    Ok(securities)
+}
+
+/// Fails if all other known controllers run and refuse this node's secret. It would wait for a quorum forever.
+async fn check_node_secret(settings: &Settings, clock: &Clock) -> Result<(), StartError> {
+    let config = &settings.config;
+    let servers = match &settings.controllers {
+        Controllers::Bootstrap(servers) if has_node_secret(config) => servers.clone(),
+        Controllers::Fixed(voters) if has_node_secret(config) => {
+            let others = voters.iter().filter(|voter| voter.id != config.node_id);
+            others.map(|voter| (voter.host.clone(), voter.port)).collect()
+        }
+        Controllers::ThisNode
+        | Controllers::Formatted(_)
+        | Controllers::Bootstrap(_)
+        | Controllers::Fixed(_) => {
+            return Ok(());
+        }
+    };
+    // Stored configuration, which is not loaded yet, may replace the keystore and truststore. So only a failed login
+    // is final.
+    let Some(security) = securities(config).ok().and_then(|all| all.into_iter().next()) else {
+        return Ok(());
+    };
+    let mut refusal = None;
+    for (host, port) in servers {
+        let options =
+            PeerOptions { connect_timeout_ms: CHECK_TIMEOUT_MS, ..PeerOptions::new("join", clock.clone()) };
+        let peer = Peer::new(Address { host: host.into(), port }, options.with_security(&security));
+        let answer = peer.call(ApiVersionsRequest::default(), 0..=0, CHECK_TIMEOUT_MS).await;
+        let Err(error @ ClientError::Unreachable { is_denied: true, .. }) = answer else { return Ok(()) };
+        let text = format!("{error}. {SAME_SECURITY}");
+        if !text.contains("Authentication failed") {
+            tracing::warn!("{text}");
+            return Ok(());
+        }
+        refusal = Some(text);
+    }
+    refusal.map_or(Ok(()), |text| Err(StartError::Join(text)))
+}
+
 /// Asks the servers in turn until one answers.
 async fn find(
     servers: &[(String, u16)],
@@ -145,10 +203,7 @@ async fn find(
     clock: &Clock,
 ) -> Result<Cluster, StartError> {
     let deadline_ms = clock.steady_ms() + i64::from(config.initial_broker_registration_timeout_ms);
-    let peers = super::certificates::Peers::new(config)?;
-    // `controller.quorum.bootstrap.servers` names controller listeners, and `--join` may name a broker listener.
-    let mut securities = vec![peers.controllers, peers.brokers];
-    securities.dedup_by(|one, other| Arc::ptr_eq(one, other));
+    let securities = securities(config)?;
     // A SCRAM user may be created while this node waits.
     let may_give_up = !config.security()?.sasl_mechanism_inter_broker_protocol.starts_with("SCRAM");
     let (mut said, mut accepted_ms) = (false, clock.steady_ms());
@@ -169,10 +224,7 @@ async fn find(
         if !may_give_up || !problems.iter().all(|problem| problem.is_refusal) {
             accepted_ms = clock.steady_ms();
         } else if clock.steady_ms() >= accepted_ms + REFUSED_MS {
-            return Err(StartError::Join(format!(
-                "{problem}. All nodes need the same security settings. With --tls, --user or --allow, give this \
-                 node the options of the first node, and a copy of its secrets directory (--secrets-dir)"
-            )));
+            return Err(StartError::Join(format!("{problem}. {SAME_SECURITY}")));
         }
         if clock.steady_ms() >= deadline_ms {
             return Err(StartError::Join(problem));

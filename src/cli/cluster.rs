@@ -216,7 +216,7 @@ impl Options {
             output::stdout()
                 .say(&format!("klamm cluster ready: kafka={bootstrap} data={data} in {milliseconds} ms"));
             if let Some(clients) = &first.clients {
-                output::stdout().say(&clients.text(&bootstrap));
+                output::stdout().say(&clients.text(&plan.address));
             }
             nodes.watch(&node_commands).await
         };

@@ -66,6 +66,9 @@ impl Invocation {
             options.users.extend(list("users"));
             options.allow.extend(list("allow"));
         }
+        if options.command.is_some() {
+            keep_values_before_subcommand(&mut options, arguments);
+        }
         let mut variables: Vec<(OsString, OsString)> = variables.into_iter().collect();
         for (variable, option) in [(USERS_FILE, "--users-file"), (SECRETS_DIR, "--secrets-dir")] {
             let value = |matches: &ArgMatches| matches.get_one::<PathBuf>(variable).cloned();
@@ -83,6 +86,19 @@ impl Invocation {
         }
         let warnings = warnings(&options, &matches);
         Ok(Self { options, environment: variables.into_iter().collect(), warnings })
+    }
+}
+
+/// Restores the values of repeatable global options that clap drops if the option also follows the subcommand.
+fn keep_values_before_subcommand(options: &mut Options, arguments: &[OsString]) {
+    let local = |one: Arg| one.global(false);
+    let command = command().mut_arg("overrides", local).mut_arg("topics", local).ignore_errors(true);
+    let Ok(matches) = command.try_get_matches_from(arguments) else { return };
+    for (id, values) in [("overrides", &mut options.overrides), ("topics", &mut options.topics)] {
+        let before: Vec<String> = matches.get_many::<String>(id).into_iter().flatten().cloned().collect();
+        if !values.starts_with(&before) {
+            *values = [before, std::mem::take(values)].concat();
+        }
     }
 }
 

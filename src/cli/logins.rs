@@ -6,10 +6,12 @@
 use std::collections::BTreeMap;
 
 use super::protocols::{Protocols, listener_key};
+use super::users::User;
 use crate::config::BrokerConfig;
 use crate::config::key::ConfigError;
 use crate::config::listener::{Listener, controller_listener, inter_broker};
 use crate::config::security::login_module;
+use crate::security::jaas::LoginModule;
 use crate::security::principal::{NODE_USER, Principal};
 use crate::security::sasl::Mechanism;
 
@@ -98,10 +100,8 @@ pub(super) fn add_node_login(
             options.insert("username".to_owned(), NODE_USER.to_owned());
             options.insert("password".to_owned(), secret.to_owned());
         }
-        let options: String =
-            options.iter().map(|(key, value)| format!(" {}={}", quoted(key), quoted(value))).collect();
-        let module = format!("{} required{options};", Mechanism::Plain.login_class());
-        values.insert(BrokerConfig::login_key(name, Mechanism::Plain), module);
+        let module = LoginModule { class: Mechanism::Plain.login_class().to_owned(), options };
+        values.insert(BrokerConfig::login_key(name, Mechanism::Plain), module.text());
     }
     let super_users = values.entry("super.users".to_owned()).or_default();
     if !super_users.trim().is_empty() {
@@ -111,8 +111,24 @@ pub(super) fn add_node_login(
     Ok(())
 }
 
-/// Text as a quoted string of a JAAS configuration.
-fn quoted(text: &str) -> String {
-    let escaped = text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
-    format!("\"{escaped}\"")
+/// Returns warnings about users for whom the JAAS configuration of a listener has another password, which PLAIN
+/// prefers.
+pub(super) fn shadowed(
+    values: &Values,
+    protocols: &Protocols,
+    users: &[User],
+) -> Result<Vec<String>, ConfigError> {
+    let mut warnings = Vec::new();
+    for listener in protocols.keys() {
+        let (options, key) =
+            (plain_options(values, listener)?, BrokerConfig::login_key(listener, Mechanism::Plain));
+        for User { name, password } in users {
+            if options.get(&format!("user_{name}")).is_some_and(|other| other != password) {
+                warnings.push(format!(
+                    "{key} has another password for {name:?} than --user, and PLAIN uses that one"
+                ));
+            }
+        }
+    }
+    Ok(warnings)
 }

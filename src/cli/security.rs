@@ -108,6 +108,7 @@ impl Options {
         }
         if !secured.users.is_empty() {
             secured.warnings.extend(node.add_logins(values, protocols)?);
+            secured.warnings.extend(logins::shadowed(values, protocols, &secured.users)?);
         }
         let authority = if self.tls { node.add_certificate(values, protocols)? } else { None };
         secured.clients = node.client_settings(values, authority, secured.users.first());
@@ -302,3 +303,7 @@ pub async fn denied(address: &str, authority: Option<&Path>) -> Result<String, C
         ConfigError(format!("cannot ask {host}: {error}{cure}"))
     })
 }
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests;

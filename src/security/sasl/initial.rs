@@ -8,6 +8,9 @@ use base64::prelude::BASE64_STANDARD;
 use super::Mechanism;
 use super::scram::{Credential, Hash, ITERATIONS_MAX, ITERATIONS_MIN};
 
+/// Hint in place of the text of an invalid option, which may be the rest of a password.
+const OPTIONS: &str = "write name, password, saltedpassword, salt or iterations as KEY=VALUE; a password cannot contain a comma";
+
 /// Credential of a user. Its text form, `hash:iterations:user:salt:stored key:server key` with base64 for all but the
 /// numbers, stands in `meta.properties` until the cluster has its first record.
 #[derive(Clone, PartialEq, Eq)]
@@ -33,7 +36,8 @@ impl InitialCredential {
         let options = options.ok_or("write the options in brackets: [name=USER,password=PASSWORD]")?;
         let (mut user, mut password, mut salted, mut salt, mut iterations) = (None, None, None, None, None);
         for option in options.split(',') {
-            let (key, value) = option.split_once('=').ok_or_else(|| format!("{option} has no value"))?;
+            let (key, value) =
+                option.split_once('=').ok_or_else(|| format!("an option has no value: {OPTIONS}"))?;
             let value = value.trim();
             let quoted = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
             let value = quoted.unwrap_or(value).to_owned();
@@ -43,7 +47,7 @@ impl InitialCredential {
                 "saltedpassword" => &mut salted,
                 "salt" => &mut salt,
                 "iterations" => &mut iterations,
-                other => return Err(format!("there is no option {other}")),
+                _ => return Err(format!("unknown option: {OPTIONS}")),
             };
             if known.replace(value).is_some() {
                 return Err(format!("{} is given twice", key.trim()));
@@ -140,6 +144,10 @@ mod tests {
             "SCRAM-SHA-256=[name=a,password=b,age=3]",
         ] {
             assert!(read(wrong).is_err(), "{wrong}");
+        }
+        for password in ["a,hunter2", "a,hunter2=b"] {
+            let error = read(&format!("SCRAM-SHA-256=[name=a,password={password}]")).err();
+            assert!(error.is_some_and(|error| !error.contains("hunter2")));
         }
     }
 
