@@ -250,7 +250,7 @@ impl Entrance<'_> {
         self.broker.metrics.listener(self.listener).count(event);
     }
 
-    /// Counts and logs a failure. After credentials were presented, it then waits for `delay_ms`
+    /// Counts and logs a failure. Unless the client is gone, it then waits for `delay_ms`
     /// (`connection.failed.authentication.delay.ms`), before which the client must not be answered.
     pub(crate) async fn failed(self, failure: &LoginFailure, delay_ms: i64) {
         let Self { broker, listener, peer, is_reauthentication } = self;
@@ -277,9 +277,7 @@ impl Entrance<'_> {
             let reason = shortened(&reason, REASON_CHARS_MAX);
             tracing::info!(%peer, %listener, %reason, more, "{message}");
         }
-        if kind != FailureKind::Handshake {
-            broker.clock.sleep_until(now_ms.saturating_add(delay_ms)).await;
-        }
+        broker.clock.sleep_until(now_ms.saturating_add(delay_ms)).await;
     }
 }
 

@@ -220,6 +220,10 @@ impl LoginState {
             Mechanism::from_name(&chosen.mechanism).filter(|known| listener.mechanisms.contains(known));
         let Some(mechanism) = enabled else {
             let failure = LoginFailure::Protocol(format!("mechanism {} is not enabled", &*chosen.mechanism));
+            // Kafka answers only in the first login.
+            if connection.mechanism().is_some() {
+                return LoginReply::closing(failure);
+            }
             let response = response.with_error_code(ErrorCode::UnsupportedSaslMechanism.code());
             return LoginReply::with(&header, &response, Some(Err(failure)));
         };

@@ -107,10 +107,10 @@ impl Shared {
     }
 }
 
-/// Lets request threads go first. Only Linux has a priority for each thread.
+/// Lets request threads go first, without starving logins on a busy broker. Only Linux has a priority for each thread.
 fn lower_priority() {
     #[cfg(target_os = "linux")]
-    let _ = rustix::process::nice(10);
+    let _ = rustix::process::nice(5);
 }
 
 /// Address that counts as one client: with IPv6, a host can choose among all addresses of its /64 network.

@@ -128,7 +128,9 @@ pub(super) async fn log_in(
         Ok(Err(error)) => (state.abandoned(error.to_string()), None),
         Err(_) => (state.abandoned("login timed out".to_owned()), None),
     };
-    entrance.failed(&failure, security.failure_delay_ms).await;
+    // As in Kafka, a frame that gets no response ends the connection at once.
+    let is_dropped = matches!(failure, LoginFailure::Protocol(_)) && response.is_none();
+    entrance.failed(&failure, if is_dropped { 0 } else { security.failure_delay_ms }).await;
     if response.is_some() {
         let deadline = Instant::now() + LINGER;
         if let Ok(Ok(())) = timeout_at(deadline, write(stream, response)).await {

@@ -19,6 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const FOREIGN_HOST: [&str; 2] = ["-H", "Host: broker.example"];
 const BROWSER: [&str; 2] = ["-A", "Mozilla/5.0"];
 const LAB: &str = "/lab/clusters";
+const PATHS: [&str; 4] = ["/healthz", "/metrics", "/denied", LAB];
 
 /// Modulus of an RSA key, and two tokens of `admin` that it verifies: one expires in the year 3000, the other did in 2023.
 const MODULUS: &str = "zVYueITPvxwAzh8h9FcxiarteROqbHsmkzKbtQAqVToqpFwX7UVcS66ZE9xt2g2Bow8vFDmG7OcnD-dCRS2DjmV_T4Xo_o5OlAqOY-F9wJpao8DYIvAcrljULSuYoJl0f8ORcb_0ekZD1T13l2Cgb3ckw7_w_8w4mzs1zduRJt_91ZG4uGf3EUtG6o2qUC3BOKAEYaYBgWeajYfCeRk6Dfoh-TnujKiwS064QBUK6E46-lwK3dTZqCYsU_5ZHntVezwr0ole75lCvOh4njL-9LuF_lA0Ya_qpN4v3WFJ0uBIMd0XXpmaYpqLLXGpiLSXgm9l79t5H9ZztsIAsVZIAQ";
@@ -37,9 +38,9 @@ fn curl(url: &str, options: &[&[&str]]) -> (u16, String) {
     (status.parse().expect("a status"), body.to_owned())
 }
 
-/// Statuses of `/healthz`, `/metrics`, `/denied` and the lab.
+/// Statuses of all [`PATHS`].
 fn statuses(server: &str, options: &[&[&str]]) -> [u16; 4] {
-    ["/healthz", "/metrics", "/denied", LAB].map(|path| curl(&format!("{server}{path}"), options).0)
+    PATHS.map(|path| curl(&format!("{server}{path}"), options).0)
 }
 
 /// Value of one of Kafka's counters for a listener.
@@ -64,10 +65,18 @@ fn with_users(more: &[&str]) -> Klamm {
     Klamm::spawn(&[&["--lab"][..], &users, &rights, more].concat())
 }
 
+/// Same as [`statuses`] for a user that has to log in. On localhost, only a browser has to for `/metrics`.
+fn statuses_of(broker: &Klamm, user: &str) -> [u16; 4] {
+    PATHS.map(|path| {
+        let agent: &[&str] = if path == "/metrics" { &BROWSER } else { &[] };
+        curl(&format!("{}{path}", broker.admin_url()), &[&FOREIGN_HOST, agent, &["-u", user]]).0
+    })
+}
+
 #[test]
 fn each_route_needs_its_permission() {
     let broker = with_users(&[]);
-    let of = |user| statuses(broker.admin_url(), &[&FOREIGN_HOST, &BROWSER, &["-u", user]]);
+    let of = |user| statuses_of(&broker, user);
     assert_eq!(of("admin:secret"), [200, 200, 200, 200]);
     assert_eq!(of("monitor:secret"), [200, 200, 403, 403]);
     assert_eq!(of("bob:secret"), [200, 403, 403, 403]);
@@ -85,7 +94,7 @@ fn each_route_needs_its_permission() {
 #[test]
 fn a_dry_run_does_not_open_the_lab() {
     let broker = with_users(&["--override", "klamm.acl.dry.run=true"]);
-    let of = |user| statuses(broker.admin_url(), &[&FOREIGN_HOST, &BROWSER, &["-u", user]]);
+    let of = |user| statuses_of(&broker, user);
     assert_eq!(of("bob:secret"), [200, 200, 200, 403]);
     assert_eq!(of("admin:secret"), [200, 200, 200, 200]);
 }
@@ -117,6 +126,8 @@ fn without_passwords_only_metrics_are_open_and_signed_tokens_log_in() {
         "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",
         "sasl.enabled.mechanisms=OAUTHBEARER",
         "sasl.mechanism.inter.broker.protocol=OAUTHBEARER",
+        "listener.name.plaintext.oauthbearer.sasl.jaas.config=\
+         org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\"node\";",
     ];
     let signed = [
         "listener.name.plaintext.oauthbearer.sasl.server.callback.handler.class=\

@@ -1,6 +1,7 @@
 //! Logins by SASL, and connections with the wrong protocol, as in Apache Kafka 4.3.
 
 use std::num::NonZeroU32;
+use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use klamm::clock::Clock;
@@ -8,7 +9,7 @@ use klamm::protocol::messages::*;
 use klamm::security::sasl::scram::{self, Hash};
 use klamm::security::tls::DevelopmentCertificates;
 use protocol_tests::groups::text;
-use protocol_tests::server::{Client, SecuredServer, Server, versions_request};
+use protocol_tests::server::{Client, PATIENCE, SecuredServer, Server, versions_request};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -199,8 +200,11 @@ async fn tls_and_plaintext_do_not_mix() {
 async fn log_in_by_token(client: &mut Client, id: &str, secret: &[u8]) -> SaslAuthenticateResponse {
     assert_eq!(client.choose_mechanism("SCRAM-SHA-256").await, 0);
     let first = format!("n={id},r=nonce,tokenauth=true");
-    let challenge = client.authenticate(format!("n,,{first}").as_bytes()).await.auth_bytes;
-    let challenge = std::str::from_utf8(&challenge).unwrap();
+    let answer = client.authenticate(format!("n,,{first}").as_bytes()).await;
+    if answer.error_code != 0 {
+        return answer;
+    }
+    let challenge = std::str::from_utf8(&answer.auth_bytes).unwrap();
     let parts: Vec<_> = challenge.split(',').map(|part| &part[2..]).collect();
     let salted = Hash::Sha256.salt(&to_base64(secret), &from_base64(parts[1]), parts[2].parse().unwrap());
     let client_key = hmac(&salted, b"Client Key");
@@ -231,6 +235,120 @@ async fn a_delegation_token_logs_its_owner_in() {
     assert_eq!(answer.error_code, SASL_AUTHENTICATION_FAILED);
     clock.advance(60_000);
     assert!(!is_served(&mut client).await, "the session ends with the token");
+    server.server.stop().await;
+}
+
+/// Creates a delegation token of alice, and waits until the broker knows it.
+async fn create_token(server: &SecuredServer, lifetime_ms: i64) -> CreateDelegationTokenResponse {
+    let mut owner = server.connect_as("alice").await;
+    let token =
+        owner.call(3, &CreateDelegationTokenRequest::default().with_max_lifetime_ms(lifetime_ms)).await;
+    assert_eq!(token.error_code, 0);
+    let (all, start) = (DescribeDelegationTokenRequest::default().with_owners(None), Instant::now());
+    while !owner.call(3, &all).await.tokens.iter().any(|known| known.token_id == token.token_id) {
+        assert!(start.elapsed() < PATIENCE, "the broker does not learn of the token");
+    }
+    token
+}
+
+#[tokio::test]
+async fn an_expired_delegation_token_is_not_served_before_it_is_removed() {
+    let server = SecuredServer::start(&["alice"], &[], Clock::system()).await;
+    let token = create_token(&server, 1).await;
+    while Clock::system().now_ms() <= token.expiry_timestamp_ms {
+        tokio::task::yield_now().await;
+    }
+    let mut client = Client::connect(&server.sasl).await;
+    let answer = log_in_by_token(&mut client, &token.token_id, &token.hmac).await;
+    // Apache Kafka accepts the login until it has removed the token, but the session is over at once.
+    let expected =
+        if std::env::var_os("KLAMM_TEST_SECURED").is_some() { 0 } else { SASL_AUTHENTICATION_FAILED };
+    assert_eq!(answer.error_code, expected);
+    assert!(!is_served(&mut client).await);
+    server.server.stop().await;
+}
+
+#[tokio::test]
+async fn a_failed_reauthentication_closes_the_connection() {
+    let server = SecuredServer::start(&["alice"], &[], Clock::system()).await;
+    // The session of a token has a lifetime, so it can be renewed.
+    let token = create_token(&server, 3_600_000).await;
+    let connect = async || {
+        let mut client = Client::connect(&server.sasl).await;
+        assert_eq!(log_in_by_token(&mut client, &token.token_id, &token.hmac).await.error_code, 0);
+        client
+    };
+    let mut client = connect().await;
+    assert_eq!(log_in_by_token(&mut client, &token.token_id, &token.hmac).await.error_code, 0);
+    assert!(is_served(&mut client).await);
+
+    let mut client = connect().await;
+    let refusal = "Authentication failed during re-authentication due to invalid credentials with SASL mechanism SCRAM-SHA-256";
+    let answer = log_in_by_token(&mut client, &token.token_id, b"wrong").await;
+    assert_eq!(said(&answer), (SASL_AUTHENTICATION_FAILED, refusal));
+    assert!(client.is_closed().await, "wrong secret");
+
+    let mut client = connect().await;
+    client.send(1, 7, &SaslHandshakeRequest::default().with_mechanism(text("GSSAPI"))).await;
+    assert!(client.is_closed().await, "mechanism that is not enabled");
+
+    let mut client = connect().await;
+    assert_eq!(client.choose_mechanism("PLAIN").await, 0);
+    let password =
+        SaslAuthenticateRequest::default().with_auth_bytes(b"\0alice\0alice-secret".as_slice().into());
+    client.send(2, 7, &password).await;
+    assert!(client.is_closed().await, "another mechanism");
+    server.server.stop().await;
+}
+
+#[tokio::test]
+async fn another_request_after_the_handshake_is_an_illegal_state() {
+    let server = SecuredServer::start(&["alice"], &[], Clock::system()).await;
+    let connect = async || {
+        let mut client = Client::connect(&server.sasl).await;
+        assert_eq!(client.choose_mechanism("PLAIN").await, 0);
+        client
+    };
+    let mut client = connect().await;
+    assert_eq!(client.call(4, &versions_request("test")).await.error_code, ILLEGAL_SASL_STATE);
+    assert!(client.is_closed().await);
+    let mut client = connect().await;
+    assert_eq!(client.choose_mechanism("PLAIN").await, ILLEGAL_SASL_STATE);
+    assert!(client.is_closed().await);
+    server.server.stop().await;
+}
+
+#[tokio::test]
+async fn requests_around_a_reauthentication_keep_their_order() {
+    let server =
+        SecuredServer::start(&["alice"], &[("connections.max.reauth.ms", "3600000")], Clock::system()).await;
+    let mut client = server.connect_as("alice").await;
+    let password =
+        SaslAuthenticateRequest::default().with_auth_bytes(b"\0alice\0alice-secret".as_slice().into());
+    client.send(12, 1, &MetadataRequest::default()).await;
+    client.send(1, 2, &SaslHandshakeRequest::default().with_mechanism(text("PLAIN"))).await;
+    client.send(2, 3, &password).await;
+    client.send(12, 4, &MetadataRequest::default()).await;
+    for id in 1..=4_i32 {
+        assert_eq!(client.receive_frame().await.expect("a response")[..4], id.to_be_bytes());
+    }
+    server.server.stop().await;
+}
+
+#[tokio::test]
+async fn failed_logins_and_reauthentications_are_delayed() {
+    let clock = Clock::virtual_at(Clock::system().now_ms());
+    let config =
+        [("connections.max.reauth.ms", "3600000"), ("connection.failed.authentication.delay.ms", "2000")];
+    let server = SecuredServer::start(&["alice"], &config, clock.clone()).await;
+    for mut client in [Client::connect(&server.sasl).await, server.connect_as("alice").await] {
+        let began_ms = clock.steady_ms();
+        let mut login = std::pin::pin!(client.log_in_with("alice", "wrong"));
+        while tokio::time::timeout(Duration::from_millis(1), &mut login).await.is_err() {
+            clock.advance(10);
+        }
+        assert!(clock.steady_ms() - began_ms >= 2_000);
+    }
     server.server.stop().await;
 }
 
