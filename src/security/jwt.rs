@@ -1,98 +1,26 @@
-//! Tokens for OAUTHBEARER: signed JSON Web Tokens as Kafka's `BrokerJwtValidator` checks them, and unsecured ones for
+//! Tokens for OAUTHBEARER: signed JSON Web Tokens as Kafka's `BrokerJwtValidator` validates them, and unsecured ones for
 //! development (`OAuthBearerUnsecuredValidatorCallbackHandler`).
+
+mod keys;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 
 use super::sasl::Login;
+pub use keys::KeySet;
 
-/// Longest token that is looked at.
+/// Maximum length of a token.
 const TOKEN_BYTES_MAX: usize = 64 * 1024;
-
-/// Public key of an identity provider (RFC 7517).
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Key {
-    id: Option<String>,
-    public: Public,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Public {
-    Rsa { modulus: Vec<u8>, exponent: Vec<u8> },
-    P256(Vec<u8>),
-    P384(Vec<u8>),
-}
-
-/// Public keys of an identity provider.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KeySet(Vec<Key>);
-
-impl KeySet {
-    /// Reads a JSON Web Key Set. Keys of other types are left out.
-    ///
-    /// # Errors
-    /// The text is not a key set.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let set: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
-        let keys = set.get("keys").and_then(Value::as_array).ok_or("it has no keys")?;
-        Ok(Self(keys.iter().filter_map(key).collect()))
-    }
-
-    /// True if the set has a key with this id.
-    #[must_use]
-    pub fn has(&self, id: &str) -> bool {
-        self.0.iter().any(|key| key.id.as_deref() == Some(id))
-    }
-}
-
-fn key(value: &Value) -> Option<Key> {
-    let text = |name: &str| value.get(name).and_then(Value::as_str);
-    let bytes = |name: &str| BASE64_URL_SAFE_NO_PAD.decode(text(name)?.trim_end_matches('=')).ok();
-    // A point is written as 4, x, y, each of which has the length of the curve.
-    let point = |size: usize| {
-        let padded = |name| {
-            bytes(name)
-                .filter(|number| number.len() <= size)
-                .map(|number| [vec![0; size - number.len()], number].concat())
-        };
-        Some([vec![4], padded("x")?, padded("y")?].concat())
-    };
-    let public = match (text("kty")?, text("crv")) {
-        ("RSA", _) => Public::Rsa { modulus: bytes("n")?, exponent: bytes("e")? },
-        ("EC", Some("P-256")) => Public::P256(point(32)?),
-        ("EC", Some("P-384")) => Public::P384(point(48)?),
-        _ => return None,
-    };
-    Some(Key { id: text("kid").map(str::to_owned), public })
-}
-
-impl Public {
-    fn verifies(&self, algorithm: &str, message: &[u8], signed: &[u8]) -> bool {
-        let parameters = match algorithm {
-            "RS256" => &signature::RSA_PKCS1_2048_8192_SHA256,
-            "RS384" => &signature::RSA_PKCS1_2048_8192_SHA384,
-            "RS512" => &signature::RSA_PKCS1_2048_8192_SHA512,
-            "PS256" => &signature::RSA_PSS_2048_8192_SHA256,
-            "PS384" => &signature::RSA_PSS_2048_8192_SHA384,
-            "PS512" => &signature::RSA_PSS_2048_8192_SHA512,
-            _ => return self.verifies_on_curve(algorithm, message, signed),
-        };
-        let Self::Rsa { modulus, exponent } = self else { return false };
-        RsaPublicKeyComponents { n: modulus, e: exponent }.verify(parameters, message, signed).is_ok()
-    }
-
-    fn verifies_on_curve(&self, algorithm: &str, message: &[u8], signed: &[u8]) -> bool {
-        let (parameters, point): (&'static dyn signature::VerificationAlgorithm, _) = match (algorithm, self)
-        {
-            ("ES256", Self::P256(point)) => (&signature::ECDSA_P256_SHA256_FIXED, point),
-            ("ES384", Self::P384(point)) => (&signature::ECDSA_P384_SHA384_FIXED, point),
-            _ => return false,
-        };
-        UnparsedPublicKey::new(parameters, point).verify(message, signed).is_ok()
-    }
-}
+/// Later times are reduced to this one, in seconds since 1970, so that sums of milliseconds cannot overflow.
+const SECONDS_MAX: f64 = 1e12;
+const MALFORMED: &str = "token is no JWT";
+/// Reason for which a valid token without a required scope is refused. Clients get a status of its own for it.
+pub(crate) const INSUFFICIENT_SCOPE: &str = "token lacks a required scope";
 
 /// Rules for tokens (`sasl.oauthbearer.*`).
 #[derive(Clone, Debug)]
@@ -123,13 +51,75 @@ impl Default for TokenRules {
 /// Id of the key that signed a token, so that a new key can be fetched before the token is checked.
 #[must_use]
 pub fn key_id(token: &str) -> Option<String> {
-    let header = object(token.split('.').next()?)?;
-    header.get("kid").and_then(Value::as_str).map(str::to_owned)
+    Jwt::parse(token).ok()?.header["kid"].as_str().map(str::to_owned)
 }
 
-fn object(part: &str) -> Option<Value> {
-    let bytes = BASE64_URL_SAFE_NO_PAD.decode(part).ok()?;
-    serde_json::from_slice(&bytes).ok().filter(Value::is_object)
+fn decode(text: &str) -> Option<Vec<u8>> {
+    BASE64_URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()
+}
+
+/// Trims like Java. Unicode white space stays, as trimming it would give two subjects the same principal.
+fn trim(text: &str) -> &str {
+    text.trim_matches(|character| character <= ' ')
+}
+
+/// Decoded token. Nothing in it is verified.
+pub(crate) struct Jwt<'a> {
+    header: Value,
+    claims: Value,
+    /// Encoded header and claims, which the signature covers.
+    message: &'a str,
+    signature: &'a str,
+}
+
+impl<'a> Jwt<'a> {
+    /// Decodes the compact serialization.
+    pub(crate) fn parse(token: &'a str) -> Result<Self, &'static str> {
+        if token.len() > TOKEN_BYTES_MAX {
+            return Err("token is too long");
+        }
+        let object = |part: &str| {
+            serde_json::from_slice(&decode(part)?).ok().filter(|value: &Value| value.is_object())
+        };
+        let (message, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
+        let (header, claims) = message.split_once('.').ok_or(MALFORMED)?;
+        let (header, claims) = object(header).zip(object(claims)).ok_or(MALFORMED)?;
+        Ok(Self { header, claims, message, signature })
+    }
+
+    /// Time in a claim, in milliseconds since 1970.
+    #[expect(clippy::cast_possible_truncation, reason = "at most 10^15")]
+    pub(crate) fn time_ms(&self, claim: &str) -> Result<Option<i64>, &'static str> {
+        let value = &self.claims[claim];
+        if value.is_null() {
+            return Ok(None);
+        }
+        let seconds = value.as_f64().filter(|seconds| *seconds >= 0.0).ok_or("token has an invalid time")?;
+        Ok(Some((seconds.min(SECONDS_MAX) * 1000.0).round() as i64))
+    }
+
+    /// Values of a claim that is a string or an array of strings; `None` for an array with other items.
+    fn strings(&self, claim: &str) -> Option<Vec<&str>> {
+        let value = &self.claims[claim];
+        value.as_array().map_or_else(
+            || Some(value.as_str().into_iter().collect()),
+            |items| items.iter().map(Value::as_str).collect(),
+        )
+    }
+
+    /// Refuses headers that change the meaning of the token in a way that klamm does not implement (RFC 7515, 4.1.11).
+    fn check_header(&self) -> Result<(), &'static str> {
+        let [critical, encoded, content] = ["crit", "b64", "cty"].map(|name| &self.header[name]);
+        let are_known = |names: &Vec<Value>| names.iter().all(|name| name == "b64");
+        if !critical.is_null() && !critical.as_array().is_some_and(are_known) {
+            return Err("token has an unknown critical header");
+        }
+        let is_nested = |kind: &str| ["jwt", "application/jwt"].contains(&&*kind.to_ascii_lowercase());
+        if encoded == false || content.as_str().is_some_and(is_nested) {
+            return Err("token has an unsupported payload");
+        }
+        Ok(())
+    }
 }
 
 impl TokenRules {
@@ -138,164 +128,78 @@ impl TokenRules {
     /// # Errors
     /// The reason for the log.
     pub fn check(&self, keys: &KeySet, token: &str, now_ms: i64) -> Result<Login, &'static str> {
-        if token.len() > TOKEN_BYTES_MAX {
-            return Err("token is too long");
-        }
-        let (message, signed) = token.rsplit_once('.').ok_or("token is no JWT")?;
-        let (header, payload) = message.split_once('.').ok_or("token is no JWT")?;
-        let header = object(header).ok_or("token is no JWT")?;
-        let claims = object(payload).ok_or("token is no JWT")?;
-        let algorithm = header.get("alg").and_then(Value::as_str).ok_or("token has no algorithm")?;
-        if self.is_unsecured {
-            if algorithm != "none" || !signed.is_empty() {
-                return Err("token is signed, and only unsecured ones are accepted");
+        let token = Jwt::parse(token)?;
+        let algorithm = token.header["alg"].as_str().ok_or("token has no algorithm")?;
+        if !self.is_unsecured {
+            let signature = decode(token.signature).ok_or(MALFORMED)?;
+            let id = &token.header["kid"];
+            if !id.is_null() && !id.is_string() {
+                return Err(MALFORMED);
             }
-        } else {
-            let signed = BASE64_URL_SAFE_NO_PAD.decode(signed).map_err(|_| "token is no JWT")?;
-            let id = header.get("kid").and_then(Value::as_str);
-            let mut fitting = keys.0.iter().filter(|key| id.is_none() || key.id.as_deref() == id).peekable();
-            if fitting.peek().is_none() {
-                return Err("no key has signed the token");
-            }
-            if !fitting.any(|key| key.public.verifies(algorithm, message.as_bytes(), &signed)) {
-                return Err("wrong signature");
-            }
-            self.check_claims(&claims)?;
+            token.check_header()?;
+            keys.verify(id.as_str(), algorithm, token.message.as_bytes(), &signature)?;
+            self.check_claims(&token)?;
+        } else if algorithm != "none" || !token.signature.is_empty() {
+            return Err("token is signed, and only unsecured ones are accepted");
         }
-        // Seconds, with a fraction in some.
-        let seconds =
-            |claim: &str| claims.get(claim).and_then(Value::as_f64).filter(|seconds| seconds.abs() < 1e12);
-        #[expect(clippy::cast_possible_truncation, reason = "below 10^15")]
-        let expires_ms = (seconds("exp").ok_or("token has no end")? * 1000.0) as i64;
-        if expires_ms + self.clock_skew_ms <= now_ms {
-            return Err("token has expired");
-        }
-        if !self.is_unsecured && seconds("iat").is_none() {
-            return Err("token has no time of issue");
-        }
-        let subject = claims.get(&self.subject_claim).and_then(Value::as_str).map(str::trim);
-        let subject = subject.filter(|subject| !subject.is_empty()).ok_or("token has no subject")?;
+        let expires_ms = self.check_times(&token, now_ms)?;
+        let subject = self.subject(&token).ok_or("token has no subject")?;
         Ok(Login { expires_ms: Some(expires_ms), ..Login::of(subject) })
     }
 
-    fn check_claims(&self, claims: &Value) -> Result<(), &'static str> {
-        let texts = |claim: &str| -> Vec<String> {
-            match claims.get(claim) {
-                Some(Value::String(text)) => vec![text.clone()],
-                Some(Value::Array(texts)) => {
-                    texts.iter().filter_map(Value::as_str).map(str::to_owned).collect()
-                }
-                _ => Vec::new(),
-            }
+    /// Name of the user that a token stands for.
+    pub(crate) fn subject<'a>(&self, token: &'a Jwt<'_>) -> Option<&'a str> {
+        let subject =
+            token.claims[&self.subject_claim].as_str().filter(|subject| !trim(subject).is_empty())?;
+        Some(if self.is_unsecured { subject } else { trim(subject) })
+    }
+
+    /// True if the token has all these scopes. As in Kafka, a string is one scope, even with spaces in it.
+    pub(crate) fn has_scopes(&self, token: &Jwt<'_>, required: &[String]) -> bool {
+        let scopes = token.strings(&self.scope_claim).unwrap_or_default();
+        required.iter().all(|required| scopes.iter().any(|scope| trim(scope) == required))
+    }
+
+    /// Returns the expiry time.
+    fn check_times(&self, token: &Jwt<'_>, now_ms: i64) -> Result<i64, &'static str> {
+        let expires_ms = token.time_ms("exp")?.ok_or("token has no end")?;
+        if expires_ms.saturating_add(self.clock_skew_ms) <= now_ms {
+            return Err("token has expired");
+        }
+        let issued_ms = token.time_ms("iat")?;
+        // Kafka's validator of unsecured tokens has no `nbf`; that of signed ones accepts an `iat` in the future.
+        let starts_ms = if self.is_unsecured {
+            issued_ms
+        } else {
+            issued_ms.ok_or("token has no time of issue")?;
+            token.time_ms("nbf")?
         };
-        let audiences = texts("aud");
-        if !self.audiences.is_empty() && !audiences.iter().any(|audience| self.audiences.contains(audience)) {
+        if starts_ms.is_some_and(|starts_ms| starts_ms > now_ms.saturating_add(self.clock_skew_ms)) {
+            return Err("token is not valid yet");
+        }
+        if issued_ms.max(starts_ms) > Some(expires_ms) {
+            return Err("token expires before it starts");
+        }
+        Ok(expires_ms)
+    }
+
+    fn check_claims(&self, token: &Jwt<'_>) -> Result<(), &'static str> {
+        let is_string = |claim: &&str| token.claims[*claim].is_null() || token.claims[*claim].is_string();
+        if !["iss", "sub", "jti"].iter().all(is_string) {
+            return Err("token has a claim of the wrong type");
+        }
+        let audiences = token.strings("aud").unwrap_or_default();
+        let is_named = |expected: &String| audiences.contains(&expected.as_str());
+        if !self.audiences.is_empty() && !self.audiences.iter().any(is_named) {
             return Err("token is for another audience");
         }
-        if self
-            .issuer
-            .as_ref()
-            .is_some_and(|issuer| claims.get("iss").and_then(Value::as_str) != Some(issuer))
-        {
+        if self.issuer.as_deref().is_some_and(|issuer| token.claims["iss"] != issuer) {
             return Err("token is from another issuer");
         }
-        let scopes = texts(&self.scope_claim);
-        let scopes: Vec<&str> = scopes.iter().flat_map(|scopes| scopes.split(' ')).collect();
-        let is_doubled = |index: usize| scopes[..index].contains(&scopes[index]);
-        if (0..scopes.len()).any(|index| scopes[index].is_empty() && scopes.len() > 1 || is_doubled(index)) {
-            return Err("token has invalid scopes");
-        }
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use ring::rand::SystemRandom;
-    use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
-
-    use super::*;
-
-    const NOW_MS: i64 = 1_800_000_000_000;
-
-    struct Provider {
-        pair: EcdsaKeyPair,
-        keys: KeySet,
-    }
-
-    fn encode(text: &str) -> String {
-        BASE64_URL_SAFE_NO_PAD.encode(text)
-    }
-
-    impl Provider {
-        fn new() -> Self {
-            let random = SystemRandom::new();
-            let document =
-                EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).expect("a key");
-            let pair = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, document.as_ref(), &random)
-                .expect("a key");
-            let point = pair.public_key().as_ref();
-            let (x, y) =
-                (BASE64_URL_SAFE_NO_PAD.encode(&point[1..33]), BASE64_URL_SAFE_NO_PAD.encode(&point[33..]));
-            let set = format!(
-                r#"{{"keys":[{{"kty":"oct"}},{{"kty":"EC","crv":"P-256","kid":"k","x":"{x}","y":"{y}"}}]}}"#
-            );
-            Self { pair, keys: KeySet::parse(&set).expect("a key set") }
-        }
-
-        fn token(&self, header: &str, claims: &str) -> String {
-            let message = format!("{}.{}", encode(header), encode(claims));
-            let signed = self.pair.sign(&SystemRandom::new(), message.as_bytes()).expect("a signature");
-            format!("{message}.{}", BASE64_URL_SAFE_NO_PAD.encode(signed))
-        }
-    }
-
-    #[test]
-    fn signed_tokens_are_checked_claim_by_claim() {
-        let provider = Provider::new();
-        let rules = TokenRules {
-            audiences: vec!["kafka".to_owned()],
-            issuer: Some("idp".to_owned()),
-            ..TokenRules::default()
-        };
-        let header = r#"{"alg":"ES256","kid":"k"}"#;
-        let good = r#""sub":"alice","aud":["a","kafka"],"iss":"idp","iat":1,"exp":1800000100"#;
-        let check = |header: &str, claims: &str| {
-            rules.check(&provider.keys, &provider.token(header, &format!("{{{claims}}}")), NOW_MS)
-        };
-        let login = Login { expires_ms: Some(1_800_000_100_000), ..Login::of("alice") };
-        assert_eq!(check(header, good), Ok(login.clone()));
-        assert_eq!(check(r#"{"alg":"ES256"}"#, good), Ok(login));
-        let cases = [
-            (r#"{"alg":"ES256","kid":"x"}"#, good.to_owned(), "no key has signed the token"),
-            (r#"{"alg":"none"}"#, good.to_owned(), "wrong signature"),
-            (r#"{"alg":"HS256"}"#, good.to_owned(), "wrong signature"),
-            (header, good.replace("1800000100", "1799999000"), "token has expired"),
-            (header, good.replace("idp", "other"), "token is from another issuer"),
-            (header, good.replace("kafka", "other"), "token is for another audience"),
-            (header, good.replace("\"iat\":1,", ""), "token has no time of issue"),
-            (header, good.replace("alice", " "), "token has no subject"),
-            (header, format!(r#"{good},"scope":"a a""#), "token has invalid scopes"),
-        ];
-        for (header, claims, expected) in cases {
-            assert_eq!(check(header, &claims), Err(expected), "{header} {claims}");
-        }
-        assert_eq!(rules.check(&provider.keys, "a.b", NOW_MS), Err("token is no JWT"));
-    }
-
-    #[test]
-    fn unsecured_tokens_are_for_development() {
-        let rules = TokenRules { is_unsecured: true, ..TokenRules::default() };
-        let token =
-            format!("{}.{}.", encode(r#"{"alg":"none"}"#), encode(r#"{"sub":"alice","exp":1800000100.5}"#));
-        let login = Login { expires_ms: Some(1_800_000_100_500), ..Login::of("alice") };
-        assert_eq!(rules.check(&KeySet::default(), &token, NOW_MS), Ok(login));
-        assert_eq!(
-            TokenRules::default().check(&KeySet::default(), &token, NOW_MS),
-            Err("no key has signed the token")
-        );
-        let signed = Provider::new().token(r#"{"alg":"ES256"}"#, r#"{"sub":"alice","exp":1800000100}"#);
-        assert!(rules.check(&KeySet::default(), &signed, NOW_MS).is_err());
-        assert_eq!(key_id(&Provider::new().token(r#"{"kid":"k"}"#, "{}")).as_deref(), Some("k"));
+        let mut seen = BTreeSet::new();
+        let are_valid = token.strings(&self.scope_claim).is_some_and(|scopes| {
+            scopes.into_iter().map(trim).all(|scope| !scope.is_empty() && seen.insert(scope))
+        });
+        are_valid.then_some(()).ok_or("token has invalid scopes")
     }
 }
