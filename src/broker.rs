@@ -492,6 +492,8 @@ async fn open(
         logs.rewind();
     }
     let security = certificates::Peers::following(config, &certificates)?;
+    let principal =
+        token_keys::first_tokens(config, &security.brokers, &security.controllers, &clock).await?;
     let replicas = ReplicaManager::new(ReplicaOptions {
         node_id: config.node_id,
         logs: Arc::clone(&logs),
@@ -550,7 +552,7 @@ async fn open(
         quotas,
         certificates,
         controller_security: security.controllers,
-        access: authorizer::access(config)?,
+        access: authorizer::access(config, principal)?,
         logins: Logins::default(),
         streams_topics: StreamsTopics::default(),
         caught_up: SetOnce::new(),

@@ -77,6 +77,7 @@ pub mod config;
 pub mod coordinator;
 pub mod error;
 pub mod faults;
+mod http_client;
 pub mod lab;
 pub mod log;
 pub mod logging;

@@ -23,7 +23,9 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("logging", &["config", "error"]),
     // Client metrics are compressed like records.
     ("telemetry", &["config", "error", "log", "metrics", "types"]),
-    ("client", &["clock", "config", "error", "metrics", "protocol", "security", "types"]),
+    // Proxies are named by Java's system properties.
+    ("http_client", &["config", "security"]),
+    ("client", &["clock", "config", "error", "http_client", "metrics", "protocol", "security", "types"]),
     ("quota", &["clock", "config", "error", "metrics", "types"]),
     // Limit of open files.
     ("storage", &["clock", "config", "error", "metrics", "process", "types"]),
@@ -74,6 +76,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "error",
             // Rules of tests are put into effect here.
             "faults",
+            // Keys of identity providers.
+            "http_client",
             "logging",
             "log",
             "metadata",
@@ -90,7 +94,21 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "types",
         ],
     ),
-    ("net", &["api", "clock", "config", "error", "metrics", "protocol", "quota", "security", "types"]),
+    (
+        "net",
+        &[
+            "api",
+            "clock",
+            "config",
+            "error",
+            "http_client",
+            "metrics",
+            "protocol",
+            "quota",
+            "security",
+            "types",
+        ],
+    ),
     // The HTTP server reads the state of all parts, and sends requests to other brokers.
     (
         "admin",

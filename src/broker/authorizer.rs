@@ -4,9 +4,14 @@ use super::security::own_principal;
 use crate::api::access::Access;
 use crate::config::{BrokerConfig, ConfigError};
 use crate::security::authorizer::Authorizer;
+use crate::security::principal::Principal;
 
-/// Creates the authorizer; `None` if none is configured.
-pub(super) fn access(config: &BrokerConfig) -> Result<Option<Access>, ConfigError> {
+/// Creates the authorizer; `None` if none is configured. `principal` is that of this node's OAUTHBEARER token, if it has
+/// one.
+pub(super) fn access(
+    config: &BrokerConfig,
+    principal: Option<Principal>,
+) -> Result<Option<Access>, ConfigError> {
     let security = config.security()?;
     if !security.has_authorizer() {
         return Ok(None);
@@ -20,5 +25,5 @@ pub(super) fn access(config: &BrokerConfig) -> Result<Option<Access>, ConfigErro
     if is_dry_run {
         tracing::warn!("klamm.acl.dry.run is set: ACLs are not enforced, denials are only logged");
     }
-    Ok(Some(Access::new(authorizer, is_dry_run, own_principal(config)?)))
+    Ok(Some(Access::new(authorizer, is_dry_run, principal.map_or_else(|| own_principal(config), Ok)?)))
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
-use super::security::Secured;
+use super::security::{Secured, invalid};
 use super::{AdminListen, StartError, join, protection, quotas, token_keys};
 use crate::admin::HttpUsers;
 use crate::api::certificates::Certificates;
@@ -76,6 +76,7 @@ pub(super) async fn bind(
     for mut config in listeners {
         let security = Secured::new(broker, &config)?.listener;
         let tls = certificates.source(&config.name).map(|source| Arc::new(ListenerTls(source)));
+        security.bearer.load().await.map_err(|problem| invalid(&config, problem))?;
         let sockets = bind_one(&config.host, config.port, options).await?;
         if let Some((_, port @ 0)) = &mut config.advertised {
             *port = sockets.local().port();
@@ -215,10 +216,8 @@ pub(super) fn serve(
     let mut found_broker = false;
     let sockets: Vec<_> = bound.iter().map(|one| (&one.config, one.sockets.local())).collect();
     protection::log(&handles.metadata.broker_config(), &sockets);
-    for Bound { sockets, listener, tls, config: own } in bound {
-        if let Ok(own) = config.security_for(&own.name, Mechanism::OAuthBearer) {
-            token_keys::run_keys(&own, &listener.security, handles, tasks);
-        }
+    for Bound { sockets, listener, tls, .. } in bound {
+        token_keys::run_keys(&listener.security, handles, tasks);
         let local = sockets.local();
         if listener.kind.serves_broker() && !found_broker {
             found_broker = true;

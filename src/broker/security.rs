@@ -8,6 +8,7 @@ use std::time::Duration;
 use ring::hmac;
 use tokio_util::task::TaskTracker;
 
+use super::token_keys;
 use crate::api::{BearerTokens, BrokerHandles, ListenerSecurity};
 use crate::client::kerberos::principal;
 use crate::config::listener::{Listener, SecurityProtocol, controller_listener, inter_broker, listeners};
@@ -46,9 +47,7 @@ impl Secured {
         let mut security = ListenerSecurity {
             protocol: listener.protocol,
             passwords: BTreeMap::new(),
-            bearer: BearerTokens::new(
-                config.security_for(&listener.name, Mechanism::OAuthBearer)?.token_rules()?,
-            ),
+            bearer: BearerTokens::default(),
             kerberos: None,
             principals: PrincipalMapping::parse(&own.ssl_principal_mapping_rules).map_err(ConfigError)?,
             session_ms: BTreeMap::new(),
@@ -65,9 +64,7 @@ impl Secured {
             security.session_ms.insert(mechanism, own.connections_max_reauth_ms);
             let module = config.login_module(&listener.name, mechanism)?;
             match (mechanism, own.callback_class()) {
-                (Mechanism::OAuthBearer, _) if security.bearer.is_unsecured() => {
-                    tracing::warn!(listener = %listener.name, "unsigned OAUTHBEARER tokens are accepted, for development only");
-                }
+                (Mechanism::OAuthBearer, _) => security.bearer = token_keys::bearer_tokens(config, listener)?,
                 (Mechanism::Plain, None) => security.passwords = passwords(module),
                 (Mechanism::Gssapi, None) => {
                     let key = BrokerConfig::login_key(&listener.name, mechanism);
@@ -76,7 +73,7 @@ impl Secured {
                     let service = service.map_err(|problem| invalid(listener, format!("{key}: {problem}")));
                     security.kerberos = Some(service?);
                 }
-                (Mechanism::OAuthBearer, _) | (Mechanism::Scram(_), None) => {}
+                (Mechanism::Scram(_), None) => {}
                 (Mechanism::Plain | Mechanism::Scram(_) | Mechanism::Gssapi, Some(class)) => {
                     let problem = format!(
                         "{mechanism}: klamm runs no Java class: remove sasl.server.callback.handler.class={class}"

@@ -5,16 +5,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::http::StatusCode;
 use clap::Subcommand;
 use futures_util::TryStreamExt as _;
+use reqwest::{Body, Response, StatusCode};
 use serde_json::{Map, Value, json};
 use tempfile::NamedTempFile;
 use tokio_util::io::{ReaderStream, StreamReader};
 
 use crate::config::key::ConfigError;
-use crate::net::http::{Call, Response, request, send};
+use crate::net::http::{self, Call, request, send};
 
 /// Time beyond that for which the broker waits.
 const GRACE: Duration = Duration::from_secs(10);
@@ -190,8 +189,9 @@ impl LabOptions {
         } else {
             GRACE + GRACE
         };
-        let body = body.map_or_else(Body::empty, Body::from);
-        let call = Call { method, url: &format!("{base}{path}"), body, authority: None, timeout };
+        let body = body.map(Body::from);
+        let call =
+            Call { method, url: &format!("{base}{path}"), body, authority: None, timeout: Some(timeout) };
         let (status, text) = send(call).await.map_err(|error| {
             ConfigError(format!("cannot use the lab at {at}: {error}. Start klamm with --lab"))
         })?;
@@ -207,23 +207,24 @@ fn refusal(status: StatusCode, answer: &Value) -> String {
 }
 
 /// Sends a request whose body or answer is a file, which may take long.
-async fn exchange(method: &str, url: &str, body: Body) -> Result<Response, String> {
-    let mut response = request(Call { method, url, body, authority: None, timeout: Duration::MAX }).await?;
-    if response.status.is_success() {
+async fn exchange(method: &str, url: &str, body: Option<Body>) -> Result<Response, String> {
+    let response = request(Call { method, url, body, authority: None, timeout: None }).await?;
+    let status = response.status();
+    if status.is_success() {
         return Ok(response);
     }
-    let answer = response.text().await?;
-    Err(refusal(response.status, &serde_json::from_str(&answer).unwrap_or_default()))
+    let answer = http::text(response).await?;
+    Err(refusal(status, &serde_json::from_str(&answer).unwrap_or_default()))
 }
 
 /// Writes the file of a snapshot, or none.
 async fn save(url: &str, file: &Path) -> Result<String, String> {
     let failed = |error: io::Error| format!("cannot write {}: {error}", file.display());
-    let response = exchange("GET", url, Body::empty()).await?;
+    let response = exchange("GET", url, None).await?;
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let (part, kept) = NamedTempFile::new_in(directory).map_err(failed)?.into_parts();
     let mut part = tokio::fs::File::from_std(part);
-    let mut reader = StreamReader::new(response.body.into_data_stream().map_err(io::Error::other));
+    let mut reader = StreamReader::new(response.bytes_stream().map_err(io::Error::other));
     tokio::io::copy(&mut reader, &mut part).await.map_err(failed)?;
     part.sync_all().await.map_err(failed)?;
     kept.persist(file).map_err(|error| failed(error.error))?;
@@ -234,7 +235,7 @@ async fn save(url: &str, file: &Path) -> Result<String, String> {
 async fn load(url: &str, file: &Path) -> Result<String, String> {
     let opened = tokio::fs::File::open(file).await;
     let opened = opened.map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    exchange("PUT", url, Body::from_stream(ReaderStream::new(opened))).await.map(|_| String::new())
+    exchange("PUT", url, Some(Body::wrap_stream(ReaderStream::new(opened)))).await.map(|_| String::new())
 }
 
 /// An answer as lines for people and for shells.

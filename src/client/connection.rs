@@ -59,6 +59,8 @@ pub(super) async fn connect(
     address: &Address,
     options: &PeerOptions,
 ) -> io::Result<(PeerStream, Option<i64>)> {
+    // The identity provider has timeouts of its own.
+    options.security.token(&options.clock).await?;
     let stream = dial(address, options).await?;
     let deadline_ms = options.clock.steady_ms().saturating_add(options.connect_timeout_ms);
     tokio::select! {

@@ -10,7 +10,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use super::PeerOptions;
 use super::bearer::TokenSource;
 use super::kerberos::Account;
-use super::security::{failed, invalid, invalid_length};
+use super::security::{PeerSecurity, failed, invalid, invalid_length};
+use crate::clock::Clock;
 use crate::config::{BrokerConfig, ConfigError};
 use crate::protocol::header::{decode_response_header, encode_request_header};
 use crate::protocol::messages::{Body as _, Request, SaslAuthenticateRequest, SaslHandshakeRequest};
@@ -52,16 +53,31 @@ impl PeerLogin {
         mechanism: &str,
     ) -> Result<Self, ConfigError> {
         let invalid = |problem: String| ConfigError(format!("listener {listener}: {problem}"));
-        let known = Mechanism::from_name(mechanism).filter(|known| *known != Mechanism::OAuthBearer);
-        let mechanism = known.ok_or_else(|| {
-            invalid(format!(
-                "klamm logs in at other nodes with PLAIN, SCRAM or GSSAPI, and not with {mechanism}"
-            ))
+        let known = Mechanism::ALL.map(Mechanism::name).join(", ");
+        let mechanism = Mechanism::from_name(mechanism).ok_or_else(|| {
+            invalid(format!("klamm logs in at other nodes with {known}, and not with {mechanism}"))
         })?;
+        if mechanism == Mechanism::OAuthBearer {
+            let source = TokenSource::new(&config.oauth_of(listener)?);
+            return source
+                .map(Self::Token)
+                .map_err(|problem| invalid(format!("{mechanism} between nodes: {problem}")));
+        }
         let (module, key) =
             (config.login_module(listener, mechanism)?, BrokerConfig::login_key(listener, mechanism));
         let service = config.security_for(listener, mechanism)?.sasl_kerberos_service_name;
         login(module, mechanism, service.as_deref()).map_err(|problem| invalid(format!("{key}: {problem}")))
+    }
+}
+
+impl PeerSecurity {
+    /// Current token for OAUTHBEARER; `None` with any other login.
+    ///
+    /// # Errors
+    /// No valid token can be obtained.
+    pub(crate) async fn token(&self, clock: &Clock) -> io::Result<Option<String>> {
+        let Some(PeerLogin::Token(source)) = &self.login else { return Ok(None) };
+        source.token(clock).await.map(Some)
     }
 }
 
@@ -151,7 +167,7 @@ impl PeerLogin {
             Self::Password { user, password, .. } => {
                 (Exchange::Complete, format!("\0{user}\0{password}").into_bytes())
             }
-            Self::Token(source) => (Exchange::Complete, source.message(now_ms)?),
+            Self::Token(source) => (Exchange::Complete, source.message(&options.clock).await?),
             Self::Ticket(account) => {
                 let ticket = account.ticket(host, now_ms).await?;
                 let (shown, message) = Shown::begin(ticket, now_ms).map_err(failed)?;

@@ -11,6 +11,7 @@
 mod bearer;
 mod connection;
 mod controller;
+pub(crate) mod identity_provider;
 pub(crate) mod kerberos;
 mod login;
 mod outbox;

@@ -7,19 +7,17 @@ use super::bearer::TokenSource;
 use super::login::{PeerLogin, login};
 use super::security::PeerSecurity;
 use crate::config::listener::SecurityProtocol;
+use crate::config::oauth::{OAuthSettings, URLENCODE};
 use crate::config::security::{SECURITY_KEYS, login_module};
 use crate::config::{ConfigError, key, unsupported};
 use crate::security::sasl::Mechanism;
 use crate::security::tls::TlsSettings;
 
 /// Keys of clients that brokers do not have, and one of brokers that stands in another table: a file may serve both.
-const OTHER_KEYS: [&str; 3] = ["security.protocol", "security.inter.broker.protocol", "sasl.mechanism"];
+const OTHER_KEYS: [&str; 4] =
+    ["security.protocol", "security.inter.broker.protocol", "sasl.mechanism", URLENCODE];
 /// Key with the login module.
 const LOGIN: &str = "sasl.jaas.config";
-/// Keys that let a client take its tokens from a file, with the class that the first one names.
-const TOKEN_HANDLER: &str = "sasl.login.callback.handler.class";
-const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
-const TOKEN_CLASS: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler";
 
 impl PeerSecurity {
     /// Reads `security.protocol` and the keys that it needs. Also returns warnings.
@@ -54,12 +52,18 @@ impl PeerSecurity {
             let settings = TlsSettings::new(|name| exact(name).or_else(|| trimmed(name)));
             settings.and_then(|settings| settings.client()).map_err(|error| ConfigError(error.to_string()))
         });
-        let login = has_sasl.then(|| read_login(value)).transpose()?;
+        let login = has_sasl.then(|| read_login(properties, &mut warnings)).transpose()?;
         Ok((Self { tls: tls.transpose()?.map(Arc::new), login }, warnings))
     }
 }
 
-fn read_login<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Result<PeerLogin, ConfigError> {
+fn read_login(
+    properties: &BTreeMap<String, String>,
+    warnings: &mut Vec<String>,
+) -> Result<PeerLogin, ConfigError> {
+    let mut values = properties.clone();
+    values.retain(|name, value| name.starts_with("sasl.") && !value.trim().is_empty());
+    let value = |name: &str| values.get(name).map(|value| value.trim());
     let name = value("sasl.mechanism").unwrap_or("GSSAPI");
     let mechanism = Mechanism::from_name(name).ok_or_else(|| {
         let cure =
@@ -75,16 +79,10 @@ fn read_login<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Result<PeerLogin, 
     let text = value(LOGIN).ok_or_else(|| ConfigError(format!("{LOGIN} is missing: write {}", line())))?;
     let module = login_module(LOGIN, text, mechanism)?;
     if mechanism == Mechanism::OAuthBearer {
-        if value(TOKEN_HANDLER).is_none() {
-            let tokens = TokenSource::unsecured(&module.options);
-            return tokens.map(PeerLogin::Token).map_err(|error| ConfigError(format!("{LOGIN}: {error}")));
-        }
-        let file = value(TOKEN_URL).and_then(|url| url.strip_prefix("file:"));
-        let file =
-            file.ok_or_else(|| ConfigError(format!("{TOKEN_URL} is missing: set it to file:/PATH")))?;
-        // file:/path and file:///path are the same.
-        let path = file.strip_prefix("//").unwrap_or(file);
-        return Ok(PeerLogin::Token(TokenSource::File(path.into())));
+        let settings = OAuthSettings::new(&values, module.options)?;
+        warnings
+            .extend(settings.unknown_options().map(|name| format!("{LOGIN}: option {name} has no effect")));
+        return TokenSource::new(&settings).map(PeerLogin::Token).map_err(ConfigError);
     }
     if module.options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         let cure = "log in with a password, or use Apache Kafka's tool";
@@ -96,9 +94,7 @@ fn read_login<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Result<PeerLogin, 
 
 /// Checks a key and its value. Returns a warning if it has no effect.
 fn check(name: &str, text: &str) -> Result<Option<String>, ConfigError> {
-    let is_for_file =
-        name == TOKEN_HANDLER && text.trim() == TOKEN_CLASS || name == TOKEN_URL && text.starts_with("file:");
-    if OTHER_KEYS.contains(&name) || is_for_file {
+    if OTHER_KEYS.contains(&name) {
         return Ok(None);
     }
     if let Some(key) = key::find(SECURITY_KEYS, name) {
@@ -140,11 +136,8 @@ mod tests {
         let (security, _) = read(&lines).expect("valid settings");
         assert_eq!(format!("{security:?}"), "TLS false, login None");
         let (_, warnings) =
-            read(&[("security.protocol", "SSL"), ("ssl.cipher.suites", "A")]).expect("valid settings");
-        assert_eq!(
-            warnings,
-            ["ssl.cipher.suites has no effect: klamm enables only cipher suites that are safe"]
-        );
+            read(&[("security.protocol", "SSL"), ("ssl.provider", "A")]).expect("valid settings");
+        assert_eq!(warnings, ["ssl.provider has no effect: klamm's TLS is not part of a Java runtime"]);
     }
 
     #[test]
@@ -166,7 +159,7 @@ mod tests {
             (&[sasl, plain, ("sasl.jaas.config", &nameless)], "PLAIN needs username and password"),
             (&[sasl, plain, ("sasl.jaas.config", "a.B required;")], "klamm runs no Java class a.B"),
             (&[sasl, bearer, ("sasl.jaas.config", login)], "add unsecuredLoginStringClaim_sub="),
-            (&[sasl, bearer, (TOKEN_URL, "https://id.example.com")], "is not supported by klamm's tools"),
+            (&[sasl, bearer, ("sasl.oauthbearer.jwt.retriever.class", "a.B")], "cannot run Java classes"),
         ];
         for (lines, expected) in cases {
             let error = read(lines).expect_err(expected).to_string();

@@ -467,6 +467,7 @@ impl BrokerConfig {
 
     fn from_layers(layers: Layers) -> Result<Self, ConfigError> {
         let values = layers.effective();
+        super::oauth::check(&values)?;
         let config = Self::read(&values, Arc::new(layers))?;
         config.check()?;
         Ok(config)

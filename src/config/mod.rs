@@ -31,6 +31,7 @@ pub(crate) mod java_options;
 pub(crate) mod java_security;
 pub(crate) mod key;
 pub mod listener;
+pub(crate) mod oauth;
 pub(crate) mod overrides;
 pub(crate) mod properties;
 pub(crate) mod providers;

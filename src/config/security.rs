@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::BrokerConfig;
-use super::key::{ClassName, ConfigError, Password, config_keys};
+use super::key::{ClassName, ConfigError, ConfigKey, Password, config_keys};
+use super::oauth::{OAUTH_KEYS, OAuthSettings};
 use super::unsupported::reason;
 use crate::security::jaas::LoginModule;
 use crate::security::jwt::TokenRules;
@@ -13,7 +14,7 @@ use crate::security::tls::{AllowedChanges, PROTOCOLS, TlsSettings};
 
 config_keys! {
     /// Security settings of a broker or of one of its listeners.
-    pub struct SecurityConfig, table SECURITY_KEYS;
+    pub struct SecurityConfig, table OWN_KEYS;
 
     // Access control.
     "authorizer.class.name" authorizer_class_name: String = "", ReadOnly, Checked(check_authorizer, "[org.apache.kafka.metadata.authorizer.StandardAuthorizer]"), "org.apache.kafka.metadata.authorizer.StandardAuthorizer checks every request against the ACLs of the cluster. It has to be set on all brokers and controllers.";
@@ -55,11 +56,11 @@ config_keys! {
     "sasl.oauthbearer.expected.issuer" sasl_oauthbearer_expected_issuer: Option<String> = null, ReadOnly, Any, "Issuer that a token has to name.";
     "sasl.oauthbearer.allow.unverified.audience" sasl_oauthbearer_allow_unverified_audience: bool = "false", ReadOnly, Any, "Accepts tokens for any audience, if none is expected.";
     "sasl.oauthbearer.allow.unverified.issuer" sasl_oauthbearer_allow_unverified_issuer: bool = "false", ReadOnly, Any, "Accepts tokens of any issuer, if none is expected.";
-    "sasl.oauthbearer.clock.skew.seconds" sasl_oauthbearer_clock_skew_seconds: i32 = "30", ReadOnly, AtLeast(0), "Difference in seconds between the clocks of the identity provider and the broker that is tolerated.";
+    "sasl.oauthbearer.clock.skew.seconds" sasl_oauthbearer_clock_skew_seconds: i32 = "30", ReadOnly, AtLeast(0), "Difference in seconds between the clocks of the identity provider and the broker that is tolerated for signed tokens.";
     "sasl.oauthbearer.scope.claim.name" sasl_oauthbearer_scope_claim_name: String = "scope", ReadOnly, Any, "Claim of a token with its scopes.";
     "sasl.oauthbearer.sub.claim.name" sasl_oauthbearer_sub_claim_name: String = "sub", ReadOnly, Any, "Claim of a token with the user name.";
-    "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_ms: i64 = "100", ReadOnly, Any, "Pause in milliseconds before the public keys are requested again after an error." idle reason::FIXED_BACKOFF;
-    "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms: i64 = "10000", ReadOnly, Any, "Maximum pause in milliseconds between these requests." idle reason::FIXED_BACKOFF;
+    "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_ms: i64 = "100", ReadOnly, Any, "Pause in milliseconds before the public keys are requested again after an error. It doubles each time.";
+    "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms: i64 = "10000", ReadOnly, Any, "Time in milliseconds during which that request is repeated. A broker that gets no keys at its start exits after it.";
 
     without fields:
     "ssl.cipher.suites": Vec<String> = "", PerBroker, Distinct, "Enabled cipher suites, by their IANA names; empty for all. Those that klamm lacks are skipped, and one has to remain.";
@@ -73,14 +74,26 @@ const STORE_FORMS: [[&[&str]; 2]; 2] = [
     [&["ssl.truststore.location"], &["ssl.truststore.certificates"]],
 ];
 
+/// Keys of [`SecurityConfig`], and those for obtaining tokens.
+pub static SECURITY_KEYS: &[ConfigKey] = &{
+    let mut keys = [OWN_KEYS[0]; OWN_KEYS.len() + OAUTH_KEYS.len()];
+    let (own, oauth) = keys.split_at_mut(OWN_KEYS.len());
+    own.copy_from_slice(OWN_KEYS);
+    oauth.copy_from_slice(OAUTH_KEYS);
+    keys
+};
+
 /// Class of Kafka's authorizer.
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 /// Classes by which Kafka validates signed tokens, also in their place before version 4.1.
-const TOKEN_VALIDATORS: [&str; 2] = [
+pub(crate) const TOKEN_VALIDATORS: [&str; 2] = [
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
     "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
 ];
+
+/// Class that Kafka uses for OAUTHBEARER if none is configured.
+const UNSECURED_VALIDATOR: &str = "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
 
 fn check_authorizer(value: &super::key::Value) -> Result<(), String> {
     let name = value.to_string();
@@ -122,6 +135,17 @@ impl BrokerConfig {
         self.security_with(&[&own, &format!("{own}{}.", mechanism.name().to_lowercase())])
     }
 
+    /// Settings of OAUTHBEARER on a listener, and for connections to that listener on other nodes.
+    ///
+    /// # Errors
+    /// The first invalid value.
+    pub(crate) fn oauth_of(&self, listener: &str) -> Result<OAuthSettings, ConfigError> {
+        let own = format!("listener.name.{}.", listener.to_lowercase());
+        let module = self.login_module(listener, Mechanism::OAuthBearer)?;
+        let options = module.map(|module| module.options).unwrap_or_default();
+        OAuthSettings::new(&self.values_with(&[&own, &format!("{own}oauthbearer.")]), options)
+    }
+
     /// Security settings of the whole broker.
     ///
     /// # Errors
@@ -149,8 +173,12 @@ impl BrokerConfig {
         self.layers.get(&key).map(|text| login_module(&key, text, mechanism)).transpose()
     }
 
-    /// Keys with a later prefix take precedence.
     fn security_with(&self, prefixes: &[&str]) -> Result<SecurityConfig, ConfigError> {
+        SecurityConfig::read(&self.values_with(prefixes), std::sync::Arc::clone(&self.layers))
+    }
+
+    /// Keys with a later prefix take precedence.
+    fn values_with(&self, prefixes: &[&str]) -> BTreeMap<String, String> {
         let mut values = self.layers.effective();
         for prefix in prefixes {
             let own: BTreeMap<_, _> = values
@@ -171,7 +199,7 @@ impl BrokerConfig {
             }
             values.extend(own);
         }
-        SecurityConfig::read(&values, std::sync::Arc::clone(&self.layers))
+        values
     }
 }
 
@@ -245,7 +273,7 @@ impl SecurityConfig {
     /// A class that klamm cannot run; a signed token whose audience or issuer would not be checked.
     pub fn token_rules(&self) -> Result<TokenRules, ConfigError> {
         let is_unsecured = match self.callback_class() {
-            None => true,
+            None | Some(UNSECURED_VALIDATOR) => true,
             Some(class) if TOKEN_VALIDATORS.contains(&class) => false,
             Some(class) => {
                 return Err(ConfigError::value("sasl.server.callback.handler.class", class, reason::JAVA));

@@ -10,7 +10,6 @@ pub mod reason {
     pub const CONNECTING: &str = "klamm uses the same timeout for every attempt to connect";
     pub const COORDINATOR: &str = "klamm's coordinators have no separate threads and buffers";
     pub const DIRECTORIES: &str = "klamm stores everything in one directory";
-    pub const FIXED_BACKOFF: &str = "klamm repeats these requests after ten seconds";
     pub const JAVA: &str = "klamm cannot run Java classes";
     pub const LINGER: &str =
         "klamm's controller writes at once, and batches the records that arrive during a write";
@@ -26,7 +25,6 @@ pub mod reason {
     pub const QUEUE: &str = "klamm has no request queue: each connection has its own limit";
     pub const SECURITY: &str = "klamm does not support this kind of protection yet, and does not start without it; remove the key to start";
     pub const KERBEROS: &str = "klamm gets tickets by keytab, when it needs them";
-    pub const LOGIN: &str = "klamm logs in at other nodes with a password, which does not expire";
     pub const TLS: &str = "klamm's TLS is not part of a Java runtime";
     pub const SEGMENTS: &str = "klamm stores batches in RocksDB and has no segment or index files";
     pub const STARTUP: &str = "klamm waits for its cluster without a time limit, and logs the reason";
@@ -95,7 +93,7 @@ pub fn listener_key(name: &str) -> Option<&str> {
     REFUSED.iter().any(|refused| key.ends_with(refused.name)).then_some(key)
 }
 
-use ConfigType::{Boolean, Class, Double, Int, List, Long, Password, Short, String};
+use ConfigType::{Boolean, Class, Double, Int, List, Long, String};
 use Scope::{ClusterWide, PerBroker, ReadOnly};
 use Valid::{AtLeast, Between, Checked, Distinct};
 
@@ -277,14 +275,6 @@ static WITHOUT_EFFECT: &[ConfigKey] = &[
     row("sasl.kerberos.min.time.before.relogin", Long, Some("60000"), PerBroker, reason::KERBEROS),
     row("sasl.kerberos.ticket.renew.jitter", Double, Some("0.05"), PerBroker, reason::KERBEROS),
     row("sasl.kerberos.ticket.renew.window.factor", Double, Some("0.8"), PerBroker, reason::KERBEROS),
-    row("sasl.login.connect.timeout.ms", Int, None, ReadOnly, reason::LOGIN),
-    row("sasl.login.read.timeout.ms", Int, None, ReadOnly, reason::LOGIN),
-    row("sasl.login.refresh.buffer.seconds", Short, Some("300"), PerBroker, reason::LOGIN),
-    row("sasl.login.refresh.min.period.seconds", Short, Some("60"), PerBroker, reason::LOGIN),
-    row("sasl.login.refresh.window.factor", Double, Some("0.8"), PerBroker, reason::LOGIN),
-    row("sasl.login.refresh.window.jitter", Double, Some("0.05"), PerBroker, reason::LOGIN),
-    row("sasl.login.retry.backoff.max.ms", Long, Some("10000"), ReadOnly, reason::LOGIN),
-    row("sasl.login.retry.backoff.ms", Long, Some("100"), ReadOnly, reason::LOGIN),
 ];
 
 /// Broker keys that Kafka accepts only at run time (`QuotaConfig.brokerQuotaConfigs`): tools set them during a
@@ -308,39 +298,7 @@ static REFUSED: &[ConfigKey] = &[
         reason::SECURITY,
     ),
     row("sasl.client.callback.handler.class", Class, None, ReadOnly, reason::SECURITY),
-    row("sasl.login.callback.handler.class", Class, None, ReadOnly, reason::SECURITY),
     row("sasl.login.class", Class, None, ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.assertion.algorithm", String, Some("RS256"), ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.assertion.claim.aud", String, None, ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.assertion.claim.exp.seconds", Int, Some("300"), ReadOnly, reason::SECURITY)
-        .valid(Between(0, 86400)),
-    row("sasl.oauthbearer.assertion.claim.iss", String, None, ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.assertion.claim.jti.include", Boolean, Some("false"), ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.assertion.claim.nbf.seconds", Int, Some("60"), ReadOnly, reason::SECURITY)
-        .valid(Between(0, 3600)),
-    row("sasl.oauthbearer.assertion.claim.sub", String, None, ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.assertion.file", String, None, ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.assertion.private.key.file", String, None, ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.assertion.private.key.passphrase", Password, None, ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.assertion.template.file", String, None, ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.client.credentials.client.id", String, None, ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.client.credentials.client.secret", Password, None, ReadOnly, reason::SECURITY),
-    row(
-        "sasl.oauthbearer.jwt.retriever.class",
-        Class,
-        Some("org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever"),
-        ReadOnly,
-        reason::SECURITY,
-    ),
-    row(
-        "sasl.oauthbearer.jwt.validator.class",
-        Class,
-        Some("org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator"),
-        ReadOnly,
-        reason::SECURITY,
-    ),
-    row("sasl.oauthbearer.scope", String, None, ReadOnly, reason::SECURITY),
-    row("sasl.oauthbearer.token.endpoint.url", String, None, ReadOnly, reason::SECURITY),
     row("ssl.engine.factory.class", Class, None, PerBroker, reason::SECURITY),
     row("alter.config.policy.class.name", Class, None, ReadOnly, reason::POLICY),
     row("create.topic.policy.class.name", Class, None, ReadOnly, reason::POLICY),

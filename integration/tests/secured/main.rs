@@ -4,6 +4,7 @@
 mod audit;
 mod deployments;
 mod logins;
+mod oauth;
 mod rotation;
 mod trust;
 

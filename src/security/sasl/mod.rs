@@ -12,6 +12,7 @@ use std::fmt;
 
 use super::kerberos::acceptor::Service;
 use super::principal::Principal;
+pub(crate) use oauth::bearer_token;
 use scram::{Credential, Hash};
 
 /// SASL mechanism of Kafka.

@@ -1,15 +1,40 @@
 //! OAUTHBEARER (RFC 7628): the client shows a token of an identity provider.
 
 use super::{Credentials, Login, Refusal};
+use crate::security::jwt::INSUFFICIENT_SCOPE;
 
 /// Answer to an invalid token. The client confirms it with `^A`, and only then is refused.
 pub(super) const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
+/// Answer to a valid token without a required scope.
+const MISSING_SCOPE: &str = r#"{"status":"insufficient_scope"}"#;
 
 /// Separator of the fields.
 const FIELD: char = '\x01';
 
-/// Reads the first message, `n,a=USER,^Aauth=Bearer TOKEN^A…^A^A`, and has its token checked. The inner error is that of
-/// the token.
+/// Reads the first message, `n,a=USER,^Aauth=Bearer TOKEN^A…^A^A`. Returns the authorization id and the token.
+fn parse(message: &[u8]) -> Option<(Option<&str>, &str)> {
+    let (header, fields) = std::str::from_utf8(message).ok()?.split_once(FIELD)?;
+    let authorization_id = match header.strip_prefix("n,")?.strip_suffix(',')? {
+        "" => None,
+        id => Some(id.strip_prefix("a=")?),
+    };
+    let mut token = None;
+    for field in fields.strip_suffix("\x01\x01")?.split(FIELD) {
+        let (key, value) = field.split_once('=')?;
+        if key == "auth" {
+            let (scheme, value) = value.split_once(' ')?;
+            token = scheme.eq_ignore_ascii_case("bearer").then(|| value.trim());
+        }
+    }
+    Some((authorization_id, token?))
+}
+
+/// Token in a client's first message.
+pub(crate) fn bearer_token(message: &[u8]) -> Option<&str> {
+    parse(message).map(|(_, token)| token)
+}
+
+/// Has the token of the first message checked. The inner error is that of the token.
 ///
 /// # Errors
 /// Malformed messages.
@@ -18,31 +43,18 @@ pub(super) fn authenticate(
     now_ms: i64,
     credentials: &impl Credentials,
 ) -> Result<Result<Login, Refusal>, Refusal> {
-    let malformed = || Refusal::untold(None, "malformed OAUTHBEARER message");
-    let text = std::str::from_utf8(message).map_err(|_| malformed())?;
-    let (header, fields) = text.split_once(FIELD).ok_or_else(malformed)?;
-    let authorization_id = match header.strip_prefix("n,").and_then(|rest| rest.strip_suffix(',')) {
-        Some("") => None,
-        Some(id) => Some(id.strip_prefix("a=").ok_or_else(malformed)?),
-        None => return Err(malformed()),
-    };
-    let fields = fields.strip_suffix("\x01\x01").ok_or_else(malformed)?;
-    let mut token = None;
-    for field in fields.split(FIELD) {
-        let (key, value) = field.split_once('=').ok_or_else(malformed)?;
-        if key == "auth" {
-            let (scheme, value) = value.split_once(' ').ok_or_else(malformed)?;
-            token = scheme.eq_ignore_ascii_case("bearer").then(|| value.trim());
-        }
-    }
-    let login = credentials.bearer(token.ok_or_else(malformed)?, now_ms);
-    Ok(match login {
+    let (authorization_id, token) =
+        parse(message).ok_or_else(|| Refusal::untold(None, "malformed OAUTHBEARER message"))?;
+    Ok(match credentials.bearer(token, now_ms) {
         Ok(login) if authorization_id.is_some_and(|id| id != login.principal.name()) => {
             let message = "Authentication failed: Client requested an authorization id that is different from the token's principal name";
             return Err(Refusal::told(login.principal.name(), message));
         }
         Ok(login) => Ok(login),
-        Err(reason) => Err(Refusal { user: None, message: Some(INVALID_TOKEN), reason: reason.into() }),
+        Err(reason) => {
+            let status = if reason == INSUFFICIENT_SCOPE { MISSING_SCOPE } else { INVALID_TOKEN };
+            Err(Refusal { user: None, message: Some(status), reason: reason.into() })
+        }
     })
 }
 

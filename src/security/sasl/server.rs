@@ -84,8 +84,9 @@ impl Authentication {
                 match oauth::authenticate(token, now_ms, credentials)? {
                     Ok(login) => Ok(Step::Complete(Vec::new(), login)),
                     Err(refusal) => {
+                        let status = refusal.message.unwrap_or(oauth::INVALID_TOKEN);
                         self.state = State::RefusedToken(refusal);
-                        Ok(Step::Continue(oauth::INVALID_TOKEN.as_bytes().to_vec()))
+                        Ok(Step::Continue(status.as_bytes().to_vec()))
                     }
                 }
             }
