@@ -55,8 +55,10 @@ pub(crate) enum Coordinator {
 pub(crate) struct Cluster {
     options: PeerOptions,
     config: ClientConfig,
-    /// The node that answered first.
-    bootstrap: Arc<Peer>,
+    /// The bootstrap servers.
+    seeds: Vec<Address>,
+    /// The node for requests that any node serves. It has its own connection, on which no fetch waits.
+    contact: Mutex<Arc<Peer>>,
     /// True where the requests go to controllers.
     is_of_controllers: bool,
     nodes: Mutex<Nodes>,
@@ -76,23 +78,28 @@ impl Cluster {
         let mut options =
             PeerOptions::new(&config.client_id, Clock::system()).with_security(&config.security);
         options.connect_timeout_ms = config.request_timeout_ms;
-        let peers = addresses(servers).await?.into_iter().map(|address| Peer::new(address, options.clone()));
-        let peers: Vec<_> = peers.collect();
+        let seeds = addresses(servers).await?;
+        let peers: Vec<_> = seeds.iter().map(|address| Peer::new(address.clone(), options.clone())).collect();
         let deadline = Instant::now() + config.api_timeout;
         let mut pause = RETRY_BACKOFF;
         let mut is_reported = false;
         loop {
             let mut failure = None;
             for peer in &peers {
-                let cluster = Self {
+                let mut cluster = Self {
                     options: options.clone(),
                     config: config.clone(),
-                    bootstrap: Arc::clone(peer),
+                    // No failover yet: a failure is diagnosed for the server that caused it.
+                    seeds: Vec::new(),
+                    contact: Mutex::new(Arc::clone(peer)),
                     is_of_controllers: matches!(bootstrap, Bootstrap::Controllers(_)),
                     nodes: Mutex::default(),
                 };
                 match cluster.learn_nodes().await {
-                    Ok(()) => return Ok(Arc::new(cluster)),
+                    Ok(()) => {
+                        cluster.seeds = seeds;
+                        return Ok(Arc::new(cluster));
+                    }
                     Err(error) => {
                         let error = cluster.wrong_protocol(&error).await.unwrap_or(error);
                         // The other servers would refuse the client too.
@@ -136,13 +143,13 @@ impl Cluster {
         } else {
             return None;
         };
-        Some(Failure::Failed(format!("{} {cure}", self.bootstrap.address())))
+        Some(Failure::Failed(format!("{} {cure}", self.contact().address())))
     }
 
     /// True if the server answers ApiVersions, the one request that needs no login, and only as the first one.
     async fn answers_versions(&self, security: &Arc<PeerSecurity>) -> bool {
         let options = self.options.clone().with_security(security).fixed_versions();
-        let peer = Peer::new(self.bootstrap.address().clone(), options);
+        let peer = Peer::new(self.contact().address().clone(), options);
         peer.call(versions_request(), 0..=0, PROBE_TIMEOUT_MS).await.is_ok()
     }
 
@@ -152,7 +159,8 @@ impl Cluster {
         Arc::new(Self {
             options: self.options.clone(),
             config: self.config.clone(),
-            bootstrap: Peer::new(self.bootstrap.address().clone(), self.options.clone()),
+            seeds: self.known_addresses(),
+            contact: Mutex::new(Peer::new(self.contact().address().clone(), self.options.clone())),
             is_of_controllers: self.is_of_controllers,
             nodes: Mutex::default(),
         })
@@ -197,21 +205,78 @@ impl Cluster {
         peer.ok_or_else(|| Failure::Failed(format!("there is no live broker {id}")))
     }
 
-    /// Sends a request to the node that answered first.
-    pub(crate) async fn ask<R: Request + Send + 'static>(&self, request: R) -> Result<R::Response, Failure> {
-        self.call(&self.bootstrap, request).await
+    /// The connection to a leader or coordinator. One that has just left the cluster is a transient error.
+    pub(crate) fn elected_peer(&self, id: NodeId) -> Result<Arc<Peer>, Failure> {
+        self.peer(id).or_else(|_| refuse(ErrorCode::LeaderNotAvailable))
     }
 
-    /// Sends a request to the controller, or to a broker that forwards it.
-    pub(crate) async fn ask_controller<R: Request + Send + 'static>(
+    fn contact(&self) -> Arc<Peer> {
+        Arc::clone(&self.contact.lock())
+    }
+
+    /// The addresses of the live nodes, then those of the other bootstrap servers.
+    fn known_addresses(&self) -> Vec<Address> {
+        let mut addresses: Vec<_> =
+            self.nodes.lock().peers.values().map(|peer| peer.address().clone()).collect();
+        for seed in &self.seeds {
+            if !addresses.contains(seed) {
+                addresses.push(seed.clone());
+            }
+        }
+        addresses
+    }
+
+    /// Sends a request that any node serves, and fails over to each known node in turn.
+    pub(crate) async fn ask<R: Request + Clone + Send + 'static>(
         &self,
         request: R,
     ) -> Result<R::Response, Failure> {
-        let controller = {
-            let nodes = self.nodes.lock();
-            nodes.controller.and_then(|id| nodes.peers.get(&id)).cloned()
+        self.ask_in(request, R::VERSIONS).await
+    }
+
+    async fn ask_in<R: Request + Clone + Send + 'static>(
+        &self,
+        request: R,
+        versions: RangeInclusive<i16>,
+    ) -> Result<R::Response, Failure> {
+        let contact = self.contact();
+        let failure = match self.call_in(&contact, request.clone(), versions.clone()).await {
+            Err(failure) if failure.is_temporary() => failure,
+            result => return result,
         };
-        self.call(controller.as_ref().unwrap_or(&self.bootstrap), request).await
+        for address in self.known_addresses().into_iter().filter(|address| address != contact.address()) {
+            let peer = Peer::new(address, self.options.clone());
+            match self.call_in(&peer, request.clone(), versions.clone()).await {
+                Err(failure) if failure.is_temporary() => {}
+                result => {
+                    *self.contact.lock() = peer;
+                    return result;
+                }
+            }
+        }
+        Err(failure)
+    }
+
+    /// Sends a request to the controller, or to a broker that forwards it. While that node cannot be reached, the
+    /// controller is looked up again. A request that may have been carried out is not repeated.
+    pub(crate) async fn ask_controller<R: Request + Clone + Send + 'static>(
+        &self,
+        request: R,
+    ) -> Result<R::Response, Failure> {
+        let deadline = Instant::now() + self.config.api_timeout;
+        loop {
+            let controller = {
+                let nodes = self.nodes.lock();
+                nodes.controller.and_then(|id| nodes.peers.get(&id)).cloned()
+            };
+            match self.call(&controller.unwrap_or_else(|| self.contact()), request.clone()).await {
+                Err(Failure::Client(ClientError::Unreachable { .. })) if Instant::now() < deadline => {
+                    sleep(RETRY_BACKOFF).await;
+                    self.learn_nodes().await?;
+                }
+                result => return result,
+            }
+        }
     }
 
     /// Sends a request to one node.
@@ -252,6 +317,10 @@ impl Cluster {
             match attempt().await {
                 Err(failure) if failure.is_temporary() && Instant::now() + RETRY_BACKOFF < deadline => {
                     sleep(RETRY_BACKOFF).await;
+                    if failure.code() == Some(ErrorCode::NotController) {
+                        // If this fails, so does the next attempt, which reports it.
+                        let _ = self.learn_nodes().await;
+                    }
                 }
                 result => return result,
             }
@@ -265,8 +334,7 @@ impl Cluster {
         let batched = FindCoordinatorRequest::default()
             .with_key_type(kind as i8)
             .with_coordinator_keys(vec![key.clone()]);
-        let peer = &self.bootstrap;
-        let (id, host, port) = match self.call_in(peer, batched, 4..=6).await {
+        let (id, host, port) = match self.ask_in(batched, 4..=6).await {
             Ok(response) => {
                 let found = response.coordinators.into_iter().next();
                 let found =
@@ -276,7 +344,7 @@ impl Cluster {
             }
             Err(Failure::Client(ClientError::Unsupported { .. })) => {
                 let single = FindCoordinatorRequest::default().with_key_type(kind as i8).with_key(key);
-                let found = self.call_in(peer, single, 1..=3).await?;
+                let found = self.ask_in(single, 1..=3).await?;
                 check(found.error_code, found.error_message.as_deref())?;
                 (found.node_id.0, found.host, found.port)
             }
@@ -297,7 +365,7 @@ impl Cluster {
     ) -> Result<T, Failure> {
         self.retry(|| async {
             let id = self.find_coordinator(kind, key).await?;
-            check(self.ask_node(id, request.clone()).await?)
+            check(self.call(&*self.elected_peer(id)?, request.clone()).await?)
         })
         .await
     }
@@ -368,12 +436,17 @@ impl Cluster {
     }
 }
 
+/// `HOST:PORT` of `PLAINTEXT://HOST:PORT`. Kafka's clients ignore the prefix: `security.protocol` decides.
+pub(super) fn without_protocol(server: &str) -> &str {
+    server.split_once("://").map_or(server, |(_, address)| address)
+}
+
 /// The addresses of `HOST:PORT,HOST:PORT`. Names that do not resolve are an error only where none does, as in Kafka.
 async fn addresses(servers: &str) -> Result<Vec<Address>, Failure> {
     let mut resolved = Vec::new();
     let mut unresolved = Vec::new();
     for server in servers.split(',').map(str::trim).filter(|server| !server.is_empty()) {
-        let (host, port) = parse_host_port(server)?;
+        let (host, port) = parse_host_port(without_protocol(server))?;
         let is_known = tokio::net::lookup_host((host.as_str(), port)).await.is_ok();
         if is_known {
             resolved.push(Address { host: host.into(), port });

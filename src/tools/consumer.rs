@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::client_config::{Properties, flag, number};
 use super::cluster::Cluster;
-use super::failure::Failure;
+use super::failure::{Failure, check};
 use super::offsets::{EARLIEST, LATEST, list_offsets};
 use crate::config::key::ConfigError;
 use crate::log::batch::RecordView;
@@ -318,6 +318,14 @@ async fn wait_until(deadline: Option<Instant>) {
     match deadline {
         Some(deadline) => sleep_until(deadline).await,
         None => std::future::pending().await,
+    }
+}
+
+/// Fails for an error in a topic's metadata that waiting does not cure, such as a denial or an invalid name.
+fn check_topic(name: &str, error_code: i16) -> Result<(), Failure> {
+    match check(error_code, None) {
+        Err(failure) if !failure.is_retriable() => Err(Failure::Failed(format!("topic {name}: {failure}"))),
+        _ => Ok(()),
     }
 }
 

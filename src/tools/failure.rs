@@ -34,7 +34,10 @@ impl Failure {
     /// True for errors that go away when the cluster has elected a leader, a controller or a coordinator.
     pub(crate) fn is_temporary(&self) -> bool {
         if let Self::Client(error) = self {
-            return matches!(error, ClientError::Unreachable { .. } | ClientError::Disconnected { .. });
+            return matches!(
+                error,
+                ClientError::Unreachable { .. } | ClientError::Disconnected { .. } | ClientError::TimedOut(_)
+            );
         }
         let temporary = [
             ErrorCode::NotLeaderOrFollower,
@@ -49,6 +52,11 @@ impl Failure {
             ErrorCode::KafkaStorageError,
         ];
         self.code().is_some_and(|code| temporary.contains(&code))
+    }
+
+    /// True for errors after which a producer or consumer tries again: transient ones, and Kafka's retriable codes.
+    pub(crate) fn is_retriable(&self) -> bool {
+        self.is_temporary() || self.code().is_some_and(|code| code.is_retriable())
     }
 
     /// The error code of the broker that refused the request.

@@ -201,6 +201,15 @@ pub(crate) async fn committed(
     cluster: &Cluster,
     group: &str,
 ) -> Result<BTreeMap<TopicPartition, Committed>, Failure> {
+    let offsets = committed_with_metadata(cluster, group).await?;
+    Ok(offsets.into_iter().map(|(partition, (committed, _))| (partition, committed)).collect())
+}
+
+/// The offsets that a group has committed, each with its metadata.
+pub(crate) async fn committed_with_metadata(
+    cluster: &Cluster,
+    group: &str,
+) -> Result<BTreeMap<TopicPartition, (Committed, String)>, Failure> {
     let wanted = OffsetFetchRequestGroup {
         group_id: group.to_owned(),
         topics: None,
@@ -211,7 +220,7 @@ pub(crate) async fn committed(
         .retry(|| async {
             let node = cluster.find_coordinator(Coordinator::Group, group).await?;
             // Version 10 has topic ids in place of names.
-            let response = cluster.call_in(&*cluster.peer(node)?, request.clone(), 8..=9).await?;
+            let response = cluster.call_in(&*cluster.elected_peer(node)?, request.clone(), 8..=9).await?;
             let group = response.groups.into_iter().next().ok_or_else(no_group)?;
             check(group.error_code, None)?;
             let mut offsets = BTreeMap::new();
@@ -222,10 +231,11 @@ pub(crate) async fn committed(
                         offset: partition.committed_offset,
                         leader_epoch: Some(partition.committed_leader_epoch).filter(|epoch| *epoch >= 0),
                     };
+                    let metadata = partition.metadata.unwrap_or_default();
                     let topic = topic.name.as_str().into();
                     let partition = TopicPartition { topic, partition: partition.partition_index };
                     if committed.offset >= 0 {
-                        offsets.insert(partition, committed);
+                        offsets.insert(partition, (committed, metadata));
                     }
                 }
             }
@@ -257,8 +267,21 @@ pub(crate) async fn commit(
     committer: &Committer,
     offsets: &BTreeMap<TopicPartition, Committed>,
 ) -> Result<(), Failure> {
+    let offsets =
+        offsets.iter().map(|(partition, committed)| (partition.clone(), (*committed, String::new())));
+    let offsets = offsets.collect();
+    commit_with_metadata(cluster, group, committer, &offsets).await
+}
+
+/// Commits offsets of a group, each with its metadata.
+pub(crate) async fn commit_with_metadata(
+    cluster: &Cluster,
+    group: &str,
+    committer: &Committer,
+    offsets: &BTreeMap<TopicPartition, (Committed, String)>,
+) -> Result<(), Failure> {
     let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
-    for (partition, committed) in offsets {
+    for (partition, (committed, metadata)) in offsets {
         if topics.last().is_none_or(|topic| *topic.name != *partition.topic) {
             let name = partition.topic.to_string();
             topics.push(OffsetCommitRequestTopic { name, ..OffsetCommitRequestTopic::default() });
@@ -268,7 +291,7 @@ pub(crate) async fn commit(
                 partition_index: partition.partition,
                 committed_offset: committed.offset,
                 committed_leader_epoch: committed.leader_epoch.unwrap_or(-1),
-                committed_metadata: Some(String::new()),
+                committed_metadata: Some(metadata.clone()),
                 ..OffsetCommitRequestPartition::default()
             });
         }
@@ -285,7 +308,7 @@ pub(crate) async fn commit(
         .retry(|| async {
             let node = cluster.find_coordinator(Coordinator::Group, group).await?;
             // Version 10 has topic ids in place of names.
-            let response = cluster.call_in(&*cluster.peer(node)?, request.clone(), 2..=9).await?;
+            let response = cluster.call_in(&*cluster.elected_peer(node)?, request.clone(), 2..=9).await?;
             let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
             partitions.try_for_each(|partition| check(partition.error_code, None))
         })

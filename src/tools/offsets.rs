@@ -36,6 +36,15 @@ pub(crate) async fn list_offsets(
     cluster: &Cluster,
     wanted: impl IntoIterator<Item = (TopicPartition, TimestampMs)>,
 ) -> Result<Offsets, Failure> {
+    list_offsets_with(cluster, wanted, false).await
+}
+
+/// Like [`list_offsets`]. With `reads_committed`, [`LATEST`] is the last stable offset.
+pub(crate) async fn list_offsets_with(
+    cluster: &Cluster,
+    wanted: impl IntoIterator<Item = (TopicPartition, TimestampMs)>,
+    reads_committed: bool,
+) -> Result<Offsets, Failure> {
     let wanted: Vec<_> = wanted.into_iter().collect();
     let offsets = Mutex::new(Offsets::new());
     let is_open = |partition: &TopicPartition| {
@@ -48,7 +57,7 @@ pub(crate) async fn list_offsets(
         let (by_leader, leaderless) = by_leader(cluster, &open).await?;
         offsets.lock().extend(leaderless);
         for (leader, partitions) in by_leader {
-            let found = ask_leader(cluster, leader, partitions).await?;
+            let found = ask_leader(cluster, leader, partitions, reads_committed).await?;
             offsets.lock().extend(found);
         }
         if open.iter().any(|(partition, _)| is_open(partition)) {
@@ -140,6 +149,7 @@ async fn ask_leader(
     cluster: &Cluster,
     leader: NodeId,
     partitions: Vec<(TopicPartition, TimestampMs)>,
+    reads_committed: bool,
 ) -> Result<Offsets, Failure> {
     let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (partition, time) in partitions {
@@ -153,6 +163,7 @@ async fn ask_leader(
     });
     let request = ListOffsetsRequest::default()
         .with_replica_id(BrokerId(-1))
+        .with_isolation_level(i8::from(reads_committed))
         .with_topics(topics.collect())
         .with_timeout_ms(i32::try_from(cluster.config().request_timeout_ms).unwrap_or(i32::MAX));
     let response = cluster.ask_node(leader, request).await?;

@@ -155,7 +155,7 @@ impl Producer {
             });
             match topic {
                 Ok(topic) => break topic,
-                Err(failure) if is_worth_retrying(&failure) && Instant::now() < deadline => {
+                Err(failure) if failure.is_retriable() && Instant::now() < deadline => {
                     sleep(TOPIC_BACKOFF).await;
                 }
                 Err(failure) => return Err(failure),
@@ -226,11 +226,6 @@ impl Producer {
     }
 }
 
-/// True for errors of a record that may go away: those that Kafka marks as retriable, and broken connections.
-fn is_worth_retrying(failure: &Failure) -> bool {
-    matches!(failure, Failure::Client(_)) || failure.code().is_some_and(|code| code.is_retriable())
-}
-
 /// Asks for a new producer id.
 async fn identity(cluster: &Cluster) -> Result<Identity, Failure> {
     let request = InitProducerIdRequest::default()
@@ -248,7 +243,7 @@ async fn identity(cluster: &Cluster) -> Result<Identity, Failure> {
 }
 
 /// The partition of a key, as Kafka's producers choose it.
-fn partition_for_key(key: &[u8], partitions: i32) -> i32 {
+pub(super) fn partition_for_key(key: &[u8], partitions: i32) -> i32 {
     let hash = murmur2(key) & 0x7fff_ffff;
     i32::try_from(hash).unwrap_or(0) % partitions.max(1)
 }

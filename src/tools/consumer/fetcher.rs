@@ -10,10 +10,10 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use kafka_protocol::messages::{BrokerId, FetchRequest, TopicName};
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
-use super::{Consumed, ConsumerConfig, Position, reset};
+use super::{Consumed, ConsumerConfig, Position, check_topic, reset};
 use crate::error::ErrorCode;
 use crate::log::batch::{BatchError, BatchView, Records, batch_length};
 use crate::tools::cluster::Cluster;
@@ -23,6 +23,8 @@ use crate::types::{NodeId, Offset};
 
 /// Pause before leaders are looked for again.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// Time for which the other partitions are fetched before those without a leader are looked up again.
+const LEADERLESS_INTERVAL: Duration = Duration::from_secs(1);
 
 type Sender = mpsc::Sender<Result<Fetched, Failure>>;
 
@@ -39,16 +41,24 @@ pub(super) async fn run(
     loop {
         let result = match by_leader(&cluster, &positions).await {
             Ok(leaders) => {
+                let is_complete = leaders.values().map(Vec::len).sum::<usize>() == positions.len();
                 let leaders = leaders
                     .into_iter()
                     .map(|(leader, wanted)| fetch_from(&cluster, &config, leader, wanted, &fetched));
                 // All begin again with new leaders when one of them fails. What the others wait for is fetched again.
-                leaders.collect::<FuturesUnordered<_>>().next().await.unwrap_or(Ok(()))
+                let mut fetches: FuturesUnordered<_> = leaders.collect();
+                let ended = if is_complete {
+                    fetches.next().await
+                } else {
+                    let wait = Duration::from_millis(config.fetch_wait_max_ms.unsigned_abs().into());
+                    timeout(LEADERLESS_INTERVAL + wait, fetches.next()).await.unwrap_or(None)
+                };
+                ended.unwrap_or(Ok(()))
             }
             Err(failure) => Err(failure),
         };
         match result {
-            Err(failure) if !is_worth_retrying(&failure) => {
+            Err(failure) if !failure.is_retriable() => {
                 // The consumer may have been dropped.
                 let _ = fetched.send(Err(failure)).await;
                 return;
@@ -56,10 +66,6 @@ pub(super) async fn run(
             _ => sleep(RETRY_BACKOFF).await,
         }
     }
-}
-
-fn is_worth_retrying(failure: &Failure) -> bool {
-    matches!(failure, Failure::Client(_)) || failure.code().is_some_and(|code| code.is_retriable())
 }
 
 /// Sorts partitions by their leaders. Those without one are left out until the next time.
@@ -71,6 +77,7 @@ async fn by_leader(
     let mut partitions = HashMap::new();
     for topic in cluster.topics(Some(names.into_iter().collect())).await? {
         let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
+        check_topic(&name, topic.error_code)?;
         for partition in &topic.partitions {
             partitions
                 .insert((name.clone(), partition.partition_index), (partition.leader_id.0, topic.topic_id));
@@ -96,7 +103,7 @@ async fn fetch_from(
     mut wanted: Vec<Wanted>,
     fetched: &Sender,
 ) -> Result<(), Failure> {
-    let peer = cluster.peer(leader)?;
+    let peer = cluster.elected_peer(leader)?;
     loop {
         // The broker serves the first partitions first.
         wanted.rotate_left(1);

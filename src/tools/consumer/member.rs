@@ -18,7 +18,7 @@ use tokio::time::{Instant, interval_at, sleep};
 use uuid::Uuid;
 
 use super::assignor::{assign, encode, subscribed_topics, subscription};
-use super::{ConsumerConfig, Event, Position, Subscription, reset};
+use super::{ConsumerConfig, Event, Position, Subscription, check_topic, reset};
 use crate::client::Peer;
 use crate::error::ErrorCode;
 use crate::protocol::messages::{Body as _, Request};
@@ -120,7 +120,7 @@ impl Member {
                 Some(ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration) => {
                     self.committer.member_id.clear();
                 }
-                _ if failure.is_temporary() || matches!(failure, Failure::Client(_)) => {
+                _ if failure.is_retriable() => {
                     sleep(RETRY_BACKOFF).await;
                 }
                 _ => return failure,
@@ -129,7 +129,7 @@ impl Member {
     }
 
     async fn coordinator(&self) -> Result<Arc<Peer>, Failure> {
-        self.cluster.peer(self.cluster.find_coordinator(Coordinator::Group, &self.group).await?)
+        self.cluster.elected_peer(self.cluster.find_coordinator(Coordinator::Group, &self.group).await?)
     }
 
     fn group_id(&self) -> GroupId {
@@ -191,6 +191,9 @@ impl Member {
             Subscription::Pattern(_) => None,
         };
         let topics = self.cluster.metadata(names, true).await?.topics;
+        for topic in &topics {
+            check_topic(topic.name.as_ref().map_or("", |name| name.as_str()), topic.error_code)?;
+        }
         let count = |topic: kafka_protocol::messages::metadata_response::MetadataResponseTopic| {
             let name = topic.name?.to_string();
             let count = i32::try_from(topic.partitions.len()).ok()?;

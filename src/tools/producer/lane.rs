@@ -13,8 +13,8 @@ use kafka_protocol::messages::{ProduceRequest, TopicName};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::{sleep, sleep_until};
 
-use super::{Delivery, Identity, ProducerConfig, Record, Sent, Topic, identity, is_worth_retrying};
-use crate::client::Peer;
+use super::{Delivery, Identity, ProducerConfig, Record, Sent, Topic, identity};
+use crate::client::{ClientError, Peer};
 use crate::clock::Clock;
 use crate::error::ErrorCode;
 use crate::log::batch::{BatchBuilder, add_sequence};
@@ -228,7 +228,7 @@ impl Lane {
             return Ok(Arc::clone(leader));
         }
         let partition = TopicPartition { topic: self.topic.name.as_str().into(), partition: self.partition };
-        let leader = self.cluster.peer(self.cluster.leader(&partition).await?)?;
+        let leader = self.cluster.elected_peer(self.cluster.leader(&partition).await?)?;
         self.leader = Some(Arc::clone(&leader));
         Ok(leader)
     }
@@ -263,17 +263,21 @@ impl Lane {
     }
 
     /// Reports the outcome of a batch, or keeps it to be sent again.
-    fn settle(&mut self, (batch, result): Answered) {
+    fn settle(&mut self, (mut batch, result): Answered) {
         let result = match result {
             Err(failure) if failure.code() == Some(ErrorCode::DuplicateSequenceNumber) => Ok(-1),
             result => result,
         };
         if let Err(failure) = &result {
+            // As in Kafka's producer, a batch that never left waits for a leader without using up its retries.
+            if matches!(failure, Failure::Client(ClientError::Unreachable { .. })) {
+                batch.attempts = batch.attempts.saturating_sub(1);
+            }
             // Batches behind a failed one come too early.
             let is_behind = !self.failed.is_empty() || self.is_identity_lost;
             let is_early = is_behind && failure.code() == Some(ErrorCode::OutOfOrderSequenceNumber);
             let has_time = batch.began.elapsed() < self.config.delivery_timeout;
-            let is_retried = is_early || is_worth_retrying(failure);
+            let is_retried = is_early || failure.is_retriable();
             if is_retried && has_time && batch.attempts <= self.config.retries {
                 self.failed.push(batch);
                 return;

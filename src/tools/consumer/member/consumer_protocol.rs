@@ -32,7 +32,7 @@ impl Member {
         self.committer.generation = JOINING;
         loop {
             let response = match self.heartbeat().await {
-                Err(failure) if failure.is_temporary() || matches!(failure, Failure::Client(_)) => {
+                Err(failure) if failure.is_retriable() => {
                     tokio::time::sleep(super::RETRY_BACKOFF).await;
                     continue;
                 }
