@@ -108,3 +108,50 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
+      - alert: KlammCertificateExpiresSoon
+        # In the last quarter of its life, and at most 30 days ahead: short-lived certificates are renewed before that.
+        # A truststore may keep CAs that have expired.
+        expr: |
+          (0 < klamm_tls_certificate_expiry_timestamp_seconds - time())
+            < clamp_max((klamm_tls_certificate_expiry_timestamp_seconds - klamm_tls_certificate_not_before_timestamp_seconds) / 4, 30 * 86400)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "the {{ $labels.usage }} certificate {{ $labels.subject }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+      - alert: KlammCertificateExpired
+        expr: klamm_tls_certificate_expiry_timestamp_seconds{usage!="trusted"} < time()
+        labels: { severity: critical }
+        annotations:
+          summary: "the {{ $labels.usage }} certificate {{ $labels.subject }} of {{ $labels.instance }} has expired"
+      - alert: KlammCertificateReloadFails
+        expr: increase(klamm_tls_reload_failures_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} rejects a changed keystore or truststore of {{ $labels.listener }}: see its log"
+      - alert: KafkaFailedAuthentications
+        expr: |
+          rate(kafka_server_socket_server_metrics_failed_authentication_total[5m])
+            + rate(kafka_server_socket_server_metrics_failed_reauthentication_total[5m]) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanize }} logins per second fail on {{ $labels.listener }} of {{ $labels.instance }}"
+      - alert: KlammAuthenticationUnavailable
+        expr: increase(klamm_authentication_unavailable_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} drops logins on {{ $labels.listener }}: too many are waiting, or its metadata is not loaded"
+      - alert: KafkaAuthorizationDenials
+        expr: rate(kafka_server_authorizer_authorization_denied_total[5m]) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} denies {{ $value | humanize }} actions per second: run klamm denied"
+      - alert: KlammAclsNotEnforced
+        expr: kafka_server_authorizer_dry_run > 0
+        for: 10m
+        labels: { severity: info }
+        annotations:
+          summary: "{{ $labels.instance }} has klamm.acl.dry.run and serves denied requests"

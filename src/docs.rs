@@ -51,7 +51,9 @@ fn docs_every_metric_of_grafana_is_declared() {
     for file in ["dashboards/klamm.json", "alerts.yml"] {
         let text = fs::read_to_string(folder.join(file)).expect("a file of grafana/");
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        for word in words.filter(|word| word.starts_with("kafka_") || word.starts_with("process_")) {
+        for word in
+            words.filter(|word| ["kafka_", "klamm_", "process_"].iter().any(|start| word.starts_with(start)))
+        {
             let declared = metrics::table::TABLE.iter().any(|metric| metric.name == word);
             assert!(declared, "{file} asks for {word}, which is not declared");
         }

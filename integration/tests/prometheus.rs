@@ -242,6 +242,37 @@ const FIRES: &[(&str, &[(&str, &str)])] = &[
         "KlammManyFiles",
         &[("process_open_fds{instance=\"a\"}", "90x30"), ("process_max_fds{instance=\"a\"}", "100x30")],
     ),
+    (
+        "KlammCertificateExpiresSoon",
+        &[
+            ("klamm_tls_certificate_expiry_timestamp_seconds{instance=\"a\",usage=\"server\"}", "86400x30"),
+            (
+                "klamm_tls_certificate_not_before_timestamp_seconds{instance=\"a\",usage=\"server\"}",
+                "-8000000x30",
+            ),
+        ],
+    ),
+    (
+        "KlammCertificateExpired",
+        &[("klamm_tls_certificate_expiry_timestamp_seconds{instance=\"a\",usage=\"server\"}", "600x30")],
+    ),
+    ("KlammCertificateReloadFails", &[("klamm_tls_reload_failures_total{instance=\"a\"}", "0+12x30")]),
+    (
+        "KafkaFailedAuthentications",
+        &[
+            ("kafka_server_socket_server_metrics_failed_authentication_total{instance=\"a\"}", "0+10x30"),
+            ("kafka_server_socket_server_metrics_failed_reauthentication_total{instance=\"a\"}", "0x30"),
+        ],
+    ),
+    (
+        "KlammAuthenticationUnavailable",
+        &[("klamm_authentication_unavailable_total{instance=\"a\"}", "0+1x30")],
+    ),
+    (
+        "KafkaAuthorizationDenials",
+        &[("kafka_server_authorizer_authorization_denied_total{instance=\"a\"}", "0+10x30")],
+    ),
+    ("KlammAclsNotEnforced", &[("kafka_server_authorizer_dry_run{instance=\"a\"}", "1x30")]),
 ];
 
 /// Input for `promtool test rules`: half an hour of the series in [`FIRES`].
