@@ -324,8 +324,8 @@ impl Broker {
         handles.controller.serve_locally(weak);
         let tasks = TaskTracker::new();
         run_isr_changes(&handles, &own_controller, &tasks);
-        let (users, tls) = (listeners::http_users(&listeners, &config), listeners::certificates(&listeners));
         certificates::run_reload(&handles, &tasks).await;
+        let (users, tls) = (listeners::http_users(&listeners), listeners::certificates(&listeners));
         let kafka = listeners::serve(listeners, &handles, &config, &tasks);
         let progress = Arc::new(Progress::default());
         let admin = admin.map(|sockets| {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
-use super::security::{Secured, invalid};
+use super::security::{self, invalid};
 use super::{AdminListen, StartError, join, protection, quotas, token_keys};
 use crate::admin::HttpUsers;
 use crate::api::certificates::Certificates;
@@ -74,7 +74,7 @@ pub(super) async fn bind(
     let mut bound = Vec::with_capacity(listeners.len());
     let container_network = Arc::new(ContainerNetwork::read());
     for mut config in listeners {
-        let security = Secured::new(broker, &config)?.listener;
+        let security = security::of_listener(broker, &config)?;
         let tls = certificates.source(&config.name).map(|source| Arc::new(ListenerTls(source)));
         security.bearer.load().await.map_err(|problem| invalid(&config, problem))?;
         let sockets = bind_one(&config.host, config.port, options).await?;
@@ -150,13 +150,9 @@ impl Bound {
 }
 
 /// Listeners whose users can log in to the HTTP port.
-pub(super) fn http_users(bound: &[Bound], config: &BrokerConfig) -> HttpUsers {
-    let asks_for_certificates = |one: &Bound| {
-        let settings = config
-            .security_of(&one.config.name)
-            .and_then(|own| own.tls(&one.config.name, one.config.protocol.has_sasl()));
-        one.tls.is_some() && !settings.is_ok_and(|settings| settings.client_auth == ClientAuth::None)
-    };
+pub(super) fn http_users(bound: &[Bound]) -> HttpUsers {
+    let asks_for_certificates =
+        |one: &Bound| one.tls.as_ref().is_some_and(|tls| tls.0.settings().client_auth != ClientAuth::None);
     let has_signed_tokens = |one: &&Bound| {
         let security = &one.listener.security;
         security.mechanisms.contains(&Mechanism::OAuthBearer) && !security.bearer.is_unsecured()

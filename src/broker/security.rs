@@ -23,67 +23,63 @@ use crate::security::principal_mapping::PrincipalMapping;
 use crate::security::sasl::Mechanism;
 use crate::security::tls::subject;
 
-/// Security of a listener.
-pub(super) struct Secured {
-    pub(super) listener: Arc<ListenerSecurity>,
-}
-
 pub(super) fn invalid(listener: &Listener, problem: impl std::fmt::Display) -> ConfigError {
     ConfigError(format!("listener {}: {problem}", listener.name))
 }
 
-impl Secured {
-    /// Reads the settings of a listener.
-    ///
-    /// # Errors
-    /// Settings with which the listener could serve nobody.
-    pub(super) fn new(config: &BrokerConfig, listener: &Listener) -> Result<Self, ConfigError> {
-        let own = config.security_of(&listener.name)?;
-        if listener.protocol == SecurityProtocol::Plaintext {
-            return Ok(Self { listener: Arc::new(ListenerSecurity::open()) });
-        }
-        let has_sasl = listener.protocol.has_sasl();
-        let mechanisms = if has_sasl { mechanisms(&own, listener)? } else { Vec::new() };
-        let mut security = ListenerSecurity {
-            protocol: listener.protocol,
-            passwords: BTreeMap::new(),
-            bearer: BearerTokens::default(),
-            kerberos: None,
-            principals: PrincipalMapping::parse(&own.ssl_principal_mapping_rules).map_err(ConfigError)?,
-            session_ms: BTreeMap::new(),
-            token_secret: own
-                .delegation_token_secret_key
-                .as_ref()
-                .map(|secret| hmac::Key::new(hmac::HMAC_SHA512, secret.reveal().as_bytes())),
-            failure_delay_ms: own.connection_failed_authentication_delay_ms.into(),
-            frame_bytes_max: usize::try_from(own.sasl_server_max_receive_size).unwrap_or(0),
-            mechanisms,
-        };
-        for mechanism in security.mechanisms.clone() {
-            let own = config.security_for(&listener.name, mechanism)?;
-            security.session_ms.insert(mechanism, own.connections_max_reauth_ms);
-            let module = config.login_module(&listener.name, mechanism)?;
-            match (mechanism, own.callback_class()) {
-                (Mechanism::OAuthBearer, _) => security.bearer = token_keys::bearer_tokens(config, listener)?,
-                (Mechanism::Plain, None) => security.passwords = passwords(module),
-                (Mechanism::Gssapi, None) => {
-                    let key = BrokerConfig::login_key(&listener.name, mechanism);
-                    let service = kerberos(&own, module)
-                        .and_then(|(principal, keytab, users)| Service::open(principal, keytab, users));
-                    let service = service.map_err(|problem| invalid(listener, format!("{key}: {problem}")));
-                    security.kerberos = Some(service?);
-                }
-                (Mechanism::Scram(_), None) => {}
-                (Mechanism::Plain | Mechanism::Scram(_) | Mechanism::Gssapi, Some(class)) => {
-                    let problem = format!(
-                        "{mechanism}: klamm runs no Java class: remove sasl.server.callback.handler.class={class}"
-                    );
-                    return Err(invalid(listener, problem));
-                }
+/// Reads the settings of a listener.
+///
+/// # Errors
+/// Settings with which the listener could serve nobody.
+pub(super) fn of_listener(
+    config: &BrokerConfig,
+    listener: &Listener,
+) -> Result<Arc<ListenerSecurity>, ConfigError> {
+    let own = config.security_of(&listener.name)?;
+    if listener.protocol == SecurityProtocol::Plaintext {
+        return Ok(Arc::new(ListenerSecurity::open()));
+    }
+    let has_sasl = listener.protocol.has_sasl();
+    let mechanisms = if has_sasl { mechanisms(&own, listener)? } else { Vec::new() };
+    let mut security = ListenerSecurity {
+        protocol: listener.protocol,
+        passwords: BTreeMap::new(),
+        bearer: BearerTokens::default(),
+        kerberos: None,
+        principals: PrincipalMapping::parse(&own.ssl_principal_mapping_rules).map_err(ConfigError)?,
+        session_ms: BTreeMap::new(),
+        token_secret: own
+            .delegation_token_secret_key
+            .as_ref()
+            .map(|secret| hmac::Key::new(hmac::HMAC_SHA512, secret.reveal().as_bytes())),
+        failure_delay_ms: own.connection_failed_authentication_delay_ms.into(),
+        frame_bytes_max: usize::try_from(own.sasl_server_max_receive_size).unwrap_or(0),
+        mechanisms,
+    };
+    for mechanism in security.mechanisms.clone() {
+        let own = config.security_for(&listener.name, mechanism)?;
+        security.session_ms.insert(mechanism, own.connections_max_reauth_ms);
+        let module = config.login_module(&listener.name, mechanism)?;
+        match (mechanism, own.callback_class()) {
+            (Mechanism::OAuthBearer, _) => security.bearer = token_keys::bearer_tokens(config, listener)?,
+            (Mechanism::Plain, None) => security.passwords = passwords(module),
+            (Mechanism::Gssapi, None) => {
+                let key = BrokerConfig::login_key(&listener.name, mechanism);
+                let service = kerberos(&own, module)
+                    .and_then(|(principal, keytab, users)| Service::open(principal, keytab, users));
+                let service = service.map_err(|problem| invalid(listener, format!("{key}: {problem}")));
+                security.kerberos = Some(service?);
+            }
+            (Mechanism::Scram(_), None) => {}
+            (Mechanism::Plain | Mechanism::Scram(_) | Mechanism::Gssapi, Some(class)) => {
+                let problem = format!(
+                    "{mechanism}: klamm runs no Java class: remove sasl.server.callback.handler.class={class}"
+                );
+                return Err(invalid(listener, problem));
             }
         }
-        Ok(Self { listener: Arc::new(security) })
     }
+    Ok(Arc::new(security))
 }
 
 fn mechanisms(config: &SecurityConfig, listener: &Listener) -> Result<Vec<Mechanism>, ConfigError> {
