@@ -61,12 +61,19 @@ test_package() {
   # Warns about pods that need more rights than the strictest policy allows.
   "${KUBECTL[@]}" create namespace kafka >/dev/null
   "${KUBECTL[@]}" label namespace kafka pod-security.kubernetes.io/warn=restricted >/dev/null
-  for settings in replicas=1 replicas=3,serviceMonitor.enabled=true,storage.className=fast; do
+  for settings in --set=replicas=1 --set=replicas=3,serviceMonitor.enabled=true,storage.className=fast --values=packages/helm/secured.yaml; do
     echo "$settings:"
-    helm template kafka "$chart" --namespace kafka --set "$settings" |
+    helm template kafka "$chart" --namespace kafka "$settings" |
       "${KUBECTL[@]}" apply --namespace kafka --dry-run=server --validate=strict --warnings-as-errors -f -
   done
-  if helm template kafka "$chart" --set replicas=2 >/dev/null 2>&1; then fail "two nodes were accepted"; fi
+  for settings in replicas=2 tls.clientAuth=required authorizer.enabled=true 'authorizer.allow={a: all}' \
+    users.secretName=u,serviceMonitor.enabled=true 'tls.secretName=t,config.listener\.security\.protocol\.map=SSL:SSL\,CONTROLLER:PLAINTEXT'; do
+    if helm template kafka "$chart" --set "$settings" >/dev/null 2>&1; then fail "$settings was accepted"; fi
+  done
+  helm template kafka "$chart" --values packages/helm/secured.yaml >"$WORK/secured"
+  for settings in 'protocol.map=SASL_SSL:SASL_SSL,CONTROLLER:SASL_SSL' 'value: "SASL_SSL://' 'scheme: https' 'kind: NetworkPolicy'; do
+    grep -qF "$settings" "$WORK/secured" || fail "the secured chart has no $settings"
+  done
 }
 
 main "$@"

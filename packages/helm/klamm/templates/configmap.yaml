@@ -1,12 +1,17 @@
 {{- $name := .Release.Name }}
 {{- $replicas := int .Values.replicas }}
+{{- $tls := .Values.tls }}
+{{- $protocol := include "klamm.protocol" . }}
+{{- $listener := include "klamm.listener" . }}
+{{- /* With TLS, controllers use the names that brokers advertise, so that one wildcard covers both. */}}
+{{- $domain := empty $tls.secretName | ternary "" (printf ".%s.svc" .Release.Namespace) }}
 {{- $voters := list }}
 {{- range $index := until $replicas }}
-{{- $voters = append $voters (printf "%d@%s-%d.%s-nodes:9093" $index $name $index $name) }}
+{{- $voters = append $voters (printf "%d@%s-%d.%s-nodes%s:9093" $index $name $index $name $domain) }}
 {{- end }}
 {{- $config := dict
   "process.roles" "broker,controller"
-  "listeners" "PLAINTEXT://:9092,CONTROLLER://:9093"
+  "listeners" (printf "%s://:9092,CONTROLLER://:9093" $listener)
   "controller.listener.names" "CONTROLLER"
   "controller.quorum.voters" (join "," $voters)
   "log.dirs" "/var/lib/kafka/data/klamm"
@@ -20,7 +25,49 @@
   "transaction.state.log.min.isr" "2"
 ) }}
 {{- end }}
+{{- $authorizer := .Values.authorizer }}
+{{- if or (ne $protocol "PLAINTEXT") .Values.listenerName $authorizer.enabled }}
+{{- $_ := set $config "listener.security.protocol.map" (printf "%s:%s,CONTROLLER:%s" $listener $protocol $protocol) }}
+{{- end }}
+{{- if $tls.secretName }}
+{{- $_ := set $config "ssl.truststore.location" (printf "/etc/klamm-tls/%s" $tls.caKey) }}
+{{- $_ := set $config (printf "listener.name.%s.ssl.client.auth" (lower $listener)) $tls.clientAuth }}
+{{- if not .Values.users.secretName }}
+{{- $_ := set $config "listener.name.controller.ssl.client.auth" "required" }}
+{{- end }}
+{{- if $tls.keystoreKey }}
+{{- $_ := set $config "ssl.keystore.location" (printf "/etc/klamm-tls/%s" $tls.keystoreKey) }}
+{{- else }}
+{{- $_ := set $config "config.providers.tls.class" "org.apache.kafka.common.config.provider.DirectoryConfigProvider" }}
+{{- $_ := set $config "ssl.keystore.key" "${tls:/etc/klamm-tls:tls.key}" }}
+{{- $_ := set $config "ssl.keystore.certificate.chain" "${tls:/etc/klamm-tls:tls.crt}" }}
+{{- end }}
+{{- else if ne $tls.clientAuth "none" }}
+{{- fail "tls.clientAuth needs tls.secretName" }}
+{{- end }}
+{{- if $authorizer.enabled }}
+{{- if not (or .Values.users.secretName (and (ne $tls.clientAuth "none") $authorizer.superUsers)) }}
+{{- fail "authorizer.enabled needs users.secretName, or tls.clientAuth and the subject of the nodes' certificate in authorizer.superUsers" }}
+{{- end }}
+{{- $_ := set $config "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" }}
+{{- with $authorizer.superUsers }}
+{{- $_ := set $config "super.users" (join ";" . | replace "\\" "\\\\") }}
+{{- end }}
+{{- else if or $authorizer.superUsers $authorizer.allow }}
+{{- fail "authorizer.superUsers and authorizer.allow need authorizer.enabled" }}
+{{- end }}
 {{- $config = mergeOverwrite $config .Values.config }}
+{{- if and $tls.secretName (not $tls.keystoreKey) }}
+{{- $_ := set $config "config.providers" (list (get $config "config.providers") "tls" | compact | join ",") }}
+{{- end }}
+{{- /* Without this check, listeners of `config` could stay open next to a Secret for TLS. */}}
+{{- $protocols := get $config "listener.security.protocol.map" | nospace | upper | splitList "," }}
+{{- range get $config "listeners" | nospace | upper | splitList "," | compact }}
+{{- $own := splitList ":" . | first }}
+{{- if and $tls.secretName (not (or (has (printf "%s:SSL" $own) $protocols) (has (printf "%s:SASL_SSL" $own) $protocols))) }}
+{{- fail (printf "tls.secretName is set, so listener.security.protocol.map in config must give listener %s SSL or SASL_SSL" $own) }}
+{{- end }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -57,11 +57,29 @@ spec:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
             - name: KAFKA_ADVERTISED_LISTENERS
-              value: PLAINTEXT://$(POD).{{ .Release.Name }}-nodes.$(NAMESPACE).svc:9092
+              {{- $own := printf "%s://$(POD).%s-nodes.$(NAMESPACE).svc:9092" (include "klamm.listener" .) .Release.Name }}
+              value: {{ get .Values.config "advertised.listeners" | default $own | quote }}
             - name: KLAMM_CONFIG
               value: /etc/klamm/server.properties
             - name: KLAMM_ADMIN_LISTEN
               value: 0.0.0.0:9404
+            {{- if .Values.users.secretName }}
+            - name: KLAMM_USERS_FILE
+              value: /etc/klamm-users/users
+            - name: KLAMM_SECRETS_DIR
+              value: /etc/klamm-users
+            {{- end }}
+            {{- with .Values.authorizer.allow }}
+            - name: KLAMM_ALLOW
+              value: {{ join ";" . | quote }}
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - name: kafka
               containerPort: 9092
@@ -92,10 +110,36 @@ spec:
               mountPath: /var/lib/kafka/data
             - name: config
               mountPath: /etc/klamm
+            {{- range $kind := list "tls" "users" }}
+            {{- if (get $.Values $kind).secretName }}
+            - name: {{ $kind }}
+              mountPath: /etc/klamm-{{ $kind }}
+              readOnly: true
+            {{- end }}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: config
           configMap:
             name: {{ .Release.Name }}
+        {{- range $kind := list "tls" "users" }}
+        {{- with (get $.Values $kind).secretName }}
+        - name: {{ $kind }}
+          secret:
+            secretName: {{ . | quote }}
+            # 0440: the nodes read the files through fsGroup.
+            defaultMode: 288
+        {{- end }}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with .Values.imagePullSecrets }}
+      imagePullSecrets:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       {{- with .Values.nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}

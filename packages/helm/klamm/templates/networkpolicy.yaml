@@ -1,0 +1,28 @@
+{{- if .Values.networkPolicy.enabled }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .Release.Name }}
+  labels:
+    {{- include "klamm.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "klamm.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    # Only the nodes reach the controller port.
+    - from:
+        - podSelector:
+            matchLabels:
+              {{- include "klamm.selector" . | nindent 14 }}
+    # A rule without peers admits everybody, so an empty list gets no rule.
+    {{- range $port, $peers := dict "kafka" .Values.networkPolicy.clients "admin" .Values.networkPolicy.admin }}
+    {{- with $peers }}
+    - ports:
+        - port: {{ $port }}
+      from:
+        {{- toYaml . | nindent 8 }}
+    {{- end }}
+    {{- end }}
+{{- end }}
