@@ -9,7 +9,7 @@ build() {
   mkdir -p "$root/DEBIAN"
   install -D -m 755 "$PROGRAM" "$root/usr/bin/klamm"
   install -D -m 644 packages/debian/klamm.service "$root/lib/systemd/system/klamm.service"
-  install -D -m 644 packages/debian/server.properties "$root/etc/klamm/server.properties"
+  install -D packages/debian/server.properties "$root/etc/klamm/server.properties"
   install -D -m 644 packages/debian/copyright "$root/usr/share/doc/klamm/copyright"
   for script in postinst prerm postrm; do install -m 755 "packages/debian/$script" "$root/DEBIAN/$script"; done
   echo /etc/klamm/server.properties >"$root/DEBIAN/conffiles"
@@ -29,6 +29,8 @@ Description: Kafka-compatible broker in one program
 END
   chmod -R u=rwX,go=rX "$root"
   chmod 755 "$root/DEBIAN"/{postinst,prerm,postrm}
+  # postinst gives it to the group klamm.
+  chmod 640 "$root/etc/klamm/server.properties"
   rm -f dist/klamm_*.deb
   dpkg-deb --build --root-owner-group -Zxz "$root" "dist/klamm_${VERSION}_$architecture.deb" >/dev/null
   echo "dist/klamm_${VERSION}_$architecture.deb"
@@ -56,6 +58,12 @@ test_package() {
   until inside systemctl is-system-running --wait >/dev/null 2>&1; do sleep 0.2; done
   inside sh -c 'dpkg --install /dist/klamm_*.deb'
   inside systemctl is-active klamm
+  config_is_private() {
+    [ "$(inside stat --format '%U:%G %a' /etc/klamm/server.properties)" = 'root:klamm 640' ] || fail "server.properties is not private $1"
+  }
+  config_is_private "after the installation"
+  inside sh -c 'cd /etc/klamm && chgrp root server.properties && chmod 644 server.properties && dpkg --install /dist/klamm_*.deb'
+  config_is_private "after an upgrade"
   port="$(podman port "$container" 9092 | cut -d : -f 2)"
   inside sh -c "echo 'listeners=PLAINTEXT://0.0.0.0:9092
 advertised.listeners=PLAINTEXT://localhost:$port' >>/etc/klamm/server.properties"

@@ -59,7 +59,22 @@ test_package() {
   wait_for_start
   produce_and_consume "localhost:$port"
   podman exec "$container" /opt/kafka/bin/kafka-topics.sh --bootstrap-server "localhost:$port" --list
+  test_secrets
   test_modules
+}
+
+# A new container has the CA that an earlier one left in the volume.
+test_secrets() {
+  local authorities=()
+  mkdir -m 777 "$WORK/volume"
+  for _ in 1 2; do
+    podman rm --force --time 0 "$container" >/dev/null
+    podman run --detach --no-healthcheck --name "$container" --volume "$WORK/volume:/var/lib/kafka/data" "klamm:$VERSION" --tls >/dev/null
+    wait_for_start
+    authorities+=("$(podman exec "$container" cat /var/lib/kafka/data/klamm-tls/ca.pem)")
+  done
+  [ "${authorities[0]}" = "${authorities[1]}" ] || fail "a new container has another CA"
+  podman exec "$container" test ! -e /var/lib/kafka/klamm-tls || fail "a CA is outside the volume"
 }
 
 # Starts the image with the modules of Testcontainers, which take podman for Docker.
