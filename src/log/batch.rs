@@ -386,6 +386,7 @@ pub struct BatchBuilder {
     leader_epoch: LeaderEpoch,
     attributes: i16,
     compression: Compression,
+    compression_level: Option<i32>,
     producer: (ProducerId, ProducerEpoch, i32),
     count: i32,
     base_timestamp: TimestampMs,
@@ -408,6 +409,7 @@ impl BatchBuilder {
             leader_epoch: -1,
             attributes: 0,
             compression: Compression::None,
+            compression_level: None,
             producer: (-1, -1, -1),
             count: 0,
             base_timestamp: -1,
@@ -455,6 +457,13 @@ impl BatchBuilder {
     #[must_use]
     pub fn compression(mut self, compression: Compression) -> Self {
         self.compression = compression;
+        self
+    }
+
+    /// Sets the level of gzip or zstd; `None` is the library's default.
+    #[must_use]
+    pub(crate) fn compression_level(mut self, level: Option<i32>) -> Self {
+        self.compression_level = level;
         self
     }
 
@@ -515,7 +524,7 @@ impl BatchBuilder {
         let body = if self.compression == Compression::None {
             self.records
         } else {
-            BytesMut::from(self.compression.compress(&self.records).as_slice())
+            BytesMut::from(self.compression.compress_at(self.compression_level, &self.records).as_slice())
         };
         let mut batch = BytesMut::with_capacity(HEADER_BYTES + body.len());
         let length = HEADER_BYTES - LENGTH_PREFIX_BYTES + body.len();

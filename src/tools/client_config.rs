@@ -1,8 +1,10 @@
 //! Settings of the client: the properties of `--command-config` and `--command-property`.
 
+mod keys;
+
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,6 +40,7 @@ impl ClientConfig {
         for warning in warnings {
             writeln!(io::stderr(), "{warning}")?;
         }
+        warn_of_unknown("client", &keys::check(properties)?)?;
         let client_id = properties.get("client.id").map_or(client_id, String::as_str).to_owned();
         let api_timeout_ms = number(properties, "default.api.timeout.ms")?.unwrap_or(60_000);
         Ok(Self {
@@ -69,7 +72,46 @@ pub(crate) fn number<T: FromStr>(properties: &Properties, name: &str) -> Result<
     number.map(Some).map_err(|_| ConfigError(format!("{name}={value} is not a valid number")).into())
 }
 
-/// True where a property is `true`, in any case.
-pub(crate) fn flag(properties: &Properties, name: &str, default: bool) -> bool {
-    properties.get(name).map_or(default, |value| value.trim().eq_ignore_ascii_case("true"))
+/// The value of a boolean property, in any case.
+pub(crate) fn flag(properties: &Properties, name: &str, default: bool) -> Result<bool, Failure> {
+    let Some(value) = properties.get(name) else { return Ok(default) };
+    let flag = value.trim().to_ascii_lowercase().parse();
+    flag.map_err(|_| ConfigError(format!("{name}={value}: write true or false")).into())
+}
+
+/// The value of a property in milliseconds.
+pub(super) fn duration(properties: &Properties, name: &str, default_ms: u64) -> Result<Duration, Failure> {
+    Ok(Duration::from_millis(number(properties, name)?.unwrap_or(default_ms)))
+}
+
+/// The trimmed value of a property, unless it is empty.
+pub(super) fn value<'a>(properties: &'a Properties, name: &str) -> Option<&'a str> {
+    properties.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+}
+
+/// The properties of a file, overridden by those of the command line.
+pub(super) fn merged(file: Option<&PathBuf>, pairs: &[&[String]]) -> Result<Properties, Failure> {
+    let mut properties = file.map(|file| read(file)).transpose()?.unwrap_or_default();
+    extend(&mut properties, &pairs.concat());
+    Ok(properties)
+}
+
+/// Rejects interceptors, which could change any record.
+pub(super) fn reject_interceptors(properties: &Properties) -> Result<(), Failure> {
+    let Some(classes) = value(properties, keys::INTERCEPTORS) else { return Ok(()) };
+    let fix = "klamm runs no Java classes: remove it, or use Apache Kafka's tool";
+    Err(ConfigError(format!("{}={classes} is not supported: {fix}", keys::INTERCEPTORS)).into())
+}
+
+/// Names the properties that have no effect because a client, reader or formatter does not know them.
+pub(super) fn warn_of_unknown(owner: &str, names: &[&str]) -> io::Result<()> {
+    if names.is_empty() {
+        return Ok(());
+    }
+    writeln!(io::stderr(), "Warning: unknown {owner} properties have no effect: {}", names.join(", "))
+}
+
+#[cfg(test)]
+pub(super) fn from_pairs(pairs: &[(&str, &str)]) -> Properties {
+    pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }

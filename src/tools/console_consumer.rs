@@ -1,26 +1,24 @@
 //! `kafka-console-consumer.sh`: prints the records of topics.
 
+mod deserializer;
 pub(super) mod format;
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use regex::Regex;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
-use super::client_config::{ClientConfig, Properties, extend, read};
+use super::client_config::{ClientConfig, Properties, merged};
 use super::cluster::{Bootstrap, Cluster};
 use super::consumer::{Consumer, ConsumerConfig, StartAt, Subscription};
 use super::failure::Failure;
 use super::offsets::{EARLIEST, LATEST};
-use super::signals::Stop;
+use super::signals::supervise;
 use super::{Output, Tool};
 use crate::types::TopicPartition;
-use format::Formatter;
-
-/// Time after which the output is flushed where no record follows.
-const FLUSH_AFTER: Duration = Duration::from_millis(1);
+use format::{Format, Formatter};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
@@ -31,7 +29,7 @@ pub(super) struct Options {
     #[arg(long, required_unless_present = "include", conflicts_with = "include")]
     topic: Option<String>,
     /// Regular expression for the topics to read
-    #[arg(long, value_name = "REGEX")]
+    #[arg(long, alias = "whitelist", value_name = "REGEX")]
     include: Option<String>,
     /// Read one partition, from its end on unless --offset says otherwise
     #[arg(long, value_name = "ID", requires = "topic")]
@@ -42,38 +40,16 @@ pub(super) struct Options {
     /// Begin with the first record where the group has no offsets
     #[arg(long)]
     from_beginning: bool,
-    /// End after so many records
-    #[arg(long, value_name = "N")]
-    max_messages: Option<u64>,
-    /// End when no record has come for so long
-    #[arg(long, value_name = "MS")]
-    timeout_ms: Option<i64>,
+    #[command(flatten)]
+    limits: Limits,
     /// The group to join [default: one of its own]
     #[arg(long, conflicts_with = "partition")]
     group: Option<String>,
     /// read_committed leaves out records of transactions that are open or aborted
     #[arg(long, value_name = "LEVEL")]
     isolation_level: Option<String>,
-    /// Format of the records; see --formatter-property
-    #[arg(long, value_name = "CLASS")]
-    formatter: Option<String>,
-    /// Parts to print: print.key=true, print.value=true, print.timestamp=true, print.partition=true, print.offset=true,
-    /// print.epoch=true, print.headers=true, key.separator=, line.separator=, headers.separator=, null.literal=,
-    /// key.deserializer=, value.deserializer=, headers.deserializer=; repeatable
-    #[arg(long, value_name = "KEY=VALUE", conflicts_with = "property")]
-    formatter_property: Vec<String>,
-    /// The same; use --formatter-property
-    #[arg(long, value_name = "KEY=VALUE", hide = true)]
-    property: Vec<String>,
-    /// Properties file with the settings of --formatter-property
-    #[arg(long, value_name = "FILE")]
-    formatter_config: Option<PathBuf>,
-    /// Deserializer of keys, such as org.apache.kafka.common.serialization.LongDeserializer
-    #[arg(long, value_name = "CLASS")]
-    key_deserializer: Option<String>,
-    /// Deserializer of values
-    #[arg(long, value_name = "CLASS")]
-    value_deserializer: Option<String>,
+    #[command(flatten)]
+    format: Format,
     /// Go on after a record that cannot be printed
     #[arg(long)]
     skip_message_on_error: bool,
@@ -94,31 +70,58 @@ pub(super) struct Options {
     consumer_config: Option<PathBuf>,
 }
 
-impl Options {
-    /// Warns of options that Kafka will remove, on standard output as Kafka does.
-    fn warn(&self, output: Output<'_>) -> Result<(), Failure> {
-        for (_, old, new) in [
-            (!self.consumer_property.is_empty(), "--consumer-property", "--command-property"),
-            (self.consumer_config.is_some(), "--consumer.config", "--command-config"),
-            (!self.property.is_empty(), "--property", "--formatter-property"),
-        ]
-        .iter()
-        .filter(|(is_used, ..)| *is_used)
-        {
-            writeln!(
-                output,
-                "Option {old} is deprecated and will be removed in a future version. Use {new} instead."
-            )?;
-        }
-        Ok(())
+/// The end of a console consumer.
+#[derive(Debug, clap::Args)]
+pub(super) struct Limits {
+    /// End after so many records; -1 for no limit
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(-1..))]
+    max_messages: Option<i64>,
+    /// End when no record has come for so long
+    #[arg(long, value_name = "MS")]
+    timeout_ms: Option<i64>,
+}
+
+impl Limits {
+    /// The number of records that may follow so many.
+    pub(super) fn remaining(&self, count: u64) -> u64 {
+        self.max_messages.and_then(|max| u64::try_from(max).ok()).unwrap_or(u64::MAX).saturating_sub(count)
     }
 
+    /// The end of a wait for records that begins now.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        Instant::now().checked_add(Duration::from_millis(u64::try_from(self.timeout_ms?).ok()?))
+    }
+}
+
+/// Warns of options that Kafka will remove, on standard output as Kafka does. Each comes with its successor.
+pub(super) fn warn_of_deprecated(options: &[(bool, &str, &str)], output: Output<'_>) -> io::Result<()> {
+    for (_, old, new) in options.iter().filter(|(is_used, ..)| *is_used) {
+        writeln!(
+            output,
+            "Option {old} is deprecated and will be removed in a future version. Use {new} instead."
+        )?;
+    }
+    output.flush()
+}
+
+/// The group of `--group` or `group.id`, which have to agree.
+pub(super) fn named_group(
+    option: Option<&String>,
+    properties: &Properties,
+) -> Result<Option<String>, Failure> {
+    match (option, properties.get("group.id")) {
+        (Some(group), Some(named)) if group != named => {
+            Err(Failure::Usage(format!("--group {group} and group.id={named} do not match: remove one")))
+        }
+        (group, named) => Ok(group.or(named).cloned()),
+    }
+}
+
+impl Options {
     /// The settings of the consumer, with the id of its group.
     fn properties(&self) -> Result<(Properties, String), Failure> {
         let file = self.command_config.as_ref().or(self.consumer_config.as_ref());
-        let mut properties = file.map(|file| read(file)).transpose()?.unwrap_or_default();
-        extend(&mut properties, &self.command_property);
-        extend(&mut properties, &self.consumer_property);
+        let mut properties = merged(file, &[&self.command_property, &self.consumer_property])?;
         if let Some(level) = &self.isolation_level {
             properties.insert("isolation.level".to_owned(), level.clone());
         }
@@ -135,33 +138,19 @@ impl Options {
                 properties.insert("auto.offset.reset".to_owned(), reset.to_owned());
             }
         }
-        let named = properties.get("group.id").cloned();
-        let group = match (&self.group, named) {
-            (Some(group), Some(named)) if *group != named => {
-                let text = format!("--group {group} and group.id={named} do not match: remove one");
+        let group = match named_group(self.group.as_ref(), &properties)? {
+            Some(group) if self.partition.is_some() => {
+                let text = format!("--partition reads without a group: remove it or group.id={group}");
                 return Err(Failure::Usage(text));
             }
-            (Some(group), _) => group.clone(),
-            (None, Some(named)) => named,
-            (None, None) => {
+            Some(group) => group,
+            None => {
                 // A group of its own is never continued.
                 properties.entry("enable.auto.commit".to_owned()).or_insert_with(|| "false".to_owned());
                 format!("console-consumer-{}", rand::random_range(0..100_000))
             }
         };
         Ok((properties, group))
-    }
-
-    fn formatter(&self) -> Result<Formatter, Failure> {
-        let mut properties = self.formatter_config.as_deref().map(read).transpose()?.unwrap_or_default();
-        for (name, class) in
-            [("key.deserializer", &self.key_deserializer), ("value.deserializer", &self.value_deserializer)]
-        {
-            properties.extend(class.clone().map(|class| (name.to_owned(), class)));
-        }
-        extend(&mut properties, &self.formatter_property);
-        extend(&mut properties, &self.property);
-        Formatter::new(self.formatter.as_deref(), &properties)
     }
 
     fn start(&self) -> Result<StartAt, Failure> {
@@ -182,16 +171,7 @@ impl Options {
         let config = ConsumerConfig::new(properties)?;
         let client = ClientConfig::new(properties, "console-consumer")?;
         let start = self.start()?;
-        let subscription = match (&self.topic, &self.include) {
-            (Some(topic), _) => Subscription::Topics(vec![topic.clone()]),
-            (None, include) => {
-                let include = include.as_deref().unwrap_or_default();
-                let whole = Regex::new(&format!("^(?:{include})$"));
-                Subscription::Pattern(whole.map_err(|_| {
-                    Failure::Usage(format!("--include {include} is not a valid regular expression"))
-                })?)
-            }
-        };
+        let subscription = Subscription::new(self.topic.as_deref(), self.include.as_deref())?;
         let cluster = Cluster::connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), client).await?;
         match (&self.topic, self.partition) {
             (Some(topic), Some(partition)) => {
@@ -205,27 +185,37 @@ impl Options {
 
 impl Tool for Options {
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
-        self.warn(output)?;
-        output.flush()?;
+        let deprecated = [
+            (!self.consumer_property.is_empty(), "--consumer-property", "--command-property"),
+            (self.consumer_config.is_some(), "--consumer.config", "--command-config"),
+            self.format.deprecated(),
+        ];
+        warn_of_deprecated(&deprecated, output)?;
         let (properties, group) = self.properties()?;
-        let formatter = self.formatter()?;
-        let mut stop = Stop::new()?;
-        let mut consumer = tokio::select! {
-            consumer = self.open(&properties, &group) => consumer?,
-            () = stop.requested() => return Ok(()),
+        let formatter = self.format.formatter()?;
+        let stopping = CancellationToken::new();
+        let consume = async {
+            let opened = stopping.run_until_cancelled(self.open(&properties, &group)).await;
+            let Some(mut consumer) = opened.transpose()? else { return Ok(()) };
+            let mut count = 0;
+            let printed =
+                stopping.run_until_cancelled(self.print(&mut consumer, &formatter, &mut count, output)).await;
+            let (printed, flushed) = (printed.unwrap_or(Ok(())), output.flush());
+            if flushed.is_err() || matches!(printed, Err(Failure::Io { .. })) {
+                consumer.discard_unprocessed();
+            }
+            consumer.close().await;
+            // A closed standard error must not hide the outcome.
+            let _ = writeln!(io::stderr(), "Processed a total of {count} messages");
+            printed?;
+            flushed?;
+            if self.enable_systest_events {
+                writeln!(output, "shutdown_complete")?;
+            }
+            Ok(())
         };
-        let mut count = 0;
-        let printed = tokio::select! {
-            printed = self.print(&mut consumer, &formatter, &mut count, output) => printed,
-            () = stop.requested() => Ok(()),
-        };
-        let flushed = output.flush();
-        consumer.close().await;
-        writeln!(io::stderr(), "Processed a total of {count} messages")?;
-        if self.enable_systest_events {
-            writeln!(output, "shutdown_complete")?;
-        }
-        printed.and(flushed.map_err(Failure::from))
+        // A signal is the regular end of a consumer.
+        supervise(&stopping, consume).await.map(|_| ())
     }
 }
 
@@ -237,13 +227,12 @@ impl Options {
         count: &mut u64,
         output: Output<'_>,
     ) -> Result<(), Failure> {
-        let timeout = self.timeout_ms.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
-        while self.max_messages.is_none_or(|max| *count < max) {
-            let deadline = timeout.map(|timeout| Instant::now() + timeout);
-            let mut consumed = consumer.next(Some(Instant::now() + FLUSH_AFTER)).await?;
+        while self.limits.remaining(*count) > 0 {
+            let mut consumed = consumer.buffered()?;
             if consumed.is_none() {
+                // Only offsets of records that have left the buffer are committed.
                 output.flush()?;
-                consumed = consumer.next(deadline).await?;
+                consumed = consumer.next(self.limits.deadline()).await?;
             }
             let Some(consumed) = consumed else { return Ok(()) };
             *count += 1;

@@ -1,28 +1,33 @@
 //! `kafka-console-producer.sh`: writes the lines of standard input as records.
 
+mod input;
 mod lines;
 
-use std::io::{self, BufRead, IsTerminal as _, Write as _};
+use std::io::{self, Write as _};
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use bytes::Bytes;
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 
-use super::client_config::{ClientConfig, Properties, extend, read};
+use super::client_config::{ClientConfig, Properties, merged};
 use super::cluster::{Bootstrap, Cluster};
 use super::failure::Failure;
-use super::producer::{Delivery, Producer, ProducerConfig, Sent};
+use super::producer::{Delivery, Producer, ProducerConfig};
+use super::signals::{exit_by, supervise};
 use super::{Output, Tool};
+use crate::error::ErrorCode;
+use input::{Lines, read_chunks};
 use lines::LineReader;
 
-/// Lines that are read ahead.
-const LINES_AHEAD: usize = 1_000;
 /// The reader of Kafka's tool.
 const READER: &str = "org.apache.kafka.tools.LineMessageReader";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
     /// Brokers to connect to first, separated by commas
-    #[arg(long, value_name = "HOST:PORT,…")]
+    #[arg(long, alias = "broker-list", value_name = "HOST:PORT,…")]
     bootstrap_server: String,
     /// The topic to write to
     #[arg(long)]
@@ -60,10 +65,10 @@ pub(super) struct Options {
     /// Bytes of records that may wait [default: 33554432]
     #[arg(long, value_name = "BYTES")]
     max_memory_bytes: Option<u64>,
-    /// No effect
-    #[arg(long, value_name = "MS", hide = true)]
+    /// Time after which new partitions of the topic are looked for [default: 300000]
+    #[arg(long, value_name = "MS")]
     metadata_expiry_ms: Option<u64>,
-    /// No effect: the operating system chooses
+    /// Changes no result: the operating system sizes the buffer
     #[arg(long, value_name = "BYTES", hide = true)]
     socket_buffer_size: Option<u32>,
     /// The Java class that reads lines; there is only Kafka's
@@ -119,13 +124,11 @@ impl Options {
     /// The settings of the producer. An option wins over a property, and that over the default of the option.
     fn properties(&self) -> Result<Properties, Failure> {
         let file = self.command_config.as_ref().or(self.producer_config.as_ref());
-        let mut properties = file.map(|file| read(file)).transpose()?.unwrap_or_default();
-        extend(&mut properties, &self.command_property);
-        extend(&mut properties, &self.producer_property);
-        let codec = self.compression_codec.as_deref().filter(|codec| !codec.is_empty()).unwrap_or("none");
-        properties.insert("compression.type".to_owned(), codec.to_owned());
+        let mut properties = merged(file, &[&self.command_property, &self.producer_property])?;
         let text = |value: Option<u32>| value.map(|value| value.to_string());
         for (name, option, default) in [
+            ("compression.type", self.compression_codec.clone(), "none"),
+            ("metadata.max.age.ms", self.metadata_expiry_ms.map(|ms| ms.to_string()), "300000"),
             ("linger.ms", text(self.timeout), "1000"),
             ("acks", self.request_required_acks.clone(), "-1"),
             ("request.timeout.ms", text(self.request_timeout_ms), "1500"),
@@ -145,17 +148,14 @@ impl Options {
     }
 
     fn line_reader(&self) -> Result<LineReader, Failure> {
-        if self.line_reader != READER && !self.line_reader.ends_with("LineMessageReader") {
+        if !self.line_reader.ends_with("LineMessageReader") {
             let text = format!(
                 "--line-reader {}: klamm runs no Java classes; write the records with a program instead",
                 self.line_reader
             );
             return Err(Failure::Usage(text));
         }
-        let mut properties = self.reader_config.as_deref().map(read).transpose()?.unwrap_or_default();
-        extend(&mut properties, &self.reader_property);
-        extend(&mut properties, &self.property);
-        LineReader::new(&properties)
+        LineReader::new(&merged(self.reader_config.as_ref(), &[&self.reader_property, &self.property])?)
     }
 }
 
@@ -165,88 +165,125 @@ impl Tool for Options {
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         self.warn(output)?;
         output.flush()?;
-        let mut reader = self.line_reader()?;
+        let reader = self.line_reader()?;
         let properties = self.properties()?;
         let client = ClientConfig::new(&properties, "console-producer")?;
         let config = ProducerConfig::new(&properties)?;
         let cluster = Cluster::connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), client).await?;
-        let mut lines = read_lines(io::stdin().is_terminal() && io::stdout().is_terminal());
-        let mut producer = None;
-        while let Some(line) = lines.recv().await {
-            let record = reader.parse(&line?)?;
-            let (producer, deliveries) = match &mut producer {
-                Some(open) => open,
-                // The topic is created by the first record, not by an empty input.
-                none => none.insert(Producer::open(&cluster, &self.topic, config.clone()).await?),
-            };
-            producer.send(record).await?;
-            if self.sync {
-                producer.flush().await;
-            }
-            while let Ok(delivery) = deliveries.try_recv() {
-                report(&self.topic, delivery, self.sync)?;
+        let mut writer =
+            Writer { options: &self, cluster, config, reader, lines: Lines::default(), open: None };
+        let stopping = CancellationToken::new();
+        let write = async {
+            let copied = writer.copy(&stopping).await;
+            // Lines that were read before an error are written too.
+            let flushed = writer.flush().await;
+            copied.and(flushed)
+        };
+        exit_by(supervise(&stopping, write).await?)
+    }
+}
+
+/// Turns lines into records.
+struct Writer<'a> {
+    options: &'a Options,
+    cluster: Arc<Cluster>,
+    config: ProducerConfig,
+    reader: LineReader,
+    lines: Lines,
+    /// Opened by the first record, so that an empty input creates no topic.
+    open: Option<(Producer, mpsc::UnboundedReceiver<Delivery>)>,
+}
+
+impl Writer<'_> {
+    /// Sends the lines of standard input until it ends or the tool is stopped.
+    async fn copy(&mut self, stopping: &CancellationToken) -> Result<(), Failure> {
+        let mut chunks = read_chunks();
+        loop {
+            let delivered = async { self.open.as_mut()?.1.recv().await };
+            tokio::select! {
+                biased;
+                () = stopping.cancelled() => break,
+                Some(delivery) = delivered => self.options.settle(delivery)?,
+                chunk = chunks.recv() => {
+                    let Some(chunk) = chunk else {
+                        self.lines.end();
+                        return self.send_lines().await;
+                    };
+                    self.lines.push(&chunk?);
+                    self.send_lines().await?;
+                }
             }
         }
-        let Some((producer, mut deliveries)) = producer else { return Ok(()) };
+        chunks.close();
+        // A read that is under way may still return during the flush.
+        self.flush().await?;
+        if let Ok(chunk) = chunks.try_recv() {
+            self.lines.push(&chunk?);
+            self.send_lines().await?;
+        }
+        let bytes = self.lines.partial_bytes();
+        if bytes > 0 {
+            writeln!(io::stderr(), "The last line was incomplete and was not sent ({bytes} bytes)")?;
+        }
+        Ok(())
+    }
+
+    async fn send_lines(&mut self) -> Result<(), Failure> {
+        while let Some(line) = self.lines.pop() {
+            let record = self.reader.parse(&line)?;
+            let (producer, _) = match &mut self.open {
+                Some(open) => open,
+                none => none
+                    .insert(Producer::open(&self.cluster, &self.options.topic, self.config.clone()).await?),
+            };
+            let (key, value) = (record.key.clone(), record.value.clone());
+            match producer.send(record).await {
+                Err(failure) if failure.code() == Some(ErrorCode::MessageTooLarge) => {
+                    self.options.lose(key.as_ref(), value.as_ref(), &failure)?;
+                }
+                sent => sent?,
+            }
+            if self.options.sync {
+                self.flush().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for the outcome of all records that were sent.
+    async fn flush(&mut self) -> Result<(), Failure> {
+        let Some((producer, deliveries)) = &mut self.open else { return Ok(()) };
         producer.flush().await;
-        drop(producer);
-        while let Some(delivery) = deliveries.recv().await {
-            report(&self.topic, delivery, self.sync)?;
+        while let Ok(delivery) = deliveries.try_recv() {
+            self.options.settle(delivery)?;
         }
         Ok(())
     }
 }
 
-fn report(topic: &str, delivery: Delivery, is_fatal: bool) -> Result<(), Failure> {
-    let Err(failure) = delivery.result else { return Ok(()) };
-    if is_fatal {
-        return Err(failure);
+impl Options {
+    fn settle(&self, delivery: Delivery) -> Result<(), Failure> {
+        let Err(failure) = delivery.result else { return Ok(()) };
+        delivery
+            .records
+            .iter()
+            .try_for_each(|sent| self.lose(sent.key.as_ref(), sent.value.as_ref(), &failure))
     }
-    let shown = |bytes: Option<bytes::Bytes>| {
-        bytes.map_or_else(|| "null".to_owned(), |bytes| format!("{} bytes", bytes.len()))
-    };
-    for Sent { key, value, .. } in delivery.records {
-        writeln!(
-            io::stderr(),
-            "Error when sending message to topic {topic} with key: {}, value: {} with error: {failure}",
-            shown(key),
-            shown(value)
-        )?;
-    }
-    Ok(())
-}
 
-/// Reads lines on a thread of its own, as standard input may wait for ever. Lines end as in Java: with `\n`, `\r` or both.
-fn read_lines(has_prompt: bool) -> mpsc::Receiver<io::Result<String>> {
-    let (send, lines) = mpsc::channel(LINES_AHEAD);
-    std::thread::spawn(move || {
-        let mut input = io::stdin().lock();
-        let mut bytes = Vec::new();
-        loop {
-            if has_prompt {
-                // A closed standard output has no reader.
-                let _ = write!(io::stdout(), ">").and_then(|()| io::stdout().flush());
-            }
-            bytes.clear();
-            let read = input.read_until(b'\n', &mut bytes);
-            if matches!(read, Ok(0)) {
-                return;
-            }
-            let text = String::from_utf8_lossy(&bytes);
-            let text = text.strip_suffix('\n').unwrap_or(&text);
-            let text = text.strip_suffix('\r').unwrap_or(text);
-            let is_broken = read.is_err();
-            let mut read = Some(read.map(|_| ()));
-            for line in text.split('\r') {
-                let line = read.take().unwrap_or(Ok(())).map(|()| line.to_owned());
-                if send.blocking_send(line).is_err() {
-                    return;
-                }
-            }
-            if is_broken {
-                return;
-            }
+    /// Reports a record that was not written.
+    fn lose(&self, key: Option<&Bytes>, value: Option<&Bytes>, failure: &Failure) -> Result<(), Failure> {
+        if self.sync {
+            return Err(failure.clone());
         }
-    });
-    lines
+        let shown = |bytes: Option<&Bytes>| {
+            bytes.map_or_else(|| "null".to_owned(), |bytes| format!("{} bytes", bytes.len()))
+        };
+        let (topic, key, value) = (&self.topic, shown(key), shown(value));
+        let written = writeln!(
+            io::stderr(),
+            "Error when sending message to topic {topic} with key: {key}, value: {value} with error: {failure}"
+        );
+        // A loss that cannot be reported must show in the exit code.
+        written.map_err(|_| failure.clone())
+    }
 }

@@ -4,6 +4,7 @@
 //! offsets, also while the tool waits for whoever reads its output.
 
 mod assignor;
+mod config;
 mod fetcher;
 mod member;
 
@@ -16,97 +17,30 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
-use super::client_config::{Properties, flag, number};
 use super::cluster::Cluster;
 use super::failure::{Failure, check};
-use super::offsets::{EARLIEST, LATEST, list_offsets};
-use crate::config::key::ConfigError;
+use super::offsets::{EARLIEST, LATEST, list_offsets_with};
+use crate::clock::Clock;
 use crate::log::batch::RecordView;
 use crate::types::{Offset, TimestampMs, TopicPartition};
+pub(super) use config::ConsumerConfig;
+use config::Reset;
 use fetcher::Fetched;
 use member::Member;
 
 /// Responses that are read ahead.
 const RESPONSES_AHEAD: usize = 2;
 
-/// Settings of a consumer, with the names and defaults of Kafka's.
-#[derive(Clone, Debug)]
-pub(super) struct ConsumerConfig {
-    reads_committed: bool,
-    partition_bytes_max: i32,
-    fetch_bytes_max: i32,
-    fetch_bytes_min: i32,
-    fetch_wait_max_ms: i32,
-    /// Timestamp for ListOffsets where there is no committed offset; `None` makes it an error.
-    reset: Option<TimestampMs>,
-    commits: bool,
-    commit_interval: Duration,
-    session_timeout_ms: i32,
-    poll_interval_max_ms: i32,
-    heartbeat_interval: Duration,
-    instance_id: Option<String>,
-    /// True for `group.protocol=consumer` (KIP-848).
-    uses_consumer_protocol: bool,
-}
-
-impl ConsumerConfig {
-    pub(super) fn new(properties: &Properties) -> Result<Self, Failure> {
-        let ms = |name, default| {
-            Ok::<_, Failure>(Duration::from_millis(number(properties, name)?.unwrap_or(default)))
-        };
-        let int = |name, default| Ok::<_, Failure>(number(properties, name)?.unwrap_or(default));
-        let isolation = properties.get("isolation.level").map_or("read_uncommitted", String::as_str);
-        let reset = match properties.get("auto.offset.reset").map_or("latest", |reset| reset.trim()) {
-            "earliest" => Some(EARLIEST),
-            "latest" => Some(LATEST),
-            "none" => None,
-            other => {
-                return Err(ConfigError(format!(
-                    "auto.offset.reset={other}: write earliest, latest or none"
-                ))
-                .into());
-            }
-        };
-        if !matches!(isolation, "read_uncommitted" | "read_committed") {
-            let text = format!("isolation.level={isolation}: write read_committed or read_uncommitted");
-            return Err(ConfigError(text).into());
-        }
-        Ok(Self {
-            reads_committed: isolation == "read_committed",
-            partition_bytes_max: int("max.partition.fetch.bytes", 1 << 20)?,
-            fetch_bytes_max: int("fetch.max.bytes", 50 << 20)?,
-            fetch_bytes_min: int("fetch.min.bytes", 1)?,
-            fetch_wait_max_ms: int("fetch.max.wait.ms", 500)?,
-            reset,
-            commits: flag(properties, "enable.auto.commit", true),
-            commit_interval: ms("auto.commit.interval.ms", 5_000)?,
-            session_timeout_ms: int("session.timeout.ms", 45_000)?,
-            poll_interval_max_ms: int("max.poll.interval.ms", 300_000)?,
-            heartbeat_interval: ms("heartbeat.interval.ms", 3_000)?,
-            instance_id: properties.get("group.instance.id").cloned(),
-            uses_consumer_protocol: match properties
-                .get("group.protocol")
-                .map(|name| name.to_ascii_lowercase())
-            {
-                None => false,
-                Some(name) if name == "classic" => false,
-                Some(name) if name == "consumer" => true,
-                Some(name) => {
-                    return Err(
-                        ConfigError(format!("group.protocol={name}: write classic or consumer")).into()
-                    );
-                }
-            },
-        })
-    }
-}
-
 /// Progress of a consumer in a partition.
 #[derive(Debug)]
 pub(super) struct Position {
     pub(super) partition: TopicPartition,
-    /// The offset of the next record for the tool, which is the one to commit.
+    /// The offset of the next record for the tool.
     consumed: AtomicI64,
+    /// The offset to commit: the tool is done with all records before it.
+    processed: AtomicI64,
+    /// Leader epoch of the last processed batch, or -1.
+    processed_epoch: AtomicI32,
     /// Leader epoch of the last consumed batch, or -1.
     epoch: AtomicI32,
     /// The offset of the next record to fetch.
@@ -118,6 +52,8 @@ impl Position {
         Arc::new(Self {
             partition,
             consumed: AtomicI64::new(offset),
+            processed: AtomicI64::new(offset),
+            processed_epoch: AtomicI32::new(-1),
             epoch: AtomicI32::new(-1),
             fetched: AtomicI64::new(offset),
         })
@@ -142,6 +78,18 @@ pub(super) enum Subscription {
 }
 
 impl Subscription {
+    /// The subscription of `--topic`, or else of `--include`.
+    pub(super) fn new(topic: Option<&str>, include: Option<&str>) -> Result<Self, Failure> {
+        if let Some(topic) = topic {
+            return Ok(Self::Topics(vec![topic.to_owned()]));
+        }
+        let include = include.unwrap_or_default();
+        let whole = Regex::new(&format!("^(?:{include})$"));
+        whole
+            .map(Self::Pattern)
+            .map_err(|_| Failure::Usage(format!("--include {include} is not a valid regular expression")))
+    }
+
     fn matches(&self, topic: &str) -> bool {
         match self {
             Self::Topics(topics) => topics.iter().any(|name| name == topic),
@@ -199,7 +147,7 @@ impl Consumer {
             StartAt::Time(time) => Some((partition.clone(), *time)),
             StartAt::Offset(_) => None,
         });
-        let found = list_offsets(cluster, times).await?;
+        let found = list_offsets_with(cluster, times, config.reads_committed).await?;
         let mut positions = Vec::new();
         for (partition, start) in partitions {
             let offset = match start {
@@ -245,13 +193,14 @@ impl Consumer {
         self.assigned_at.map_or(Duration::ZERO, |assigned_at| assigned_at.duration_since(start))
     }
 
-    /// Returns the next record, or `None` where there is none until the deadline. Records count as consumed when they are
-    /// returned.
+    /// Returns the next record, or `None` where there is none until the deadline. A call that has to wait counts all
+    /// earlier records as processed, and their offsets may be committed from then on.
     pub(super) async fn next(&mut self, deadline: Option<Instant>) -> Result<Option<Consumed>, Failure> {
         loop {
             if let Some(consumed) = self.current.next()? {
                 return Ok(Some(consumed));
             }
+            self.mark_processed();
             let is_fetching = self.fetcher.is_some();
             tokio::select! {
                 event = Membership::next_event(self.membership.as_mut()) => match event {
@@ -267,6 +216,23 @@ impl Consumer {
                 () = wait_until(deadline) => return Ok(None),
             }
         }
+    }
+
+    /// Returns the next record if it needs no waiting. No earlier record counts as processed by this.
+    pub(super) fn buffered(&mut self) -> Result<Option<Consumed>, Failure> {
+        self.current.next()
+    }
+
+    fn mark_processed(&self) {
+        for position in &self.positions {
+            position.processed.store(position.consumed.load(Ordering::Relaxed), Ordering::Relaxed);
+            position.processed_epoch.store(position.epoch.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
+    }
+
+    /// Keeps [`Self::close`] from committing the records since the last wait: they may not have reached the output.
+    pub(super) fn discard_unprocessed(&mut self) {
+        self.positions.clear();
     }
 
     /// True if nothing before this offset of a partition is left.
@@ -296,6 +262,7 @@ impl Consumer {
 
     /// Commits what was consumed and leaves the group.
     pub(super) async fn close(mut self) {
+        self.mark_processed();
         self.stop_fetcher();
         let Some(membership) = self.membership.take() else { return };
         let (done, wait) = oneshot::channel();
@@ -335,11 +302,22 @@ async fn reset(
     config: &ConsumerConfig,
     partition: &TopicPartition,
 ) -> Result<Offset, Failure> {
-    let Some(time) = config.reset else {
-        let text = format!("{partition} has no committed offset, and auto.offset.reset is none");
-        return Err(Failure::Failed(text));
+    let find = |time| async move {
+        let mut found =
+            list_offsets_with(cluster, [(partition.clone(), time)], config.reads_committed).await?;
+        let found =
+            found.remove(partition).ok_or_else(|| Failure::Failed(format!("{partition} has no offsets")));
+        Ok::<_, Failure>(found??.offset)
     };
-    let mut found = list_offsets(cluster, [(partition.clone(), time)]).await?;
-    let found = found.remove(partition);
-    Ok(found.ok_or_else(|| Failure::Failed(format!("{partition} has no offsets")))??.offset)
+    match config.reset {
+        Reset::Earliest => find(EARLIEST).await,
+        Reset::Latest => find(LATEST).await,
+        Reset::Ago(ms) => match find((Clock::system().now_ms() - ms).max(0)).await? {
+            offset if offset >= 0 => Ok(offset),
+            _ => find(LATEST).await,
+        },
+        Reset::Fail => {
+            Err(Failure::Failed(format!("{partition} has no valid offset, and auto.offset.reset is none")))
+        }
+    }
 }

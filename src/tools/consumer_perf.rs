@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use regex::Regex;
 use tokio::time::Instant;
 
-use super::client_config::{ClientConfig, extend, read};
+use super::client_config::{ClientConfig, merged};
 use super::cluster::{Bootstrap, Cluster};
 use super::consumer::{Consumer, ConsumerConfig, Subscription};
 use super::failure::Failure;
+use super::options::reject_print_metrics;
 use super::time::format_date_time;
 use super::{Output, Tool};
 use crate::clock::Clock;
@@ -19,7 +19,7 @@ const DATE_FORMAT: &str = "yyyy-MM-dd HH:mm:ss:SSS";
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
     /// Brokers to connect to first, separated by commas
-    #[arg(long, value_name = "HOST:PORT,…")]
+    #[arg(long, alias = "broker-list", value_name = "HOST:PORT,…")]
     bootstrap_server: String,
     /// The topic to read
     #[arg(long, required_unless_present = "include", conflicts_with = "include")]
@@ -63,10 +63,10 @@ pub(super) struct Options {
     /// The same; use --command-config
     #[arg(long = "consumer.config", value_name = "FILE", hide = true)]
     consumer_config: Option<PathBuf>,
-    /// No effect: times are always written as yyyy-MM-dd HH:mm:ss:SSS, in UTC
-    #[arg(long, value_name = "FORMAT", default_value = DATE_FORMAT, hide = true)]
+    /// Format of times, in UTC: yyyy, MM, dd, HH, mm, ss and SSS, punctuation, and text in single quotes
+    #[arg(long, value_name = "FORMAT", default_value = DATE_FORMAT)]
     date_format: String,
-    /// No effect: the operating system chooses
+    /// Changes no result: the operating system sizes the buffer
     #[arg(long, value_name = "BYTES", hide = true)]
     socket_buffer_size: Option<u32>,
     /// Not supported: the consumer of klamm has no metrics
@@ -113,22 +113,17 @@ impl Options {
             writeln!(output, "Warning: --consumer.config is deprecated. Use --command-config instead.")?;
         }
         let file = self.command_config.as_ref().or(self.consumer_config.as_ref());
-        let mut properties = file.map(|file| read(file)).transpose()?.unwrap_or_default();
-        extend(&mut properties, &self.command_property);
+        let mut properties = merged(file, &[&self.command_property])?;
+        reject_print_metrics(self.print_metrics)?;
+        format_time(&self.date_format, 0)?;
         let reset = if self.from_latest { "latest" } else { "earliest" };
         properties.insert("auto.offset.reset".to_owned(), reset.to_owned());
         properties.insert("max.partition.fetch.bytes".to_owned(), self.fetch_size.to_string());
-        let subscription = match (&self.topic, &self.include) {
-            (Some(topic), _) => Subscription::Topics(vec![topic.clone()]),
-            (None, include) => {
-                let include = include.as_deref().unwrap_or_default();
-                let whole = Regex::new(&format!("^(?:{include})$"));
-                Subscription::Pattern(whole.map_err(|_| {
-                    Failure::Usage(format!("--include {include} is not a valid regular expression"))
-                })?)
-            }
+        let subscription = Subscription::new(self.topic.as_deref(), self.include.as_deref())?;
+        let group = match &self.group {
+            Some(group) => Some(group.clone()),
+            None => properties.get("group.id").cloned(),
         };
-        let group = self.group.clone();
         let group = group.unwrap_or_else(|| format!("perf-consumer-{}", rand::random_range(0..100_000)));
         let config = ConsumerConfig::new(&properties)?;
         let client = ClientConfig::new(&properties, "perf-consumer-client")?;
@@ -182,7 +177,7 @@ impl Tool for Options {
                 && total.records.is_multiple_of(1_000)
                 && last.start.elapsed() >= interval
             {
-                print_progress(&total, &last, output)?;
+                print_progress(&self.date_format, &total, &last, output)?;
                 last = Reading::new();
             }
         }
@@ -196,8 +191,8 @@ impl Tool for Options {
             writeln!(
                 output,
                 "{}, {}, {:.4}, {megabytes:.4}, {}, {records:.4}, {}, {}, {fetched_megabytes:.4}, {fetched_records:.4}",
-                format_date_time(total.start_ms),
-                format_date_time(end_ms),
+                format_time(&self.date_format, total.start_ms)?,
+                format_time(&self.date_format, end_ms)?,
                 total.megabytes(),
                 total.records,
                 total.joining.as_millis(),
@@ -208,7 +203,39 @@ impl Tool for Options {
     }
 }
 
-fn print_progress(total: &Reading, last: &Reading, output: Output<'_>) -> Result<(), Failure> {
+/// Writes a time in a pattern of Java's `SimpleDateFormat`.
+fn format_time(pattern: &str, at_ms: i64) -> Result<String, Failure> {
+    let time = format_date_time(at_ms);
+    let mut text = String::new();
+    for (index, part) in pattern.split('\'').enumerate() {
+        if index % 2 == 1 {
+            text += part;
+            continue;
+        }
+        for run in part.chars().collect::<Vec<_>>().chunk_by(|one, next| one == next) {
+            let run = String::from_iter(run);
+            if !run.contains(char::is_alphabetic) {
+                text += &run;
+                continue;
+            }
+            let mut fields = DATE_FORMAT.split(['-', ' ', ':']).zip(time.split(['-', ' ', ':']));
+            let (_, value) = fields.find(|(letters, _)| *letters == run).ok_or_else(|| {
+                Failure::Usage(format!(
+                    "--date-format {pattern}: {run} is not supported; use the fields of {DATE_FORMAT}"
+                ))
+            })?;
+            text += value;
+        }
+    }
+    Ok(text)
+}
+
+fn print_progress(
+    date_format: &str,
+    total: &Reading,
+    last: &Reading,
+    output: Output<'_>,
+) -> Result<(), Failure> {
     let elapsed = last.start.elapsed();
     let (megabytes, records) = last.rates(elapsed);
     let fetching = elapsed.saturating_sub(last.joining);
@@ -216,7 +243,7 @@ fn print_progress(total: &Reading, last: &Reading, output: Output<'_>) -> Result
     writeln!(
         output,
         "{}, 0, {:.4}, {megabytes:.4}, {}, {records:.4}, {}, {}, {fetched_megabytes:.4}, {fetched_records:.4}",
-        format_date_time(Clock::system().now_ms()),
+        format_time(date_format, Clock::system().now_ms())?,
         total.megabytes(),
         total.records,
         last.joining.as_millis(),
@@ -224,4 +251,17 @@ fn print_progress(total: &Reading, last: &Reading, output: Output<'_>) -> Result
     )?;
     output.flush()?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_follow_the_date_format() {
+        let format = |pattern| format_time(pattern, 1_700_000_000_123).map_err(|failure| failure.to_string());
+        assert_eq!(format(DATE_FORMAT).as_deref(), Ok("2023-11-14 22:13:20:123"));
+        assert_eq!(format("dd.MM.yyyy'T'HHmm").as_deref(), Ok("14.11.2023T2213"));
+        assert!(format("MMM dd").is_err_and(|error| error.contains("MMM is not supported")));
+    }
 }

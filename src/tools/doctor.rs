@@ -52,7 +52,7 @@ pub(super) struct Doctor {
 
 impl Tool for Doctor {
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
-        let (host, port) = parse_host_port(&self.address)?;
+        let (host, port) = parse_host_port(super::cluster::without_protocol(&self.address))?;
         if host.is_empty() || port == 0 {
             return Err(ConfigError(format!("\"{}\" is no address: write HOST:PORT", self.address)).into());
         }

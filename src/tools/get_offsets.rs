@@ -100,6 +100,8 @@ fn timestamp(text: &str) -> Result<i64, Failure> {
 }
 
 impl Tool for Options {
+    const SYNONYMS: &'static [(&'static str, &'static str)] = &[("--broker-list", "--bootstrap-server")];
+
     /// Prints topic, partition and offset of each partition.
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         self.print(output).await.map_err(|failure| {

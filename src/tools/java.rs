@@ -1,11 +1,23 @@
 //! Numbers as Java prints them.
 
+use std::fmt::{Debug, UpperExp};
+
 /// Returns the text of `Double.toString`: 1024.0, 1.0E7.
 pub(super) fn double(value: f64) -> String {
-    if !value.is_finite() {
-        return format!("{value}").replace("inf", "Infinity");
+    number(value)
+}
+
+/// Returns the text of `Float.toString`.
+pub(super) fn float(value: f32) -> String {
+    number(value)
+}
+
+fn number(value: impl Copy + Debug + UpperExp + Into<f64>) -> String {
+    let wide: f64 = value.into();
+    if !wide.is_finite() {
+        return format!("{wide}").replace("inf", "Infinity");
     }
-    if value == 0.0 || (1e-3..1e7).contains(&value.abs()) {
+    if wide == 0.0 || (1e-3..1e7).contains(&wide.abs()) {
         return format!("{value:?}");
     }
     let text = format!("{value:E}");
@@ -35,5 +47,6 @@ mod tests {
         ] {
             assert_eq!(double(value), text);
         }
+        assert_eq!([float(0.1), float(1e10)], ["0.1", "1.0E10"]);
     }
 }

@@ -29,8 +29,17 @@ pub(super) struct Connect {
 
 impl Connect {
     pub(super) async fn open(&self) -> Result<Arc<Cluster>, Failure> {
-        connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), self.command_config.as_deref(), None)
-            .await
+        self.open_within(None).await
+    }
+
+    /// Connects with a timeout that overrides `default.api.timeout.ms`.
+    pub(super) async fn open_within(&self, timeout_ms: Option<u32>) -> Result<Arc<Cluster>, Failure> {
+        connect(
+            &Bootstrap::Brokers(self.bootstrap_server.clone()),
+            self.command_config.as_deref(),
+            timeout_ms,
+        )
+        .await
     }
 }
 
@@ -118,6 +127,12 @@ impl TopicPattern {
 /// True for the topics that a tool shows.
 pub(super) fn is_shown(topic: &str, pattern: Option<&TopicPattern>, exclude_internal: bool) -> bool {
     pattern.is_none_or(|pattern| pattern.matches(topic)) && !(exclude_internal && is_internal_topic(topic))
+}
+
+/// Rejects `--print-metrics`, whose output is the metrics of Kafka's Java client.
+pub(super) fn reject_print_metrics(is_set: bool) -> Result<(), Failure> {
+    let text = "--print-metrics is not supported: klamm's clients have no metrics; remove it, or use Apache Kafka's tool";
+    if is_set { Err(Failure::Usage(text.to_owned())) } else { Ok(()) }
 }
 
 /// Reads a text file that an option names.

@@ -3,6 +3,7 @@
 //! Each partition has a task with a queue ([`lane`]). It fills batches, keeps up to five requests on their way and sends
 //! failed batches again in the same order, so that the broker recognises those that it has.
 
+mod config;
 mod lane;
 
 use std::collections::BTreeMap;
@@ -10,73 +11,25 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{InitProducerIdRequest, ProducerId};
-use rand::Rng as _;
+use rand::seq::IndexedRandom as _;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::client_config::{Properties, flag, number};
 use super::cluster::Cluster;
 use super::failure::{Failure, check};
-use crate::config::key::ConfigError;
-use crate::log::compression::Compression;
+use crate::error::ErrorCode;
 use crate::types::{Offset, ProducerEpoch, TimestampMs};
+use config::Partitioner;
+pub(super) use config::ProducerConfig;
 use lane::{Lane, Message};
 
 /// Pause between two attempts to find a topic.
 const TOPIC_BACKOFF: Duration = Duration::from_millis(100);
 /// Memory that a record takes beside its key, value and headers.
 const RECORD_OVERHEAD_BYTES: usize = 80;
-
-/// Settings of a producer, with the names and defaults of Kafka's.
-#[derive(Clone, Debug)]
-pub(super) struct ProducerConfig {
-    acks: i16,
-    compression: Compression,
-    batch_bytes: usize,
-    linger: Duration,
-    retries: u32,
-    retry_backoff: Duration,
-    delivery_timeout: Duration,
-    request_timeout_ms: i32,
-    max_block: Duration,
-    buffer_bytes: usize,
-    request_bytes_max: usize,
-    is_idempotent: bool,
-}
-
-impl ProducerConfig {
-    pub(super) fn new(properties: &Properties) -> Result<Self, Failure> {
-        let ms = |name, default| {
-            Ok::<_, Failure>(Duration::from_millis(number(properties, name)?.unwrap_or(default)))
-        };
-        let acks = match properties.get("acks").map_or("all", |acks| acks.trim()) {
-            "all" | "-1" => -1,
-            // Requests that the broker does not answer have no place in the client of klamm: one more answer does no harm.
-            "0" | "1" => 1,
-            other => return Err(ConfigError(format!("acks={other}: write all, 1 or 0")).into()),
-        };
-        let codec = properties.get("compression.type").map_or("none", String::as_str);
-        let compression = Compression::from_name(codec);
-        Ok(Self {
-            acks,
-            compression: compression.ok_or_else(|| {
-                ConfigError(format!("{codec} is no compression: write gzip, snappy, lz4, zstd or none"))
-            })?,
-            batch_bytes: number(properties, "batch.size")?.unwrap_or(16_384),
-            linger: ms("linger.ms", 5)?,
-            retries: number(properties, "retries")?.unwrap_or(u32::MAX),
-            retry_backoff: ms("retry.backoff.ms", 100)?,
-            delivery_timeout: ms("delivery.timeout.ms", 120_000)?,
-            request_timeout_ms: number(properties, "request.timeout.ms")?.unwrap_or(30_000),
-            max_block: ms("max.block.ms", 60_000)?,
-            buffer_bytes: number(properties, "buffer.memory")?.unwrap_or(32 << 20),
-            request_bytes_max: number(properties, "max.request.size")?.unwrap_or(1 << 20),
-            is_idempotent: acks == -1 && flag(properties, "enable.idempotence", true),
-        })
-    }
-}
 
 /// A record to write.
 #[derive(Clone, Debug, Default)]
@@ -109,6 +62,7 @@ pub(super) struct Sent {
 /// Outcome of the records of a batch.
 #[derive(Debug)]
 pub(super) struct Delivery {
+    pub(super) partition: i32,
     pub(super) records: Vec<Sent>,
     /// The offset of the first record, or -1 where the broker had the batch already.
     pub(super) result: Result<Offset, Failure>,
@@ -126,12 +80,20 @@ struct Topic {
 
 /// A producer for one topic.
 pub(super) struct Producer {
+    cluster: Arc<Cluster>,
     config: ProducerConfig,
+    topic: Topic,
+    identity: Identity,
+    deliveries: mpsc::UnboundedSender<Delivery>,
+    /// The queues of all partitions, with and without a leader.
     lanes: BTreeMap<i32, mpsc::UnboundedSender<Message>>,
-    /// Number of partitions, with and without a leader.
-    partitions: i32,
+    /// The partitions with a leader, or all if none has one.
+    available: Vec<i32>,
+    metadata_at: Instant,
     /// Partition for records without a key, and the bytes that it has got since it was chosen.
     sticky: (i32, usize),
+    /// Records that the round-robin partitioner has placed.
+    turns: usize,
     memory: Arc<Semaphore>,
 }
 
@@ -143,73 +105,106 @@ impl Producer {
         topic: &str,
         config: ProducerConfig,
     ) -> Result<(Self, mpsc::UnboundedReceiver<Delivery>), Failure> {
-        let deadline = Instant::now() + config.max_block;
+        let start = Instant::now();
         let found = loop {
-            let metadata = cluster.metadata(Some(vec![topic.to_owned()]), true).await;
-            let topic = metadata.and_then(|metadata| {
-                let topic = metadata.topics.into_iter().next();
-                let topic =
-                    topic.ok_or_else(|| Failure::Failed("the response lacks the topic".to_owned()))?;
-                check(topic.error_code, None)?;
-                Ok(topic)
-            });
-            match topic {
-                Ok(topic) => break topic,
-                Err(failure) if failure.is_retriable() && Instant::now() < deadline => {
+            match describe(cluster, topic).await {
+                Err(failure) if failure.is_retriable() && start.elapsed() < config.max_block => {
                     sleep(TOPIC_BACKOFF).await;
                 }
-                Err(failure) => return Err(failure),
+                found => break found?,
             }
         };
-        let identity = if config.is_idempotent { identity(cluster).await? } else { (-1, -1) };
-        let topic = Topic { name: topic.to_owned(), id: found.topic_id };
-        let memory = Arc::new(Semaphore::new(config.buffer_bytes.min(Semaphore::MAX_PERMITS)));
         let (deliveries, outcome) = mpsc::unbounded_channel();
-        let mut lanes = BTreeMap::new();
-        for partition in found.partitions.iter().map(|partition| partition.partition_index) {
-            let (queue, messages) = mpsc::unbounded_channel();
-            let lane = Lane::new(cluster, &config, &topic, partition, identity, deliveries.clone());
-            tokio::spawn(lane.run(messages));
-            lanes.insert(partition, queue);
-        }
-        let partitions = i32::try_from(lanes.len()).unwrap_or(i32::MAX);
-        let mut producer = Self { config, lanes, partitions, sticky: (0, 0), memory };
-        producer.choose_partition();
+        let mut producer = Self {
+            cluster: Arc::clone(cluster),
+            topic: Topic { name: topic.to_owned(), id: found.topic_id },
+            identity: if config.is_idempotent { identity(cluster).await? } else { (-1, -1) },
+            deliveries,
+            lanes: BTreeMap::new(),
+            available: Vec::new(),
+            metadata_at: Instant::now(),
+            sticky: (0, 0),
+            turns: 0,
+            memory: Arc::new(Semaphore::new(config.buffer_bytes.min(Semaphore::MAX_PERMITS))),
+            config,
+        };
+        producer.learn(&found);
+        producer.choose_sticky();
         Ok((producer, outcome))
     }
 
-    fn choose_partition(&mut self) {
-        self.sticky = (rand::rng().random_range(0..self.partitions.max(1)), 0);
+    /// Starts a task for each partition that has none.
+    fn learn(&mut self, topic: &MetadataResponseTopic) {
+        for partition in topic.partitions.iter().map(|partition| partition.partition_index) {
+            self.lanes.entry(partition).or_insert_with(|| {
+                let (queue, messages) = mpsc::unbounded_channel();
+                let deliveries = self.deliveries.clone();
+                let lane =
+                    Lane::new(&self.cluster, &self.config, &self.topic, partition, self.identity, deliveries);
+                tokio::spawn(lane.run(messages));
+                queue
+            });
+        }
+        let led = topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0);
+        self.available = led.map(|partition| partition.partition_index).collect();
+        self.available.sort_unstable();
+        if self.available.is_empty() {
+            self.available = self.lanes.keys().copied().collect();
+        }
+    }
+
+    fn choose_sticky(&mut self) {
+        self.sticky = (self.available.choose(&mut rand::rng()).copied().unwrap_or(0), 0);
+    }
+
+    fn partition_of(&mut self, record: &Record, bytes: usize) -> i32 {
+        match (record.partition, &record.key, self.config.partitioner) {
+            (Some(partition), ..) => partition,
+            (None, Some(key), Partitioner::Keyed) => {
+                partition_for_key(key, i32::try_from(self.lanes.len()).unwrap_or(i32::MAX))
+            }
+            (None, _, Partitioner::RoundRobin) => {
+                let turn = self.turns % self.available.len().max(1);
+                self.turns += 1;
+                self.available.get(turn).copied().unwrap_or(0)
+            }
+            (None, _, Partitioner::Keyed | Partitioner::Sticky) => {
+                if self.sticky.1 >= self.config.batch_bytes {
+                    self.choose_sticky();
+                }
+                self.sticky.1 += bytes;
+                self.sticky.0
+            }
+        }
     }
 
     /// Queues a record. Waits while the buffer is full.
     ///
     /// # Errors
-    /// The record is too large.
+    /// The record is too large, or its partition does not exist.
     pub(super) async fn send(&mut self, record: Record) -> Result<(), Failure> {
         let bytes = record.size_bytes() + RECORD_OVERHEAD_BYTES;
         let max = self.config.request_bytes_max;
         if bytes > max {
-            return Err(Failure::Failed(format!(
+            let message = format!(
                 "The message is {bytes} bytes when serialized which is larger than {max}, which is the value of the max.request.size configuration."
-            )));
+            );
+            return Err(Failure::Refused { code: ErrorCode::MessageTooLarge, message });
         }
-        let partition = match (&record.partition, &record.key) {
-            (Some(partition), _) => *partition,
-            (None, Some(key)) => partition_for_key(key, self.partitions),
-            (None, None) => {
-                if self.sticky.1 >= self.config.batch_bytes {
-                    self.choose_partition();
-                }
-                self.sticky.1 += bytes;
-                self.sticky.0
+        if self.metadata_at.elapsed() >= self.config.metadata_max_age {
+            // After a failure the known partitions serve until the next refresh.
+            if let Ok(found) = describe(&self.cluster, &self.topic.name).await {
+                self.learn(&found);
             }
-        };
+            self.metadata_at = Instant::now();
+        }
+        let partition = self.partition_of(&record, bytes);
         let permits = u32::try_from(bytes.min(self.config.buffer_bytes)).unwrap_or(u32::MAX);
         let memory = Arc::clone(&self.memory).acquire_many_owned(permits).await;
         let gone = || Failure::Failed("the producer has ended".to_owned());
         let message = Message::Record { record, bytes, memory: memory.map_err(|_| gone())? };
-        self.lanes.get(&partition).ok_or_else(gone)?.send(message).map_err(|_| gone())
+        let missing = || Failure::Failed(format!("topic {} has no partition {partition}", self.topic.name));
+        self.lanes.get(&partition).ok_or_else(missing)?.send(message).map_err(|_| gone())
     }
 
     /// Sends what is queued and waits for the answers.
@@ -224,6 +219,14 @@ impl Producer {
             let _ = flushed.await;
         }
     }
+}
+
+/// The metadata of a topic, which the broker creates if it may.
+async fn describe(cluster: &Cluster, topic: &str) -> Result<MetadataResponseTopic, Failure> {
+    let found = cluster.metadata(Some(vec![topic.to_owned()]), true).await?.topics.into_iter().next();
+    let found = found.ok_or_else(|| Failure::Failed("the response lacks the topic".to_owned()))?;
+    check(found.error_code, None)?;
+    Ok(found)
 }
 
 /// Asks for a new producer id.

@@ -9,14 +9,17 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
+use regex::Regex;
 use tokio::sync::mpsc;
 use tokio::time::sleep_until;
+use tokio_util::sync::CancellationToken;
 
-use super::client_config::{ClientConfig, Properties, extend, read};
+use super::client_config::{ClientConfig, Properties, merged, value};
 use super::cluster::{Bootstrap, Cluster};
 use super::failure::Failure;
-use super::options::read_text;
+use super::options::{read_text, reject_print_metrics};
 use super::producer::{Delivery, Producer, ProducerConfig, Record};
+use super::signals::{exit_by, supervise};
 use super::{Output, Tool};
 use stats::Stats;
 
@@ -42,14 +45,14 @@ pub(super) struct Options {
     /// Text file with records, of which one is chosen by chance each time
     #[arg(long, value_name = "FILE", conflicts_with = "payload_monotonic")]
     payload_file: Option<PathBuf>,
-    /// Separator of the records in the file
+    /// Regular expression that separates the records in the file
     #[arg(long, value_name = "TEXT", default_value = "\\n")]
     payload_delimiter: String,
     /// Write the numbers from 0 on
     #[arg(long)]
     payload_monotonic: bool,
     /// Records per second, or -1 for as many as possible
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = parse_throughput)]
     throughput: f64,
     /// Settings of the producer
     #[arg(long, value_name = "KEY=VALUE", num_args = 1.., conflicts_with = "producer_props")]
@@ -94,9 +97,14 @@ impl Options {
             }
         }
         let file = self.command_config.as_ref().or(self.producer_config.as_ref());
-        let mut properties = file.map(|file| read(file)).transpose()?.unwrap_or_default();
-        extend(&mut properties, &self.command_property);
-        extend(&mut properties, &self.producer_props);
+        let mut properties = merged(file, &[&self.command_property, &self.producer_props])?;
+        reject_print_metrics(self.print_metrics)?;
+        if value(&properties, "acks") == Some("0") {
+            writeln!(
+                io::stderr(),
+                "Warning: acks=0 is measured as acks=1: klamm's producer waits for responses"
+            )?;
+        }
         if let Some(servers) = &self.bootstrap_server {
             properties.insert("bootstrap.servers".to_owned(), servers.clone());
         }
@@ -116,10 +124,17 @@ impl Options {
     fn payloads(&self, output: Output<'_>) -> Result<Payloads, Failure> {
         if let Some(file) = &self.payload_file {
             writeln!(output, "Reading payloads from: {}", file.display())?;
-            let delimiter = if self.payload_delimiter == "\\n" { "\n" } else { &self.payload_delimiter };
+            let delimiter = Regex::new(&self.payload_delimiter).ok().filter(|regex| !regex.is_match(""));
+            let delimiter = delimiter.ok_or_else(|| {
+                let (typed, escaped) = (&self.payload_delimiter, regex::escape(&self.payload_delimiter));
+                Failure::Usage(format!(
+                    "--payload-delimiter {typed} is read as a regular expression: write {escaped}"
+                ))
+            })?;
             let text = read_text(file)?;
-            let texts = text.strip_suffix(delimiter).unwrap_or(&text).split(delimiter);
-            let records: Vec<_> = texts.map(|text| Bytes::copy_from_slice(text.as_bytes())).collect();
+            let mut records: Vec<_> =
+                delimiter.split(&text).map(|text| Bytes::copy_from_slice(text.as_bytes())).collect();
+            records.pop_if(|last| last.is_empty());
             if text.is_empty() {
                 return Err(Failure::Failed(format!("{} is empty", file.display())));
             }
@@ -165,7 +180,21 @@ impl Tool for Options {
         let servers =
             servers.ok_or_else(|| Failure::Usage("--bootstrap-server names the brokers".to_owned()))?;
         let cluster = Cluster::connect(&Bootstrap::Brokers(servers), client).await?;
-        let (mut producer, mut deliveries) = Producer::open(&cluster, &self.topic, config).await?;
+        let (producer, deliveries) = Producer::open(&cluster, &self.topic, config).await?;
+        let stopping = CancellationToken::new();
+        exit_by(supervise(&stopping, self.measure(producer, deliveries, &payloads, &stopping, output)).await?)
+    }
+}
+
+impl Options {
+    async fn measure(
+        &self,
+        mut producer: Producer,
+        mut deliveries: mpsc::UnboundedReceiver<Delivery>,
+        payloads: &Payloads,
+        stopping: &CancellationToken,
+        output: Output<'_>,
+    ) -> Result<(), Failure> {
         let interval = Duration::from_millis(self.reporting_interval);
         let mut stats = Stats::new(interval, false);
         let mut steady: Option<Stats> = None;
@@ -180,10 +209,8 @@ impl Tool for Options {
                 .send(Record { value: Some(payloads.get(number, &mut random)), ..Record::default() })
                 .await?;
             collect(&mut deliveries, &mut stats, steady.as_mut(), output)?;
-            if self.throughput > 0.0 {
-                #[expect(clippy::cast_precision_loss, reason = "far from 2^52 records")]
-                let due = start + Duration::from_secs_f64((number + 1) as f64 / self.throughput);
-                sleep_until(due.into()).await;
+            if stopping.run_until_cancelled(throttle(start, number + 1, self.throughput)).await.is_none() {
+                break;
             }
         }
         producer.flush().await;
@@ -194,6 +221,21 @@ impl Tool for Options {
     }
 }
 
+/// Parses `--throughput`. With 0 Kafka's tools would wait for ever.
+pub(super) fn parse_throughput(text: &str) -> Result<f64, &'static str> {
+    let throughput = text.parse().ok().filter(|rate: &f64| rate.is_normal());
+    throughput.ok_or("write a positive number, or -1 for no limit")
+}
+
+/// Waits until so many records are due, at a rate per second; a negative rate is unlimited.
+pub(super) async fn throttle(start: Instant, records: u64, throughput: f64) {
+    #[expect(clippy::cast_precision_loss, reason = "far from 2^52 records")]
+    let elapsed = Duration::try_from_secs_f64(records as f64 / throughput);
+    if let Some(due) = elapsed.ok().and_then(|elapsed| start.checked_add(elapsed)) {
+        sleep_until(due.into()).await;
+    }
+}
+
 /// Takes in what has been answered.
 fn collect(
     deliveries: &mut mpsc::UnboundedReceiver<Delivery>,
@@ -201,7 +243,7 @@ fn collect(
     mut steady: Option<&mut Stats>,
     output: Output<'_>,
 ) -> Result<(), Failure> {
-    while let Ok(Delivery { records, result }) = deliveries.try_recv() {
+    while let Ok(Delivery { records, result, .. }) = deliveries.try_recv() {
         if let Err(failure) = result {
             writeln!(io::stderr(), "{} records were lost: {failure}", records.len())?;
             continue;

@@ -61,8 +61,8 @@ pub(super) struct Options {
     /// The topic, or some of its partitions as in orders:0,1; repeatable
     #[arg(long, value_name = "TOPIC[:PARTITION,…]", conflicts_with_all = ["list", "describe", "delete"])]
     topic: Vec<String>,
-    /// No effect
-    #[arg(long, value_name = "MS", hide = true)]
+    /// Time to wait for the cluster [default: 60000]
+    #[arg(long, value_name = "MS")]
     timeout: Option<u32>,
     /// Show the members of the groups
     #[arg(long, requires = "describe", conflicts_with_all = ["offsets", "state"])]
@@ -100,7 +100,7 @@ impl Options {
             Some(Some(states)) => states.split(',').map(state).collect::<Result<_, _>>()?,
             _ => Vec::new(),
         };
-        let cluster = self.connect.open().await?;
+        let cluster = self.connect.open_within(self.timeout).await?;
         let all = list(&cluster, &states, &["share".to_owned()]).await?;
         if self.list {
             if self.state.is_none() {

@@ -1,18 +1,74 @@
 //! Formats of the console consumers (`DefaultMessageFormatter`).
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
+use std::path::PathBuf;
 
 use bytes::Bytes;
 
+use super::deserializer::{self, Deserializer};
 use crate::tools::Output;
-use crate::tools::client_config::{Properties, flag};
+use crate::tools::client_config::{Properties, extend, flag, merged, warn_of_unknown};
 use crate::tools::consumer::Consumed;
 use crate::tools::failure::Failure;
-use crate::tools::java::double;
 
-/// Package of Kafka's formatters.
-const PACKAGE: &str = "org.apache.kafka.tools.consumer.";
+/// Prefixes of the class names of Kafka's formatters, in this and in older releases.
+const PACKAGES: [&str; 7] = [
+    "org.apache.kafka.tools.consumer.",
+    "kafka.tools.",
+    "kafka.coordinator.group.GroupMetadataManager$",
+    "kafka.coordinator.GroupMetadataManager$",
+    "kafka.coordinator.transaction.TransactionLog$",
+    "group.share.",
+    "group.",
+];
+const PARTS: [&str; 8] = ["timestamp", "partition", "offset", "delivery", "epoch", "headers", "key", "value"];
+const TEXTS: [&str; 4] = ["key.separator", "line.separator", "headers.separator", "null.literal"];
+const DESERIALIZERS: [&str; 3] = ["key.deserializer", "value.deserializer", "headers.deserializer"];
+
+/// Options that choose the format.
+#[derive(Debug, clap::Args)]
+pub(in crate::tools) struct Format {
+    /// Format of the records: DefaultMessageFormatter (see --formatter-property), NoOpMessageFormatter,
+    /// OffsetsMessageFormatter, GroupMetadataMessageFormatter, TransactionLogMessageFormatter or
+    /// ShareGroupStateMessageFormatter
+    #[arg(long, value_name = "CLASS")]
+    formatter: Option<String>,
+    /// Parts to print: print.key=true, print.value=true, print.timestamp=true, print.partition=true, print.offset=true,
+    /// print.epoch=true, print.headers=true, key.separator=, line.separator=, headers.separator=, null.literal=,
+    /// key.deserializer=, value.deserializer=, headers.deserializer=; repeatable
+    #[arg(long, value_name = "KEY=VALUE", conflicts_with = "property")]
+    formatter_property: Vec<String>,
+    /// The same; use --formatter-property
+    #[arg(long, value_name = "KEY=VALUE", hide = true)]
+    property: Vec<String>,
+    /// Properties file with the settings of --formatter-property
+    #[arg(long, value_name = "FILE")]
+    formatter_config: Option<PathBuf>,
+    /// Deserializer of keys, such as org.apache.kafka.common.serialization.LongDeserializer
+    #[arg(long, value_name = "CLASS")]
+    key_deserializer: Option<String>,
+    /// Deserializer of values
+    #[arg(long, value_name = "CLASS")]
+    value_deserializer: Option<String>,
+}
+
+impl Format {
+    /// The entry of `--property` for the warning about deprecated options.
+    pub(in crate::tools) fn deprecated(&self) -> (bool, &'static str, &'static str) {
+        (!self.property.is_empty(), "--property", "--formatter-property")
+    }
+
+    pub(in crate::tools) fn formatter(&self) -> Result<Formatter, Failure> {
+        let mut properties = merged(self.formatter_config.as_ref(), &[])?;
+        for (name, class) in DESERIALIZERS.into_iter().zip([&self.key_deserializer, &self.value_deserializer])
+        {
+            properties.extend(class.clone().map(|class| (name.to_owned(), class)));
+        }
+        extend(&mut properties, &self.formatter_property);
+        extend(&mut properties, &self.property);
+        Formatter::new(self.formatter.as_deref().unwrap_or("DefaultMessageFormatter"), &properties)
+    }
+}
 
 /// Prints records.
 #[derive(Debug)]
@@ -43,46 +99,67 @@ pub(in crate::tools) struct Columns {
 }
 
 impl Formatter {
-    pub(in crate::tools) fn new(class: Option<&str>, properties: &Properties) -> Result<Self, Failure> {
-        let class = class.unwrap_or("DefaultMessageFormatter");
-        match class.strip_prefix(PACKAGE).unwrap_or(class) {
+    fn new(class: &str, properties: &Properties) -> Result<Self, Failure> {
+        let name = PACKAGES.iter().fold(class, |name, package| name.strip_prefix(package).unwrap_or(name));
+        let formatter = match name {
             "DefaultMessageFormatter" | "LoggingMessageFormatter" => {
-                Ok(Self::Default(Box::new(Columns::new(properties)?)))
+                Self::Default(Box::new(Columns::new(properties)?))
             }
-            "NoOpMessageFormatter" => Ok(Self::NoOp),
-            _ => Err(Failure::Usage(format!(
-                "--formatter {class}: klamm runs no Java classes; print the records with DefaultMessageFormatter"
-            ))),
-        }
+            "NoOpMessageFormatter" => Self::NoOp,
+            _ => {
+                return Err(Failure::Usage(format!(
+                    "--formatter {class}: klamm runs no Java classes; print the records with DefaultMessageFormatter"
+                )));
+            }
+        };
+        let is_read = |name: &str| matches!(formatter, Self::Default(_)) && Columns::reads(name);
+        let unknown: Vec<_> = properties.keys().map(String::as_str).filter(|name| !is_read(name)).collect();
+        warn_of_unknown("formatter", &unknown)?;
+        Ok(formatter)
     }
 
+    /// Prints a record. One that cannot be decoded is a [`Failure::Failed`], and nothing of it is printed.
     pub(in crate::tools) fn write(&self, consumed: &Consumed, output: Output<'_>) -> Result<(), Failure> {
-        match self {
+        let written = match self {
             Self::Default(columns) => columns.write(consumed, output),
             Self::NoOp => Ok(()),
+        };
+        if let Err(Failure::Failed(reason)) = written {
+            let (offset, partition) = (consumed.record.offset, &consumed.position.partition);
+            return Err(Failure::Failed(format!(
+                "Could not read record at offset {offset} of {partition}: {reason}"
+            )));
         }
+        written
     }
 }
 
 impl Columns {
+    fn reads(name: &str) -> bool {
+        let is_of = |owner: &&str| {
+            let setting = name.strip_prefix(*owner).and_then(|rest| rest.strip_prefix('.'));
+            name == *owner || setting.is_some_and(|setting| deserializer::SETTINGS.contains(&setting))
+        };
+        name.strip_prefix("print.").is_some_and(|part| PARTS.contains(&part))
+            || TEXTS.contains(&name)
+            || DESERIALIZERS.iter().any(is_of)
+    }
+
     fn new(properties: &Properties) -> Result<Self, Failure> {
         let prints = |part: &str, default| flag(properties, &format!("print.{part}"), default);
         let text = |name: &str, default: &str| {
             properties.get(name).map_or(default, String::as_str).as_bytes().to_vec()
         };
-        let deserializer = |name: &str| {
-            let class = properties.get(name).map(|class| Deserializer::new(class)).transpose()?;
-            Ok::<_, Failure>(class.unwrap_or(Deserializer::Raw))
-        };
+        let deserializer = |name: &str| Deserializer::new(properties, name);
         Ok(Self {
-            timestamp: prints("timestamp", false),
-            partition: prints("partition", false),
-            offset: prints("offset", false),
-            delivery: prints("delivery", false),
-            epoch: prints("epoch", false),
-            headers: prints("headers", false),
-            key: prints("key", false),
-            value: prints("value", true),
+            timestamp: prints("timestamp", false)?,
+            partition: prints("partition", false)?,
+            offset: prints("offset", false)?,
+            delivery: prints("delivery", false)?,
+            epoch: prints("epoch", false)?,
+            headers: prints("headers", false)?,
+            key: prints("key", false)?,
+            value: prints("value", true)?,
             separator: text("key.separator", "\t"),
             line_separator: text("line.separator", "\n"),
             headers_separator: text("headers.separator", ","),
@@ -116,10 +193,10 @@ impl Columns {
             cells.push(self.headers(consumed)?.into());
         }
         if self.key {
-            cells.push(self.part(record.key.as_ref(), self.key_deserializer)?);
+            cells.push(self.part(record.key.as_ref(), &self.key_deserializer)?);
         }
         if self.value {
-            cells.push(self.part(record.value.as_ref(), self.value_deserializer)?);
+            cells.push(self.part(record.value.as_ref(), &self.value_deserializer)?);
         }
         if cells.is_empty() {
             return Ok(());
@@ -132,7 +209,7 @@ impl Columns {
     fn headers(&self, consumed: &Consumed) -> Result<Vec<u8>, Failure> {
         let mut headers = Vec::new();
         for (name, value) in consumed.record.headers() {
-            let value = self.part(value.as_ref(), self.headers_deserializer)?.into_owned();
+            let value = self.part(value.as_ref(), &self.headers_deserializer)?.into_owned();
             headers.push([&name, b":".as_slice(), &value].concat());
         }
         if headers.is_empty() {
@@ -144,73 +221,9 @@ impl Columns {
     fn part<'a>(
         &'a self,
         bytes: Option<&'a Bytes>,
-        deserializer: Deserializer,
+        deserializer: &Deserializer,
     ) -> Result<Cow<'a, [u8]>, Failure> {
         let Some(bytes) = bytes else { return Ok(Cow::Borrowed(&self.null_literal)) };
-        deserializer.read(bytes)
+        deserializer.read(bytes).map_err(Failure::Failed)
     }
-}
-
-/// Deserializers of Kafka's clients, with the text that Java makes of their values.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Deserializer {
-    Raw,
-    Short,
-    Integer,
-    Long,
-    Float,
-    Double,
-    Boolean,
-    Uuid,
-    Bytes,
-}
-
-impl Deserializer {
-    fn new(class: &str) -> Result<Self, Failure> {
-        let name = class.strip_prefix("org.apache.kafka.common.serialization.").unwrap_or(class);
-        match name.strip_suffix("Deserializer").unwrap_or(name) {
-            "String" | "ByteArray" | "ByteBuffer" => Ok(Self::Raw),
-            "Short" => Ok(Self::Short),
-            "Integer" => Ok(Self::Integer),
-            "Long" => Ok(Self::Long),
-            "Float" => Ok(Self::Float),
-            "Double" => Ok(Self::Double),
-            "Boolean" => Ok(Self::Boolean),
-            "UUID" => Ok(Self::Uuid),
-            "Bytes" => Ok(Self::Bytes),
-            _ => Err(Failure::Usage(format!(
-                "{class}: klamm runs no Java classes; of Kafka's it has the deserializers for String, Short, Integer, Long, Float, Double, Boolean, UUID and Bytes"
-            ))),
-        }
-    }
-
-    fn read(self, bytes: &Bytes) -> Result<Cow<'_, [u8]>, Failure> {
-        let wrong = |_| Failure::Failed(format!("{} bytes are not of the type {self:?}", bytes.len()));
-        let text = match self {
-            Self::Raw => return Ok(Cow::Borrowed(bytes)),
-            Self::Short => i16::from_be_bytes(bytes[..].try_into().map_err(wrong)?).to_string(),
-            Self::Integer => i32::from_be_bytes(bytes[..].try_into().map_err(wrong)?).to_string(),
-            Self::Long => i64::from_be_bytes(bytes[..].try_into().map_err(wrong)?).to_string(),
-            Self::Float => format!("{:?}", f32::from_be_bytes(bytes[..].try_into().map_err(wrong)?)),
-            Self::Double => double(f64::from_be_bytes(bytes[..].try_into().map_err(wrong)?)),
-            Self::Boolean => (u8::from_be_bytes(bytes[..].try_into().map_err(wrong)?) != 0).to_string(),
-            Self::Uuid => return Ok(Cow::Borrowed(bytes)),
-            Self::Bytes => escaped(bytes),
-        };
-        Ok(Cow::Owned(text.into_bytes()))
-    }
-}
-
-/// Bytes as Kafka's `Bytes` prints them: ASCII, and `\x0A` for the rest.
-fn escaped(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    for byte in bytes {
-        if (0x20..0x7f).contains(byte) && *byte != b'\\' {
-            text.push(char::from(*byte));
-        } else {
-            // Writing to a string does not fail.
-            let _ = write!(text, "\\x{byte:02X}");
-        }
-    }
-    text
 }

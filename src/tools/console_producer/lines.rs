@@ -3,9 +3,20 @@
 use bytes::Bytes;
 use regex::Regex;
 
-use crate::tools::client_config::{Properties, flag};
+use crate::tools::client_config::{Properties, flag, warn_of_unknown};
 use crate::tools::failure::Failure;
 use crate::tools::producer::Record;
+
+const KEYS: [&str; 8] = [
+    "parse.key",
+    "key.separator",
+    "parse.headers",
+    "headers.delimiter",
+    "headers.separator",
+    "headers.key.separator",
+    "null.marker",
+    "ignore.error",
+];
 
 /// Splits lines into headers, key and value.
 #[derive(Debug)]
@@ -27,6 +38,9 @@ fn fail<T>(text: String) -> Result<T, Failure> {
 
 impl LineReader {
     pub(super) fn new(properties: &Properties) -> Result<Self, Failure> {
+        let unknown: Vec<_> =
+            properties.keys().map(String::as_str).filter(|name| !KEYS.contains(name)).collect();
+        warn_of_unknown("reader", &unknown)?;
         let get = |name: &str, default: &str| properties.get(name).map_or(default, String::as_str).to_owned();
         let null_marker = properties.get("null.marker").cloned();
         let separators = [
@@ -54,14 +68,14 @@ impl LineReader {
             ))
         })?;
         Ok(Self {
-            parses_key: flag(properties, "parse.key", false),
+            parses_key: flag(properties, "parse.key", false)?,
             key_separator,
-            parses_headers: flag(properties, "parse.headers", false),
+            parses_headers: flag(properties, "parse.headers", false)?,
             headers_delimiter,
             headers_separator,
             headers_key_separator,
             null_marker,
-            ignores_errors: flag(properties, "ignore.error", false),
+            ignores_errors: flag(properties, "ignore.error", false)?,
             line_number: 0,
         })
     }
@@ -136,8 +150,7 @@ mod tests {
     use super::*;
 
     fn reader(properties: &[(&str, &str)]) -> LineReader {
-        let properties = properties.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        LineReader::new(&properties.collect()).unwrap()
+        LineReader::new(&crate::tools::client_config::from_pairs(properties)).unwrap()
     }
 
     /// Headers, key and value as text; `-` for null.

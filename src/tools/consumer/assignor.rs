@@ -1,4 +1,4 @@
-//! The range assignor of Kafka's consumers (`RangeAssignor`), for the member that leads a classic group.
+//! The range and round-robin assignors of Kafka's consumers, for the member that leads a classic group.
 
 use std::collections::BTreeMap;
 
@@ -39,8 +39,63 @@ pub(super) fn subscribed_topics(mut subscription: Bytes) -> Vec<String> {
 /// Partitions by topic.
 pub(super) type Assignment = BTreeMap<String, Vec<i32>>;
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Assignor {
+    Range,
+    RoundRobin,
+}
+
+impl Assignor {
+    pub(super) fn of_class(class: &str) -> Option<Self> {
+        match class.trim().trim_start_matches("org.apache.kafka.clients.consumer.") {
+            "RangeAssignor" => Some(Self::Range),
+            "RoundRobinAssignor" => Some(Self::RoundRobin),
+            _ => None,
+        }
+    }
+
+    /// The protocol name in JoinGroup.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Range => "range",
+            Self::RoundRobin => "roundrobin",
+        }
+    }
+
+    /// Distributes partitions, given the topics of each member and the number of partitions of each topic.
+    pub(super) fn assign(
+        self,
+        members: &BTreeMap<String, Vec<String>>,
+        partitions: &BTreeMap<String, i32>,
+    ) -> BTreeMap<String, Assignment> {
+        match self {
+            Self::Range => ranges(members, partitions),
+            Self::RoundRobin => round_robin(members, partitions),
+        }
+    }
+}
+
+/// Deals the partitions of all topics in turn, skipping members that do not subscribe to the topic.
+fn round_robin(
+    members: &BTreeMap<String, Vec<String>>,
+    partitions: &BTreeMap<String, i32>,
+) -> BTreeMap<String, Assignment> {
+    let mut assignments: BTreeMap<String, Assignment> =
+        members.keys().map(|member| (member.clone(), Assignment::new())).collect();
+    let mut turns = members.iter().cycle();
+    for (topic, count) in partitions {
+        for partition in 0..*count {
+            let next = turns.by_ref().take(members.len()).find(|(_, topics)| topics.contains(topic));
+            if let Some(assignment) = next.and_then(|(member, _)| assignments.get_mut(member)) {
+                assignment.entry(topic.clone()).or_default().push(partition);
+            }
+        }
+    }
+    assignments
+}
+
 /// Gives each member of a topic a range of its partitions; the first members get one more where they do not divide evenly.
-pub(super) fn assign(
+fn ranges(
     members: &BTreeMap<String, Vec<String>>,
     partitions: &BTreeMap<String, i32>,
 ) -> BTreeMap<String, Assignment> {
@@ -92,13 +147,28 @@ mod tests {
     fn members_get_ranges_of_each_topic() {
         let members = members(&[("a", &["t", "u"]), ("b", &["t"]), ("c", &["t", "u"])]);
         let partitions = BTreeMap::from([("t".to_owned(), 4), ("u".to_owned(), 1)]);
-        let assignments = assign(&members, &partitions);
+        let assignments = ranges(&members, &partitions);
         assert_eq!(
             assignments["a"],
             Assignment::from([("t".to_owned(), vec![0, 1]), ("u".to_owned(), vec![0])])
         );
         assert_eq!(assignments["b"], Assignment::from([("t".to_owned(), vec![2])]));
         assert_eq!(assignments["c"], Assignment::from([("t".to_owned(), vec![3])]));
+    }
+
+    #[test]
+    fn round_robin_continues_across_topics() {
+        let members = members(&[("a", &["t", "u"]), ("b", &["t", "u"]), ("c", &["u"])]);
+        let assignments = round_robin(&members, &BTreeMap::from([("t".to_owned(), 3), ("u".to_owned(), 3)]));
+        assert_eq!(
+            assignments["a"],
+            Assignment::from([("t".to_owned(), vec![0, 2]), ("u".to_owned(), vec![2])])
+        );
+        assert_eq!(
+            assignments["b"],
+            Assignment::from([("t".to_owned(), vec![1]), ("u".to_owned(), vec![0])])
+        );
+        assert_eq!(assignments["c"], Assignment::from([("u".to_owned(), vec![1])]));
     }
 
     #[test]

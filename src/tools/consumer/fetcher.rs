@@ -19,7 +19,7 @@ use crate::log::batch::{BatchError, BatchView, Records, batch_length};
 use crate::tools::cluster::Cluster;
 use crate::tools::failure::{Failure, check};
 use crate::tools::options::text;
-use crate::types::{NodeId, Offset};
+use crate::types::{NodeId, Offset, TopicPartition};
 
 /// Pause before leaders are looked for again.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -129,7 +129,7 @@ async fn fetch_from(
                     continue;
                 }
                 check(partition.error_code, None)?;
-                let partition = Partition::new(position, partition, config.reads_committed)?;
+                let partition = Partition::new(position, partition, config)?;
                 if let Some(partition) = partition {
                     next.push((Arc::clone(position), partition.end));
                     data.partitions.push_back(partition);
@@ -205,9 +205,20 @@ struct Partition {
     /// Producers whose records belong to an aborted transaction.
     aborting: BTreeSet<i64>,
     reads_committed: bool,
+    checks_crcs: bool,
 }
 
-fn invalid(error: &BatchError) -> Failure {
+pub(super) fn check_crc(partition: &TopicPartition, batch: &BatchView) -> Result<(), Failure> {
+    if batch.crc_matches() {
+        return Ok(());
+    }
+    let offset = batch.base_offset();
+    Err(Failure::Failed(format!(
+        "the batch at offset {offset} of {partition} is corrupt: its checksum does not match"
+    )))
+}
+
+pub(super) fn invalid(error: &BatchError) -> Failure {
     Failure::Failed(format!("the broker sent records that cannot be read: {error}"))
 }
 
@@ -216,7 +227,7 @@ impl Partition {
     fn new(
         position: &Arc<Position>,
         data: PartitionData,
-        reads_committed: bool,
+        config: &ConsumerConfig,
     ) -> Result<Option<Self>, Failure> {
         let mut rest = data.records.unwrap_or_default();
         let mut batches = VecDeque::new();
@@ -234,7 +245,8 @@ impl Partition {
             end,
             aborted: aborted.into(),
             aborting: BTreeSet::new(),
-            reads_committed,
+            reads_committed: config.reads_committed,
+            checks_crcs: config.checks_crcs,
         }))
     }
 
@@ -257,6 +269,9 @@ impl Partition {
                 self.position.consumed.fetch_max(self.end, Ordering::Relaxed);
                 return Ok(None);
             };
+            if self.checks_crcs {
+                check_crc(&self.position.partition, &batch)?;
+            }
             if self.is_visible(&batch) {
                 self.position.epoch.store(batch.leader_epoch(), Ordering::Relaxed);
                 let records = batch.records().map_err(|error| invalid(&error))?;

@@ -3,6 +3,7 @@
 mod consumer_protocol;
 
 use std::collections::BTreeMap;
+use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,10 +15,11 @@ use kafka_protocol::messages::{
     GroupId, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, interval_at, sleep};
+use tokio::time::{Instant, interval_at, sleep, timeout};
 use uuid::Uuid;
 
-use super::assignor::{assign, encode, subscribed_topics, subscription};
+use super::assignor::{Assignor, encode, subscribed_topics, subscription};
+use super::config::Protocol;
 use super::{ConsumerConfig, Event, Position, Subscription, check_topic, reset};
 use crate::client::Peer;
 use crate::error::ErrorCode;
@@ -26,13 +28,13 @@ use crate::tools::cluster::{Cluster, Coordinator};
 use crate::tools::failure::{Failure, check};
 use crate::tools::groups::{Committed, Committer, classic_assignment, commit, committed};
 use crate::tools::options::text;
-use crate::types::TopicPartition;
+use crate::types::{TopicPartition, is_internal_topic};
 
-const ASSIGNOR: &str = "range";
 const PROTOCOL_TYPE: &str = "consumer";
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// Interval in which the partitions of the topics are looked at, and a shorter one while there are none.
-const METADATA_INTERVAL: Duration = Duration::from_secs(300);
+/// Time for the last commit, and again for leaving the group.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Interval in which the topics are looked for while there are none.
 const MISSING_TOPIC_INTERVAL: Duration = Duration::from_secs(1);
 /// Time that the coordinator gets to answer beyond the rebalance timeout.
 const JOIN_GRACE_MS: i64 = 5_000;
@@ -76,33 +78,38 @@ impl Member {
     }
 
     /// Takes part in the group until it is asked to leave.
-    pub(super) async fn run(mut self, left: oneshot::Receiver<oneshot::Sender<()>>) {
+    pub(super) async fn run(mut self, mut left: oneshot::Receiver<oneshot::Sender<()>>) {
         let asked = tokio::select! {
-            asked = left => asked.ok(),
-            failure = self.take_part() => {
-                // The consumer may have been dropped.
-                let _ = self.events.send(Event::Failed(failure)).await;
-                None
-            }
+            asked = &mut left => asked,
+            failure = self.take_part() => tokio::select! {
+                asked = &mut left => asked,
+                _ = self.events.send(Event::Failed(failure)) => left.await,
+            },
         };
-        // Without these the coordinator removes the member after the session timeout.
-        let _ = self.commit().await;
-        let _ = if self.config.uses_consumer_protocol {
-            self.leave_consumer_protocol().await
-        } else {
-            self.leave().await
+        let timed_out = |_| Err(Failure::Failed("the coordinator does not respond".to_owned()));
+        if let Err(failure) = timeout(CLOSE_TIMEOUT, self.commit()).await.unwrap_or_else(timed_out) {
+            // Kafka's consumer also only warns. A closed standard error has no reader.
+            let _ = writeln!(io::stderr(), "Offset commit failed, so records may be read again: {failure}");
+        }
+        // If this fails, the coordinator removes the member after the session timeout.
+        let _ = match self.config.protocol {
+            Protocol::Consumer(_) => timeout(CLOSE_TIMEOUT, self.leave_consumer_protocol()).await,
+            Protocol::Classic(_) => timeout(CLOSE_TIMEOUT, self.leave()).await,
         };
-        if let Some(done) = asked {
+        if let Ok(done) = asked {
             let _ = done.send(());
         }
     }
 
     /// Joins again after each rebalance; returns errors that cannot be mended.
     async fn take_part(&mut self) -> Failure {
-        if self.config.uses_consumer_protocol {
-            let Err(failure) = self.take_part_in_consumer_protocol().await;
-            return failure;
-        }
+        let assignors = match self.config.protocol.clone() {
+            Protocol::Classic(assignors) => assignors,
+            Protocol::Consumer(_) => {
+                let Err(failure) = self.take_part_in_consumer_protocol().await;
+                return failure;
+            }
+        };
         loop {
             if !self.positions.is_empty() {
                 self.revoke().await;
@@ -110,7 +117,7 @@ impl Member {
                 let _ = self.commit().await;
                 self.positions.clear();
             }
-            let result = match self.join().await {
+            let result = match self.join(&assignors).await {
                 Ok(()) => self.stay().await,
                 Err(failure) => Err(failure),
             };
@@ -141,15 +148,18 @@ impl Member {
     }
 
     /// Joins the group, gets partitions and finds out where to begin.
-    async fn join(&mut self) -> Result<(), Failure> {
+    async fn join(&mut self, assignors: &[Assignor]) -> Result<(), Failure> {
         self.partitions = self.count_partitions().await?;
         let topics: Vec<_> = match &self.subscription {
             Subscription::Topics(topics) => topics.clone(),
             Subscription::Pattern(_) => self.partitions.keys().cloned().collect(),
         };
-        let protocol = JoinGroupRequestProtocol::default()
-            .with_name(text(ASSIGNOR))
-            .with_metadata(subscription(&topics)?);
+        let metadata = subscription(&topics)?;
+        let protocols = assignors.iter().map(|assignor| {
+            JoinGroupRequestProtocol::default()
+                .with_name(text(assignor.name()))
+                .with_metadata(metadata.clone())
+        });
         let request = JoinGroupRequest::default()
             .with_group_id(self.group_id())
             .with_session_timeout_ms(self.config.session_timeout_ms)
@@ -157,7 +167,7 @@ impl Member {
             .with_member_id(text(&self.committer.member_id))
             .with_group_instance_id(self.instance_id())
             .with_protocol_type(text(PROTOCOL_TYPE))
-            .with_protocols(vec![protocol]);
+            .with_protocols(protocols.collect());
         let coordinator = self.coordinator().await?;
         let timeout_ms = i64::from(self.config.poll_interval_max_ms) + JOIN_GRACE_MS;
         let joined = coordinator.call(request, JoinGroupRequest::VERSIONS, timeout_ms).await?.response;
@@ -166,15 +176,22 @@ impl Member {
         }
         check(joined.error_code, None)?;
         self.committer.generation = joined.generation_id;
-        let assignments =
-            if joined.leader == joined.member_id { self.assign(&joined).await? } else { Vec::new() };
+        let chosen =
+            assignors.iter().find(|assignor| Some(assignor.name()) == joined.protocol_name.as_deref());
+        let assignor =
+            *chosen.ok_or_else(|| Failure::Failed("the group chose an unknown assignor".to_owned()))?;
+        let assignments = if joined.leader == joined.member_id {
+            self.assign(assignor, &joined).await?
+        } else {
+            Vec::new()
+        };
         let request = SyncGroupRequest::default()
             .with_group_id(self.group_id())
             .with_generation_id(joined.generation_id)
             .with_member_id(joined.member_id)
             .with_group_instance_id(self.instance_id())
             .with_protocol_type(Some(text(PROTOCOL_TYPE)))
-            .with_protocol_name(Some(text(ASSIGNOR)))
+            .with_protocol_name(Some(text(assignor.name())))
             .with_assignments(assignments);
         let synced = coordinator.call(request, SyncGroupRequest::VERSIONS, timeout_ms).await?.response;
         check(synced.error_code, None)?;
@@ -190,20 +207,27 @@ impl Member {
             Subscription::Topics(topics) => Some(topics.clone()),
             Subscription::Pattern(_) => None,
         };
-        let topics = self.cluster.metadata(names, true).await?.topics;
+        let excludes_internal = self.config.excludes_internal && names.is_none();
+        let topics = self.cluster.metadata(names, self.config.creates_topics).await?.topics;
         for topic in &topics {
             check_topic(topic.name.as_ref().map_or("", |name| name.as_str()), topic.error_code)?;
         }
         let count = |topic: kafka_protocol::messages::metadata_response::MetadataResponseTopic| {
             let name = topic.name?.to_string();
             let count = i32::try_from(topic.partitions.len()).ok()?;
-            (topic.error_code == 0 && self.subscription.matches(&name)).then_some((name, count))
+            let is_excluded = excludes_internal && is_internal_topic(&name);
+            (topic.error_code == 0 && !is_excluded && self.subscription.matches(&name))
+                .then_some((name, count))
         };
         Ok(topics.into_iter().filter_map(count).collect())
     }
 
     /// Distributes the partitions as the leader of the group.
-    async fn assign(&self, joined: &JoinGroupResponse) -> Result<Vec<SyncGroupRequestAssignment>, Failure> {
+    async fn assign(
+        &self,
+        assignor: Assignor,
+        joined: &JoinGroupResponse,
+    ) -> Result<Vec<SyncGroupRequestAssignment>, Failure> {
         let members: BTreeMap<_, _> = joined
             .members
             .iter()
@@ -217,11 +241,12 @@ impl Member {
             let name = topic.name.as_ref()?.to_string();
             Some((name, i32::try_from(topic.partitions.len()).ok()?))
         });
-        let assignments = assign(&members, &partitions.collect()).into_iter().map(|(member, assignment)| {
-            Ok(SyncGroupRequestAssignment::default()
-                .with_member_id(text(&member))
-                .with_assignment(encode(assignment)?))
-        });
+        let assignments =
+            assignor.assign(&members, &partitions.collect()).into_iter().map(|(member, assignment)| {
+                Ok(SyncGroupRequestAssignment::default()
+                    .with_member_id(text(&member))
+                    .with_assignment(encode(assignment)?))
+            });
         assignments.collect()
     }
 
@@ -246,9 +271,10 @@ impl Member {
         let coordinator = self.coordinator().await?;
         let heartbeat = self.config.heartbeat_interval;
         let mut heartbeats = interval_at(Instant::now() + heartbeat, heartbeat);
-        let commits = self.config.commit_interval.max(Duration::from_millis(1));
+        let commits = self.config.commit_interval;
         let mut commits = interval_at(Instant::now() + commits, commits);
-        let metadata = if self.partitions.is_empty() { MISSING_TOPIC_INTERVAL } else { METADATA_INTERVAL };
+        let metadata =
+            if self.partitions.is_empty() { MISSING_TOPIC_INTERVAL } else { self.config.metadata_max_age };
         let mut metadata = interval_at(Instant::now() + metadata, metadata);
         loop {
             let has_changed = tokio::select! {
@@ -292,14 +318,14 @@ impl Member {
         }
     }
 
-    /// Commits the offsets of the records that the tool has taken.
+    /// Commits the offsets of the records that the tool has processed.
     async fn commit(&self) -> Result<(), Failure> {
         let offsets: BTreeMap<_, _> = self
             .positions
             .iter()
             .map(|position| {
-                let offset = position.consumed.load(Ordering::Relaxed);
-                let epoch = position.epoch.load(Ordering::Relaxed);
+                let offset = position.processed.load(Ordering::Relaxed);
+                let epoch = position.processed_epoch.load(Ordering::Relaxed);
                 let leader_epoch = Some(epoch).filter(|epoch| *epoch >= 0);
                 (position.partition.clone(), Committed { offset, leader_epoch })
             })

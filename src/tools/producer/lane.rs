@@ -23,8 +23,6 @@ use crate::tools::failure::{Failure, check};
 use crate::tools::options::text;
 use crate::types::{Offset, TopicPartition};
 
-/// Requests on their way at once. Brokers remember as many batches of an idempotent producer.
-const IN_FLIGHT_MAX: usize = 5;
 /// Records taken from the queue at once.
 const RECORDS_AT_ONCE: usize = 1_000;
 
@@ -118,7 +116,8 @@ impl Lane {
             if !self.failed.is_empty() && self.in_flight.is_empty() {
                 continue;
             }
-            let linger_ends = self.open.as_ref().map(|batch| batch.began + self.config.linger);
+            let linger_ends =
+                self.open.as_ref().and_then(|batch| batch.began.checked_add(self.config.linger));
             tokio::select! {
                 Some(answered) = self.in_flight.next(), if !self.in_flight.is_empty() => self.settle(answered),
                 count = messages.recv_many(&mut received, RECORDS_AT_ONCE), if !is_closed => {
@@ -150,7 +149,9 @@ impl Lane {
         }
         let now = Instant::now();
         let batch = self.open.get_or_insert_with(|| Batch {
-            builder: BatchBuilder::new().compression(self.config.compression),
+            builder: BatchBuilder::new()
+                .compression(self.config.compression)
+                .compression_level(self.config.compression_level),
             records: Vec::new(),
             memory: None,
             began: now,
@@ -204,7 +205,7 @@ impl Lane {
             self.next_sequence = 0;
             self.ready.iter_mut().for_each(|batch| batch.sequence = None);
         }
-        while self.in_flight.len() < IN_FLIGHT_MAX
+        while self.in_flight.len() < self.config.in_flight_max
             && let Some(mut batch) = self.ready.pop_front()
         {
             let leader = match self.find_leader().await {
@@ -287,7 +288,7 @@ impl Lane {
         let Batch { records, memory, .. } = batch;
         drop(memory);
         // The tool may not be interested.
-        let _ = self.deliveries.send(Delivery { records, result });
+        let _ = self.deliveries.send(Delivery { partition: self.partition, records, result });
     }
 }
 

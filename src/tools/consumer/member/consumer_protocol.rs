@@ -13,7 +13,7 @@ use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeart
 use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
 
-use super::{Event, Member, Position, Subscription};
+use super::{Event, Member, Position, Protocol, Subscription};
 use crate::error::ErrorCode;
 use crate::tools::failure::{Failure, check};
 use crate::tools::options::text;
@@ -28,6 +28,8 @@ const LEAVING_FOR_A_WHILE: i32 = -2;
 impl Member {
     /// Sends heartbeats until an error that cannot be mended.
     pub(super) async fn take_part_in_consumer_protocol(&mut self) -> Result<Infallible, Failure> {
+        // The coordinator neither creates topics nor reports those that are denied.
+        self.cluster.retry(|| self.count_partitions()).await?;
         self.committer.member_id = kafka_id(random_kafka_id(&mut rand::rng()));
         self.committer.generation = JOINING;
         loop {
@@ -70,6 +72,10 @@ impl Member {
             Subscription::Pattern(pattern) => (Vec::new(), Some(text(pattern.as_str()))),
         };
         let names = names.iter().map(|name| TopicName(text(name))).collect();
+        let assignor = match &self.config.protocol {
+            Protocol::Consumer(assignor) => assignor.as_deref(),
+            Protocol::Classic(_) => None,
+        };
         // Everything is told to join; later only what the member has.
         let request = ConsumerGroupHeartbeatRequest::default()
             .with_group_id(self.group_id())
@@ -80,7 +86,7 @@ impl Member {
             .with_rebalance_timeout_ms(if is_joining { self.config.poll_interval_max_ms } else { -1 })
             .with_subscribed_topic_names(is_joining.then_some(names))
             .with_subscribed_topic_regex(pattern.filter(|_| is_joining))
-            .with_server_assignor(None)
+            .with_server_assignor(assignor.filter(|_| is_joining).map(text))
             .with_topic_partitions(Some(self.owned()));
         let response = self.ask(&*self.coordinator().await?, request).await?;
         check(response.error_code, response.error_message.as_deref())?;
@@ -149,13 +155,16 @@ impl Member {
         while self.next_commit <= next_heartbeat {
             sleep_until(self.next_commit).await;
             let _ = self.commit().await;
-            self.next_commit = Instant::now() + self.config.commit_interval.max(Duration::from_millis(1));
+            self.next_commit = Instant::now() + self.config.commit_interval;
         }
         sleep_until(next_heartbeat).await;
     }
 
     /// Leaves with a last heartbeat.
     pub(super) async fn leave_consumer_protocol(&mut self) -> Result<(), Failure> {
+        if self.committer.member_id.is_empty() {
+            return Ok(());
+        }
         let is_static = self.committer.instance_id.is_some();
         self.committer.generation = if is_static { LEAVING_FOR_A_WHILE } else { LEAVING };
         self.positions.clear();

@@ -1,0 +1,139 @@
+//! The properties of Kafka's clients, by their effect on the tools.
+//!
+//! Keys of `security.`, `ssl.` and `sasl.` are checked by `client::properties`.
+
+use super::Properties;
+use crate::config::key::ConfigError;
+
+/// Keys that the clients of the tools read.
+const HONOURED: &[&str] = &[
+    "acks",
+    "allow.auto.create.topics",
+    "auto.commit.interval.ms",
+    "auto.offset.reset",
+    "batch.size",
+    "bootstrap.servers",
+    "buffer.memory",
+    "check.crcs",
+    "client.id",
+    "compression.gzip.level",
+    "compression.type",
+    "compression.zstd.level",
+    "default.api.timeout.ms",
+    "delivery.timeout.ms",
+    "enable.auto.commit",
+    "enable.idempotence",
+    "exclude.internal.topics",
+    "fetch.max.bytes",
+    "fetch.max.wait.ms",
+    "fetch.min.bytes",
+    "group.id",
+    "group.instance.id",
+    "group.protocol",
+    "group.remote.assignor",
+    "heartbeat.interval.ms",
+    "isolation.level",
+    "linger.ms",
+    "max.block.ms",
+    "max.in.flight.requests.per.connection",
+    "max.partition.fetch.bytes",
+    "max.poll.interval.ms",
+    "max.poll.records",
+    "max.request.size",
+    "metadata.max.age.ms",
+    "partition.assignment.strategy",
+    "partitioner.class",
+    "partitioner.ignore.keys",
+    "request.timeout.ms",
+    "retries",
+    "retry.backoff.ms",
+    "session.timeout.ms",
+    "share.acquire.mode",
+    "transactional.id",
+];
+
+/// Keys that change no result: tuning, metrics, and those that Kafka's tools override.
+const NEUTRAL: &[&str] = &[
+    "auto.include.jmx.reporter",
+    "bootstrap.controllers",
+    "bootstrap.resolve.timeout.ms",
+    "buffer.memory.allocation.strategy",
+    "client.rack",
+    "compression.lz4.level",
+    "connections.max.idle.ms",
+    "enable.metrics.push",
+    "internal.throw.on.fetch.stable.offset.unsupported",
+    "key.deserializer",
+    "key.serializer",
+    "metadata.cluster.check.enable",
+    "metadata.max.idle.ms",
+    "metadata.recovery.rebootstrap.trigger.ms",
+    "metadata.recovery.strategy",
+    "metric.reporters",
+    "metrics.num.samples",
+    "metrics.recording.level",
+    "metrics.sample.window.ms",
+    "partitioner.adaptive.partitioning.enable",
+    "partitioner.availability.timeout.ms",
+    "partitioner.rack.aware",
+    "receive.buffer.bytes",
+    "reconnect.backoff.max.ms",
+    "reconnect.backoff.ms",
+    "retry.backoff.max.ms",
+    "send.buffer.bytes",
+    "share.acknowledgement.mode",
+    "socket.connection.setup.timeout.max.ms",
+    "socket.connection.setup.timeout.ms",
+    "transaction.timeout.ms",
+    "transaction.two.phase.commit.enable",
+    "value.deserializer",
+    "value.serializer",
+];
+
+/// Keys of which only the default is supported: name, default, and the cause with the fix.
+const FIXED: &[(&str, &str, &str)] = &[
+    (
+        "client.dns.lookup",
+        "use_all_dns_ips",
+        "klamm does not canonicalize host names: write the canonical ones",
+    ),
+    ("config.providers", "", "klamm runs no Java classes: write the values themselves"),
+];
+
+/// Keys that the producer and the consumer reject, and that Kafka's admin client does not read.
+pub(in crate::tools) const INTERCEPTORS: &str = "interceptor.classes";
+
+/// Returns the keys that no client of Kafka has. They change nothing in Kafka's tools either, and files of
+/// properties are shared with other programs, so they are no error.
+pub(super) fn check(properties: &Properties) -> Result<Vec<&str>, ConfigError> {
+    let mut unknown = Vec::new();
+    for (name, value) in properties {
+        let name = name.as_str();
+        if let Some((_, default, fix)) = FIXED.iter().find(|(fixed, ..)| *fixed == name) {
+            if value.trim() != *default {
+                return Err(ConfigError(format!("{name}={value} is not supported: {fix}")));
+            }
+            continue;
+        }
+        let is_security = ["security.", "ssl.", "sasl."].iter().any(|prefix| name.starts_with(prefix));
+        if !(is_security || name == INTERCEPTORS || HONOURED.contains(&name) || NEUTRAL.contains(&name)) {
+            unknown.push(name);
+        }
+    }
+    Ok(unknown)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::client_config::from_pairs;
+
+    #[test]
+    fn keys_are_accepted_reported_or_rejected() {
+        let accepted = [("acks", "1"), ("send.buffer.bytes", "1"), ("client.dns.lookup", "use_all_dns_ips")];
+        assert_eq!(check(&from_pairs(&accepted)).expect("valid keys"), [""; 0]);
+        assert_eq!(check(&from_pairs(&[("ack", "1")])).expect("no error"), ["ack"]);
+        let error = check(&from_pairs(&[("config.providers", "file")])).expect_err("a Java class");
+        assert!(error.to_string().contains("write the values themselves"), "{error}");
+    }
+}

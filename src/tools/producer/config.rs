@@ -1,0 +1,149 @@
+//! Settings of the producer, with the names and defaults of Kafka's.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use crate::config::key::ConfigError;
+use crate::log::compression::Compression;
+use crate::tools::client_config::{Properties, duration, flag, number, reject_interceptors, value};
+use crate::tools::failure::Failure;
+
+/// Brokers remember this many batches of an idempotent producer.
+const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;
+
+/// Choice of a partition for a record that names none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Partitioner {
+    /// By the hash of the key; sticky without one.
+    Keyed,
+    /// One partition until a batch is full, whatever the key.
+    Sticky,
+    RoundRobin,
+}
+
+#[derive(Clone, Debug)]
+pub(in crate::tools) struct ProducerConfig {
+    pub(super) acks: i16,
+    pub(super) compression: Compression,
+    pub(super) compression_level: Option<i32>,
+    pub(super) batch_bytes: usize,
+    pub(super) linger: Duration,
+    pub(super) retries: u32,
+    pub(super) retry_backoff: Duration,
+    pub(super) delivery_timeout: Duration,
+    pub(super) request_timeout_ms: i32,
+    pub(super) max_block: Duration,
+    pub(super) metadata_max_age: Duration,
+    pub(super) buffer_bytes: usize,
+    pub(super) request_bytes_max: usize,
+    pub(super) in_flight_max: usize,
+    pub(super) is_idempotent: bool,
+    pub(super) partitioner: Partitioner,
+}
+
+fn invalid<T>(text: String) -> Result<T, Failure> {
+    Err(ConfigError(text).into())
+}
+
+impl ProducerConfig {
+    pub(in crate::tools) fn new(properties: &Properties) -> Result<Self, Failure> {
+        reject_interceptors(properties)?;
+        if let Some(id) = value(properties, "transactional.id") {
+            return invalid(format!(
+                "transactional.id={id} is not supported: klamm's tools write no transactions; remove it, or use Apache Kafka's tool"
+            ));
+        }
+        let acks = match value(properties, "acks").unwrap_or("all").to_ascii_lowercase().as_str() {
+            "all" | "-1" => -1,
+            // The client waits for a response to every request, so acks=0 is sent as 1.
+            "0" | "1" => 1,
+            other => return invalid(format!("acks={other}: write all, 1 or 0")),
+        };
+        let codec = value(properties, "compression.type").unwrap_or("none");
+        let Some(compression) = Compression::from_name(codec) else {
+            return invalid(format!("{codec} is no compression: write gzip, snappy, lz4, zstd or none"));
+        };
+        let retries = number(properties, "retries")?.unwrap_or(u32::MAX);
+        let in_flight = "max.in.flight.requests.per.connection";
+        let in_flight_max = number(properties, in_flight)?.unwrap_or(IDEMPOTENT_IN_FLIGHT_MAX);
+        let wants_idempotence = flag(properties, "enable.idempotence", true)?;
+        let is_idempotent = wants_idempotence && acks == -1 && retries > 0;
+        if wants_idempotence && !is_idempotent && properties.contains_key("enable.idempotence") {
+            return invalid("enable.idempotence=true needs acks=all and at least one retry".to_owned());
+        }
+        if in_flight_max == 0 || is_idempotent && in_flight_max > IDEMPOTENT_IN_FLIGHT_MAX {
+            return invalid(format!(
+                "{in_flight}={in_flight_max}: write 1 to {IDEMPOTENT_IN_FLIGHT_MAX}, or more with enable.idempotence=false"
+            ));
+        }
+        Ok(Self {
+            acks,
+            compression,
+            compression_level: match compression {
+                Compression::Gzip => level(properties, "compression.gzip.level", -1..=9)?,
+                Compression::Zstd => level(properties, "compression.zstd.level", -131_072..=22)?,
+                Compression::None | Compression::Snappy | Compression::Lz4 => None,
+            },
+            batch_bytes: number(properties, "batch.size")?.unwrap_or(16_384),
+            linger: duration(properties, "linger.ms", 5)?,
+            retries,
+            retry_backoff: duration(properties, "retry.backoff.ms", 100)?,
+            delivery_timeout: duration(properties, "delivery.timeout.ms", 120_000)?,
+            request_timeout_ms: number(properties, "request.timeout.ms")?.unwrap_or(30_000),
+            max_block: duration(properties, "max.block.ms", 60_000)?,
+            metadata_max_age: duration(properties, "metadata.max.age.ms", 300_000)?,
+            buffer_bytes: number(properties, "buffer.memory")?.unwrap_or(32 << 20),
+            request_bytes_max: number(properties, "max.request.size")?.unwrap_or(1 << 20),
+            in_flight_max,
+            is_idempotent,
+            partitioner: partitioner(properties)?,
+        })
+    }
+}
+
+fn level(properties: &Properties, name: &str, range: RangeInclusive<i32>) -> Result<Option<i32>, Failure> {
+    match number(properties, name)? {
+        Some(level) if !range.contains(&level) => {
+            invalid(format!("{name}={level}: write {} to {}", range.start(), range.end()))
+        }
+        level => Ok(level),
+    }
+}
+
+fn partitioner(properties: &Properties) -> Result<Partitioner, Failure> {
+    let Some(class) = value(properties, "partitioner.class") else {
+        let ignores_keys = flag(properties, "partitioner.ignore.keys", false)?;
+        return Ok(if ignores_keys { Partitioner::Sticky } else { Partitioner::Keyed });
+    };
+    match class.strip_prefix("org.apache.kafka.clients.producer.").unwrap_or(class) {
+        "RoundRobinPartitioner" => Ok(Partitioner::RoundRobin),
+        "UniformStickyPartitioner" => Ok(Partitioner::Sticky),
+        "internals.DefaultPartitioner" => Ok(Partitioner::Keyed),
+        _ => invalid(format!(
+            "partitioner.class={class} is not supported: klamm runs no Java classes; remove it, or write org.apache.kafka.clients.producer.RoundRobinPartitioner"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::client_config::from_pairs;
+
+    #[test]
+    fn properties_that_cannot_be_honoured_are_rejected() {
+        let cases: [(&[(&str, &str)], &str); 7] = [
+            (&[("partitioner.class", "com.example.Own")], "RoundRobinPartitioner"),
+            (&[("interceptor.classes", "com.example.Own")], "runs no Java classes"),
+            (&[("transactional.id", "t")], "no transactions"),
+            (&[("enable.idempotence", "yes")], "write true or false"),
+            (&[("enable.idempotence", "true"), ("acks", "1")], "needs acks=all"),
+            (&[("max.in.flight.requests.per.connection", "6")], "write 1 to 5"),
+            (&[("compression.type", "gzip"), ("compression.gzip.level", "10")], "write -1 to 9"),
+        ];
+        for (pairs, expected) in cases {
+            let error = ProducerConfig::new(&from_pairs(pairs)).expect_err(expected).to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}
