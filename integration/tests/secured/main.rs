@@ -5,6 +5,7 @@ mod audit;
 mod deployments;
 mod logins;
 mod oauth;
+mod options;
 mod rotation;
 mod trust;
 

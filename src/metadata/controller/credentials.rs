@@ -122,6 +122,17 @@ mod tests {
     }
 
     #[test]
+    fn a_credential_that_another_controller_stored_for_the_nodes_authenticates_nobody() {
+        let mut model = Model::with_brokers(&[1]);
+        let stored =
+            InitialCredential::parse(&format!("SCRAM-SHA-256=[name={NODE_USER},password=p]"), [1; 16]);
+        let records = vec![record(stored.expect("a valid credential"))];
+        model.run(|_| Decision { records, reply: () });
+        assert!(model.image.security.credential(1, NODE_USER).is_none());
+        assert_eq!(model.run(|context| alter(context, &[remove(NODE_USER, 1)]))[0].1, Ok(()));
+    }
+
+    #[test]
     fn credentials_are_written_as_in_apache_kafka() {
         let mut model = Model::with_brokers(&[1]);
         for (mechanism, expected) in [1, 2].into_iter().zip(RECORDS) {
