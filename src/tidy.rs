@@ -12,7 +12,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("process", &[]),
     ("types", &[]),
     ("error", &[]),
-    ("faults", &["error"]),
+    ("faults", &["error", "types"]),
     ("clock", &["types"]),
     ("protocol", &["error", "types"]),
     ("metrics", &["error", "types"]),

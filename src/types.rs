@@ -1,5 +1,7 @@
 //! Types shared by all modules: ids, offsets and names of Kafka's topics.
 
+pub(crate) mod datetime;
+
 use std::fmt;
 use std::sync::Arc;
 

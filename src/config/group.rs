@@ -67,41 +67,9 @@ fn check_dead_letter_topic(value: &Value) -> Result<(), String> {
     if is_internal { Err("DLQ topic name must not start with '__'".to_owned()) } else { Ok(()) }
 }
 
-/// Parses an ISO-8601 duration of days, hours, minutes and seconds; `None` if it is invalid.
+/// Parses an ISO-8601 duration of days, hours, minutes and seconds; `None` if it is invalid or negative.
 pub fn duration_ms(text: &str) -> Option<i64> {
-    let text = text.to_ascii_uppercase();
-    let rest = text.strip_prefix('P')?;
-    let (days, time) = match rest.split_once('T') {
-        Some((_, "")) => return None,
-        Some((days, time)) => (days, time),
-        None if rest.is_empty() => return None,
-        None => (rest, ""),
-    };
-    let days_ms = parts_ms(days, &[('D', 86_400_000)])?;
-    days_ms.checked_add(parts_ms(time, &[('H', 3_600_000), ('M', 60_000), ('S', 1_000)])?)
-}
-
-/// Adds up numbers with their units, which have to be in this order. Only seconds may have a fraction.
-fn parts_ms(text: &str, units: &[(char, i64)]) -> Option<i64> {
-    let mut units = units.iter();
-    let mut total = 0_i64;
-    let mut rest = text;
-    while !rest.is_empty() {
-        let end = rest.find(|letter: char| !letter.is_ascii_digit() && letter != '.')?;
-        let (number, behind) = rest.split_at(end);
-        let letter = behind.chars().next()?;
-        let (_, unit_ms) = units.find(|(unit, _)| *unit == letter)?;
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        if !fraction.is_empty() && letter != 'S' {
-            return None;
-        }
-        let thousandths = format!("{fraction:0<3}");
-        let fraction_ms: i64 = thousandths.get(..3)?.parse().ok()?;
-        total =
-            total.checked_add(whole.parse::<i64>().ok()?.checked_mul(*unit_ms)?)?.checked_add(fraction_ms)?;
-        rest = &behind[1..];
-    }
-    Some(total)
+    crate::types::datetime::parse_java_duration_ms(text).filter(|ms| *ms >= 0)
 }
 
 /// Returns the broker key that is the default of a group key (`GroupConfig.ALL_GROUP_CONFIG_SYNONYMS`).

@@ -211,22 +211,12 @@ fn words(text: &str) -> Result<Vec<Word>, String> {
     Ok(found)
 }
 
-/// Reads `250ms`, `2s`, `5m`, `1h` or `7d`.
+/// Reads `250ms`, `1.5s`, `5m`, `1h30m` or `7d`.
 ///
 /// # Errors
 /// A text that is no duration.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
-    let unit_ms = match &text[digits..] {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err(format!("{text} is no duration: write 250ms, 2s, 5m, 1h or 7d")),
-    };
-    let number: u64 = text[..digits].parse().map_err(|_| format!("{text} is no duration: write 2s"))?;
-    number.checked_mul(unit_ms).map(Duration::from_millis).ok_or_else(|| format!("{text} is too long"))
+    crate::types::datetime::parse_duration_ms(text).map(|ms| Duration::from_millis(ms.unsigned_abs()))
 }
 
 /// Pattern in which `*` stands for any text.

@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use super::cluster::VirtualCluster;
 use crate::coordinator::group::any_group::GroupFilter;
 use crate::coordinator::transaction::core::TransactionFilter;
-use crate::faults::rule::duration;
-use crate::tools::time::{format_iso, parse_date_time};
 use crate::types::TimestampMs;
+use crate::types::datetime::{format_iso, parse_date_time, parse_duration_ms};
 
 /// Change of a clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,11 +49,7 @@ impl ClockChange {
         match *words {
             ["stop"] if !sessions_expire => Ok(Self::Stop),
             ["go"] if !sessions_expire => Ok(Self::Go),
-            ["forward", by] => {
-                let by_ms =
-                    i64::try_from(duration(by)?.as_millis()).map_err(|_| format!("{by} is too long"))?;
-                Ok(Self::Forward { by_ms, sessions_expire })
-            }
+            ["forward", by] => Ok(Self::Forward { by_ms: parse_duration_ms(by)?, sessions_expire }),
             ["to", at] => {
                 let at_ms = parse_date_time(at)
                     .ok_or_else(|| format!("{at} is no time: write it as 2027-01-31T12:00:00Z"))?;
