@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::context::{BrokerHandles, Disconnect};
 use super::failure_log::{FailureKind, FailureLog, shortened};
 use super::login::ListenerSecurity;
-use super::login_pool::{LoginPool, QUEUED_MAX};
+use super::login_pool::{Claim, LoginPool, QUEUED_MAX};
 use super::users::{Thread, Users};
 use crate::metadata::Image;
 use crate::metrics::LoginEvent;
@@ -100,7 +100,7 @@ struct StepInput {
 /// Result of one step.
 struct StepOutput {
     result: Result<Step, Refusal>,
-    needs_pool: bool,
+    needs_pool: Option<Claim>,
     used_metadata: bool,
 }
 
@@ -189,7 +189,7 @@ impl Attempt {
             now_ms: broker.clock.now_ms(),
         };
         let mut output = input.run(&mut self.authentication, Thread::Request);
-        if output.needs_pool {
+        if let Some(claim) = output.needs_pool {
             // Only the first step of a mechanism looks at credentials, so a new exchange repeats it.
             let mechanism = self.mechanism();
             let work = move || {
@@ -205,7 +205,7 @@ impl Attempt {
             let overloaded =
                 || LoginFailure::Unavailable(format!("more than {QUEUED_MAX} logins are waiting"));
             (self.authentication, output) =
-                broker.logins.pool.run(self.peer, work).await.ok_or_else(overloaded)?;
+                broker.logins.pool.run(self.peer, claim, work).await.ok_or_else(overloaded)?;
         }
         self.is_premature |= output.used_metadata && !is_loaded;
         Ok(output.result)

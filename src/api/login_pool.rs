@@ -1,7 +1,7 @@
 //! Threads for the expensive part of logins: password hashes, signatures of tokens, and Kerberos tickets.
 //!
 //! Anybody who reaches a listener can ask for this work, so it is bounded in four ways: few threads, a low priority, a
-//! bounded queue in which addresses take turns, and a pause for an address after each failure.
+//! bounded queue in which addresses and their users take turns, and a pause for an address after each failure.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -21,6 +21,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// Work that returns false if the client has proven nothing.
 type Job = Box<dyn FnOnce() -> bool + Send>;
+
+/// Hash of the name or token that a client has presented.
+pub(super) type Claim = u64;
 
 /// Pool whose threads exist only while there is work.
 pub(super) struct LoginPool {
@@ -48,6 +51,7 @@ impl LoginPool {
     pub(super) async fn run<T: Send + 'static>(
         &self,
         address: IpAddr,
+        claim: Claim,
         work: impl FnOnce() -> (T, bool) + Send + 'static,
     ) -> Option<T> {
         let (sender, result) = oneshot::channel();
@@ -59,14 +63,14 @@ impl LoginPool {
             let _ = sender.send(value);
             is_proven
         };
-        self.submit(address, Box::new(job));
+        self.submit(address, claim, Box::new(job));
         result.await.ok()
     }
 
-    fn submit(&self, address: IpAddr, job: Job) {
+    fn submit(&self, address: IpAddr, claim: Claim, job: Job) {
         let mut state = self.shared.state.lock();
         let (queue, threads) = &mut *state;
-        queue.push(network(address), job);
+        queue.push(network(address), claim, job);
         if *threads < self.threads_max {
             let shared = Arc::clone(&self.shared);
             match thread::Builder::new().name("klamm-login".to_owned()).spawn(move || shared.work()) {
@@ -126,8 +130,38 @@ struct Queue<T>(VecDeque<Lane<T>>);
 
 struct Lane<T> {
     address: IpAddr,
-    jobs: VecDeque<T>,
+    /// Jobs by claim, none without jobs. A misconfigured application does not hold up others behind the same NAT.
+    jobs: VecDeque<(Claim, VecDeque<T>)>,
     paused_until: Option<Instant>,
+}
+
+impl<T> Lane<T> {
+    fn len(&self) -> usize {
+        self.jobs.iter().map(|(_, jobs)| jobs.len()).sum()
+    }
+
+    fn push(&mut self, claim: Claim, job: T) {
+        match self.jobs.iter_mut().find(|(known, _)| *known == claim) {
+            Some((_, jobs)) => jobs.push_back(job),
+            None => self.jobs.push_back((claim, [job].into())),
+        }
+    }
+
+    fn pop(&mut self) -> Option<T> {
+        let (claim, mut jobs) = self.jobs.pop_front()?;
+        let job = jobs.pop_front();
+        if !jobs.is_empty() {
+            self.jobs.push_back((claim, jobs));
+        }
+        job
+    }
+
+    fn shed(&mut self) {
+        if let Some((_, jobs)) = self.jobs.iter_mut().max_by_key(|(_, jobs)| jobs.len()) {
+            jobs.pop_back();
+        }
+        self.jobs.retain(|(_, jobs)| !jobs.is_empty());
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -152,12 +186,12 @@ impl<T> Queue<T> {
         &mut self.0[position]
     }
 
-    /// Adds a job. A full queue drops the newest job of the address that has the most.
-    fn push(&mut self, address: IpAddr, job: T) {
-        self.lane(address).jobs.push_back(job);
-        if self.0.iter().map(|lane| lane.jobs.len()).sum::<usize>() > QUEUED_MAX {
-            if let Some(longest) = self.0.iter_mut().max_by_key(|lane| lane.jobs.len()) {
-                longest.jobs.pop_back();
+    /// Adds a job. A full queue drops the newest job of the address and claim that have the most.
+    fn push(&mut self, address: IpAddr, claim: Claim, job: T) {
+        self.lane(address).push(claim, job);
+        if self.0.iter().map(Lane::len).sum::<usize>() > QUEUED_MAX {
+            if let Some(longest) = self.0.iter_mut().max_by_key(|lane| lane.len()) {
+                longest.shed();
             }
             self.forget_idle();
         }
@@ -174,7 +208,7 @@ impl<T> Queue<T> {
         self.forget_idle();
         let ready = self.0.iter().position(|lane| lane.paused_until.is_none());
         if let Some(mut lane) = ready.and_then(|position| self.0.remove(position))
-            && let Some(job) = lane.jobs.pop_front()
+            && let Some(job) = lane.pop()
         {
             let address = lane.address;
             self.0.push_back(lane);
@@ -200,8 +234,8 @@ mod tests {
     #[test]
     fn a_flood_from_one_address_neither_delays_nor_displaces_another() {
         let (mut queue, now) = (Queue::default(), Instant::now());
-        (0..2 * QUEUED_MAX).for_each(|job| queue.push(address(1), job));
-        queue.push(address(2), 7);
+        (0..2 * QUEUED_MAX).for_each(|job| queue.push(address(1), 0, job));
+        queue.push(address(2), 0, 7);
         assert_eq!(queue.pop(now), Next::Job(address(1), 0));
         assert_eq!(queue.pop(now), Next::Job(address(2), 7));
         for job in 1..QUEUED_MAX - 1 {
@@ -212,13 +246,21 @@ mod tests {
     }
 
     #[test]
+    fn a_flood_as_one_user_neither_delays_nor_displaces_another_at_its_address() {
+        let (mut queue, now) = (Queue::default(), Instant::now());
+        (0..2 * QUEUED_MAX).for_each(|job| queue.push(address(1), 1, job));
+        queue.push(address(1), 2, 7);
+        assert_eq!([(); 3].map(|()| queue.pop(now)), [0, 7, 1].map(|job| Next::Job(address(1), job)));
+    }
+
+    #[test]
     fn a_pause_holds_up_only_its_address() {
         let (mut queue, now) = (Queue::default(), Instant::now());
         let end = now + PAUSE_MAX;
         queue.lane(address(1)).paused_until = Some(end);
         assert_eq!(queue.pop(now), Next::Empty);
-        queue.push(address(1), 1);
-        queue.push(address(2), 2);
+        queue.push(address(1), 0, 1);
+        queue.push(address(2), 0, 2);
         assert_eq!(queue.pop(now), Next::Job(address(2), 2));
         assert_eq!(queue.pop(now), Next::PausedUntil(end));
         assert_eq!(queue.pop(end), Next::Job(address(1), 1));
@@ -236,7 +278,7 @@ mod tests {
     async fn work_runs_on_another_thread_and_is_refused_when_the_queue_is_full() {
         let pool = LoginPool { shared: Arc::default(), threads_max: 1 };
         let ((began, has_begun), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
-        let mut first = Box::pin(pool.run(address(1), move || {
+        let mut first = Box::pin(pool.run(address(1), 0, move || {
             began.send(()).expect("the test waits");
             let _ = released.recv();
             (thread::current().name().map(str::to_owned), true)
@@ -244,9 +286,9 @@ mod tests {
         assert_eq!((&mut first).now_or_never(), None);
         has_begun.recv().expect("the job begins");
         let mut queued: Vec<_> =
-            (0..QUEUED_MAX).map(|job| Box::pin(pool.run(address(1), move || (job, true)))).collect();
+            (0..QUEUED_MAX).map(|job| Box::pin(pool.run(address(1), 0, move || (job, true)))).collect();
         assert!(queued.iter_mut().all(|job| job.now_or_never().is_none()));
-        assert_eq!(pool.run(address(1), || ((), true)).await, None);
+        assert_eq!(pool.run(address(1), 0, || ((), true)).await, None);
         drop(release);
         assert_eq!(first.await, Some(Some("klamm-login".to_owned())));
         for (job, result) in queued.into_iter().enumerate() {

@@ -2,6 +2,7 @@
 //! metadata, bearer tokens, and Kerberos tickets.
 
 use std::cell::Cell;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::hint::black_box;
 use std::num::NonZeroU32;
 
@@ -10,6 +11,7 @@ use base64::prelude::BASE64_STANDARD;
 use ring::hmac;
 
 use super::login::{ListenerSecurity, token_secret};
+use super::login_pool::Claim;
 use crate::metadata::image::SecurityImage;
 use crate::security::are_equal;
 use crate::security::kerberos::acceptor::Service;
@@ -36,7 +38,7 @@ pub(super) struct Users<'a> {
     cluster_id: &'a str,
     thread: Thread,
     /// Set if the result of the step is void, and the step has to be repeated in the pool.
-    pub(super) needs_pool: Cell<bool>,
+    pub(super) needs_pool: Cell<Option<Claim>>,
     /// Set if the result depends on the metadata.
     pub(super) used_metadata: Cell<bool>,
 }
@@ -53,13 +55,16 @@ impl<'a> Users<'a> {
             stored,
             cluster_id,
             thread,
-            needs_pool: Cell::new(false),
+            needs_pool: Cell::new(None),
             used_metadata: Cell::new(false),
         }
     }
 
-    fn expensive<T>(&self, check: impl FnOnce() -> T) -> Option<T> {
-        self.needs_pool.set(self.thread == Thread::Request);
+    /// Runs a check of the client that presented `name`, if this is the pool.
+    fn expensive<T>(&self, name: &str, check: impl FnOnce() -> T) -> Option<T> {
+        if self.thread == Thread::Request {
+            self.needs_pool.set(Some(BuildHasherDefault::<DefaultHasher>::default().hash_one(name)));
+        }
         (self.thread == Thread::Pool).then(check)
     }
 
@@ -77,11 +82,11 @@ impl Credentials for Users<'_> {
             None => HASHES.into_iter().find_map(|hash| Some((self.scram(user, hash)?, hash))),
         };
         if let Some((credential, hash)) = stored {
-            return self.expensive(|| credential.is_of(hash, password)) == Some(true);
+            return self.expensive(user, || credential.is_of(hash, password)) == Some(true);
         }
         // All refusals cost a hash, so that their time does not show which users exist.
         if let Some((model, hash)) = HASHES.into_iter().find_map(|hash| Some((self.model(hash)?, hash))) {
-            self.expensive(|| black_box(model.is_of(hash, password)));
+            self.expensive(user, || black_box(model.is_of(hash, password)));
         }
         false
     }
@@ -102,17 +107,17 @@ impl Credentials for Users<'_> {
         let password = BASE64_STANDARD.encode(token_secret(key, id));
         let salt = hmac::sign(key, format!("salt of {id}").as_bytes()).as_ref()[..16].to_vec();
         let iterations = NonZeroU32::new(ITERATIONS_MIN)?;
-        let credential = self.expensive(|| Credential::new(hash, &password, salt, iterations))?;
+        let credential = self.expensive(id, || Credential::new(hash, &password, salt, iterations))?;
         let principal = Principal::parse(&token.owner)?;
         Some((credential, Login { principal, by_token: true, expires_ms: Some(token.expires_ms) }))
     }
 
     fn bearer(&self, token: &str, now_ms: i64) -> Result<Login, &'static str> {
-        self.expensive(|| self.listener.bearer.check(token, now_ms)).unwrap_or(Err("not checked"))
+        self.expensive(token, || self.listener.bearer.check(token, now_ms)).unwrap_or(Err("not checked"))
     }
 
     fn kerberos(&self) -> Option<&Service> {
-        self.expensive(|| self.listener.kerberos.as_ref())?
+        self.expensive("", || self.listener.kerberos.as_ref())?
     }
 }
 
@@ -153,7 +158,7 @@ mod tests {
             let users = |thread| Users::new(&listener, &image.security, "cluster", thread);
             let inline = users(Thread::Request);
             assert_eq!(inline.has_password(user, password), is_right && !needs_pool, "{user}:{password}");
-            assert_eq!(inline.needs_pool.get(), needs_pool, "{user}:{password}");
+            assert_eq!(inline.needs_pool.get().is_some(), needs_pool, "{user}:{password}");
             assert_eq!(users(Thread::Pool).has_password(user, password), is_right, "{user}:{password}");
         }
     }
