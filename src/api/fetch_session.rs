@@ -157,7 +157,12 @@ impl FetchContext {
 
     /// True if neither the request nor its session has a partition.
     pub(crate) fn is_empty(&self) -> bool {
-        self.targets.is_empty() && !matches!(self.kind, Kind::Incremental { .. })
+        self.targets.is_empty() && !self.is_incremental()
+    }
+
+    /// True if the fetch continues a session.
+    pub(crate) fn is_incremental(&self) -> bool {
+        matches!(self.kind, Kind::Incremental { .. })
     }
 
     /// Returns the watch for changes of the partitions. The second value is true if the watch starts only now, so

@@ -29,6 +29,18 @@ impl Partition {
         at_least_one_batch: bool,
         upto: ReadUpTo,
     ) -> Result<Option<(Read, Vec<FilePart>)>, ApiError> {
+        let found = self.find_in_place(offset, max_bytes, at_least_one_batch, upto)?;
+        Ok(found.map(|(read, parts, _)| (read, parts)))
+    }
+
+    /// Like [`Self::read_in_place`], and also returns the offset after the last batch.
+    pub(crate) fn find_in_place(
+        &self,
+        offset: Offset,
+        max_bytes: usize,
+        at_least_one_batch: bool,
+        upto: ReadUpTo,
+    ) -> Result<Option<(Read, Vec<FilePart>, Offset)>, ApiError> {
         let (mut read, end) = self.readable(offset, upto)?;
         let mut walk = Walk { offset, end, budget: Budget::new(max_bytes, at_least_one_batch) };
         let mut parts = Vec::new();
@@ -47,7 +59,7 @@ impl Partition {
             read.aborted = Some(self.aborted_between(offset, walk.offset)?);
         }
         self.check_still_readable(offset)?;
-        Ok(Some((read, parts)))
+        Ok(Some((read, parts, walk.offset)))
     }
 }
 

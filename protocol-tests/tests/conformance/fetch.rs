@@ -292,6 +292,47 @@ async fn a_waiting_fetch_waits_for_min_bytes() {
     server.stop().await;
 }
 
+#[tokio::test]
+async fn a_partition_above_its_limit_counts_with_the_limit_for_min_bytes() {
+    let server = Server::start().await;
+    let mut client = server.connect().await;
+    for value in ["a".to_owned(), "a".repeat(20_000)] {
+        let topic = filled(&mut client, &[value.as_str(); 4]).await;
+        let limit = 3 * i32::try_from(batch(&[&value]).len()).unwrap() - 1;
+        for (partition_max, response_max) in [(limit, UNLIMITED), (UNLIMITED, limit)] {
+            let partitions = vec![wanted(0, 0).with_partition_max_bytes(partition_max)];
+            let wait = request(12, &topic, partitions).with_max_bytes(response_max).with_max_wait_ms(LONG_MS);
+            assert_eq!(base_offsets(&only(client.call(12, &wait.with_min_bytes(limit)).await)), [0, 1]);
+        }
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn fetches_in_a_fixed_order_serve_all_partitions() {
+    let server = Server::start().await;
+    let mut client = server.connect().await;
+    // The partitions hold more than the 6 MB of a response, in batches below and above an equal share of it.
+    for (value_bytes, batches, fetches) in [(100_000, 10, 1), (700_000, 4, 3)] {
+        let topic = client.create_topic(12, &[]).await;
+        let records = batch(&[&"a".repeat(value_bytes)]);
+        for partition in (0..12).cycle().take(12 * batches) {
+            assert_eq!(client.produce(9, &topic, partition, Some(records.clone())).await.error_code, 0);
+        }
+        let mut offsets = [0; 12];
+        for _ in 0..fetches {
+            let limited = |(index, offset)| wanted(index, offset).with_partition_max_bytes(1 << 20);
+            let answer =
+                client.call(12, &request(12, &topic, (0..).zip(offsets).map(limited).collect())).await;
+            for (partition, offset) in answer.responses[0].partitions.iter().zip(&mut offsets) {
+                *offset = base_offsets(partition).last().map_or(*offset, |last| last + 1);
+            }
+        }
+        assert!(!offsets.contains(&0), "{offsets:?}");
+    }
+    server.stop().await;
+}
+
 /// Next request of a session, without changes.
 fn next(session_id: i32, epoch: i32) -> FetchRequest {
     FetchRequest::default()

@@ -273,6 +273,7 @@ mod tests {
                 _ => None,
             },
             stored_end: 10,
+            cut_at: None,
         };
         let rack = [None, Some("a".into())];
         let node = |id: i32| Node {

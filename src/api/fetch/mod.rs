@@ -1,6 +1,7 @@
 //! Fetch (1): reads record batches, and waits for new ones if there are not enough (long poll).
 //!
 //! - The response is sent when there are `min_bytes`, after `max_wait_ms`, or at once if a partition has an error.
+//!   As in Kafka, a partition that has more than its limit counts with that limit, though only whole batches are sent.
 //! - The first partition with records returns at least one batch whatever the limits are, so that a client always
 //!   makes progress (KIP-74). Only whole batches are returned. The first one may begin before the requested offset.
 //! - Sessions are in [`fetch_session`](super::fetch_session) (KIP-227). Version 13 has topic ids.
@@ -13,11 +14,13 @@
 //! - Records in memory are read by the connection's task, and large batches in files that the system has in memory
 //!   are not read at all ([`Chunk::File`]). Reads that may need the disk run on other threads, a few at a time. A
 //!   waiting fetch only reads partitions again that have changed. The size of all responses together is limited
-//!   ([`fetch_bounds`](super::fetch_bounds)), so one may be smaller than the client allows.
+//!   ([`fetch_bounds`](super::fetch_bounds)), so one may be smaller than the client allows. Its partitions then
+//!   share it ([`room`]).
 
 mod encode;
 mod quorum;
 mod replica;
+mod room;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,6 +30,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 pub(super) use self::quorum::is_quorum_fetch;
 use self::replica::Reader;
+use self::room::Room;
 use super::chunk::Chunk;
 use super::context::{Context, Disconnect};
 use super::fetch_session::{
@@ -38,6 +42,7 @@ use super::request::Encoded;
 use super::resolve::{self, CurrentLeader, TopicRef};
 use super::throttle::{self, Metered};
 use crate::error::ErrorCode;
+use crate::log::batch::BatchView;
 use crate::log::{FilePart, LogManager, Offsets, Partition, Read, ReadUpTo};
 use crate::metadata::Image;
 use crate::metrics::{Fetcher, TopicMetrics};
@@ -95,6 +100,8 @@ struct PartitionAnswer {
     no_records: Option<NoRecords>,
     /// Log end offset at the time of the read.
     stored_end: Offset,
+    /// Limit that kept further records out, if that matters for `min_bytes`.
+    cut_at: Option<usize>,
 }
 
 impl PartitionAnswer {
@@ -111,7 +118,13 @@ impl PartitionAnswer {
             leader: None,
             no_records: None,
             stored_end: -1,
+            cut_at: None,
         }
+    }
+
+    /// Placeholder for a partition that is read after later ones.
+    fn unread() -> Self {
+        Self { error_code: 0, ..Self::error(-1, ErrorCode::UnknownServerError) }
     }
 
     /// Creates a response without records.
@@ -127,12 +140,30 @@ impl PartitionAnswer {
         }
     }
 
-    fn read(target: &Target, limits: &Limits, read: Read, in_place: Vec<FilePart>) -> Self {
+    /// `in_place` has the batches in files, and the offset after them.
+    fn read(
+        target: &Target,
+        limits: &Limits,
+        budget: Budget,
+        read: Read,
+        in_place: Option<(Vec<FilePart>, Offset)>,
+    ) -> Self {
         let end = match limits.upto {
             ReadUpTo::LastStable => read.offsets.last_stable,
             ReadUpTo::HighWatermark => read.offsets.high_watermark,
             ReadUpTo::LogEnd => read.stored_end,
         };
+        let (in_place, next_offset) = in_place.unzip();
+        let in_place = in_place.unwrap_or_default();
+        let bytes = read.len() + in_place.iter().map(FilePart::len).sum::<usize>();
+        let has_more = || {
+            if bytes == 0 {
+                return !budget.at_least_one_batch && target.requested.fetch_offset < end;
+            }
+            let last_batch = || BatchView::all(read.batches.last()?).last()?.ok();
+            next_offset.or_else(|| Some(last_batch()?.last_offset() + 1)).is_some_and(|next| next < end)
+        };
+        let cut_at = (bytes < limits.min_bytes && has_more()).then_some(budget.bytes);
         Self {
             index: target.key.partition,
             error_code: 0,
@@ -150,6 +181,7 @@ impl PartitionAnswer {
             leader: None,
             no_records: None,
             stored_end: read.stored_end,
+            cut_at,
         }
     }
 
@@ -160,6 +192,11 @@ impl PartitionAnswer {
 
     fn records_bytes(&self) -> usize {
         self.records.iter().map(Chunk::len).sum()
+    }
+
+    /// Size with which the partition counts for `min_bytes` (`DelayedFetch.tryComplete`).
+    fn available_bytes(&self) -> usize {
+        self.records_bytes().max(self.cut_at.unwrap_or(0))
     }
 
     /// True if there are records, but the next batch did not fit.
@@ -223,7 +260,7 @@ async fn respond(
             return encode::response(header, &answer);
         }
     };
-    let reads = read_or_wait(context, &mut fetch, &limits).await?;
+    let reads = read_or_wait(context, &mut fetch, limits).await?;
     if is_throttled(context, &reads, limits.reader) {
         let answer = throttled(context, &fetch);
         return encode::response(header, &answer);
@@ -265,6 +302,15 @@ struct Limits {
     wait_ms_max: i64,
     upto: ReadUpTo,
     reader: Reader,
+    /// Limit for each partition, unless its next batch is larger.
+    share: usize,
+}
+
+/// Limit of one read.
+#[derive(Clone, Copy)]
+struct Budget {
+    bytes: usize,
+    at_least_one_batch: bool,
 }
 
 impl Limits {
@@ -277,11 +323,10 @@ impl Limits {
             wait_ms_max: request.max_wait_ms.into(),
             upto: reader.upto(),
             reader,
+            share: usize::MAX,
         }
     }
-}
 
-impl Limits {
     /// Number of new bytes after which reading again is worthwhile.
     fn missing_bytes(&self, bytes: usize) -> u64 {
         match self.upto {
@@ -343,6 +388,10 @@ fn topic_ref(topic: &TopicKey) -> TopicRef<'_> {
 struct Reads {
     answers: Vec<PartitionAnswer>,
     bytes: usize,
+    /// Size that counts for `min_bytes`.
+    available_bytes: usize,
+    /// True if the response has no room for records that the client would take, so that waiting is useless.
+    is_full: bool,
     /// Number of results that must not wait.
     urgent: usize,
     /// Targets to read, in order.
@@ -351,7 +400,7 @@ struct Reads {
 
 impl Reads {
     fn is_enough(&self, limits: &Limits) -> bool {
-        self.urgent > 0 || self.bytes >= limits.min_bytes
+        self.urgent > 0 || self.is_full || self.available_bytes >= limits.min_bytes
     }
 
     /// Reads the remaining targets, or stops when that would have to wait for the disk and `may_block` is false.
@@ -363,22 +412,27 @@ impl Reads {
                 let before = self.answers.get(position).map_or(0, PartitionAnswer::records_bytes);
                 let others = self.bytes - before;
                 let left = bytes_max.saturating_sub(others);
-                let Some(answer) = read_one(target, limits, left, others == 0, may_block) else { return };
+                let read = |bytes| read_one(target, limits, bytes, others == 0, may_block);
+                let Some(mut answer) = read(left.min(limits.share)) else { return };
+                if answer.lacks_room() && limits.share < left.min(target.requested.wanted_bytes()) {
+                    let Some(larger) = read(left) else { return };
+                    answer = larger;
+                }
                 if others > 0 && answer.lacks_room() && left < target.requested.wanted_bytes() {
                     // A search for smaller batches in all other partitions would cost more than the next request.
                     bytes_max = 0;
                 }
-                self.put(position, answer);
+                self.put(position, target, answer);
             }
             self.pending.pop_front();
         }
     }
 
     /// Returns the next positions for whose records there is room, however many they are.
-    fn fitting(&self, targets: &[Target], bytes_max: usize) -> Vec<usize> {
+    fn fitting(&self, targets: &[Target], share: usize, bytes_max: usize) -> Vec<usize> {
         let mut left = bytes_max.saturating_sub(self.bytes);
         let fits = |position: &usize| {
-            let wanted = targets.get(*position).map(|target| target.requested.wanted_bytes());
+            let wanted = targets.get(*position).map(|target| target.requested.wanted_bytes().min(share));
             let rest = wanted.and_then(|wanted| left.checked_sub(wanted));
             left = rest.unwrap_or(0);
             rest.is_some()
@@ -405,18 +459,18 @@ impl Reads {
         logs.load(&wanted.collect::<Vec<_>>())
     }
 
-    fn put(&mut self, position: usize, answer: PartitionAnswer) {
+    fn put(&mut self, position: usize, target: &Target, answer: PartitionAnswer) {
         self.bytes += answer.records_bytes();
+        self.available_bytes += answer.available_bytes();
+        self.is_full |= answer.cut_at.is_some_and(|limit| limit < target.requested.wanted_bytes());
         self.urgent += usize::from(answer.is_urgent());
-        match self.answers.get_mut(position) {
-            Some(before) => {
-                let before = std::mem::replace(before, answer);
-                self.bytes -= before.records_bytes();
-                self.urgent -= usize::from(before.is_urgent());
-            }
-            // Targets are read in order, so the position is that of the next result or of an existing one.
-            None => self.answers.push(answer),
+        if self.answers.len() <= position {
+            self.answers.resize_with(position + 1, PartitionAnswer::unread);
         }
+        let before = std::mem::replace(&mut self.answers[position], answer);
+        self.bytes -= before.records_bytes();
+        self.available_bytes -= before.available_bytes();
+        self.urgent -= usize::from(before.is_urgent());
     }
 }
 
@@ -455,15 +509,20 @@ fn read_one(
     let bytes_max = requested.wanted_bytes().min(bytes_left);
     let (offset, upto) = (requested.fetch_offset, limits.upto);
     let read = if may_block {
-        partition.read(offset, bytes_max, at_least_one_batch, upto).map(|read| Some((read, Vec::new())))
+        partition.read(offset, bytes_max, at_least_one_batch, upto).map(|read| Some((read, None)))
     } else {
         match partition.read_memory(offset, bytes_max, at_least_one_batch, upto) {
-            Ok(None) => partition.read_in_place(offset, bytes_max, at_least_one_batch, upto),
-            read => read.map(|read| read.map(|read| (read, Vec::new()))),
+            Ok(None) => partition
+                .find_in_place(offset, bytes_max, at_least_one_batch, upto)
+                .map(|found| found.map(|(read, parts, next_offset)| (read, Some((parts, next_offset))))),
+            read => read.map(|read| read.map(|read| (read, None))),
         }
     };
+    let budget = Budget { bytes: bytes_max, at_least_one_batch };
     match read {
-        Ok(read) => read.map(|(read, in_place)| PartitionAnswer::read(target, limits, read, in_place)),
+        Ok(read) => {
+            read.map(|(read, in_place)| PartitionAnswer::read(target, limits, budget, read, in_place))
+        }
         Err(error) => {
             let is_behind = !partition.is_leader() && requested.fetch_offset > partition.offsets().log_end;
             failed(limits.reader.refusal(error.code, is_behind))
@@ -516,7 +575,7 @@ async fn read_together(
     limits: &Limits,
     bytes_max: usize,
 ) -> Result<(), Disconnect> {
-    let positions = reads.fitting(targets, bytes_max);
+    let positions = reads.fitting(targets, limits.share, bytes_max);
     if positions.len() < 2 {
         return Ok(());
     }
@@ -526,7 +585,7 @@ async fn read_together(
         let Some(target) = targets.get(*position).cloned() else { continue };
         let (limits, at_least_one_batch) = (*limits, is_first && index == 0);
         each.push(read_blocking(context.metered.clone(), move || {
-            read_one(&target, &limits, bytes_max, at_least_one_batch, true)
+            read_one(&target, &limits, bytes_max.min(limits.share), at_least_one_batch, true)
         }));
     }
     let answers: Vec<_> = stream::iter(each).buffered(READS_TOGETHER_MAX).try_collect().await?;
@@ -537,7 +596,12 @@ async fn read_together(
         return Ok(());
     }
     for (position, answer) in positions.into_iter().zip(answers.into_iter().flatten()) {
-        reads.put(position, answer);
+        let target = &targets[position];
+        if answer.lacks_room() && limits.share < target.requested.wanted_bytes() {
+            // Its batch exceeds the share, and takes room from the partitions after it.
+            break;
+        }
+        reads.put(position, target, answer);
         reads.pending.pop_front();
     }
     Ok(())
@@ -562,10 +626,17 @@ async fn read_blocking<T: Send + 'static>(
 async fn read_or_wait(
     context: &Context,
     fetch: &mut FetchContext,
-    limits: &Limits,
+    limits: Limits,
 ) -> Result<Reads, Disconnect> {
     let all = 0..fetch.targets.len();
-    let mut reads = read_some(context, fetch, Reads::default(), all.clone(), limits).await?;
+    let bytes_max = context.broker.fetch_bounds.response_bytes_max();
+    let Room { share, order } = if bytes_max < limits.bytes_max {
+        Room::divide(&fetch.targets, limits.upto, bytes_max, fetch.is_incremental())
+    } else {
+        Room::undivided(all.len())
+    };
+    let limits = &Limits { share, ..limits };
+    let mut reads = read_some(context, fetch, Reads::default(), order, limits).await?;
     if limits.wait_ms_max <= 0 || reads.is_enough(limits) || fetch.is_empty() {
         return Ok(reads);
     }
@@ -582,7 +653,7 @@ async fn read_or_wait(
     let mut is_over = false;
     while !reads.is_enough(limits) && !is_over {
         tokio::select! {
-            () = watch.changed(limits.missing_bytes(reads.bytes)) => {}
+            () = watch.changed(limits.missing_bytes(reads.available_bytes)) => {}
             () = &mut deadline => is_over = true,
             () = context.broker.stopping.cancelled() => is_over = true,
         }
