@@ -123,7 +123,9 @@ fn begin(
     let sessions = context.broker.shares.sessions();
     let epoch = request.share_session_epoch;
     let owner = context.connection.principal().as_str();
+    let added = sessions.missing(member, epoch, &requested);
     let begun = sessions.begin(owner, member, epoch, &requested, &forgotten, acknowledges(request))?;
+    context.broker.shares.revalidate(&member.group_id, &added);
     if let Some(ticket) = &begun.ticket {
         context.connection.set_share_session(ticket.clone());
     }
@@ -175,7 +177,8 @@ fn requested(
     let bytes_max = bytes(request.max_bytes.min(context.broker.metadata.broker_config().fetch_max_bytes))
         .min(context.broker.fetch_bounds.response_bytes_max())
         .min(throttle::fetch_bytes_max(context).unwrap_or(usize::MAX));
-    let mut targets: Vec<_> = begun
+    // The session moves partitions that had records to the end, so that all get their turn.
+    let targets = begun
         .partitions
         .iter()
         .map(|id| {
@@ -183,11 +186,6 @@ fn requested(
             ShareTarget { id: *id, log }
         })
         .collect();
-    // Each epoch starts with a different partition, so that all get their turn.
-    if let (Ok(epoch @ 1..), false) = (usize::try_from(request.share_session_epoch), targets.is_empty()) {
-        let first = epoch % targets.len();
-        targets.rotate_left(first);
-    }
     Ok(ShareFetch {
         member: member.clone(),
         mode,

@@ -69,6 +69,19 @@ struct Readable<'a> {
     read: Option<Result<Read, ApiError>>,
 }
 
+impl Readable<'_> {
+    /// Returns true if the read stopped before the last readable record.
+    fn has_more(&self, settings: &ShareGroupSettings) -> bool {
+        let Some(Ok(read)) = &self.read else { return false };
+        let end = match settings.isolation {
+            Isolation::ReadUncommitted => read.offsets.high_watermark,
+            Isolation::ReadCommitted => read.offsets.last_stable,
+        };
+        let last_batch = read.batches.last().and_then(|piece| BatchView::all(piece).last()?.ok());
+        last_batch.map_or(self.offset, |batch| batch.last_offset() + 1) < end
+    }
+}
+
 /// Parameters of one attempt.
 struct AttemptParameters<'a> {
     /// Wakes the fetch.
@@ -123,6 +136,10 @@ impl SharePartitionManager {
         let counts = self.shared.metrics.group(&fetch.member.group_id);
         let mut since_ms = clock.steady_ms();
         loop {
+            for leader in leaders.iter_mut().filter(|leader| leader.is_outdated()) {
+                *leader = self.leader_for(&fetch.member.group_id, &Arc::clone(&leader.log));
+                leader.watch(&notify);
+            }
             let tried =
                 AttemptParameters { notify: &notify, counts: &counts, since_ms: &mut since_ms, is_last };
             if let Attempt::Done(fetched) = self.attempt(fetch, &mut leaders, settings, failed, tried).await {
@@ -177,7 +194,10 @@ impl SharePartitionManager {
         }
         let bytes = self.read(&mut readable, fetch.bytes_max, settings).await;
         let has_error = readable.iter().any(|readable| matches!(readable.read, Some(Err(_))));
-        let is_enough = is_last || has_error || (!readable.is_empty() && bytes >= fetch.bytes_min);
+        // Waiting adds nothing to a partition that has more than its share of the response.
+        let is_cut = || readable.iter().any(|readable| readable.has_more(settings));
+        let has_bytes = !readable.is_empty() && (bytes >= fetch.bytes_min || (bytes > 0 && is_cut()));
+        let is_enough = is_last || has_error || has_bytes;
         let fetched = if is_enough {
             counts.fetched(readable.len(), fetch.targets.len());
             deliver(fetch, &readable, settings)

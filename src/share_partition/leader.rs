@@ -2,7 +2,9 @@
 //!
 //! Only one write is in progress at a time. Changes decided meanwhile are combined in the next one, so simultaneous
 //! acknowledgements of many members cost one write. An acknowledgement is answered when it is written.
+//! The same task compares the state with the stored one, so that no write overlaps with the comparison.
 
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
 
 use futures_util::future::BoxFuture;
@@ -155,12 +157,32 @@ struct Inner {
     refused: Vec<Weak<Notify>>,
     /// Changes for the next write, with the requests that wait for it.
     queue: Vec<(Write, Option<Written>)>,
+    /// True while the task runs that writes and revalidates.
     is_writing: bool,
+    /// State epoch that was loaded, and the start offsets that the share coordinator can have if only this leader wrote.
+    stored: (i32, RangeInclusive<Offset>),
+    validity: Validity,
+    /// True if all sessions of the group ended since the last revalidation.
+    is_abandoned: bool,
+    /// Number of writes to the dead-letter queue in flight.
+    dead_letter_writes: usize,
     /// Next wake-up of the timer, if it is running.
     timer_at_ms: Option<i64>,
 }
 
 type Written = oneshot::Sender<Result<(), ApiError>>;
+
+/// Relation of the state to the stored one, which an administrator may reset or delete.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Validity {
+    Current,
+    /// The stored state has to be read. Fetches wait.
+    Doubtful,
+    /// The stored state is being read. Fetches wait.
+    Reading,
+    /// The share partition is closed, and fetches have to load it again.
+    Outdated,
+}
 
 enum Phase {
     Loading,
@@ -215,6 +237,10 @@ impl SharePartitionLeader {
             refused: Vec::new(),
             queue: Vec::new(),
             is_writing: false,
+            stored: (-1, UNINITIALIZED_START_OFFSET..=UNINITIALIZED_START_OFFSET),
+            validity: Validity::Current,
+            is_abandoned: false,
+            dead_letter_writes: 0,
             timer_at_ms: None,
         };
         let leader = Arc::new(Self {
@@ -240,6 +266,7 @@ impl SharePartitionLeader {
             Ok(state) => {
                 let loaded =
                     self.initial_offset(&state).and_then(|offset| SharePartitionState::load(&state, offset));
+                self.inner.lock().stored = (state.state_epoch, state.start_offset..=state.start_offset);
                 stored = state.batches;
                 loaded
             }
@@ -263,6 +290,9 @@ impl SharePartitionLeader {
                 Phase::Active(state) => take_dead_letters(state, &stored, &limits),
                 Phase::Loading | Phase::Closed(_) => Vec::new(),
             };
+            if inner.validity == Validity::Doubtful {
+                self.start_writing(&mut inner);
+            }
             // They continue to wait if there are no records for them.
             (inner.waiting.clone(), letters)
         };
@@ -300,6 +330,61 @@ impl SharePartitionLeader {
     /// Returns true if the share partition can no longer be used.
     pub(super) fn is_closed(&self) -> bool {
         matches!(self.inner.lock().phase, Phase::Closed(_))
+    }
+
+    /// Returns true if the share partition was closed because its stored state may have changed.
+    pub(super) fn is_outdated(&self) -> bool {
+        self.inner.lock().validity == Validity::Outdated
+    }
+
+    /// Notes that the group has no sessions on this broker any more. As in Kafka, its next member starts from the stored
+    /// state, which may lead to another initial offset.
+    pub(super) fn abandon(&self) {
+        self.inner.lock().is_abandoned = true;
+    }
+
+    /// Holds back fetches until the state is compared with the stored one.
+    pub(super) fn revalidate(self: &Arc<Self>) {
+        let mut inner = self.inner.lock();
+        match inner.phase {
+            Phase::Closed(_) => {}
+            Phase::Loading => inner.validity = Validity::Doubtful,
+            Phase::Active(_) => {
+                inner.validity = Validity::Doubtful;
+                self.start_writing(&mut inner);
+            }
+        }
+    }
+
+    /// Closes the share partition unless the stored state is the one that this leader loaded and wrote.
+    async fn compare_with_stored(&self) {
+        let must_reload = {
+            let mut inner = self.inner.lock();
+            inner.validity = Validity::Reading;
+            // After a load, dead letters that are in flight would be written twice.
+            std::mem::take(&mut inner.is_abandoned) && inner.dead_letter_writes == 0
+        };
+        let read = if must_reload {
+            None
+        } else {
+            self.shared.state_store.read(self.key.clone(), self.leader_epoch).await.ok()
+        };
+        let mut inner = self.inner.lock();
+        let (epoch, start_offsets) = &inner.stored;
+        // A group that was deleted and created again can have the same epoch, but has no start offset.
+        if !read.is_some_and(|read| read.state_epoch == *epoch && start_offsets.contains(&read.start_offset))
+        {
+            inner.validity = Validity::Outdated;
+            inner.phase = Phase::Closed(ErrorCode::NotLeaderOrFollower.into());
+            drop(inner);
+            return self.fence(ErrorCode::NotLeaderOrFollower.into());
+        }
+        if inner.validity == Validity::Reading {
+            inner.validity = Validity::Current;
+        }
+        let waiting = inner.waiting.clone();
+        drop(inner);
+        wake(&waiting);
     }
 
     /// Returns true if no records are held, read or written.
@@ -351,11 +436,17 @@ impl SharePartitionLeader {
             inner.refused.push(Arc::downgrade(waiting));
             return FetchLockResult::NotNow;
         }
+        let validity = inner.validity;
         let offset = match &mut inner.phase {
             Phase::Loading => return FetchLockResult::NotNow,
+            Phase::Closed(_) if validity == Validity::Outdated => {
+                // The next attempt replaces this share partition.
+                waiting.notify_one();
+                return FetchLockResult::NotNow;
+            }
             Phase::Closed(error) => return FetchLockResult::Closed(error.clone()),
             Phase::Active(state) => {
-                if !state.can_acquire(limits) {
+                if validity != Validity::Current || !state.can_acquire(limits) {
                     return FetchLockResult::NotNow;
                 }
                 state.next_fetch_offset()
@@ -444,6 +535,10 @@ impl SharePartitionLeader {
 
     fn enqueue(self: &Arc<Self>, inner: &mut Inner, write: Write, written: Option<Written>) {
         inner.queue.push((write, written));
+        self.start_writing(inner);
+    }
+
+    fn start_writing(self: &Arc<Self>, inner: &mut Inner) {
         if !std::mem::replace(&mut inner.is_writing, true) {
             let leader = Arc::clone(self);
             let stopping = self.shared.stopping.clone();
@@ -451,18 +546,25 @@ impl SharePartitionLeader {
         }
     }
 
-    /// Writes queued changes until the queue is empty.
+    /// Writes queued changes and revalidates the state, until there is nothing to do.
     async fn write_queue(self: Arc<Self>) {
         loop {
-            let (queue, start_offset, delivery_complete_count, state_epoch) = {
+            let next = {
                 let mut inner = self.inner.lock();
                 let queue = std::mem::take(&mut inner.queue);
                 let Phase::Active(state) = &inner.phase else { return };
-                if queue.is_empty() {
+                if !queue.is_empty() {
+                    Some((queue, state.start_offset(), state.delivery_complete_count(), state.state_epoch()))
+                } else if inner.validity == Validity::Doubtful {
+                    None
+                } else {
                     inner.is_writing = false;
                     return;
                 }
-                (queue, state.start_offset(), state.delivery_complete_count(), state.state_epoch())
+            };
+            let Some((queue, start_offset, delivery_complete_count, state_epoch)) = next else {
+                self.compare_with_stored().await;
+                continue;
             };
             let batches = queue.iter().flat_map(|(write, _)| write.batches.iter().copied()).collect();
             let epochs = (state_epoch, self.leader_epoch);
@@ -474,6 +576,12 @@ impl SharePartitionLeader {
                 batches,
             );
             let written = write.await.map_err(|error| member_error(&error));
+            {
+                // A write that failed may have been stored all the same.
+                let (_, start_offsets) = &mut self.inner.lock().stored;
+                let lowest = if written.is_ok() { start_offset } else { *start_offsets.start() };
+                *start_offsets = lowest..=start_offset;
+            }
             self.written(queue, &written);
         }
     }
@@ -514,10 +622,12 @@ impl SharePartitionLeader {
     /// Writes records to the dead-letter queue, then archives them.
     fn send_dead_letters(self: &Arc<Self>, letters: Vec<DeadLetters>) {
         for one in letters {
+            self.inner.lock().dead_letter_writes += 1;
             let (leader, stopping) = (Arc::clone(self), self.shared.stopping.clone());
             let sending = async move {
                 leader.shared.dead_letters.write(&leader.key.group_id, &leader.log, &one).await;
                 let mut inner = leader.inner.lock();
+                inner.dead_letter_writes -= 1;
                 // If the partition has moved, its new leader finds the records in the stored state.
                 if let Phase::Active(state) = &mut inner.phase {
                     let write = state.archive_dead_letters(&one);

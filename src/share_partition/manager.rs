@@ -3,6 +3,9 @@
 //! A share partition is loaded by the first fetch of a member. It is removed when this broker no longer leads the
 //! partition, when the topic is deleted, or when another broker has its state. The share partitions of a group are also
 //! removed when its last member has left this broker; the share coordinator has their state.
+//!
+//! Nobody tells this broker when the offsets of a group are reset or deleted. That is possible only while the group is
+//! empty, so a share partition is compared with its stored state whenever a member starts to fetch it.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -124,6 +127,22 @@ impl SharePartitionManager {
             let leader = self.partitions.lock().get(&key).cloned();
             if let Some(leader) = leader {
                 leader.release(&member.member_id, &limits);
+            }
+        }
+        if !self.sessions.has_group(&member.group_id) {
+            let all = self.partitions.lock();
+            all.values().filter(|leader| leader.key.group_id == member.group_id).for_each(|it| it.abandon());
+        }
+    }
+
+    /// Makes fetches of these partitions wait until their state is known to be current. To be called when a member adds
+    /// them to its session: it may be the first after a reset, even if the session of a hanging member is still open.
+    pub(crate) fn revalidate(&self, group_id: &Arc<str>, partitions: &[TopicIdPartition]) {
+        for (topic_id, partition) in partitions.iter().copied() {
+            let key = SharePartition { group_id: Arc::clone(group_id), topic_id, partition };
+            let leader = self.partitions.lock().get(&key).cloned();
+            if let Some(leader) = leader {
+                leader.revalidate();
             }
         }
     }

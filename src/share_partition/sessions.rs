@@ -204,6 +204,21 @@ impl ShareSessions {
         }
     }
 
+    /// Returns the partitions that a fetch with this epoch adds to its session.
+    pub(crate) fn missing(
+        &self,
+        member: &ShareMember,
+        epoch: i32,
+        wanted: &[TopicIdPartition],
+    ) -> Vec<TopicIdPartition> {
+        let inner = self.inner.lock();
+        let session = inner.by_member.get(member).filter(|_| epoch != INITIAL_EPOCH);
+        let is_missing = |partition: &TopicIdPartition| {
+            epoch != FINAL_EPOCH && session.is_none_or(|session| !session.places.contains_key(partition))
+        };
+        wanted.iter().copied().filter(is_missing).collect()
+    }
+
     /// Returns for each partition if the response has to include it.
     ///
     /// # Errors
@@ -262,6 +277,11 @@ impl ShareSessions {
     /// Returns the groups whose members have a session.
     pub fn groups(&self) -> HashSet<Arc<str>> {
         self.inner.lock().by_member.keys().map(|member| Arc::clone(&member.group_id)).collect()
+    }
+
+    /// Returns true if a member of the group has a session.
+    pub(super) fn has_group(&self, group_id: &str) -> bool {
+        self.inner.lock().by_member.keys().any(|member| *member.group_id == *group_id)
     }
 
     /// Ends all sessions.

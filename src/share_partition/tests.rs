@@ -419,3 +419,54 @@ async fn waiting_fetch_keeps_its_share_partition_without_sessions() {
     assert_eq!(world.shares.partitions_of(TOPIC), 1);
     assert_eq!(world.acknowledge("a", 0, 1, 1).await, Ok(()));
 }
+
+#[tokio::test]
+async fn a_new_member_sees_a_reset_although_another_session_is_open() {
+    // A reset has a higher state epoch. A group that was deleted and created again may have the same one.
+    for (state_epoch, start_offset) in [(2, 0), (1, -1)] {
+        let world = World::new(0);
+        world.configs.0.lock().reset = OffsetReset::Earliest;
+        world.append(3).await;
+        assert_eq!(world.get("a").await, [(0, 2, 1)]);
+        assert_eq!(world.acknowledge("a", 0, 1, 1).await, Ok(()));
+        *world.state_store.state.lock() =
+            Ok(PartitionState { state_epoch, start_offset, batches: Vec::new() });
+        world.shares.revalidate(&"g".into(), &[(TOPIC, 0)]);
+        assert_eq!(world.get("b").await, [(0, 2, 1)]);
+        assert_eq!(world.acknowledge("a", 2, 2, 1).await, Err(ErrorCode::InvalidRecordState));
+    }
+}
+
+#[tokio::test]
+async fn a_new_member_leaves_the_locks_of_others_alone() {
+    let world = World::new(0);
+    world.append(3).await;
+    assert_eq!(world.get("a").await, [(0, 2, 1)]);
+    assert_eq!(world.acknowledge("a", 0, 0, 1).await, Ok(()));
+    assert_eq!(world.acknowledge("a", 1, 1, 1).await, Ok(()));
+    let (written, ..) = world.state_store.writes.lock()[1].clone();
+    world.state_store.state.lock().as_mut().unwrap().start_offset = written;
+    world.append(1).await;
+    world.shares.revalidate(&"g".into(), &[(TOPIC, 0)]);
+    assert_eq!(world.get("b").await, [(3, 3, 1)]);
+    assert_eq!(world.acknowledge("a", 2, 2, 1).await, Ok(()));
+}
+
+#[tokio::test]
+async fn the_initial_offset_is_chosen_again_after_the_last_session() {
+    let world = World::new(-1);
+    world.append(2).await;
+    let session =
+        world.shares.sessions().begin("User:a", &member_of("a"), INITIAL_EPOCH, &[(TOPIC, 0)], &[], false);
+    let (got, ()) = tokio::join!(world.get("a"), async {
+        while world.state_store.reads.available_permits() == 100 {
+            tokio::task::yield_now().await;
+        }
+        world.append(1).await;
+    });
+    assert_eq!(got, [(2, 2, 1)]);
+    world.shares.disconnected(&session.unwrap().ticket.unwrap());
+    world.configs.0.lock().reset = OffsetReset::Earliest;
+    world.shares.revalidate(&"g".into(), &[(TOPIC, 0)]);
+    assert_eq!(world.get("b").await, [(0, 2, 1)]);
+}

@@ -3,11 +3,16 @@
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+use kafka_protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{
-    AlterClientQuotasRequest, DeleteRecordsRequest, FetchRequest, FindCoordinatorRequest, GroupId,
+    AlterClientQuotasRequest, AlterShareGroupOffsetsRequest, DeleteGroupsRequest, DeleteRecordsRequest,
+    DeleteShareGroupOffsetsRequest, FetchRequest, FindCoordinatorRequest, GroupId,
     IncrementalAlterConfigsRequest, ShareGroupHeartbeatRequest, TopicName,
 };
 use klamm::clock::Clock;
@@ -37,6 +42,8 @@ const RENEW: i8 = 4;
 struct Group {
     id: String,
     topic: Topic,
+    /// Id of the member that keeps the group from being empty.
+    joined: String,
 }
 
 impl Group {
@@ -47,18 +54,28 @@ impl Group {
     /// Creates a topic and a group that starts at its beginning. Advances a virtual clock meanwhile.
     async fn with(client: &mut Client, partitions: i32, clock: Option<&Clock>) -> Self {
         let topic = client.create_topic(partitions, &[]).await;
-        let group = Self { id: unique("share"), topic };
+        let group = Self { id: unique("share"), topic, joined: Uuid::new_v4().to_string() };
         group.configure(client, "share.auto.offset.reset", "earliest").await;
         let find = FindCoordinatorRequest::default().with_key(text(&group.id));
         let end = Instant::now() + PATIENCE;
         while client.call(3, &find).await.error_code != 0 {
             assert!(Instant::now() < end, "no group coordinator");
         }
-        // The partitions can be fetched once they are assigned to a member.
-        let mut beat = ShareGroupHeartbeatRequest::default()
-            .with_group_id(GroupId(text(&group.id)))
-            .with_member_id(text(&Uuid::new_v4().to_string()))
-            .with_subscribed_topic_names(Some(vec![TopicName(text(&group.topic.name))]));
+        group.join(client, partitions, clock).await;
+        group
+    }
+
+    fn heartbeat(&self) -> ShareGroupHeartbeatRequest {
+        ShareGroupHeartbeatRequest::default()
+            .with_group_id(GroupId(text(&self.id)))
+            .with_member_id(text(&self.joined))
+    }
+
+    /// Waits until the partitions are assigned to a member, as they can only be fetched then.
+    async fn join(&self, client: &mut Client, partitions: i32, clock: Option<&Clock>) {
+        let end = Instant::now() + PATIENCE;
+        let mut beat =
+            self.heartbeat().with_subscribed_topic_names(Some(vec![TopicName(text(&self.topic.name))]));
         loop {
             let answer = client.call(1, &beat).await;
             assert_eq!(answer.error_code, 0, "{:?}", answer.error_message);
@@ -66,7 +83,7 @@ impl Group {
             let assigned: usize =
                 assignment.topic_partitions.iter().map(|topic| topic.partitions.len()).sum();
             if assigned == usize::try_from(partitions).unwrap() {
-                return group;
+                return;
             }
             assert!(Instant::now() < end, "the group got no partitions");
             beat = beat.with_member_epoch(answer.member_epoch).with_subscribed_topic_names(None);
@@ -239,6 +256,109 @@ async fn members_share_the_records_of_a_partition() {
     // The next record is the first new one.
     produce(&mut one, &group.topic, &["f"]).await;
     assert_eq!(ranges(&a.get(&mut one, &[]).await), [(5, 5, 1)]);
+    server.stop().await;
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Operation {
+    Reset,
+    DeleteOffsets,
+    DeleteGroup,
+}
+
+/// Makes the group start over at offset 0.
+async fn start_over(client: &mut Client, group: &Group, operation: Operation) {
+    assert_eq!(client.call(1, &group.heartbeat().with_member_epoch(-1)).await.error_code, 0);
+    let (group_id, name) = (GroupId(text(&group.id)), group.topic.wire_name());
+    let error_code = match operation {
+        Operation::Reset => {
+            let partitions = vec![AlterShareGroupOffsetsRequestPartition::default().with_start_offset(0)];
+            let topic = AlterShareGroupOffsetsRequestTopic::default()
+                .with_topic_name(name)
+                .with_partitions(partitions);
+            let request =
+                AlterShareGroupOffsetsRequest::default().with_group_id(group_id).with_topics(vec![topic]);
+            client.call(0, &request).await.responses[0].partitions[0].error_code
+        }
+        Operation::DeleteOffsets => {
+            let topic = DeleteShareGroupOffsetsRequestTopic::default().with_topic_name(name);
+            let request =
+                DeleteShareGroupOffsetsRequest::default().with_group_id(group_id).with_topics(vec![topic]);
+            client.call(0, &request).await.responses[0].error_code
+        }
+        Operation::DeleteGroup => {
+            let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id]);
+            client.call(2, &request).await.results[0].error_code
+        }
+    };
+    assert_eq!(error_code, 0, "{operation:?}");
+    group.join(client, 1, None).await;
+}
+
+#[tokio::test]
+async fn the_next_member_sees_that_offsets_were_reset_or_deleted() {
+    let server = Server::with(&[("group.share.assignment.interval.ms", "0")]).await;
+    for operation in [Operation::Reset, Operation::DeleteOffsets, Operation::DeleteGroup] {
+        // Kafka keeps its old state while the session of a hanging member is open.
+        for hangs in [false, server.is_klamm()] {
+            let (mut one, mut other) = (server.connect().await, server.connect().await);
+            let group = Group::new(&mut other, 1).await;
+            produce(&mut other, &group.topic, &["a", "b"]).await;
+            let mut first = group.member();
+            assert_eq!(ranges(&first.get(&mut one, &[0]).await), [(0, 1, 1)]);
+            first.epoch = if hangs { first.epoch } else { -1 };
+            assert_eq!(first.acknowledge(&mut one, 0, 1, &[ACCEPT]).await, 0);
+            start_over(&mut other, &group, operation).await;
+            produce(&mut other, &group.topic, &["c"]).await;
+            let again = ranges(&group.member().get(&mut other, &[0]).await);
+            assert_eq!(again, [(0, 2, 1)], "{operation:?}, hangs: {hangs}");
+        }
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_partition_above_its_share_of_the_response_satisfies_min_bytes() {
+    let server = Server::start().await;
+    let mut client = server.connect().await;
+    let group = Group::new(&mut client, 1).await;
+    for _ in 0..4 {
+        produce(&mut client, &group.topic, &["a"]).await;
+    }
+    let limit = 3 * i32::try_from(batch(&["a"]).len()).unwrap() - 1;
+    let mut member = group.member();
+    let request = ShareFetchRequest {
+        min_bytes: limit,
+        max_bytes: limit,
+        max_wait_ms: 2 * PATIENCE_MS,
+        ..member.fetch(&[0])
+    };
+    assert_eq!(ranges(&member.call(&mut client, &request).await.responses[0].partitions[0]), [(0, 1, 1)]);
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn partitions_take_turns_when_every_other_request_is_an_acknowledgement() {
+    let server = Server::start().await;
+    if !server.is_klamm() {
+        // Kafka also rotates by the session epoch, which cancels the turns out.
+        return server.stop().await;
+    }
+    let mut client = server.connect().await;
+    let group = Group::new(&mut client, 2).await;
+    for partition in [0, 1].repeat(8) {
+        assert_eq!(client.produce(12, &group.topic, partition, Some(batch(&["a"]))).await.error_code, 0);
+    }
+    let (mut member, mut served) = (group.member(), Vec::new());
+    for _ in 0..6 {
+        let request = ShareFetchRequest { max_records: 1, ..member.fetch(&[0, 1]) };
+        let answer = member.call(&mut client, &request).await;
+        let partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
+        served.extend(partitions.filter(|data| !ranges(data).is_empty()).map(|data| data.partition_index));
+        assert_eq!(client.call(2, &member.acknowledge_request(Vec::new())).await.error_code, 0);
+        member.epoch += 1;
+    }
+    assert!(served[2..].windows(2).all(|pair| pair[0] != pair[1]), "{served:?}");
     server.stop().await;
 }
 
