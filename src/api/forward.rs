@@ -126,11 +126,11 @@ async fn send(
 pub(super) fn api_error(error: ClientError) -> ApiError {
     let code = match &error {
         ClientError::Unsupported { .. } => ErrorCode::UnsupportedVersion,
-        ClientError::TimedOut(_) => ErrorCode::RequestTimedOut,
-        ClientError::Unreachable { .. }
-        | ClientError::Disconnected { .. }
-        | ClientError::Malformed(_)
-        | ClientError::Unencodable(_) => ErrorCode::NotController,
+        // Failed connections were retried until the timeout.
+        ClientError::TimedOut(_) | ClientError::Unreachable { .. } | ClientError::Disconnected { .. } => {
+            ErrorCode::RequestTimedOut
+        }
+        ClientError::Malformed(_) | ClientError::Unencodable(_) => ErrorCode::NotController,
     };
     ApiError::with(code, error.to_string())
 }

@@ -86,7 +86,7 @@ impl ControllerChannel {
     /// response is lost, the request is sent again, so it has to be idempotent.
     ///
     /// # Errors
-    /// The last error when the time is over; errors that a retry cannot help are returned at once.
+    /// The last error when the time is over, unless that only cut a retry short; errors that a retry cannot help are returned at once.
     pub async fn call<R>(
         &self,
         request: R,
@@ -127,8 +127,11 @@ impl ControllerChannel {
                 Some(Err(error @ (ClientError::Unsupported { .. } | ClientError::Unencodable(_)))) => {
                     return Err(error);
                 }
+                // The end of the time says less than the failure that used it up.
+                Some(Err(ClientError::TimedOut(_))) if is_failure_of(&last, &asked) => {}
+                Some(Err(ClientError::TimedOut(_)) | Ok(_)) => last = ClientError::TimedOut(timeout_ms),
                 Some(Err(error)) => last = error,
-                Some(Ok(_)) | None => {}
+                None => {}
             }
             let again_ms = match asked {
                 ActiveController::Unknown => deadline_ms,
@@ -140,6 +143,15 @@ impl ControllerChannel {
                 () = changed(&mut active, &asked) => {}
                 () = clock.sleep_until(again_ms) => {}
             }
+        }
+    }
+
+    /// Describes where requests go at the moment, for the log.
+    pub(crate) fn destination(&self) -> String {
+        match &*self.active.borrow() {
+            ActiveController::Unknown => "unknown".to_owned(),
+            ActiveController::Local => "this node".to_owned(),
+            ActiveController::Remote(address) => address.to_string(),
         }
     }
 
@@ -172,6 +184,17 @@ impl ControllerChannel {
         let mut answer = within(&self.options.clock, timeout_ms, local.serve(header, body.freeze())).await?;
         R::Response::decode(&mut answer, version).map_err(|error| ClientError::Malformed(error.to_string()))
     }
+}
+
+/// True if the error is a failed connection to this controller.
+fn is_failure_of(error: &ClientError, controller: &ActiveController) -> bool {
+    matches!(
+        (error, controller),
+        (
+            ClientError::Unreachable { address, .. } | ClientError::Disconnected { address, .. },
+            ActiveController::Remote(active),
+        ) if address == active
+    )
 }
 
 async fn within(

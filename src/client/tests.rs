@@ -343,6 +343,35 @@ async fn times_out_without_a_controller() {
     assert_eq!(call.await.unwrap(), Err(ClientError::TimedOut(60_000)));
 }
 
+#[tokio::test]
+async fn a_timeout_does_not_hide_why_the_controller_failed() {
+    let server = Server::bind().await;
+    let (_active, watched) = watch::channel(ActiveController::Remote(server.address()));
+    let clock = Clock::virtual_at(0);
+    let channel =
+        Arc::new(ControllerChannel::new(watched, PeerOptions { clock: clock.clone(), ..options() }));
+    let call = calling_controller(&channel);
+    server.accept().await.request().await;
+    // The retry hangs until the time is over.
+    let mut retry = std::pin::pin!(async {
+        let mut connection = server.accept().await;
+        connection.request().await;
+        connection
+    });
+    let _hanging = loop {
+        tokio::select! {
+            connection = &mut retry => break connection,
+            () = tokio::time::sleep(std::time::Duration::from_millis(5)) => clock.advance(10),
+        }
+    };
+    clock.advance(60_000);
+    let error = call.await.unwrap().unwrap_err();
+    assert!(
+        matches!(&error, ClientError::Disconnected { address, .. } if *address == server.address()),
+        "{error}"
+    );
+}
+
 struct Local;
 
 impl LocalController for Local {

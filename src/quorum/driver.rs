@@ -407,7 +407,8 @@ impl Executor {
                 && leader != local
                 && !endpoints.is_empty()
             {
-                let role = RoleName::Unattached;
+                let (role, endpoints) =
+                    (RoleName::Unattached, voters.endpoints_or(leader, &endpoints).to_vec());
                 let found = Leadership { epoch, leader: Some(leader), endpoints, role, epoch_start: -1 };
                 let is_news = *self.shared.leadership.borrow() != found;
                 if is_news {

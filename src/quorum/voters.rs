@@ -89,6 +89,17 @@ impl Voters {
         self.0.get(&id).map_or(&[], |voter| &voter.endpoints)
     }
 
+    /// Endpoints for requests to the active controller: those in the voter set (`KafkaRaftClient.voterNode`), as what it
+    /// advertises may be meant for clients outside of the nodes' network. A node that does not know the voter yet has
+    /// only the advertised ones.
+    pub(super) fn endpoints_or<'a>(
+        &'a self,
+        id: NodeId,
+        advertised: &'a [VoterEndpoint],
+    ) -> &'a [VoterEndpoint] {
+        Some(self.endpoints(id)).filter(|known| !known.is_empty()).unwrap_or(advertised)
+    }
+
     /// Ids of the voters.
     pub fn ids(&self) -> BTreeSet<NodeId> {
         self.0.keys().copied().collect()

@@ -534,10 +534,13 @@ impl QuorumCore {
             | Role::Follower(_)
             | Role::Resigned(_) => -1,
         };
+        let leader = self.leader();
+        let advertised = self.leader_endpoints();
+        let endpoints = leader.map_or(advertised, |id| self.membership.voters().endpoints_or(id, advertised));
         Leadership {
             epoch: self.epoch,
-            leader: self.leader(),
-            endpoints: self.leader_endpoints().to_vec(),
+            leader,
+            endpoints: endpoints.to_vec(),
             role: self.role_name(),
             epoch_start,
         }

@@ -60,6 +60,9 @@ fn followers_use_the_configured_address_of_a_leader_that_advertises_an_unreachab
     let epoch = world.core(1).epoch();
     world.run(60_000);
     assert_eq!(world.core(1).epoch(), epoch, "the leader stays");
+    let leader = world.leader().unwrap();
+    let reported = world.core(other(&world, leader)).leadership();
+    assert_eq!(reported.endpoints, voters(&[1, 2, 3]).endpoints(leader), "brokers register there");
 }
 
 #[test]
