@@ -471,11 +471,16 @@ impl Metadata {
     ) -> Result<(), ApiError> {
         let kraft_version =
             updates.iter().find(|update| update.name == KRAFT_VERSION).map(|update| update.level);
-        self.ask(move |context| features::update(context, &updates, validate_only)).await??;
-        match kraft_version {
-            Some(level) => self.upgrade_kraft_version(level, validate_only).await,
-            None => Ok(()),
+        let present = self.quorum.kraft_version();
+        let update = |updates: Vec<FeatureUpdate>, validate_only| {
+            self.ask(move |context| features::update(context, &updates, present, validate_only))
+        };
+        if let Some(level) = kraft_version {
+            // The quorum may refuse, and then no other feature must have changed.
+            update(updates.clone(), true).await??;
+            self.upgrade_kraft_version(level, validate_only).await?;
         }
+        update(updates, validate_only).await?
     }
 
     /// Changes `kraft.version`, which the quorum stores in its control records.

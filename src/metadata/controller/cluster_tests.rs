@@ -84,7 +84,7 @@ fn set(model: &mut Model, resource: ConfigResource, key: &str, op: ConfigOp) -> 
 
 fn upgrade(model: &mut Model, name: &str, level: i16) -> Result<(), ApiError> {
     let update = FeatureUpdate { name: name.to_owned(), level, upgrade_type: UpgradeType::Upgrade };
-    model.run(|context| features::update(context, &[update], false))
+    model.run(|context| features::update(context, &[update], 1, false))
 }
 
 fn run_until(model: &mut Model, end_ms: i64) {

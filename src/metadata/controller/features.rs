@@ -81,10 +81,11 @@ pub fn activate(
     records
 }
 
-/// Changes the levels of features, either all or none.
+/// Changes the levels of features, either all or none. `kraft_version` is the present level, which the quorum stores.
 pub fn update(
     context: &Context<'_>,
     updates: &[FeatureUpdate],
+    kraft_version: i16,
     validate_only: bool,
 ) -> Decision<Result<(), ApiError>> {
     let mut records = Vec::new();
@@ -93,7 +94,7 @@ pub fn update(
         update.map_or_else(|| context.image.feature(name), |update| update.level)
     };
     for update in updates {
-        match update_one(context, update, &proposed) {
+        match update_one(context, update, kraft_version, &proposed) {
             Ok(record) => records.extend(record),
             Err(error) => return Decision::reply(Err(error)),
         }
@@ -111,13 +112,14 @@ pub fn update(
 fn update_one(
     context: &Context<'_>,
     update: &FeatureUpdate,
+    kraft_version: i16,
     proposed: &impl Fn(&str) -> i16,
 ) -> Result<Option<Record>, ApiError> {
     let FeatureUpdate { name, level, upgrade_type } = update;
     let refuse = |text: String| Err(ApiError::with(ErrorCode::InvalidUpdateVersion, text));
     let invalid = |why: &str| refuse(format!("Invalid update version {level} for feature {name}. {why}"));
     let current = match name.as_str() {
-        KRAFT_VERSION => KRAFT_VERSION_LATEST,
+        KRAFT_VERSION => kraft_version,
         name => context.image.feature(name),
     };
     if *upgrade_type == UpgradeType::Unknown {

@@ -108,7 +108,7 @@ fn run(model: &mut Model, command: &Command) {
         Command::Feature { level } => {
             let name = "metadata.version".to_owned();
             let update = FeatureUpdate { name, level, upgrade_type: UpgradeType::SafeDowngrade };
-            drop(model.run(|context| features::update(context, &[update], false)));
+            drop(model.run(|context| features::update(context, &[update], 1, false)));
         }
     }
 }

@@ -323,12 +323,29 @@ fn valid_configuration_changes_are_applied() {
 }
 
 #[test]
+fn kraft_version_is_compared_with_the_level_of_the_quorum() {
+    use UpgradeType::*;
+    let mut model = Model::with_brokers(&[1]);
+    for (present, level, upgrade_type, is_valid) in [
+        (0, 0, SafeDowngrade, true),
+        (0, 0, Upgrade, true),
+        (0, 1, Upgrade, true),
+        (0, 1, SafeDowngrade, false),
+        (1, 0, SafeDowngrade, false),
+    ] {
+        let update = FeatureUpdate { name: "kraft.version".to_owned(), level, upgrade_type };
+        let result = model.run(|context| features::update(context, &[update], present, false));
+        assert_eq!(result.is_ok(), is_valid, "{present} to {level}: {result:?}");
+    }
+}
+
+#[test]
 fn features_change_if_all_nodes_support_the_level() {
     use UpgradeType::*;
     let mut model = Model::with_brokers(&[1]);
     let mut update = |name: &str, level, upgrade_type| {
         let update = FeatureUpdate { name: name.to_owned(), level, upgrade_type };
-        model.run(|context| features::update(context, &[update], false))
+        model.run(|context| features::update(context, &[update], 1, false))
     };
     let refused = [
         (METADATA_VERSION, 34, Upgrade),
@@ -370,7 +387,7 @@ fn refused_features_have_the_messages_of_apache_kafka() {
     model.feature("group.version", 0);
     let mut refused = |name: &str, level, upgrade_type| {
         let update = FeatureUpdate { name: name.to_owned(), level, upgrade_type };
-        model.run(|context| features::update(context, &[update], false)).unwrap_err().to_string()
+        model.run(|context| features::update(context, &[update], 1, false)).unwrap_err().to_string()
     };
     for (name, level, upgrade_type, why) in [
         ("group.version", 2, Upgrade, "Local controller 1 only supports versions 0-1"),
@@ -411,7 +428,7 @@ fn metadata_version_is_downgraded_if_no_record_changed() {
             level,
             upgrade_type: UpgradeType::SafeDowngrade,
         };
-        model.run(|context| features::update(context, &[update], false))
+        model.run(|context| features::update(context, &[update], 1, false))
     };
     assert_eq!(update(23), Ok(()));
     assert_eq!(code(&update(22)), Some(ErrorCode::InvalidUpdateVersion));
