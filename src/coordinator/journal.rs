@@ -362,7 +362,12 @@ impl<'a, C: Persistent> Writer<'a, C> {
             return Ok(Some(Box::pin(async move {
                 let committed = try_join_all(pending.into_iter().map(LogAppend::committed)).await;
                 committed.map_err(|error| {
-                    error!(partition = partition.name(), %error, "coordinator append failed");
+                    // A leader change or a shutdown is no failure: clients retry at the next coordinator.
+                    if is_resignation(error.code) {
+                        tracing::debug!(partition = partition.name(), %error, "coordinator append abandoned");
+                    } else {
+                        error!(partition = partition.name(), %error, "coordinator append failed");
+                    }
                     client_error(error.code)
                 })?;
                 effects.into_iter().for_each(|act| act());
@@ -389,6 +394,11 @@ pub struct Committed {
     pub leader_epoch: LeaderEpoch,
     /// Generation of the state that wrote the records.
     pub generation: Generation,
+}
+
+/// True if an append failed because this broker no longer leads the partition.
+fn is_resignation(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch)
 }
 
 /// Maps the error of a failed append to the one that clients get (`CoordinatorOperationExceptionHelper`): codes that
