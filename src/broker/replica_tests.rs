@@ -125,9 +125,12 @@ struct Follower {
 
 impl Follower {
     fn start(directory: &Path) -> Self {
+        Self::with_clock(directory, Clock::system())
+    }
+
+    fn with_clock(directory: &Path, clock: Clock) -> Self {
         let options = StoreOptions { node_id: FOLLOWER, cluster_id: None };
         let store = Store::open(directory, &options).unwrap();
-        let clock = Clock::system();
         let logs = LogManager::open(store, clock.clone(), LogSettings::default()).unwrap();
         let replicas = ReplicaManager::new(ReplicaOptions {
             node_id: FOLLOWER,
@@ -288,6 +291,36 @@ async fn a_wiped_follower_starts_at_the_leaders_start_and_truncates_a_diverging_
     ours.follow(FollowerAssignment { leader: Some(1), leader_epoch: epoch + 1, partition_epoch: i32::MAX });
     follower.apply(&broker.handles.metadata.image());
     eventually("the diverging record is truncated", || same(&ours, &theirs)).await;
+    follower.stop().await;
+    broker.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn partitions_that_cannot_be_replicated_count_as_failed() {
+    let (broker, _kept) = leader().await;
+    register(&broker, &peer(&broker)).await;
+    create(&broker, "healthy", &[]).await;
+    // The leader answers with an error for good, as the follower never learns of the deletion.
+    let deleted = create(&broker, "deleted", &[]).await;
+    let image = broker.handles.metadata.image();
+    let deletion = crate::protocol::messages::DeleteTopicsRequest::default()
+        .with_topic_names(vec![TopicName(StrBytes::from_static_str("deleted"))])
+        .with_timeout_ms(60_000);
+    peer(&broker).call(deletion, 5..=5, 60_000).await.unwrap();
+    eventually("the leader has deleted the log", || broker.handles.logs.get(deleted, 0).is_none()).await;
+    let (directory, clock) = (tempfile::tempdir().unwrap(), Clock::virtual_at(0));
+    let follower = Follower::with_clock(directory.path(), clock.clone());
+    follower.apply(&image);
+    eventually("the healthy partition is fetched", || {
+        follower.replicas.followers().lags.iter().any(|(.., lag)| lag.is_some())
+    })
+    .await;
+    assert_eq!(follower.replicas.followers().failed, 0, "the error may still be transient");
+    eventually("the error has lasted", || {
+        clock.advance(500);
+        follower.replicas.followers().failed == 1
+    })
+    .await;
     follower.stop().await;
     broker.shutdown().await;
 }

@@ -135,7 +135,7 @@ metrics! {
     Gauge OFFLINE_REPLICA_COUNT = "kafka_server_replicamanager_offlinereplicacount" [], "Replicas on this broker in a failed directory: always 0, as a broker with a failed directory stops.";
     Gauge FETCHER_LAG = "kafka_server_fetcherlagmetrics_consumerlag" ["topic", "partition"], "Committed records that a follower on this broker has not fetched.";
     Gauge FETCHER_MAX_LAG = "kafka_server_replicafetchermanager_maxlag" [], "Largest lag of all followers on this broker.";
-    Gauge FETCHER_FAILED_PARTITIONS = "kafka_server_replicafetchermanager_failedpartitionscount" [], "Followers on this broker that stopped fetching after an error and wait for a new leader.";
+    Gauge FETCHER_FAILED_PARTITIONS = "kafka_server_replicafetchermanager_failedpartitionscount" [], "Followers on this broker that wait for a new leader after an error, or have had errors for 10 s. The log names the partitions and the error.";
     Counter ISR_SHRINKS_TOTAL = "kafka_server_replicamanager_isrshrinks_total" [] also ["kafka_server_replicamanager_isrshrinkspersec"], "Replicas that left the ISR of a partition led by this broker.";
     Counter ISR_EXPANDS_TOTAL = "kafka_server_replicamanager_isrexpands_total" [] also ["kafka_server_replicamanager_isrexpandspersec"], "Replicas that rejoined the ISR of a partition led by this broker.";
     Counter FAILED_ISR_UPDATES_TOTAL = "kafka_server_replicamanager_failedisrupdates_total" [], "ISR changes that the controller rejected.";

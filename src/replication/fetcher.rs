@@ -4,7 +4,7 @@
 //! also adds and removes partitions → wait until they are stored → next round. A fetch offset tells the leader which
 //! records this broker has, so it never exceeds what is stored.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 
@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::errors::{Errors, LASTING_MS};
 use super::follower::{FetchFrom, Fetched, Follower, FollowerLog, LeaderRequest, LogChange};
 use super::leader::{self, FetchAnswer, FetchLimits, FetchedPartition, OffsetsRequest, Requester};
 use super::replica_throttle::{ReplicationQuota, is_listed};
@@ -21,7 +22,7 @@ use crate::client::security::PeerSecurity;
 use crate::client::{Address, Peer, PeerOptions};
 use crate::clock::Clock;
 use crate::config::BrokerConfig;
-use crate::error::ErrorCode;
+use crate::error::{ErrorCode, name};
 use crate::log::{LeaderResponse, LogManager, Ops, Partition, PendingAppend};
 use crate::storage::{Durability, Health};
 use crate::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
@@ -31,6 +32,9 @@ const REFRESH_MS: i64 = 500;
 
 /// Interval in which a throttled partition is checked again.
 const THROTTLE_MS: i64 = 100;
+
+/// Number of partitions that a warning names.
+const NAMED_PARTITIONS_MAX: usize = 10;
 
 /// State that all fetchers of a broker share.
 pub(super) struct Environment {
@@ -84,6 +88,7 @@ impl Environment {
 struct FollowedPartition {
     log: Arc<Partition>,
     follower: Follower,
+    errors: Errors,
 }
 
 #[derive(Default)]
@@ -157,17 +162,19 @@ impl Fetcher {
     /// Starts to replicate a partition from the leader of this epoch. May block on the disk.
     pub(super) fn add(&self, key: TopicIdPartition, log: Arc<Partition>, leader_epoch: LeaderEpoch) {
         let (mut follower, first) = Follower::start(leader_epoch, &PartitionLog(&log));
+        let mut errors = Errors::default();
         if let LogChange::Truncate(to) = first {
             match log.truncate_to(to) {
                 Ok(_) => follower.log_changed(&PartitionLog(&log)),
                 Err(error) => {
                     tracing::error!(partition = log.name(), %error, "cannot truncate log");
+                    errors.record(self.environment.clock.steady_ms(), error);
                     follower.fail();
                 }
             }
         }
         let mut partitions = self.partitions.lock();
-        partitions.by_key.insert(key, FollowedPartition { log, follower });
+        partitions.by_key.insert(key, FollowedPartition { log, follower, errors });
         partitions.to_check.push(key);
         partitions.has_unflushed = true;
         drop(partitions);
@@ -188,10 +195,11 @@ impl Fetcher {
         self.partitions.lock().by_key.is_empty()
     }
 
-    /// Calls `visit` for every partition with its lag and whether it has failed.
+    /// Calls `visit` for every partition with its lag, and whether it has stopped or has a lasting error.
     pub(super) fn visit(&self, mut visit: impl FnMut(&Partition, Option<i64>, bool)) {
-        for followed in self.partitions.lock().by_key.values() {
-            visit(&followed.log, followed.follower.lag(), followed.follower.is_failed());
+        let now_ms = self.environment.clock.steady_ms();
+        for FollowedPartition { log, follower, errors } in self.partitions.lock().by_key.values() {
+            visit(log, follower.lag(), follower.is_failed() || errors.is_lasting(now_ms));
         }
     }
 
@@ -209,6 +217,7 @@ impl Fetcher {
             // leave.
             state.session.failed();
             tracing::info!(leader = self.leader, "fetching paused until the store can write");
+            self.record_for_all("the store cannot write");
             // The sender lives as long as the logs.
             let _ = health.wait_for(Health::accepts_records).await;
             return;
@@ -221,6 +230,7 @@ impl Fetcher {
             if let Err(error) = stored {
                 tracing::debug!(%error, "cannot flush store before the fetch");
                 self.partitions.lock().has_unflushed = true;
+                self.record_for_all(&error.to_string());
                 environment.clock.sleep_until(now_ms + environment.backoff_ms()).await;
                 return;
             }
@@ -248,13 +258,13 @@ impl Fetcher {
                 Err(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) => {}
                 Err(code) => {
                     tracing::warn!(leader = self.leader, %code, "fetch refused by the leader");
-                    self.back_off_all(state);
+                    self.back_off_all(state, name(code));
                 }
             },
             Err(error) => {
                 tracing::warn!(leader = self.leader, %error, "fetch failed");
                 state.session.failed();
-                self.back_off_all(state);
+                self.back_off_all(state, &error.to_string());
             }
         }
     }
@@ -272,11 +282,15 @@ impl Fetcher {
             state.to_check.extend(partitions.by_key.keys());
         }
         let mut offsets_requests = Vec::new();
+        let mut stalled = BTreeMap::<String, Vec<String>>::new();
         for key in std::mem::take(&mut state.to_check) {
-            let Some(FollowedPartition { log, follower }) = partitions.by_key.get_mut(&key) else {
+            let Some(FollowedPartition { log, follower, errors }) = partitions.by_key.get_mut(&key) else {
                 state.session.remove(&key);
                 continue;
             };
+            if let Some(error) = errors.take_report(now_ms) {
+                stalled.entry(error.to_owned()).or_default().push(log.name().to_owned());
+            }
             let environment = &self.environment;
             follower.reconcile(&PartitionLog(log));
             match follower.next_request(now_ms) {
@@ -287,6 +301,8 @@ impl Fetcher {
                 {
                     state.session.remove(&key);
                     state.delayed.insert((now_ms + THROTTLE_MS, key));
+                    // Without fetches, an earlier error would seem to last.
+                    errors.clear();
                 }
                 Some(LeaderRequest::Fetch(from)) => {
                     let partition = SessionPartition {
@@ -308,11 +324,30 @@ impl Fetcher {
                 }
                 None => {
                     state.session.remove(&key);
-                    state.delayed.extend(follower.not_before_ms().map(|at_ms| (at_ms, key)));
+                    let next_ms = follower.not_before_ms().or(errors.report_at_ms());
+                    state.delayed.extend(next_ms.map(|at_ms| (at_ms, key)));
                 }
             }
         }
+        self.report(stalled);
         Prepared { has_unflushed: std::mem::take(&mut partitions.has_unflushed), offsets_requests }
+    }
+
+    /// Logs lasting errors, each with its partitions.
+    fn report(&self, stalled: BTreeMap<String, Vec<String>>) {
+        for (error, mut names) in stalled {
+            let count = names.len();
+            names.sort_unstable();
+            names.truncate(NAMED_PARTITIONS_MAX);
+            let (leader, partitions, seconds) = (self.leader, names.join(","), LASTING_MS / 1_000);
+            tracing::warn!(
+                leader,
+                count,
+                partitions,
+                error,
+                "replication has failed for more than {seconds} s"
+            );
+        }
     }
 
     /// Processes a response: appends records, and truncates logs that diverge.
@@ -330,6 +365,7 @@ impl Fetcher {
                 let view = PartitionLog(&followed.log);
                 if let Fetched::Error(code) = answer.fetched {
                     tracing::debug!(partition = followed.log.name(), leader = self.leader, %code, "fetch of the partition failed");
+                    followed.errors.record(now_ms, describe(code));
                 }
                 match followed.follower.fetched(asked, answer.fetched, &view, now_ms, backoff_ms) {
                     LogChange::Nothing => {}
@@ -351,8 +387,10 @@ impl Fetcher {
         for Appending { key, leader_epoch, pending } in appends {
             if let Err(error) = pending.await {
                 tracing::warn!(leader = self.leader, %error, "cannot store fetched records");
-                self.restart(key, leader_epoch);
+                self.restart(key, leader_epoch, &error.to_string());
                 state.to_check.push(key);
+            } else if let Some(followed) = self.partitions.lock().by_key.get_mut(&key) {
+                followed.errors.clear();
             }
         }
     }
@@ -376,7 +414,9 @@ impl Fetcher {
                 followed.follower.log_changed(&PartitionLog(&followed.log));
                 if let Err(error) = change {
                     tracing::error!(partition = followed.log.name(), %error, "cannot truncate log");
-                    followed.follower.back_off(fetcher.environment.clock.steady_ms(), backoff_ms);
+                    let now_ms = fetcher.environment.clock.steady_ms();
+                    followed.errors.record(now_ms, error);
+                    followed.follower.back_off(now_ms, backoff_ms);
                 }
             }
         });
@@ -396,7 +436,7 @@ impl Fetcher {
                 Err(error) => {
                     tracing::warn!(leader = self.leader, %error, "ListOffsets request failed");
                     state.session.failed();
-                    self.back_off_all(state);
+                    self.back_off_all(state, &error.to_string());
                     return;
                 }
             };
@@ -406,11 +446,14 @@ impl Fetcher {
             let mut partitions = self.partitions.lock();
             for OffsetsRequest { key, leader_epoch, .. } in wanted {
                 state.to_check.push(*key);
-                let Some(FollowedPartition { log, follower }) = partitions.by_key.get_mut(key) else {
+                let Some(FollowedPartition { log, follower, errors }) = partitions.by_key.get_mut(key) else {
                     continue;
                 };
                 let answer = answers.get(key).copied().unwrap_or(Err(ErrorCode::UnknownServerError));
                 tracing::info!(partition = log.name(), ?answer, "fetch offset out of range");
+                if let Err(code) = answer {
+                    errors.record(now_ms, describe(code));
+                }
                 match follower.leader_offsets(*leader_epoch, answer, &PartitionLog(log), now_ms, backoff_ms) {
                     LogChange::Nothing | LogChange::Append => {}
                     change @ (LogChange::Truncate(_) | LogChange::ResetTo(_)) => {
@@ -425,25 +468,32 @@ impl Fetcher {
     }
 
     /// Restarts the replication of a log whose records could not be stored.
-    fn restart(&self, key: TopicIdPartition, leader_epoch: LeaderEpoch) {
+    fn restart(&self, key: TopicIdPartition, leader_epoch: LeaderEpoch, error: &str) {
         let now_ms = self.environment.clock.steady_ms();
         let mut partitions = self.partitions.lock();
-        if let Some(FollowedPartition { log, follower }) = partitions.by_key.get_mut(&key)
+        if let Some(FollowedPartition { log, follower, errors }) = partitions.by_key.get_mut(&key)
             && follower.leader_epoch() == leader_epoch
         {
             follower.log_changed(&PartitionLog(log));
             follower.back_off(now_ms, self.environment.backoff_ms());
+            errors.record(now_ms, error);
             // The log end offset is unknown until the store works again.
             partitions.has_unflushed = true;
         }
     }
 
-    fn back_off_all(&self, state: &mut FetcherState) {
+    fn record_for_all(&self, error: &str) {
+        let now_ms = self.environment.clock.steady_ms();
+        self.partitions.lock().by_key.values_mut().for_each(|followed| followed.errors.record(now_ms, error));
+    }
+
+    fn back_off_all(&self, state: &mut FetcherState, error: &str) {
         let now_ms = self.environment.clock.steady_ms();
         let mut partitions = self.partitions.lock();
         for (key, followed) in &mut partitions.by_key {
             if followed.follower.next_request(now_ms).is_some() {
                 followed.follower.back_off(now_ms, self.environment.backoff_ms());
+                followed.errors.record(now_ms, error);
                 state.to_check.push(*key);
             }
         }
@@ -492,6 +542,10 @@ impl FollowedPartition {
                 if has_records && pending.is_none() {
                     // The records have an epoch that the metadata here does not contain yet.
                     self.follower.back_off(now_ms, backoff_ms);
+                    self.errors
+                        .record(now_ms, "the records have a leader epoch that this broker does not know");
+                } else if pending.is_none() {
+                    self.errors.clear();
                 }
                 pending.map(|pending| Appending { key, leader_epoch, pending })
             }
@@ -500,10 +554,22 @@ impl FollowedPartition {
                 tracing::warn!(partition = self.log.name(), code = %error.code, message, "cannot append fetched records");
                 self.follower.log_changed(&PartitionLog(&self.log));
                 self.follower.back_off(now_ms, backoff_ms);
+                self.errors.record(now_ms, format!("{}: {message}", name(error.code)));
                 None
             }
         }
     }
+}
+
+/// Describes the leader's error for a partition.
+fn describe(code: ErrorCode) -> String {
+    if code == ErrorCode::OffsetMovedToTieredStorage {
+        return format!(
+            "{}: klamm cannot replicate records in tiered storage; cancel the reassignment",
+            name(code)
+        );
+    }
+    name(code).to_owned()
 }
 
 fn asked(partition: &SessionPartition) -> FetchFrom {

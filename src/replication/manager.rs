@@ -1,7 +1,7 @@
 //! Replicas of this broker: follows the leaders in the metadata image (`ReplicaManager.applyDelta`,
 //! `ReplicaFetcherManager`).
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 
@@ -60,6 +60,8 @@ struct State {
     followed: HashMap<Uuid, HashMap<i32, Assignment>>,
     /// Topics with partitions whose leader has no known address, so that they are not fetched yet.
     unreachable: BTreeSet<Uuid>,
+    /// Number of those partitions by their leader.
+    without_address: BTreeMap<NodeId, usize>,
 }
 
 impl State {
@@ -91,7 +93,7 @@ struct Assignment {
 pub struct FollowerState {
     /// Partitions with their lag behind the leader's high watermark; `None` before the first response.
     pub lags: Vec<(Arc<str>, i32, Option<i64>)>,
-    /// Number of partitions that stopped after an error, until they get a new leader epoch.
+    /// Number of partitions that wait for a new leader epoch after an error, or that have a lasting error.
     pub failed: usize,
 }
 
@@ -179,7 +181,8 @@ impl ReplicaManager {
 
     /// Returns the state of the followers.
     pub fn followers(&self) -> FollowerState {
-        let mut found = FollowerState::default();
+        let failed = self.state.lock().without_address.values().sum();
+        let mut found = FollowerState { failed, ..FollowerState::default() };
         let fetchers: Vec<_> = self.state.lock().fetchers.values().cloned().collect();
         for fetcher in fetchers {
             fetcher.visit(|log, lag, is_failed| {
@@ -231,6 +234,7 @@ impl ReplicaManager {
             }
             let Some(address) = self.address(image, partition.leader) else {
                 is_unreachable = true;
+                *state.without_address.entry(partition.leader).or_default() += 1;
                 continue;
             };
             let Some(log) = self.environment.logs.get(topic.id, number) else { continue };
@@ -294,8 +298,17 @@ impl ReplicaListener for ReplicaManager {
             }
         }
         let unreachable = std::mem::take(&mut state.unreachable);
+        let reported = std::mem::take(&mut state.without_address);
         for topic in topics.union(&unreachable).filter_map(|id| image.topics.by_id(*id)) {
             self.follow(&mut state, image, topic);
+        }
+        for leader in state.without_address.keys().filter(|leader| !reported.contains_key(leader)) {
+            let listener = &*self.listener;
+            tracing::warn!(
+                leader,
+                listener,
+                "cannot replicate: the leader does not advertise the inter-broker listener"
+            );
         }
         drop(state);
         self.directories.update(image, topics);

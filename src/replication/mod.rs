@@ -3,6 +3,7 @@
 //! State machines without clock, network and disk:
 //! - [`lifecycle`]: registration, heartbeats and controlled shutdown of this broker;
 //! - [`follower`]: replication of one partition;
+//! - `errors`: errors of a follower that last;
 //! - [`recovery`]: choice of the longest log when the elected leader may lack records;
 //! - [`session`]: fetch sessions (KIP-227).
 //!
@@ -14,6 +15,7 @@
 //! - [`replica_throttle`]: limits the rate of throttled replicas.
 
 pub(crate) mod directories;
+mod errors;
 mod fetcher;
 pub mod follower;
 #[cfg(test)]
