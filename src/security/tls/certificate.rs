@@ -32,6 +32,12 @@ impl<'a> Certificate<'a> {
         let Some(&[_, signature_algorithm, [0, signature @ ..]]) = der::fields(bytes).as_deref() else {
             return Err(BadEncoding);
         };
+        // The parser is lax about the tags that the signature does not cover.
+        let algorithm = der::field(der::SEQUENCE, &[signature_algorithm]);
+        let bits = der::field(der::BIT_STRING, &[&[0], signature]);
+        if der::field(der::SEQUENCE, &[x509.tbs_certificate.as_ref(), &algorithm, &bits]) != bytes {
+            return Err(BadEncoding);
+        }
         // The second test finds duplicate extensions.
         if x509.signature_algorithm != x509.tbs_certificate.signature || x509.extensions_map().is_err() {
             return Err(BadEncoding);

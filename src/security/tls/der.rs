@@ -2,6 +2,7 @@
 
 use x509_parser::asn1_rs::{Any, FromDer as _};
 
+pub(super) const BIT_STRING: u8 = 0x03;
 pub(super) const SEQUENCE: u8 = 0x30;
 
 /// Value with its tag and length. Values are shorter than 64 KB.

@@ -4,10 +4,9 @@ use x509_parser::der_parser::ber::BerObject;
 use x509_parser::der_parser::der::parse_der;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use super::der::{self, SEQUENCE, field};
+use super::der::{self, BIT_STRING, SEQUENCE, field};
 
 const INTEGER: u8 = 0x02;
-const BIT_STRING: u8 = 0x03;
 const OCTET_STRING: u8 = 0x04;
 const OBJECT_IDENTIFIER: u8 = 0x06;
 /// Field `publicKey` of `ECPrivateKey` (RFC 5915).

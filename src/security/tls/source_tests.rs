@@ -3,6 +3,7 @@
 use std::fs;
 
 use rcgen::SanType;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tempfile::TempDir;
 
 use super::testing::{Identity, NOW_SECONDS, client_of, connect, settings};
@@ -245,6 +246,30 @@ fn only_cas_in_the_truststore_vouch_for_others() {
     assert_refused(Node::new(&alice.issue("admin"), &ca).call(&node), "does not contain the issuer");
     // The certificate of `openssl req -x509` is a CA's, and serves as the server's own.
     assert_eq!(Node::new(&ca, &ca).call(&Node::new(&ca, &ca)).as_deref(), Ok("CN=ca"));
+}
+
+#[test]
+fn a_certificate_is_worthless_without_its_key() {
+    let ca = Identity::ca("ca");
+    let (node, thief) = (Node::new(&ca.issue("node"), &ca), Node::new(&ca.issue("thief"), &ca));
+    let [own, other] = [&node, &thief].map(|node| Arc::clone(&node.source.material().keys.value.0[0]));
+    let stolen =
+        Arc::new(SingleCertAndKey::from(CertifiedKey::new(own.cert.clone(), Arc::clone(&other.key))));
+    for version in ["TLSv1.2", "TLSv1.3"] {
+        let settings = files(&node.directory, &[("ssl.enabled.protocols", version)]);
+        let (server, client) = (settings.server().expect("a server"), settings.client().expect("a client"));
+        let (mut false_server, mut false_client) = (server.clone(), client.clone());
+        false_server.cert_resolver = Arc::<SingleCertAndKey>::clone(&stolen);
+        false_client.client_auth_cert_resolver = Arc::<SingleCertAndKey>::clone(&stolen);
+        assert_refused(
+            connect(Arc::new(server), Arc::new(false_client), "localhost"),
+            "server: a signature is invalid",
+        );
+        assert_refused(
+            connect(Arc::new(false_server), Arc::new(client), "localhost"),
+            "client: a signature is invalid",
+        );
+    }
 }
 
 #[test]

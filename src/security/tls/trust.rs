@@ -214,7 +214,54 @@ impl<'a> Search<'a> {
 
 #[cfg(test)]
 mod tests {
+    use rcgen::{BasicConstraints, GeneralSubtree, IsCa, NameConstraints};
+
+    use super::super::testing::{Identity, NOW_SECONDS};
+    use super::super::{explain, pem};
     use super::*;
+
+    fn der(identity: &Identity) -> Vec<u8> {
+        pem::sections(&identity.certificate).expect("PEM").remove(0).der
+    }
+
+    fn verify(root: &Identity, chain: &[Vec<u8>]) -> Result<(), String> {
+        let others: Vec<_> = chain[1..].iter().map(|bytes| CertificateDer::from(&bytes[..])).collect();
+        let verified = Certificate::parse(&chain[0])
+            .and_then(|first| Trust::new([der(root)]).verify(&first, &others, Purpose::Client, NOW_SECONDS));
+        verified.map_err(|error| explain(&error.into()))
+    }
+
+    #[test]
+    fn no_damaged_chain_is_accepted() {
+        let root = Identity::ca("root");
+        let issuer = Identity::new("issuer", Some(&root), |params| {
+            params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+            let permitted_subtrees = vec![GeneralSubtree::DnsName("localhost".to_owned())];
+            params.name_constraints =
+                Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+        });
+        let chain = [der(&issuer.issue("leaf")), der(&issuer)];
+        assert_eq!(verify(&root, &chain), Ok(()));
+        for (position, bytes) in chain.iter().enumerate() {
+            for (index, mask) in (0..bytes.len()).flat_map(|index| [(index, 0x01), (index, 0x80)]) {
+                let mut damaged = chain.clone();
+                damaged[position][index] ^= mask;
+                assert!(
+                    verify(&root, &damaged).is_err(),
+                    "certificate {position}, byte {index}, mask {mask}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn the_work_for_a_chain_is_limited() {
+        let root = Identity::ca("ca");
+        // Each of them could be the issuer of each other one.
+        let chain: Vec<_> = (0..=CHAIN_MAX).map(|_| der(&Identity::ca("ca"))).collect();
+        assert!(verify(&root, &chain).is_err_and(|reason| reason.contains("more than 10")));
+        assert!(verify(&root, &chain[1..]).is_err_and(|reason| reason.contains("too many possible paths")));
+    }
 
     #[test]
     fn all_bundled_roots_are_usable() {
