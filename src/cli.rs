@@ -76,7 +76,8 @@ Examples:
                                              the controllers is permanently lost
 
 Kafka's tools:
-  klamm topics --list                        any of Kafka's command-line tools; klamm tools
+  klamm topics --bootstrap-server localhost:9092 --list
+                                             any of Kafka's command-line tools; klamm tools
                                              lists them, and a link named kafka-topics.sh
                                              to klamm works too
 
@@ -229,7 +230,7 @@ pub struct FormatOptions {
     /// Format without controllers: the cluster exists, or other nodes create it
     #[arg(short = 'N', long)]
     pub no_initial_controllers: bool,
-    /// Release whose features the cluster starts with, for example 4.0 or 4.0-IV3 [default: 4.3]
+    /// Release whose features the cluster starts with, for example 4.0 or 4.0-IV3 [default: the latest]
     #[arg(short, long, value_name = "VERSION")]
     pub release_version: Option<String>,
     /// Feature level that the cluster starts with, for example group.version=0; repeatable
