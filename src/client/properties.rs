@@ -82,6 +82,11 @@ fn read_login(
         let settings = OAuthSettings::new(&values, module.options)?;
         warnings
             .extend(settings.unknown_options().map(|name| format!("{LOGIN}: option {name} has no effect")));
+        if !settings.login.has_provider() {
+            let unused = values.keys().filter(|name| name.starts_with("sasl.oauthbearer."));
+            let reason = "tokens are unsecured without sasl.login.callback.handler.class";
+            warnings.extend(unused.map(|name| format!("{name} has no effect: {reason}")));
+        }
         return TokenSource::new(&settings).map(PeerLogin::Token).map_err(ConfigError);
     }
     if module.options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
@@ -138,6 +143,22 @@ mod tests {
         let (_, warnings) =
             read(&[("security.protocol", "SSL"), ("ssl.provider", "A")]).expect("valid settings");
         assert_eq!(warnings, ["ssl.provider has no effect: klamm's TLS is not part of a Java runtime"]);
+    }
+
+    #[test]
+    fn unused_oauth_settings_are_reported() {
+        let login =
+            format!("{} required unsecuredLoginStringClaim_sub=a x=y;", Mechanism::OAuthBearer.login_class());
+        let (_, warnings) = read(&[
+            ("security.protocol", "SASL_PLAINTEXT"),
+            ("sasl.mechanism", "OAUTHBEARER"),
+            ("sasl.jaas.config", &login),
+            ("sasl.oauthbearer.token.endpoint.url", "file:/token"),
+        ])
+        .expect("valid settings");
+        assert_eq!(warnings.len(), 2, "{warnings:?}");
+        assert_eq!(warnings[0], "sasl.jaas.config: option x has no effect");
+        assert!(warnings[1].starts_with("sasl.oauthbearer.token.endpoint.url has no effect"), "{warnings:?}");
     }
 
     #[test]

@@ -104,7 +104,6 @@ impl Provider {
         let mut config: Vec<_> = [
             ("sasl.enabled.mechanisms", "OAUTHBEARER"),
             ("sasl.mechanism.inter.broker.protocol", "OAUTHBEARER"),
-            ("sasl.mechanism.controller.protocol", "OAUTHBEARER"),
             ("sasl.oauthbearer.jwks.endpoint.url", &format!("{}/keys", self.url)),
             ("sasl.oauthbearer.token.endpoint.url", &format!("{}/token", self.url)),
             ("sasl.oauthbearer.expected.audience", "kafka"),
@@ -235,6 +234,7 @@ fn a_cluster_outlives_its_tokens_and_the_signing_key() {
         .with("listener.security.protocol.map", "SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT")
         .with("inter.broker.listener.name", "SASL_PLAINTEXT")
         .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .with("sasl.mechanism.controller.protocol", "OAUTHBEARER")
         .with("allow.everyone.if.no.acl.found", "true")
         .with("sasl.oauthbearer.clock.skew.seconds", "0");
     for (key, value) in provider.node_config(&["sasl_plaintext", "controller"]) {

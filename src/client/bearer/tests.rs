@@ -138,7 +138,7 @@ async fn assertions_come_from_a_file_or_are_signed() {
                 jwt-bearer&client_id=node&client_assertion=a.b.c";
     assert!(sent.ends_with(form) && !sent.contains("authorization"), "{sent}");
 
-    let pair = rcgen::KeyPair::generate().expect("a P-256 key");
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a P-256 key");
     let lines = file("private.key.file", &pair.serialize_pem())
         + &file("template.file", r#"{"header": {"kid": "k"}, "payload": {"aud": "idp", "exp": 1}}"#)
         + "sasl.oauthbearer.assertion.algorithm=es256\nsasl.oauthbearer.assertion.claim.sub=node\n\
