@@ -38,6 +38,7 @@
 //! | [`logging`] | log levels by module, and their changes at run time |
 //! | [`telemetry`] | metrics that clients push (KIP-714) |
 //! | [`client`] | requests to other nodes and to the active controller |
+//! | [`http_client`] | HTTP requests, with TLS, proxies, redirects and retries |
 //! | [`coordinator`] | coordinators of groups, transactions and share groups: deterministic cores in a common runtime |
 //! | [`share_partition`] | share groups on partition leaders: delivery and acknowledgement of records |
 //! | [`quorum`] | KRaft: leader election and replication of the metadata log |
