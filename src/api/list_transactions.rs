@@ -6,10 +6,10 @@
 
 use kafka_protocol::messages::TransactionalId;
 use kafka_protocol::messages::list_transactions_response::TransactionState as WireState;
-use regex::Regex;
 
 use super::context::{Context, Disconnect};
 use super::text;
+use crate::coordinator::pattern::{Alphabet, Pattern};
 use crate::coordinator::transaction::core::TransactionFilter;
 use crate::coordinator::transaction::state::TransactionState;
 use crate::error::ErrorCode;
@@ -24,7 +24,7 @@ pub(super) async fn handle(
     let unknown = request.state_filters.iter().filter(|name| !TransactionState::is_name(name));
     let response = ListTransactionsResponse::default().with_unknown_state_filters(unknown.cloned().collect());
     let pattern = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
-    let Ok(pattern) = pattern.map(|pattern| Regex::new(&format!("^(?:{})$", &*pattern))).transpose() else {
+    let Ok(pattern) = pattern.map(|pattern| Pattern::new(&pattern, Alphabet::Unicode)).transpose() else {
         return Ok(response.with_error_code(ErrorCode::InvalidRegularExpression.code()));
     };
     let filter = TransactionFilter {
@@ -35,7 +35,7 @@ pub(super) async fn handle(
     Ok(match context.broker.transactions.list(filter).await {
         Ok(transactions) => {
             let matching = |id: &str| {
-                pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
+                pattern.as_ref().is_none_or(|pattern| pattern.matches(id))
                     && context.check_transactional_id(Operation::Describe, id).is_ok()
             };
             let matching =

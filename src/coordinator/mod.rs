@@ -14,11 +14,13 @@
 //! Parts:
 //! - `runtime`: queue, decisions, appends, answers and timers of one partition;
 //! - `journal`: writes the events of a core to the partition and its view; `load` reads them back;
-//! - [`group`], [`transaction`], [`share_state`]: the cores.
+//! - [`group`], [`transaction`], [`share_state`]: the cores;
+//! - `pattern`: regular expressions of clients.
 
 pub mod group;
 mod journal;
 mod load;
+pub(crate) mod pattern;
 mod recent_times;
 mod runtime;
 #[cfg(test)]

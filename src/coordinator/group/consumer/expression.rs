@@ -1,10 +1,9 @@
-//! Subscriptions by regular expression. The syntax is that of RE2. An expression must match the whole topic name.
+//! Subscriptions by regular expression. The syntax is that of RE2/J. An expression must match the whole topic name.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use regex::Regex;
 use tracing::{debug, error};
 
 use super::consumer_record::{Body, Extra, ResolvedExpression};
@@ -12,52 +11,11 @@ use super::heartbeat::SubscriptionChange;
 use super::update::ConsumerUpdate;
 use crate::coordinator::group::core::Timer;
 use crate::coordinator::group::epoch_group::update::refused;
+use crate::coordinator::pattern::{Alphabet, Pattern};
 use crate::error::{ApiError, ErrorCode};
 
 /// Minimum time between two resolutions (`REGEX_BATCH_REFRESH_MIN_INTERVAL_MS`).
 const RESOLUTION_INTERVAL_MS: i64 = 10_000;
-
-/// Compiles an expression that must match the whole name.
-///
-/// # Errors
-/// Describes the syntax error.
-fn compile(expression: &str) -> Result<Regex, String> {
-    let expression = unquote(expression);
-    Regex::new(&expression).map_err(|error| describe(&error))?;
-    // The line break ends a trailing comment, which the flag x allows.
-    Regex::new(&format!("\\A(?:{expression})\\z"))
-        .or_else(|_| Regex::new(&format!("\\A(?:{expression}\n)\\z")))
-        .map_err(|error| describe(&error))
-}
-
-fn describe(error: &regex::Error) -> String {
-    // The first lines show the position, the last one the error.
-    let text = error.to_string();
-    text.lines().last().unwrap_or_default().trim().trim_start_matches("error: ").to_owned()
-}
-
-/// Escapes the text between `\Q` and `\E`, which RE2 takes literally.
-fn unquote(expression: &str) -> String {
-    let mut plain = String::with_capacity(expression.len());
-    let mut letters = expression.chars();
-    while let Some(letter) = letters.next() {
-        if letter != '\\' {
-            plain.push(letter);
-            continue;
-        }
-        match letters.next() {
-            Some('Q') => {
-                let rest = letters.as_str();
-                let (quoted, after) = rest.split_once("\\E").unwrap_or((rest, ""));
-                plain.push_str(&regex::escape(quoted));
-                letters = after.chars();
-            }
-            Some(escaped) => plain.extend(['\\', escaped]),
-            None => plain.push('\\'),
-        }
-    }
-    plain
-}
 
 /// Topics that a client may see. Regular expressions match no others.
 #[derive(Clone, Default)]
@@ -172,11 +130,11 @@ impl ConsumerUpdate<'_> {
     }
 
     fn matching_topics(&self, expression: &str) -> BTreeSet<Arc<str>> {
-        match compile(expression) {
-            Ok(regex) => {
+        match Pattern::new(expression, Alphabet::Ascii) {
+            Ok(pattern) => {
                 let names = self.cluster.topics().map(|topic| &topic.name);
                 names
-                    .filter(|name| regex.is_match(name) && self.group.visible.contains(name))
+                    .filter(|name| pattern.matches(name) && self.group.visible.contains(name))
                     .cloned()
                     .collect()
             }
@@ -190,7 +148,7 @@ impl ConsumerUpdate<'_> {
 }
 
 fn check(expression: &str) -> Result<(), ApiError> {
-    compile(expression).map(drop).or_else(|reason| {
+    Pattern::new(expression, Alphabet::Ascii).map(drop).or_else(|reason| {
         let text =
             format!("SubscribedTopicRegex `{expression}` is not a valid regular expression: {reason}.");
         refused(ErrorCode::InvalidRegularExpression, text)
@@ -201,33 +159,10 @@ fn check(expression: &str) -> Result<(), ApiError> {
 mod tests {
     use super::*;
 
-    fn matches(expression: &str, name: &str) -> bool {
-        compile(expression).is_ok_and(|regex| regex.is_match(name))
-    }
-
     #[test]
-    fn expression_must_match_the_whole_name() {
-        assert!(matches("orders.*", "orders-eu"));
-        assert!(!matches("orders", "orders-eu"));
-        assert!(!matches("orders", "my-orders"));
-        assert!(matches("^orders$", "orders"));
-        assert!(matches("a|ab", "ab"));
-        assert!(matches("(?i)ORDERS", "orders"));
-        assert!(matches("(?x)orders # all of them", "orders"));
-        assert!(!matches("(?x)orders # all of them", "orders-eu"));
-    }
-
-    #[test]
-    fn syntax_is_that_of_re2() {
-        assert!(matches(r"\Qa.b\E.*", "a.b-c"));
-        assert!(!matches(r"\Qa.b\E.*", "aXb-c"));
-        assert!(matches(r"\Qa.b", "a.b"));
-        assert!(matches(r"\d+\.[[:alpha:]]+\pL", "12.abc"));
-        for invalid in ["[", "(", "a)(b", "*", "(?=a)", r"(a)\1", "a{2,1}"] {
-            assert!(compile(invalid).is_err(), "{invalid}");
-            let error = check(invalid).expect_err("invalid expression");
-            assert_eq!(error.code, ErrorCode::InvalidRegularExpression);
-            assert!(!error.to_string().contains('\n'), "{error}");
-        }
+    fn an_invalid_expression_is_refused_with_the_text_of_kafka() {
+        assert_eq!(check(r"[\w-.]{1,249}"), Ok(()));
+        let text = "SubscribedTopicRegex `[` is not a valid regular expression: missing closing ].";
+        assert_eq!(check("["), Err(ApiError::with(ErrorCode::InvalidRegularExpression, text)));
     }
 }
