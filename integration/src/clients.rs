@@ -117,6 +117,17 @@ impl Client {
         }
     }
 
+    /// Runs the workloads with the settings of tuning guides, and returns their output.
+    ///
+    /// # Errors
+    /// If one fails, with the output.
+    pub fn tuned(&self, bootstrap: &str) -> Result<String, String> {
+        match self.call("tuned", &[bootstrap], None, PATIENCE)? {
+            (Some(0), output) => Ok(output),
+            (code, output) => Err(format!("{} ended with {code:?}:\n{output}", self.name)),
+        }
+    }
+
     /// Starts an idempotent producer that writes to every partition of a topic. Its records carry `number`.
     ///
     /// # Panics

@@ -1,11 +1,13 @@
 //! Clusters with nodes of both klamm and Apache Kafka. Each can be follower, leader, voter and controller of the other. A
 //! cluster of Apache Kafka is migrated to klamm while clients are connected.
+//! Clients with tuned settings get the same from both.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 use std::time::Duration;
 
+use integration::Client;
 use integration::cluster::client::Routes;
 use integration::cluster::work::{Load, Progress, under_load};
 use integration::cluster::{Cluster, Kind, Layout, Node, Voters};
@@ -428,4 +430,59 @@ fn migrate(cluster: &mut Cluster, progress: &Progress<'_>, transcript: &mut Tran
     transcript.run(cluster, status);
     transcript.run(cluster, &format!("kafka-topics --describe --topic {TOPIC}"));
     assert!((4..=6).contains(&cluster.controller()));
+}
+
+/// Result of a client's workload.
+#[derive(Debug)]
+struct Workload {
+    name: String,
+    /// Number and checksum of the records.
+    records: (u64, u64),
+    requests: u64,
+}
+
+fn tuned_workloads(client: &Client, bootstrap: &str) -> Vec<Workload> {
+    let output = client.tuned(bootstrap).unwrap_or_else(|error| panic!("{error}"));
+    let workload = |line: &str| {
+        let words: Vec<&str> = line.split(' ').collect();
+        let number = |index: usize| words[index].parse().expect("a number");
+        Workload { name: words[0].to_owned(), records: (number(1), number(2)), requests: number(3) }
+    };
+    output.lines().filter_map(|line| line.strip_prefix("result ")).map(workload).collect()
+}
+
+/// A fetch that waits needlessly fails its workload, as `fetch.max.wait.ms` is longer than the workload's deadline.
+#[test]
+fn tuned_clients_get_the_same_records_with_about_as_many_requests_as_from_kafka() {
+    let start = |kind| {
+        let layout = Layout::one(kind)
+            .with("offsets.topic.num.partitions", "1")
+            .with("share.coordinator.state.topic.num.partitions", "1")
+            .with("group.share.min.heartbeat.interval.ms", "500")
+            .with("group.share.heartbeat.interval.ms", "500")
+            .with("group.consumer.min.heartbeat.interval.ms", "500")
+            .with("group.consumer.heartbeat.interval.ms", "500");
+        Cluster::start(layout)
+    };
+    let clusters = [start(Kind::under_test()), start(Kind::Kafka)];
+    let addresses = clusters.each_ref().map(Cluster::bootstrap);
+    for (name, count) in [("java", 8), ("confluent-kafka-python", 6)] {
+        let client = &Client::new(name);
+        client.set_up().unwrap_or_else(|error| panic!("{error}"));
+        let [ours, theirs] = std::thread::scope(|scope| {
+            let runs =
+                addresses.each_ref().map(|address| scope.spawn(move || tuned_workloads(client, address)));
+            runs.map(|run| run.join().expect("the workloads pass"))
+        });
+        assert_eq!((ours.len(), theirs.len()), (count, count), "{name}");
+        for (ours, theirs) in ours.iter().zip(&theirs) {
+            report(&format!(
+                "{name} {}: {} requests, {} to Kafka",
+                ours.name, ours.requests, theirs.requests
+            ));
+            assert_eq!(ours.records, theirs.records, "{name} {}", ours.name);
+            // Prefetching and retries vary, and klamm's responses have at most 6 MB.
+            assert!(ours.requests <= 2 * theirs.requests + 10, "{name}: {ours:?}, but with Kafka {theirs:?}");
+        }
+    }
 }
