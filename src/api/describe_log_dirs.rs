@@ -1,7 +1,7 @@
 //! DescribeLogDirs (35): reports the size of each partition and of the data directory.
 //!
-//! klamm has only one directory, so no replica is being moved from another one, and the directory is never cordoned
-//! (KIP-1066). Version 4 has the size and the free space of its volume.
+//! klamm has only one directory, so no replica is being moved from another one. Version 4 has the size and the
+//! free space of its volume, version 5 whether it is cordoned (KIP-1066).
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
@@ -45,11 +45,14 @@ pub(super) async fn handle(
         DescribeLogDirsTopic { name: name.to_string(), partitions, ..DescribeLogDirsTopic::default() }
     });
     let (total_bytes, usable_bytes) = volume(&context.broker.data_dir);
+    let image = context.broker.metadata.image();
+    let own = image.brokers.get(&context.broker.node_id);
     let result = DescribeLogDirsResult {
         log_dir: context.broker.data_dir.display().to_string(),
         topics: topics.collect(),
         total_bytes,
         usable_bytes,
+        is_cordoned: own.is_some_and(|broker| broker.is_cordoned()),
         ..DescribeLogDirsResult::default()
     };
     Ok(DescribeLogDirsResponse { results: vec![result], ..DescribeLogDirsResponse::default() })

@@ -9,8 +9,9 @@ use super::StartError;
 use crate::api::BrokerHandles;
 use crate::client::ControllerChannel;
 use crate::clock::Clock;
+use crate::metadata::controller::brokers::CORDONS;
 use crate::metadata::image::Delta;
-use crate::metadata::{Image, ImageListener};
+use crate::metadata::{Image, ImageListener, Metadata};
 use crate::replication::directories::DIRECTORIES;
 use crate::replication::lifecycle::{BrokerState, LifecycleSettings};
 use crate::replication::registration::{BrokerLifecycle, BrokerRegistration, LifecycleOptions};
@@ -67,7 +68,39 @@ pub(super) fn start(
         node_id: handles.node_id,
         lifecycle: Arc::downgrade(&lifecycle),
     }));
+    let cordon = Arc::new(Cordon {
+        metadata: Arc::downgrade(&handles.metadata),
+        lifecycle: Arc::downgrade(&lifecycle),
+    });
+    handles.metadata.listen(Arc::clone(&cordon) as Arc<dyn ImageListener>);
+    cordon.update(&handles.metadata.image());
     lifecycle
+}
+
+/// Reports `cordoned.log.dirs` to the controller whenever the broker's registration differs from it (KIP-1066).
+struct Cordon {
+    metadata: Weak<Metadata>,
+    lifecycle: Weak<BrokerLifecycle>,
+}
+
+impl Cordon {
+    fn update(&self, image: &Image) {
+        let (Some(metadata), Some(lifecycle)) = (self.metadata.upgrade(), self.lifecycle.upgrade()) else {
+            return;
+        };
+        let is_cordoned = metadata.broker_config().is_cordoned();
+        let own = image.brokers.get(&metadata.node_id());
+        let differs =
+            own.filter(|own| image.metadata_version() >= Some(CORDONS) && own.is_cordoned() != is_cordoned);
+        lifecycle
+            .report_cordoned(differs.map(|own| if is_cordoned { own.log_dirs.clone() } else { Vec::new() }));
+    }
+}
+
+impl ImageListener for Cordon {
+    fn on_image(&self, _: &Image, new: &Arc<Image>, _: &Delta) {
+        self.update(new);
+    }
 }
 
 /// Registers the broker again after an upgrade to the first `metadata.version` with directories: until then, the

@@ -246,6 +246,9 @@ config_keys! {
     "share.coordinator.write.timeout.ms" share_coordinator_write_timeout_ms: i32 = "5000", ReadOnly, AtLeast(1), "Time in milliseconds that a state change of a share partition waits for its replicas.";
     "share.coordinator.state.topic.compression.codec" share_coordinator_state_topic_compression_codec: i32 = "0", ReadOnly, Between(0, 4), "Compression of __share_group_state: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.";
     "share.coordinator.load.buffer.size" share_coordinator_load_buffer_size: i32 = "5242880", ReadOnly, AtLeast(1), "Bytes of __share_group_state that are read at a time when a broker loads a partition of it.";
+
+    without fields:
+    "cordoned.log.dirs": Vec<String> = "", PerBroker, Distinct, "`*` or the data directory: new partitions are not placed on this broker, for instance before it is removed.";
 }
 
 /// Values of `compression.type`.
@@ -388,7 +391,9 @@ impl BrokerConfig {
             (None, Some(id)) => drop(values.insert("broker.id".to_owned(), id)),
             (None, None) | (Some(_), Some(_)) => {}
         }
-        Self::from_layers(Layers { statics: Arc::new(values), ..Layers::default() })
+        let config = Self::from_layers(Layers { statics: Arc::new(values), ..Layers::default() })?;
+        config.check_cordoned()?;
+        Ok(config)
     }
 
     /// Replaces the node id by one that was chosen automatically.

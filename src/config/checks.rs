@@ -209,8 +209,13 @@ impl BrokerConfig {
         }
     }
 
+    /// True if the data directory takes no new partitions. There is only one, so every valid entry names it.
+    pub(crate) fn is_cordoned(&self) -> bool {
+        self.layers.get("cordoned.log.dirs").is_some_and(|text| !text.trim().is_empty())
+    }
+
     /// Checks that cordoned directories exist.
-    fn check_cordoned(&self) -> Result<(), ConfigError> {
+    pub(super) fn check_cordoned(&self) -> Result<(), ConfigError> {
         let key = "cordoned.log.dirs";
         let Some(text) = self.layers.get(key) else { return Ok(()) };
         let Value::List(cordoned) = parse_type(key, ConfigType::List, text)? else { return Ok(()) };
@@ -249,5 +254,20 @@ fn check_local(key: &str, local: i64, whole: &str, kept: i64) -> Result<(), Conf
             format!("Value must not be more than {whole} property value: {kept}"),
         )),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_can_cordon_only_the_data_directory() {
+        let cordoned = |value: &str| {
+            let values = [("log.dirs", "/data"), ("cordoned.log.dirs", value)];
+            let values = values.map(|(key, value)| (key.to_owned(), value.to_owned()));
+            BrokerConfig::from_static(values.into()).ok().map(|config| config.is_cordoned())
+        };
+        assert_eq!(["", "*", "/data", "/other"].map(cordoned), [Some(false), Some(true), Some(true), None]);
     }
 }

@@ -114,7 +114,6 @@ static WITHOUT_EFFECT: &[ConfigKey] = &[
     row("offsets.load.buffer.size", Int, Some("5242880"), ReadOnly, reason::COORDINATOR).valid(AtLeast(1)),
     row("offsets.topic.compression.codec", Int, Some("0"), ReadOnly, reason::COORDINATOR)
         .valid(Between(0, 4)),
-    row("cordoned.log.dirs", List, Some(""), PerBroker, reason::DIRECTORIES).valid(Distinct),
     row("log.dir.failure.timeout.ms", Long, Some("30000"), ReadOnly, reason::DIRECTORIES).valid(AtLeast(1)),
     row("log.flush.offset.checkpoint.interval.ms", Int, Some("60000"), ReadOnly, reason::DIRECTORIES)
         .valid(AtLeast(0)),

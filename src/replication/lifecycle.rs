@@ -267,7 +267,8 @@ impl Lifecycle {
         self.at_once(now_ms);
     }
 
-    fn at_once(&mut self, now_ms: i64) {
+    /// Sends the next request without a pause.
+    pub(super) fn at_once(&mut self, now_ms: i64) {
         if self.in_flight {
             self.again_at_once = true;
         } else {

@@ -69,6 +69,8 @@ pub struct BrokerLifecycle {
     changed: Notify,
     /// Feature levels of the cluster that this broker does not support, as text.
     unsupported: OnceLock<String>,
+    /// Cordoned directories for the next heartbeat; `None` leaves those that the controller knows.
+    cordoned: Mutex<Option<Vec<Uuid>>>,
 }
 
 impl BrokerLifecycle {
@@ -87,6 +89,7 @@ impl BrokerLifecycle {
             clock: options.clock.clone(),
             changed: Notify::new(),
             unsupported: OnceLock::new(),
+            cordoned: Mutex::default(),
         });
         (Arc::clone(&lifecycle), async move {
             while let Some(communication) = lifecycle.next(&options).await {
@@ -130,6 +133,14 @@ impl BrokerLifecycle {
     /// Reports whether the broker can write.
     pub fn set_can_write(&self, can_write: bool) {
         self.change(|core, now_ms| core.set_can_write(now_ms, can_write));
+    }
+
+    /// Sets the cordoned directories that heartbeats report (KIP-1066), and sends one at once if they are new.
+    pub(crate) fn report_cordoned(&self, directories: Option<Vec<Uuid>>) {
+        let before = std::mem::replace(&mut *self.cordoned.lock(), directories.clone());
+        if directories.is_some() && directories != before {
+            self.change(Lifecycle::at_once);
+        }
     }
 
     /// Registers again after a change of the registration's content.
@@ -201,7 +212,8 @@ impl BrokerLifecycle {
                 self.publish(&core);
             }
             Communication::Heartbeat(heartbeat) => {
-                let answer = send_heartbeat(options, heartbeat).await;
+                let cordoned = self.cordoned.lock().clone();
+                let answer = send_heartbeat(options, heartbeat, cordoned).await;
                 self.record_response(answer.err());
                 let mut core = self.core.lock();
                 core.heartbeat_answered(self.clock.steady_ms(), answer);
@@ -223,7 +235,7 @@ async fn register(options: &LifecycleOptions) -> Result<i64, RequestFailure> {
         .with_log_dirs(broker.log_dirs.clone())
         .with_previous_broker_epoch(broker.previous_broker_epoch);
     let answer = options.channel.call(request, 4..=4, options.request_timeout_ms).await;
-    let answer = answer.map_err(no_response("register"))?;
+    let answer = answer.map_err(no_response(options, "register"))?;
     match ErrorCode::try_from_code(answer.error_code) {
         None => {
             tracing::info!(epoch = answer.broker_epoch, "registered broker");
@@ -262,6 +274,7 @@ fn compare_features<'a>(
 async fn send_heartbeat(
     options: &LifecycleOptions,
     heartbeat: Heartbeat,
+    cordoned_log_dirs: Option<Vec<Uuid>>,
 ) -> Result<HeartbeatReply, RequestFailure> {
     let request = BrokerHeartbeatRequest {
         broker_id: options.registration.broker_id,
@@ -269,10 +282,11 @@ async fn send_heartbeat(
         current_metadata_offset: heartbeat.current_metadata_offset,
         want_fence: heartbeat.want_fence,
         want_shut_down: heartbeat.want_shut_down,
+        cordoned_log_dirs,
         ..BrokerHeartbeatRequest::default()
     };
     let answer = options.channel.call(request, 0..=2, options.request_timeout_ms).await;
-    let answer = answer.map_err(no_response("send a heartbeat"))?;
+    let answer = answer.map_err(no_response(options, "send a heartbeat"))?;
     match ErrorCode::try_from_code(answer.error_code) {
         None => Ok(HeartbeatReply {
             is_caught_up: answer.is_caught_up,
@@ -286,9 +300,9 @@ async fn send_heartbeat(
     }
 }
 
-fn no_response(what: &'static str) -> impl FnOnce(ClientError) -> RequestFailure {
+fn no_response(options: &LifecycleOptions, what: &'static str) -> impl FnOnce(ClientError) -> RequestFailure {
     move |error| {
-        tracing::warn!(%error, "cannot {what}");
+        tracing::warn!(controller = options.channel.destination(), %error, "cannot {what}");
         RequestFailure::NoResponse
     }
 }

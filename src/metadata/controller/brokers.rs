@@ -21,7 +21,7 @@ const CONTROLLERS_REGISTER: i16 = 15;
 /// First `metadata.version` in which registrations of controllers can be removed (4.4-IV2).
 const CONTROLLERS_UNREGISTER: i16 = 33;
 /// First `metadata.version` with cordoned directories (4.3-IV0).
-const CORDONS: i16 = 30;
+pub(crate) const CORDONS: i16 = 30;
 
 /// Registers a broker, which starts fenced. A new process loses the leaderships of the former one: its log may lack
 /// records that others have seen, and the new leader epoch reveals that. If the only node has lost no record, it

@@ -39,6 +39,7 @@ pub fn alter_incrementally(
         check_exists(context, resource)?;
         let records = records(resource, &before, &after, changes.iter().map(|(name, _)| name));
         check_min_isr(context, resource, &records)?;
+        check_cordons(context, resource, &records)?;
         Ok(records)
     };
     let results: Vec<_> = changes.iter().map(one).collect();
@@ -58,6 +59,7 @@ pub fn replace(
         let gone = before.keys().filter(|name| !values.contains_key(*name) && *name != MIN_ISR_OF_FILES);
         let records = records(resource, &before, values, values.keys().chain(gone));
         check_min_isr(context, resource, &records)?;
+        check_cordons(context, resource, &records)?;
         Ok(records)
     };
     let results: Vec<_> = replacements.iter().map(one).collect();
@@ -97,6 +99,21 @@ pub(super) fn elr_resets(image: &Image, records: &[ConfigRecord]) -> Vec<Record>
 
 fn keeps_eligible_replicas(image: &Image) -> bool {
     image.feature(ELR_VERSION) > 0
+}
+
+/// Refuses `cordoned.log.dirs` while the metadata cannot hold cordoned directories.
+fn check_cordons(
+    context: &Context<'_>,
+    resource: &ConfigResource,
+    records: &[ConfigRecord],
+) -> Result<(), ApiError> {
+    let sets = |record: &ConfigRecord| record.name == "cordoned.log.dirs" && record.value.is_some();
+    let is_supported = context.image.metadata_version() >= Some(super::brokers::CORDONS);
+    if is_supported || resource.kind != ResourceType::Broker || !records.iter().any(sets) {
+        return Ok(());
+    }
+    let text = "The cordoned.log.dirs configuration value cannot be set because it requires metadata.version >= 4.3-IV0";
+    Err(ApiError::with(ErrorCode::InvalidConfig, text))
 }
 
 /// Checks that `min.insync.replicas` has one value for all brokers while there are eligible leader replicas, as all
