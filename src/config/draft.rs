@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::cluster::Controllers;
 use super::java_options::JavaOptions;
 use super::key::ConfigError;
-use super::listener::{self, ListenerKind, SecurityProtocol};
+use super::listener::{self, Listener, ListenerKind, SecurityProtocol};
 use super::{BrokerConfig, images, java_security, unused};
 use crate::security::sasl::Mechanism;
 
@@ -66,6 +67,8 @@ pub(crate) struct Draft {
     /// Names and passwords of the SCRAM users to create.
     pub(crate) users: Vec<(String, String)>,
     pub(super) channels: Vec<Channel>,
+    /// True if the configuration names no other node.
+    pub(super) is_alone: bool,
     /// Keys that the user asked for, as opposed to derived ones and defaults.
     pub(super) written: BTreeSet<String>,
     pub(super) options: JavaOptions,
@@ -77,10 +80,18 @@ impl Draft {
     /// # Errors
     /// Invalid listeners, or an unusable source.
     pub(crate) fn new(values: Values, environment: &Values) -> Result<Self, ConfigError> {
-        let channels = channels(&BrokerConfig::from_static(values.clone())?)?;
+        let config = BrokerConfig::from_static(values.clone())?;
+        let listeners = listener::listeners(&config)?;
+        let channels = channels(&config, &listeners)?;
+        let is_alone = match config.controllers(&listeners) {
+            Controllers::ThisNode => true,
+            Controllers::Fixed(voters) => voters.iter().all(|voter| voter.id == config.node_id),
+            Controllers::Bootstrap(_) | Controllers::Formatted(_) => false,
+        };
         let written = values.keys().cloned().collect();
         let options = JavaOptions::read(|name| environment.get(name).cloned());
-        let mut draft = Self { values, warnings: Vec::new(), users: Vec::new(), channels, written, options };
+        let mut draft =
+            Self { values, warnings: Vec::new(), users: Vec::new(), channels, is_alone, written, options };
         images::apply(&mut draft, environment)?;
         java_security::apply_login_config(&mut draft)?;
         Ok(draft)
@@ -166,9 +177,8 @@ impl Draft {
     }
 }
 
-fn channels(config: &BrokerConfig) -> Result<Vec<Channel>, ConfigError> {
-    let listeners = listener::listeners(config)?;
-    let between_brokers = listener::inter_broker(config, &listeners).map(|listener| &listener.name);
+fn channels(config: &BrokerConfig, listeners: &[Listener]) -> Result<Vec<Channel>, ConfigError> {
+    let between_brokers = listener::inter_broker(config, listeners).map(|listener| &listener.name);
     let named = listener::controller_listener(config)?;
     let first = listeners.iter().find(|listener| listener.kind == ListenerKind::Controller);
     let to_controllers = named.as_ref().map(|(name, _)| name).or(first.map(|listener| &listener.name));

@@ -16,7 +16,7 @@ use crate::security::jaas::file::{self as jaas_file, Sections};
 use crate::security::kerberos::settings::Realms;
 use crate::security::sasl::Mechanism;
 
-pub(super) const LOGIN_CONFIG: &str = "java.security.auth.login.config";
+const LOGIN_CONFIG: &str = "java.security.auth.login.config";
 const KRB5_CONF: &str = "java.security.krb5.conf";
 const TRUST_STORE: &str = "javax.net.ssl.trustStore";
 const TRUST_STORE_PASSWORD: &str = "javax.net.ssl.trustStorePassword";
@@ -136,7 +136,7 @@ fn warnings(options: &JavaOptions) -> Vec<String> {
 }
 
 /// Returns the path of the JAAS file, and its option for messages. Java takes a path or a URL, after an optional `=`.
-fn login_config(options: &JavaOptions) -> Option<(PathBuf, String)> {
+pub(super) fn login_config(options: &JavaOptions) -> Option<(PathBuf, String)> {
     let property = options.get(LOGIN_CONFIG)?;
     let text = property.value.strip_prefix('=').unwrap_or(&property.value);
     let text = jaas_file::expand(text, &|name| options.with_builtin(name)).unwrap_or_else(|| text.to_owned());
@@ -233,7 +233,8 @@ fn unused_parts(sections: &Sections, used: &BTreeSet<(&str, &str)>) -> Vec<Strin
 }
 
 /// Merges the modules of a section into one for a mechanism. As in Kafka, the first module of its class that has an
-/// option counts, but `username` and `password` come from the first PLAIN or SCRAM module: they share one JAAS subject.
+/// option counts. Kafka takes `username` and `password` from any PLAIN or SCRAM module, in the order of a hash set:
+/// here the mechanism's own come first.
 fn module_for(modules: &[LoginModule], mechanism: Mechanism) -> Option<LoginModule> {
     let class = mechanism.login_class();
     let own: Vec<&LoginModule> = modules.iter().filter(|module| module.class == class).collect();
@@ -243,8 +244,11 @@ fn module_for(modules: &[LoginModule], mechanism: Mechanism) -> Option<LoginModu
             Mechanism::ALL.iter().any(|other| other.has_passwords() && other.login_class() == module.class)
         };
         for name in ["username", "password"] {
-            let first = modules.iter().filter(has_passwords).find_map(|module| module.options.get(name));
-            options.extend(first.map(|value| (name.to_owned(), value.clone())));
+            if let Some(value) =
+                modules.iter().filter(has_passwords).find_map(|module| module.options.get(name))
+            {
+                options.entry(name.to_owned()).or_insert_with(|| value.clone());
+            }
         }
     }
     (!own.is_empty() || !options.is_empty()).then(|| LoginModule { class: class.to_owned(), options })

@@ -252,10 +252,12 @@ fn sasl(draft: &mut Draft, variables: &mut Variables) -> Result<&'static str, Co
             draft.fill_default(&channel.key(MECHANISMS), &mechanism);
         }
     }
-    if let Some(path) = &file {
+    // Compose files often name the same file in KAFKA_OPTS too.
+    let named = java_security::login_config(&draft.options).map(|(path, _)| path);
+    if let Some(path) = file.as_ref().filter(|_| file != named) {
         java_security::apply_file(draft, path, "kafka_jaas.conf")?;
     }
-    let has_file = file.is_some() || draft.options.get(java_security::LOGIN_CONFIG).is_some();
+    let has_file = file.is_some() || named.is_some();
     for channel in &channels {
         for mechanism in draft.mechanisms(channel).into_iter().filter(|mechanism| mechanism.has_passwords()) {
             add_users(draft, variables, channel, mechanism, has_file)?;
@@ -280,32 +282,28 @@ fn add_users(
         return Ok(());
     }
     let is_outgoing = draft.outgoing(channel) == Some(mechanism);
-    let mut users = Vec::new();
-    let mut options = BTreeMap::new();
-    if let Some((prefix, default_user)) = node_variables(channel).filter(|_| is_plain || is_outgoing) {
-        match variables.take(&format!("{prefix}_PASSWORD")) {
-            Some(password) => {
-                let user =
-                    variables.take(&format!("{prefix}_USER")).unwrap_or_else(|| default_user.to_owned());
-                options.extend([
-                    ("username".to_owned(), user.clone()),
-                    ("password".to_owned(), password.clone()),
-                ]);
-                users.push((user, password));
-            }
-            // The JAAS file has to supply the whole login module.
-            None if is_outgoing && has_file && is_plain => return Ok(()),
-            None if is_outgoing && !is_set && !has_file => {
-                return Err(ConfigError(format!(
-                    "listener {}: set {prefix}_PASSWORD: klamm does not use the public default password of bitnami/kafka",
-                    channel.name
-                )));
-            }
-            None => {}
-        }
+    let node = node_variables(channel).filter(|_| is_plain || is_outgoing);
+    let password = node.and_then(|(prefix, _)| variables.take(&format!("{prefix}_PASSWORD")));
+    let lacks_password = password.is_none() && is_outgoing && !is_set;
+    if lacks_password && has_file && is_plain {
+        // The JAAS file has to supply the whole login module.
+        return Ok(());
     }
-    if !channel.is_controller {
-        users = [clients(variables)?, users].concat();
+    let mut users = if channel.is_controller { Vec::new() } else { clients(variables)? };
+    let mut options = BTreeMap::new();
+    if let Some((prefix, default_user)) = node.filter(|_| password.is_some() || lacks_password && !has_file) {
+        let user = variables.take(&format!("{prefix}_USER")).unwrap_or_else(|| default_user.to_owned());
+        let of_client = users.iter().find(|client| client.0 == user).map(|client| client.1.clone());
+        // No other node has to know the password of a single one.
+        let random = || draft.is_alone.then(|| uuid::Uuid::new_v4().simple().to_string());
+        let password = password.or(of_client).or_else(random).ok_or_else(|| {
+            ConfigError(format!(
+                "listener {}: set {prefix}_PASSWORD: klamm does not use the public default password of bitnami/kafka",
+                channel.name
+            ))
+        })?;
+        options.extend([("username".to_owned(), user.clone()), ("password".to_owned(), password.clone())]);
+        users.push((user, password));
     }
     if is_plain {
         options.extend(users.into_iter().map(|(user, password)| (format!("user_{user}"), password)));

@@ -118,7 +118,12 @@ fn no_user_gets_bitnamis_default_password() {
     let files = Files::new(&[]);
     let draft = files.bitnami(SASL, &NODE_USERS).expect("valid settings");
     assert_eq!((draft.login_options("CLIENT", Mechanism::Plain), draft.users.len()), (None, 0));
-    assert!(error(files.bitnami(SASL, &NODE_USERS[..2])).contains("set KAFKA_CONTROLLER_PASSWORD"));
+    let cluster = format!("{SASL}controller.quorum.voters=1@a:3,2@b:3");
+    assert!(error(files.bitnami(&cluster, &NODE_USERS[..2])).contains("set KAFKA_CONTROLLER_PASSWORD"));
+    let single = || files.bitnami(SASL, &[("KAFKA_CLIENT_PASSWORDS", "p")]).expect("valid settings");
+    let options = |name| single().login_options(name, Mechanism::Plain).expect(name);
+    assert_eq!(options("INTERNAL"), "password=p user_user=p username=user");
+    assert_ne!(options("CONTROLLER"), options("CONTROLLER"), "the password is random");
     let nameless = [&NODE_USERS[..], &[("KAFKA_CLIENT_USERS", "a")]].concat();
     assert!(error(files.bitnami(SASL, &nameless)).contains("has 1 entries and KAFKA_CLIENT_PASSWORDS has 0"));
     let unreadable = error(files.bitnami(SASL, &[("KAFKA_CLIENT_PASSWORDS_FILE", "hunter2")]));
@@ -132,6 +137,8 @@ fn a_mounted_jaas_file_replaces_bitnamis_user_variables() {
     let files = Files::new(&[("kafka_jaas.conf", &jaas)]);
     let draft = files.bitnami(SASL, &NODE_USERS).expect("valid settings");
     assert_eq!(draft.login_options("CONTROLLER", Mechanism::Plain).as_deref(), Some("password=b username=a"));
+    let options = format!("-Djava.security.auth.login.config={}", files.path("kafka_jaas.conf"));
+    assert_eq!(files.bitnami(SASL, &[("KAFKA_OPTS", &options)]).expect("valid settings").warnings, [""; 0]);
     assert!(draft.warnings[0].contains("KAFKA_INTER_BROKER_USER have no effect"), "{:?}", draft.warnings);
 }
 

@@ -51,8 +51,10 @@ fn modules_of_a_section_are_merged_as_in_kafka() {
          {PLAIN} user_a=two user_b=three; }};"
     );
     let lines = format!("{TWO_LISTENERS}sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512");
+    let shared = draft(&lines, jaas.replace("username=p password=q", "")).expect("valid settings");
+    assert_eq!(plain_options(&shared)[0], "password=t user_a=one user_b=three username=s");
     let draft = draft(&lines, jaas).expect("valid settings");
-    assert_eq!(plain_options(&draft)[0], "password=t user_a=one user_b=three username=s");
+    assert_eq!(plain_options(&draft)[0], "password=q user_a=one user_b=three username=p");
     assert!(
         draft.login_options("OUT", Mechanism::Scram(Hash::Sha512)).is_some_and(|text| text.ends_with("=s"))
     );

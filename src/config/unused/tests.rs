@@ -120,7 +120,7 @@ fn protection_that_would_be_ignored_stops_the_start() {
         ),
         ("", "authorizer.class=a.B", everything),
         ("", "authoriser.class.name=a.B", everything),
-        ("", "listener.name.plaintext.authorizer.class.name=a.B", everything),
+        ("", &format!("listener.name.plaintext.{AUTHORIZER}={STANDARD}"), everything),
         (
             "listeners=OUT://:1\n",
             "listeners.security.protocol.map=OUT:SASL_SSL",
