@@ -1,46 +1,39 @@
 //! `klamm dump`: writes topics, records, offsets and ACLs of a cluster as files that `klamm seed` reads. It works with any Kafka.
 //!
-//! Offsets of groups are counted in records, because a new topic begins at 0 and has no marks of transactions.
+//! Offsets of groups are converted to numbers of records, because a new topic begins at 0 and has no transaction markers.
+//! Partitions are read one after the other, so the same contents always give the same files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{BufWriter, Write as _};
+use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
-
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use kafka_protocol::messages::DescribeAclsRequest;
-use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use super::cluster::Cluster;
-use super::consumer::{Consumer, ConsumerConfig, StartAt};
 use super::failure::{Failure, check};
-use super::offsets::ends;
 use super::options::{Connect, TopicPattern, is_shown, json_string};
 use super::resources::{self, Kind};
+use super::seed::limits::{Config, Limits};
+use super::seed::read::{Extent, Reader, extents};
+use super::seed::record::{Line, Record};
+use super::seed::source::LINE_BYTES_MAX;
+use super::seed::{access, warn};
 use super::{Output, Tool, groups};
-use crate::error::ErrorCode;
+use crate::clock::Clock;
 use crate::log::batch::RecordView;
 use crate::security::acl::{AclParts, Operation, PatternType, Permission, ResourceType};
 use crate::security::grants::{Grant, Right};
 use crate::types::{Offset, TopicPartition, invalid_topic_name};
 
-/// Time without a record after which the rest belongs to an open transaction.
-const IDLE: Duration = Duration::from_secs(5);
-/// Time after which it is seen that nothing is left.
-const PAUSE: Duration = Duration::from_millis(5);
 /// Source of a value that was set for the topic (`ConfigSource.DYNAMIC_TOPIC_CONFIG`).
 const TOPIC_SOURCE: i8 = 1;
-/// Number of `ANY` in filters.
-const ANY: i8 = 1;
+/// Length of a YAML key above which it needs the explicit form, with `?`. The limit is 1,024 characters.
+const IMPLICIT_KEY_BYTES_MAX: usize = 1_000;
 
 /// Write topics, records, offsets and ACLs of a cluster into files for klamm seed
 ///
-/// Only committed records are written, up to the end that a topic has at the start. Passwords cannot be read from a cluster. Works with
-/// Apache Kafka too.
+/// Only committed records are written, up to the last stable offset of each partition. Passwords cannot be read from a cluster.
+/// Works with Apache Kafka too.
 #[derive(Debug, clap::Parser)]
 #[command(name = "dump", bin_name = "klamm dump")]
 pub(super) struct Dump {
@@ -54,186 +47,218 @@ pub(super) struct Dump {
     directory: PathBuf,
 }
 
-/// Committed offsets of a partition, sorted, each with its group.
-type Commits = BTreeMap<TopicPartition, Vec<(Offset, String)>>;
-/// Places of groups in topics, as numbers of records.
-type Places = BTreeMap<String, BTreeMap<String, BTreeMap<i32, u64>>>;
+/// A committed offset.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Commit {
+    offset: Offset,
+    group: String,
+    metadata: String,
+}
+
+/// State of a dump across its topics.
+struct Dumper<'a> {
+    cluster: &'a Arc<Cluster>,
+    directory: &'a Path,
+    /// Committed offsets of each partition that were not reached yet, the highest first.
+    commits: BTreeMap<TopicPartition, Vec<Commit>>,
+    /// YAML entries of the partitions, by group and topic.
+    groups: BTreeMap<String, BTreeMap<String, Vec<String>>>,
+    /// Names of files in lower case.
+    files: BTreeSet<String>,
+    records: u64,
+}
 
 impl Tool for Dump {
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         let pattern = self.topic.as_deref().map(TopicPattern::new).transpose()?;
-        let file = self.directory.join("seed.yaml");
+        let directory = self.directory.display();
         if fs::read_dir(&self.directory).is_ok_and(|mut files| files.next().is_some()) {
-            let directory = self.directory.display();
             return Err(Failure::Failed(format!("{directory} has files: choose a new directory")));
         }
         let cluster = self.connect.open().await?;
-        fs::create_dir_all(&self.directory)?;
-        let mut commits = commits(&cluster).await?;
-        let (mut places, mut document, mut count) = (Places::new(), "topics:\n".to_owned(), 0_u64);
-        for topic in cluster.topics(None).await? {
-            let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
-            if !is_shown(&name, pattern.as_ref(), true) {
-                continue;
-            }
-            check(topic.error_code, None)?;
-            if let Some(problem) = invalid_topic_name(&name) {
-                return Err(Failure::Failed(problem));
-            }
-            let records = format!("{name}.jsonl");
-            let written =
-                write_records(&cluster, &name, &self.directory.join(&records), &mut commits, &mut places)
-                    .await?;
-            document += &format!("  {}:\n    partitions: {}\n", json_string(&name), topic.partitions.len());
-            let configs = resources::describe(&cluster, Kind::Topic, &name).await?;
-            let configs = configs.iter().filter(|config| config.config_source == TOPIC_SOURCE);
-            let configs = configs.filter_map(|config| {
-                let value = config.value.as_ref()?;
-                Some(format!(
-                    "      {}: {}\n",
-                    json_string(config.name.as_str()),
-                    json_string(value.as_str())
-                ))
-            });
-            let configs: String = configs.collect();
-            if !configs.is_empty() {
-                document += &format!("    config:\n{configs}");
-            }
-            if written > 0 {
-                document += &format!("    records: {}\n", json_string(&records));
-            }
-            count += written;
-        }
-        document += &groups_text(&places);
-        document += &acls_text(&cluster).await?;
-        fs::write(&file, document)?;
+        fs::create_dir_all(&self.directory)
+            .map_err(|error| Failure::Failed(format!("cannot create {directory}: {error}")))?;
+        let file = self.directory.join("seed.yaml");
+        let count = dump(&cluster, &self.directory, pattern.as_ref(), &file).await.map_err(|failure| {
+            Failure::Failed(format!(
+                "{failure}\nThe dump is incomplete: remove {directory} and run it again."
+            ))
+        })?;
         writeln!(output, "{}: {count} records", file.display())?;
         Ok(())
     }
 }
 
-/// Offsets of all groups, for each partition.
-async fn commits(cluster: &Cluster) -> Result<Commits, Failure> {
-    let mut commits = Commits::new();
-    for group in groups::list_consumer_groups(cluster, &[], &[]).await? {
-        for (partition, committed) in groups::committed(cluster, &group.group_id).await? {
-            commits.entry(partition).or_default().push((committed.offset, group.group_id.to_string()));
+/// Writes all files, and returns the number of records.
+async fn dump(
+    cluster: &Arc<Cluster>,
+    directory: &Path,
+    pattern: Option<&TopicPattern>,
+    file: &Path,
+) -> Result<u64, Failure> {
+    let acls = acls_text(cluster).await?;
+    let commits = commits(cluster).await?;
+    let mut dumper =
+        Dumper { cluster, directory, commits, groups: BTreeMap::new(), files: BTreeSet::new(), records: 0 };
+    let mut topics = String::new();
+    for topic in cluster.topics(None).await? {
+        let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
+        if is_shown(&name, pattern, true) {
+            check(topic.error_code, None)?;
+            topics += &dumper.topic(&name).await?;
         }
     }
-    commits.values_mut().for_each(|commits| commits.sort());
+    if topics.is_empty() && pattern.is_some() {
+        warn("no topic matches --topic");
+    }
+    // The rename leaves no seed.yaml behind a dump that was interrupted.
+    let temporary = file.with_extension("tmp");
+    let mut document = File::create_new(&temporary)?;
+    document.write_all(format!("topics:\n{topics}{}{acls}", dumper.groups_text()).as_bytes())?;
+    document.sync_all()?;
+    fs::rename(temporary, file)?;
+    Ok(dumper.records)
+}
+
+/// Committed offsets of all groups.
+async fn commits(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Vec<Commit>>, Failure> {
+    let mut commits: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for listed in groups::list(cluster, &[], &[]).await? {
+        let group = listed.group_id.to_string();
+        if listed.group_type.eq_ignore_ascii_case("share") {
+            warn(&format!("the state of share group {group:?} is not in the dump"));
+            continue;
+        }
+        for (partition, (committed, metadata)) in groups::committed_with_metadata(cluster, &group).await? {
+            commits.entry(partition).or_default().push(Commit {
+                offset: committed.offset,
+                group: group.clone(),
+                metadata,
+            });
+        }
+    }
+    commits.values_mut().for_each(|commits| commits.sort_by(|one, other| other.cmp(one)));
     Ok(commits)
 }
 
-/// Writes the records of a topic, and turns offsets into numbers of records. Returns the number of all.
-async fn write_records(
-    cluster: &Arc<Cluster>,
-    topic: &str,
-    file: &Path,
-    commits: &mut Commits,
-    places: &mut Places,
-) -> Result<u64, Failure> {
-    let ends = ends(cluster, vec![topic.to_owned()]).await?;
-    let filled: Vec<_> = ends.iter().filter(|(_, (first, end))| first < end).collect();
-    let mut counts: BTreeMap<TopicPartition, u64> =
-        ends.keys().map(|partition| (partition.clone(), 0)).collect();
-    let mut place = |partition: &TopicPartition, count: u64, before: Offset| {
-        let Some(commits) = commits.get_mut(partition) else { return };
-        let reached = commits.iter().take_while(|(offset, _)| *offset <= before).count();
-        for (_, group) in commits.drain(..reached) {
-            let topics = places.entry(group).or_default();
-            topics.entry(topic.to_owned()).or_default().insert(partition.partition, count);
+/// Name for the records of a topic that is unique also on a file system that ignores case.
+fn file_name(topic: &str, taken: &mut BTreeSet<String>) -> String {
+    let (mut name, mut number) = (format!("{topic}.jsonl"), 1);
+    while !taken.insert(name.to_ascii_lowercase()) {
+        number += 1;
+        name = format!("{topic:.240}~{number}.jsonl");
+    }
+    name
+}
+
+impl Dumper<'_> {
+    /// Writes the records of a topic, and returns its part of the YAML file.
+    async fn topic(&mut self, name: &str) -> Result<String, Failure> {
+        // The name becomes part of a path.
+        if let Some(problem) = invalid_topic_name(name) {
+            return Err(Failure::Failed(problem));
         }
-    };
-    if !filled.is_empty() {
-        let properties = [("isolation.level", "read_committed"), ("auto.offset.reset", "earliest")];
-        let properties = properties.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let starts =
-            filled.iter().map(|(partition, (first, _))| ((*partition).clone(), StartAt::Offset(*first)));
-        let config = ConsumerConfig::new(&properties)?;
-        let mut consumer = Consumer::assign(cluster, config, starts.collect()).await?;
-        let mut records = BufWriter::new(File::create(file)?);
-        let mut last = Instant::now();
-        let has_all = |consumer: &Consumer| {
-            filled.iter().all(|(partition, (_, end))| consumer.has_consumed(partition, *end))
-        };
-        loop {
-            let Some(consumed) = consumer.next(Some(Instant::now() + PAUSE)).await? else {
-                if has_all(&consumer) || last.elapsed() > IDLE {
-                    break;
-                }
-                continue;
+        let configs = resources::describe(self.cluster, Kind::Topic, name).await?.into_iter();
+        let configs = configs.filter(|config| config.config_source == TOPIC_SOURCE);
+        let config: Config =
+            configs.filter_map(|config| Some((config.name.to_string(), config.value?.to_string()))).collect();
+        let (limits, mut load_config, now_ms) =
+            (Limits::new(&config), Config::new(), Clock::system().now_ms());
+        let file_name = file_name(name, &mut self.files);
+        let mut file = None;
+        let extents = extents(self.cluster, name).await?;
+        for extent in &extents {
+            let Extent { partition, stable, end, .. } = extent;
+            if stable < end {
+                let (partition, last) = (partition.partition, end - 1);
+                warn(&format!(
+                    "topic {name}, partition {partition}: offsets {stable} to {last} are not in the dump, because a transaction is open"
+                ));
+            }
+            let (mut reader, mut count) = (Reader::open(self.cluster, extent).await?, 0);
+            while let Some(view) = reader.next().await? {
+                self.convert_commits(partition, view.offset, count);
+                limits.relax(&Record::from_view(&view), now_ms, &mut load_config);
+                let writer = match &mut file {
+                    Some(writer) => writer,
+                    none => none.insert(BufWriter::new(File::create_new(self.directory.join(&file_name))?)),
+                };
+                writer.write_all(&line(partition, &view)?)?;
+                count += 1;
+            }
+            self.convert_commits(partition, Offset::MAX, count);
+            self.records += count;
+        }
+        let mut text = format!("  {}:\n    partitions: {}\n", json_string(name), extents.len());
+        text += &config_text("config", &config);
+        text += &config_text("load_config", &load_config);
+        if let Some(writer) = file {
+            writer.into_inner().map_err(io::IntoInnerError::into_error)?.sync_all()?;
+            text += &format!("    records: {}\n", json_string(&file_name));
+        }
+        Ok(text)
+    }
+
+    /// Converts the commits up to `offset`, before which the partition has `count` records.
+    fn convert_commits(&mut self, partition: &TopicPartition, offset: Offset, count: u64) {
+        let Some(commits) = self.commits.get_mut(partition) else { return };
+        while let Some(Commit { group, metadata, .. }) = commits.pop_if(|commit| commit.offset <= offset) {
+            let index = partition.partition;
+            let entry = if metadata.is_empty() {
+                format!("{index}: {count}")
+            } else {
+                format!("{index}: {{ offset: {count}, metadata: {} }}", json_string(&metadata))
             };
-            last = Instant::now();
-            let partition = &consumed.position.partition;
-            let Some(count) = counts.get_mut(partition) else { continue };
-            if consumed.record.offset < ends[partition].1 {
-                place(partition, *count, consumed.record.offset);
-                *count += 1;
-                writeln!(records, "{}", line(partition.partition, &consumed.record))?;
-            } else if has_all(&consumer) {
-                // Others go on writing.
-                break;
+            self.groups.entry(group).or_default().entry(partition.topic.to_string()).or_default().push(entry);
+        }
+    }
+
+    fn groups_text(&self) -> String {
+        let mut text = String::new();
+        for (group, topics) in &self.groups {
+            let key = json_string(group);
+            text += &if key.len() > IMPLICIT_KEY_BYTES_MAX {
+                format!("  ? {key}\n  :\n")
+            } else {
+                format!("  {key}:\n")
+            };
+            for (topic, partitions) in topics {
+                text += &format!("    {}: {{ {} }}\n", json_string(topic), partitions.join(", "));
             }
         }
-        consumer.close().await;
-        records.into_inner().map_err(std::io::IntoInnerError::into_error)?.sync_all()?;
+        if text.is_empty() { text } else { format!("groups:\n{text}") }
     }
-    for (partition, count) in &counts {
-        place(partition, *count, Offset::MAX);
-    }
-    Ok(counts.values().sum())
 }
 
-/// A record as a line of a seed.
-fn line(partition: i32, record: &RecordView) -> Value {
-    let bytes = |bytes: Option<&[u8]>| match bytes.map(|bytes| (std::str::from_utf8(bytes), bytes)) {
-        None => Value::Null,
-        Some((Ok(text), _)) => text.into(),
-        Some((Err(_), bytes)) => json!({ "base64": BASE64_STANDARD.encode(bytes) }),
-    };
-    let mut line = json!({
-        "partition": partition,
-        "time": record.timestamp,
-        "key": bytes(record.key.as_deref()),
-        "value": bytes(record.value.as_deref()),
-    });
-    let headers: Vec<Value> = record
-        .headers()
-        .map(|(name, value)| json!([String::from_utf8_lossy(&name), bytes(value.as_deref())]))
-        .collect();
-    if !headers.is_empty() {
-        line["headers"] = headers.into();
+/// A record as a line of a `.jsonl` file.
+fn line(partition: &TopicPartition, view: &RecordView) -> Result<Vec<u8>, Failure> {
+    let mut line = serde_json::to_vec(&Line::new(partition.partition, view)).map_err(io::Error::from)?;
+    line.push(b'\n');
+    let record =
+        || format!("topic {}, partition {}, offset {}", partition.topic, partition.partition, view.offset);
+    if line.len() > LINE_BYTES_MAX {
+        let limit = LINE_BYTES_MAX >> 20;
+        return Err(Failure::Failed(format!(
+            "{}: the record takes more than {limit} MiB as JSON: leave the topic out with --topic",
+            record()
+        )));
     }
-    line
+    if view.headers().any(|(name, _)| std::str::from_utf8(&name).is_err()) {
+        warn(&format!("{}: invalid UTF-8 in the name of a header was replaced", record()));
+    }
+    Ok(line)
 }
 
-fn groups_text(places: &Places) -> String {
-    let mut text = String::new();
-    for (group, topics) in places {
-        text += &format!("  {}:\n", json_string(group));
-        for (topic, places) in topics {
-            let places: Vec<_> =
-                places.iter().map(|(partition, count)| format!("{partition}: {count}")).collect();
-            text += &format!("    {}: {{ {} }}\n", json_string(topic), places.join(", "));
-        }
-    }
-    if text.is_empty() { text } else { format!("groups:\n{text}") }
+fn config_text(key: &str, config: &Config) -> String {
+    let lines =
+        config.iter().map(|(key, value)| format!("      {}: {}\n", json_string(key), json_string(value)));
+    if config.is_empty() { String::new() } else { format!("    {key}:\n{}", lines.collect::<String>()) }
 }
 
-/// The ACLs that a seed can have. The others become comments.
+/// The ACLs that a seed can express. The others become comments.
 async fn acls_text(cluster: &Cluster) -> Result<String, Failure> {
-    let request = DescribeAclsRequest::default()
-        .with_resource_type_filter(ANY)
-        .with_pattern_type_filter(ANY)
-        .with_operation(ANY)
-        .with_permission_type(ANY);
-    let response = cluster.ask(request).await?;
-    match check(response.error_code, response.error_message.as_deref()) {
-        Err(failure) if failure.code() == Some(ErrorCode::SecurityDisabled) => return Ok(String::new()),
-        result => result?,
-    }
-    let mut text = String::new();
-    for found in &response.resources {
+    let mut lines = Vec::new();
+    for found in access::acls(cluster).await?.unwrap_or_default() {
         for acl in &found.acls {
             let parts = (|| {
                 Some(AclParts {
@@ -246,13 +271,19 @@ async fn acls_text(cluster: &Cluster) -> Result<String, Failure> {
                     permission: Permission::from_code(acl.permission_type)?,
                 })
             })();
-            text += &match parts {
-                Some(parts) => acl_text(parts),
-                None => "  # an ACL that this release does not know\n".to_owned(),
-            };
+            lines.push(
+                parts.map_or_else(|| "  # an ACL that this release does not know\n".to_owned(), acl_text),
+            );
         }
     }
-    if text.is_empty() { Ok(text) } else { Ok(format!("acls:\n{text}")) }
+    lines.sort();
+    let comments = lines.iter().filter(|line| line.starts_with("  #")).count();
+    if comments > 0 {
+        warn(&format!(
+            "{comments} ACLs, such as DENY rules, are only comments in seed.yaml: add them with kafka-acls.sh"
+        ));
+    }
+    Ok(if lines.is_empty() { String::new() } else { format!("acls:\n{}", lines.concat()) })
 }
 
 fn acl_text(parts: AclParts) -> String {
@@ -275,6 +306,16 @@ fn acl_text(parts: AclParts) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn file_names_differ_in_more_than_case() {
+        let long = "x".repeat(249);
+        let mut taken = BTreeSet::new();
+        let names = ["Orders", "orders", "ORDERS", &long, &long.to_uppercase()]
+            .map(|topic| file_name(topic, &mut taken));
+        assert_eq!(names[..3], ["Orders.jsonl", "orders~2.jsonl", "ORDERS~3.jsonl"]);
+        assert!(names.iter().all(|name| name.len() <= 255) && taken.len() == 5, "{names:?}");
+    }
 
     #[test]
     fn acls_are_written_so_that_a_seed_reads_them() {

@@ -1,385 +1,282 @@
-//! The document of a seed.
-//!
-//! ```yaml
-//! topics:
-//!   orders:
-//!     partitions: 3
-//!     config: { cleanup.policy: compact, retention.ms: 7d }
-//!     records:
-//!       - { key: o-1, value: { id: 1, total: 9.5 }, headers: { source: web }, time: -2h }
-//!       - { key: o-1, value: null }
-//!   clicks: 6
-//!   audit: { records: audit.jsonl }
-//! groups:
-//!   billing: { orders: { 0: 10, 1: end, 2: start } }
-//! users: { alice: secret }
-//! acls: ['alice: read orders, group billing']
-//! ```
+//! The YAML file of a seed. `docs/seed.md` describes its format.
 
-#![expect(clippy::wildcard_enum_match_arm, reason = "each place takes few kinds of nodes")]
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use saphyr::Scalar;
 
-use saphyr::{LoadableYamlNode as _, MarkedYaml, Scalar, ScanError, YamlData};
-use saphyr_parser::{Event, Parser};
-
-use super::records::{self, Record};
+use super::limits::Config;
+use super::source::{Source, cannot_read};
+use super::write::Partitioner;
+use super::yaml::{BYTES_MAX, ENTRIES_MAX, Node, Tree};
 use crate::security::acl::AclParts;
 use crate::security::grants::Grant;
 use crate::tools::failure::Failure;
-use crate::tools::producer::Record as Sent;
+use crate::types::datetime::parse_duration_ms;
+use crate::types::{Offset, invalid_topic_name};
 
-/// Records in a document. More belong into a file of their own, which is read in a stream.
-const RECORDS_MAX: usize = 100_000;
-/// Size of a document.
-const BYTES_MAX: usize = 64 << 20;
-/// Levels of lists and maps. The document is built recursively.
-const DEPTH_MAX: usize = 100;
+const TOPIC_KEYS: &str = "partitions, replication_factor, config, load_config, partitioner, records";
 
 /// Contents of a cluster.
 #[derive(Debug, Default)]
-pub(super) struct Contents {
-    pub(super) topics: Vec<TopicSeed>,
-    pub(super) groups: BTreeMap<String, BTreeMap<String, BTreeMap<i32, Place>>>,
+pub(super) struct Contents<'a> {
+    pub(super) topics: Vec<TopicSeed<'a>>,
+    pub(super) groups: BTreeMap<&'a str, Vec<OffsetSeed<'a>>>,
     /// Users with their passwords.
-    pub(super) users: BTreeMap<String, String>,
+    pub(super) users: BTreeMap<&'a str, &'a str>,
     pub(super) acls: Vec<AclParts>,
 }
 
-/// Topic with its records.
-#[derive(Debug, Default)]
-pub(super) struct TopicSeed {
-    pub(super) name: String,
+#[derive(Debug)]
+pub(super) struct TopicSeed<'a> {
+    pub(super) name: &'a str,
+    pub(super) node: Node<'a>,
     pub(super) partitions: Option<i32>,
-    pub(super) config: BTreeMap<String, String>,
-    records: Vec<Sent>,
-    file: Option<PathBuf>,
-    /// Highest partition that a record names.
-    pub(super) last_partition: Option<i32>,
+    pub(super) replication_factor: Option<i16>,
+    pub(super) config: Config,
+    /// Overrides `config` until the records are written.
+    pub(super) load_config: Config,
+    pub(super) partitioner: Partitioner,
+    pub(super) source: Option<Source<'a>>,
 }
 
-impl TopicSeed {
-    pub(super) fn has_records(&self) -> bool {
-        !self.records.is_empty() || self.file.is_some()
-    }
-
-    /// Reads all records once, so that a mistake in the last one is found before the first one is written.
-    pub(super) fn check(&mut self) -> Result<(), Failure> {
-        self.last_partition = self.records.iter().filter_map(|record| record.partition).max();
-        for record in self.file.as_deref().map(records::read).transpose()?.into_iter().flatten() {
-            self.last_partition = self.last_partition.max(record?.partition);
-        }
-        Ok(())
-    }
-
-    /// Records in their order: those of the document, and then those of the file.
-    pub(super) fn records(self) -> Result<Box<dyn Iterator<Item = Result<Sent, Failure>> + Send>, Failure> {
-        let own = self.records.into_iter().map(Ok);
-        Ok(match self.file {
-            None => Box::new(own),
-            Some(file) => Box::new(own.chain(records::read(&file)?)),
-        })
-    }
+/// An offset that a group commits.
+#[derive(Debug)]
+pub(super) struct OffsetSeed<'a> {
+    pub(super) node: Node<'a>,
+    pub(super) topic: &'a str,
+    /// `None` for all partitions.
+    pub(super) partition: Option<i32>,
+    pub(super) position: Position,
+    pub(super) metadata: &'a str,
 }
 
-/// Place of a group in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum Position {
     Start,
     End,
-    Offset(i64),
+    Offset(Offset),
 }
 
-type Node<'a> = MarkedYaml<'a>;
-
-fn at(node: &Node<'_>, problem: impl std::fmt::Display) -> String {
-    format!("line {}: {problem}", node.span.start.line())
-}
-
-/// A scalar as text; `None` for null and for lists and maps.
-fn scalar(node: &Node<'_>) -> Option<String> {
-    match &node.data {
-        YamlData::Value(Scalar::String(text)) => Some(text.to_string()),
-        YamlData::Value(Scalar::Integer(number)) => Some(number.to_string()),
-        YamlData::Value(Scalar::FloatingPoint(number)) => Some(number.to_string()),
-        YamlData::Value(Scalar::Boolean(flag)) => Some(flag.to_string()),
-        _ => None,
+/// Reads a YAML file. One that is too large is refused before it is parsed.
+pub(super) fn read(path: &Path) -> Result<Tree, Failure> {
+    let file = File::open(path).map_err(|error| cannot_read(path, &error))?;
+    // The size of a pipe is known only after reading.
+    let size = file.metadata().map_or(0, |metadata| usize::try_from(metadata.len()).unwrap_or(usize::MAX));
+    let mut bytes = Vec::new();
+    if size <= BYTES_MAX {
+        bytes.reserve_exact(size);
+        file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| cannot_read(path, &error))?;
     }
+    if size.max(bytes.len()) > BYTES_MAX {
+        let problem =
+            format!("it is larger than {} MiB: put the records into a .jsonl file", BYTES_MAX >> 20);
+        return Err(cannot_read(path, &problem));
+    }
+    let text =
+        String::from_utf8(bytes).map_err(|error| cannot_read(path, &format!("{error}: save it as UTF-8")))?;
+    Tree::parse(&path.display().to_string(), &text).map_err(Failure::Failed)
 }
 
-fn text(node: &Node<'_>, name: &str) -> Result<String, String> {
-    scalar(node).ok_or_else(|| at(node, format!("{name} is a text")))
+fn unknown(node: Node<'_>, key: &str, known: &str) -> String {
+    node.at(format!("unknown key {key}: write {known}"))
 }
 
-/// Pairs of a map.
-fn map<'a, 'b>(node: &'a Node<'b>, name: &str) -> Result<Vec<(String, &'a Node<'b>)>, String> {
-    let YamlData::Mapping(pairs) = &node.data else {
-        return Err(at(node, format!("{name} is a map: write NAME: …")));
+/// Interprets the documents of a file. Files of records are relative to `folder`.
+pub(super) fn contents<'a>(tree: &'a Tree, folder: &Path) -> Result<Contents<'a>, String> {
+    let mut contents = Contents::default();
+    let mut names = BTreeSet::new();
+    let mut once = |kind: &'static str, name: &'a str, node: Node<'a>| match names.insert((kind, name)) {
+        true if names.len() > ENTRIES_MAX => {
+            Err(node.at(format!("more than {ENTRIES_MAX} topics, groups and users")))
+        }
+        true => Ok(()),
+        false => Err(node.at(format!("{kind} {name} is already in an earlier document"))),
     };
-    pairs.iter().map(|(key, value)| Ok((text(key, "a name")?, value))).collect()
-}
-
-fn unknown(node: &Node<'_>, key: &str, known: &[&str]) -> String {
-    at(node, format!("there is no {key} here: write {}", known.join(", ")))
-}
-
-/// Reads a document. Relative times count from `now_ms`.
-pub(super) fn parse(source: &str, folder: &Path, now_ms: i64) -> Result<Contents, String> {
-    if source.len() > BYTES_MAX {
-        return Err(format!(
-            "line 1: the document has more than {} MB: put records into a .jsonl file",
-            BYTES_MAX >> 20
-        ));
-    }
-    let source = source.trim_start_matches('\u{feff}');
-    let broken = |error: ScanError| format!("line {}: {}", error.marker().line(), error.info());
-    let mut depth = 0_usize;
-    for event in Parser::new_from_str(source) {
-        match event.map_err(broken)? {
-            (Event::SequenceStart(..) | Event::MappingStart(..), _) if depth < DEPTH_MAX => depth += 1,
-            (Event::SequenceStart(..) | Event::MappingStart(..), span) => {
-                return Err(format!("line {}: there are more than {DEPTH_MAX} levels", span.start.line()));
-            }
-            (Event::SequenceEnd | Event::MappingEnd, _) => depth -= 1,
-            _ => {}
-        }
-    }
-    let documents = MarkedYaml::load_from_str(source).map_err(broken)?;
-    let mut seed = Contents::default();
-    for document in &documents {
-        if matches!(document.data, YamlData::Value(Scalar::Null)) {
-            continue;
-        }
-        for (key, value) in map(document, "a seed")? {
-            match &*key {
+    for document in tree.documents() {
+        for (key, section) in document.entries("a seed")? {
+            match key {
                 "topics" => {
-                    for (name, topic) in map(value, "topics")? {
-                        seed.topics.push(topic_of(name, topic, folder, now_ms)?);
+                    for (name, node) in section.entries(key)? {
+                        once("topic", name, node)?;
+                        contents.topics.push(topic(name, node, folder)?);
                     }
                 }
                 "groups" => {
-                    for (group, topics) in map(value, "groups")? {
-                        seed.groups.insert(group, places(topics)?);
+                    for (name, node) in section.entries(key)? {
+                        once("group", name, node)?;
+                        contents.groups.insert(name, offsets(node)?);
                     }
                 }
                 "users" => {
-                    for (user, password) in map(value, "users")? {
-                        seed.users.insert(user, text(password, "a password")?);
+                    for (name, node) in section.entries(key)? {
+                        once("user", name, node)?;
+                        if name.is_empty() {
+                            return Err(node.at("a user needs a name"));
+                        }
+                        contents.users.insert(name, node.text("a password")?);
                     }
                 }
-                "acls" => {
-                    let YamlData::Sequence(lines) = &value.data else {
-                        return Err(at(value, "acls is a list of lines such as 'alice: read orders'"));
-                    };
-                    for line in lines {
-                        let grant = Grant::parse(&text(line, "an ACL")?).map_err(|error| at(line, error))?;
-                        seed.acls.extend(grant.acls());
-                    }
-                }
-                _ => return Err(unknown(value, &key, &["topics", "groups", "users", "acls"])),
+                "acls" => acls(section, &mut contents.acls)?,
+                _ => return Err(unknown(section, key, "topics, groups, users, acls")),
             }
         }
     }
-    Ok(seed)
+    Ok(contents)
 }
 
-fn topic_of(name: String, node: &Node<'_>, folder: &Path, now_ms: i64) -> Result<TopicSeed, String> {
-    let mut topic = TopicSeed { name, ..TopicSeed::default() };
-    let partitions = |node: &Node<'_>| match &node.data {
-        YamlData::Value(Scalar::Integer(count)) => i32::try_from(*count).ok().filter(|count| *count > 0),
-        _ => None,
-    };
-    match &node.data {
-        YamlData::Value(Scalar::Null) => return Ok(topic),
-        YamlData::Value(_) => {
-            topic.partitions = Some(
-                partitions(node).ok_or_else(|| at(node, "a topic is a number of partitions, or a map"))?,
-            );
-            return Ok(topic);
-        }
-        _ => {}
+fn acls(node: Node<'_>, acls: &mut Vec<AclParts>) -> Result<(), String> {
+    if node.is_null() {
+        return Ok(());
     }
-    for (key, value) in map(node, "a topic")? {
-        match &*key {
-            "partitions" => {
-                let count = partitions(value).ok_or_else(|| at(value, "partitions is a number from 1 on"))?;
-                topic.partitions = Some(count);
-            }
-            "config" => {
-                for (key, value) in map(value, "config")? {
-                    let mut text = text(value, &key)?;
-                    // 7d is easier to read than 604800000.
-                    if key.ends_with(".ms") && !text.starts_with('-') && text.ends_with(char::is_alphabetic) {
-                        let time = crate::faults::rule::duration(&text).map_err(|error| at(value, error))?;
-                        text = time.as_millis().to_string();
+    for line in
+        node.items().ok_or_else(|| node.at("acls must be a list of strings such as 'alice: read orders'"))?
+    {
+        let text = line.typed().ok_or_else(|| line.at("an ACL needs quotes: write 'alice: read orders'"))?;
+        if acls.len() + text.matches(',').count() >= ENTRIES_MAX {
+            return Err(line.at(format!("more than {ENTRIES_MAX} ACLs")));
+        }
+        acls.extend(Grant::parse(text).map_err(|error| line.at(error))?.acls());
+    }
+    Ok(())
+}
+
+fn positive<T: TryFrom<i64>>(node: Node<'_>, problem: &str) -> Result<T, String> {
+    let number = node.integer().filter(|number| *number > 0);
+    number.and_then(|number| T::try_from(number).ok()).ok_or_else(|| node.at(problem))
+}
+
+fn topic<'a>(name: &'a str, node: Node<'a>, folder: &Path) -> Result<TopicSeed<'a>, String> {
+    if let Some(problem) = invalid_topic_name(name) {
+        return Err(node.at(problem));
+    }
+    let mut topic = TopicSeed {
+        name,
+        node,
+        partitions: None,
+        replication_factor: None,
+        config: Config::new(),
+        load_config: Config::new(),
+        partitioner: Partitioner::Murmur2,
+        source: None,
+    };
+    if !node.is_map() && !node.is_null() {
+        topic.partitions = Some(positive(node, "a topic is a number of partitions, or a map")?);
+        return Ok(topic);
+    }
+    for (key, value) in node.entries("a topic")? {
+        let not_positive = || format!("{key} must be an integer from 1 on, without quotes");
+        match key {
+            "partitions" => topic.partitions = Some(positive(value, &not_positive())?),
+            "replication_factor" => topic.replication_factor = Some(positive(value, &not_positive())?),
+            "config" => topic.config = config(value)?,
+            "load_config" => topic.load_config = config(value)?,
+            "partitioner" => {
+                topic.partitioner = match value.text(key)? {
+                    "murmur2" => Partitioner::Murmur2,
+                    "crc32" => Partitioner::Crc32,
+                    other => {
+                        return Err(value.at(format!(
+                            "unknown partitioner {other}: write murmur2 (Java) or crc32 (librdkafka)"
+                        )));
                     }
-                    topic.config.insert(key, text);
                 }
             }
-            "records" => match &value.data {
-                YamlData::Sequence(items) if items.len() <= RECORDS_MAX => {
-                    topic.records =
-                        items.iter().map(|item| record(item, now_ms)).collect::<Result<_, _>>()?;
-                }
-                YamlData::Sequence(_) => {
-                    return Err(at(
-                        value,
-                        format!("there are more than {RECORDS_MAX} records: put them into a .jsonl file"),
-                    ));
-                }
-                YamlData::Value(Scalar::String(file)) => {
-                    let file = folder.join(&**file);
-                    if !file.is_file() {
-                        return Err(at(value, format!("there is no file {}", file.display())));
-                    }
-                    topic.file = Some(file);
-                }
-                _ => return Err(at(value, "records is a list, or a .jsonl file beside this one")),
-            },
-            _ => return Err(unknown(value, &key, &["partitions", "config", "records"])),
+            "records" => topic.source = Some(source(value, folder)?),
+            _ => return Err(unknown(value, key, TOPIC_KEYS)),
         }
     }
     Ok(topic)
 }
 
-fn record(node: &Node<'_>, now_ms: i64) -> Result<Sent, String> {
-    let mut fields = serde_json::Map::new();
-    for (key, value) in map(node, "a record")? {
-        if matches!(&*key, "key" | "value")
-            && matches!(
-                value.data,
-                YamlData::Value(Scalar::Integer(_) | Scalar::FloatingPoint(_) | Scalar::Boolean(_))
-            )
-        {
-            let given = scalar(value).unwrap_or_default();
-            return Err(at(
-                value,
-                format!("{given} may be a text or a number: write \"{given}\", or {{json: {given}}}"),
-            ));
-        }
-        fields.insert(key, json(value)?);
+fn config(node: Node<'_>) -> Result<Config, String> {
+    let mut config = Config::new();
+    for (key, value) in node.entries("config")? {
+        let text = value.text(key)?;
+        // Brokers parse only decimal numbers, and YAML also has 1e9 and 0x100000.
+        let text = match value.scalar() {
+            Some(Scalar::Integer(number)) => number.to_string(),
+            Some(Scalar::FloatingPoint(number)) => number.to_string(),
+            _ if key.ends_with(".ms") && text.ends_with(char::is_alphabetic) => {
+                parse_duration_ms(text).map_err(|problem| value.at(problem))?.to_string()
+            }
+            _ => text.to_owned(),
+        };
+        config.insert(key.to_owned(), text);
     }
-    Record::of(fields, now_ms).map_err(|error| at(node, error))
+    Ok(config)
 }
 
-/// A node as JSON.
-fn json(node: &Node<'_>) -> Result<serde_json::Value, String> {
-    use serde_json::Value;
-    Ok(match &node.data {
-        YamlData::Value(Scalar::Null) => Value::Null,
-        YamlData::Value(Scalar::Boolean(flag)) => Value::Bool(*flag),
-        YamlData::Value(Scalar::Integer(number)) => Value::from(*number),
-        YamlData::Value(Scalar::FloatingPoint(number)) => Value::from(number.into_inner()),
-        YamlData::Value(Scalar::String(text)) => Value::from(&**text),
-        YamlData::Sequence(items) => items.iter().map(json).collect::<Result<_, _>>()?,
-        YamlData::Mapping(_) => Value::Object(
-            map(node, "a map")?
-                .into_iter()
-                .map(|(key, value)| Ok((key, json(value)?)))
-                .collect::<Result<_, String>>()?,
-        ),
-        _ => return Err(at(node, "tags and the like are not supported")),
-    })
+fn source<'a>(node: Node<'a>, folder: &Path) -> Result<Source<'a>, String> {
+    if let Some(items) = node.items() {
+        if items.count() > ENTRIES_MAX {
+            return Err(
+                node.at(format!("there are more than {ENTRIES_MAX} records: put them into a .jsonl file"))
+            );
+        }
+        return Ok(Source::List(node));
+    }
+    let name =
+        node.text("records").map_err(|_| node.at("records must be a list, or the name of a .jsonl file"))?;
+    let file = folder.join(name);
+    if file.is_file() {
+        Ok(Source::File(file))
+    } else {
+        Err(node.at(format!("there is no file {}", file.display())))
+    }
 }
 
-fn places(node: &Node<'_>) -> Result<BTreeMap<String, BTreeMap<i32, Place>>, String> {
-    let mut topics = BTreeMap::new();
-    for (topic, partitions) in map(node, "a group")? {
-        let mut places = BTreeMap::new();
-        for (partition, place) in map(partitions, "a topic of a group")? {
-            let partition =
-                partition.parse().map_err(|_| at(place, format!("{partition} is no partition")))?;
-            let place = match &*text(place, "an offset")? {
-                "start" => Place::Start,
-                "end" => Place::End,
-                number => {
-                    let offset = number.parse().ok().filter(|offset| *offset >= 0);
-                    Place::Offset(offset.ok_or_else(|| {
-                        at(place, format!("{number} is no offset: write a number, start or end"))
-                    })?)
-                }
+fn offsets(group: Node<'_>) -> Result<Vec<OffsetSeed<'_>>, String> {
+    let mut offsets = Vec::new();
+    for (topic, node) in group.entries("a group")? {
+        if !node.is_map() {
+            let Some(position @ (Position::Start | Position::End)) = position(node).ok() else {
+                return Err(
+                    node.at("write start, end, or an offset for each partition, such as { 0: 10, 1: end }")
+                );
             };
-            places.insert(partition, place);
+            offsets.push(OffsetSeed { node, topic, partition: None, position, metadata: "" });
+            continue;
         }
-        topics.insert(topic, places);
+        let mut partitions = BTreeSet::new();
+        for (key, node) in node.entries("a topic of a group")? {
+            let partition = key.parse().ok().filter(|partition: &i32| *partition >= 0);
+            let partition = partition
+                .ok_or_else(|| node.at(format!("{key} is no partition: write an integer from 0 on")))?;
+            if !partitions.insert(partition) {
+                return Err(node.at(format!("duplicate partition {partition}")));
+            }
+            let (position, metadata) =
+                if node.is_map() { with_metadata(node)? } else { (position(node)?, "") };
+            offsets.push(OffsetSeed { node, topic, partition: Some(partition), position, metadata });
+        }
     }
-    Ok(topics)
+    Ok(offsets)
 }
 
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    const NOW_MS: i64 = 1_800_000_000_000;
-
-    #[test]
-    fn a_document_is_read_top_down() {
-        let seed = parse(
-            "topics:\n  orders:\n    partitions: 3\n    config: { cleanup.policy: compact, retention.ms: 7d }\n    records:\n      \
-             - { key: o-1, value: { id: 1, total: 9.5 }, headers: { source: web }, time: -2h }\n      - { key: o-1, value: null }\n      \
-             - { partition: 2, value: { base64: AAEC } }\n      - { value: { json: 7 } }\n  clicks: 6\n  empty:\ngroups:\n  \
-             billing: { orders: { 0: 10, 1: end, 2: start } }\nusers: { alice: secret }\nacls: ['alice: read orders']\n",
-            Path::new("."),
-            NOW_MS,
-        )
-        .expect("a seed");
-        let orders = &seed.topics[0];
-        assert_eq!((orders.partitions, &*orders.config["retention.ms"]), (Some(3), "604800000"));
-        let values: Vec<_> = orders.records.iter().map(|record| record.value.as_deref()).collect();
-        assert_eq!(values, [Some(&br#"{"id":1,"total":9.5}"#[..]), None, Some(&[0, 1, 2]), Some(b"7")]);
-        assert_eq!(orders.records[0].timestamp, Some(NOW_MS - 7_200_000));
-        assert_eq!(orders.records[2].partition, Some(2));
-        assert_eq!((seed.topics[1].partitions, seed.topics[2].partitions), (Some(6), None));
-        assert_eq!(
-            seed.groups["billing"]["orders"],
-            [(0, Place::Offset(10)), (1, Place::End), (2, Place::Start)].into()
-        );
-        assert_eq!((seed.users.len(), seed.acls.is_empty()), (1, false));
-        assert!(parse("", Path::new("."), NOW_MS).expect("nothing").topics.is_empty());
-    }
-
-    #[test]
-    fn errors_name_the_line_and_the_cure() {
-        for (text, expected) in [
-            ("topcs: {}", "line 1: there is no topcs here: write topics, groups"),
-            ("topics:\n  a: many", "line 2: a topic is a number of partitions, or a map"),
-            (
-                "topics:\n  a:\n    records:\n    - { value: 7 }",
-                "line 4: 7 may be a text or a number: write \"7\"",
-            ),
-            ("topics:\n  a:\n    records:\n    - { valeu: x }", "line 4: a record has no valeu"),
-            ("topics: { a: { records: a.jsonl } }", "line 1: there is no file ./a.jsonl"),
-            ("topics:\n  a: { config: { retention.ms: 7x } }", "line 2: 7x is no duration"),
-            ("groups: { g: { t: { 0: last } } }", "line 1: last is no offset"),
-            ("acls: ['alice eats']", "line 1: "),
-            ("topics: [", "line "),
-        ] {
-            let error = parse(text, Path::new("."), NOW_MS).expect_err(text);
-            assert!(error.contains(expected), "{text}: {error}");
+fn with_metadata(node: Node<'_>) -> Result<(Position, &str), String> {
+    let (mut offset, mut metadata) = (None, "");
+    for (key, value) in node.entries("an offset")? {
+        match key {
+            "offset" => offset = Some(position(value)?),
+            "metadata" => metadata = value.text(key)?,
+            _ => return Err(unknown(value, key, "offset, metadata")),
         }
     }
+    Ok((offset.ok_or_else(|| node.at("the offset is missing: write { offset: 10, metadata: … }"))?, metadata))
+}
 
-    #[test]
-    fn a_bomb_is_refused() {
-        let nested = |count: usize| format!("topics: {}x", "- ".repeat(count));
-        for text in [nested(200_000), format!("topics:\n{}x", "- ".repeat(200_000)), "[".repeat(200_000)] {
-            assert!(parse(&text, Path::new("."), NOW_MS).is_err());
-        }
-        let laughs = (1..12)
-            .map(|level| format!("a{level}: &a{level} [{}]\n", format!("*a{},", level - 1).repeat(10)));
-        let laughs = format!("a0: &a0 x\n{}", laughs.collect::<String>());
-        assert!(parse(&laughs, Path::new("."), NOW_MS).expect_err("an error").contains("alias"));
-    }
-
-    proptest! {
-        #![proptest_config(crate::testing::properties(256))]
-
-        #[test]
-        fn no_text_panics(text in "(topics:|records:|groups:|value:|\n|  |- |[a-z0-9{}&*!:\\[\\],'\"%]){0,40}") {
-            let _ = parse(&text, Path::new("."), NOW_MS);
+fn position(node: Node<'_>) -> Result<Position, String> {
+    match node.text("an offset")? {
+        "start" => Ok(Position::Start),
+        "end" => Ok(Position::End),
+        text => {
+            let offset = node.integer().or_else(|| text.parse().ok()).filter(|offset| *offset >= 0);
+            offset
+                .map(Position::Offset)
+                .ok_or_else(|| node.at(format!("{text} is no offset: write a number, start or end")))
         }
     }
 }

@@ -1,0 +1,227 @@
+//! Checks the records of a topic against the cluster, decides which of them to write, and writes those.
+
+use std::sync::Arc;
+
+use super::document::TopicSeed;
+use super::limits::{Config, Limits};
+use super::progress::{self, Progress};
+use super::read::extents;
+use super::source::{Records, Source};
+use super::topics::{self, Description};
+use super::write::{Placer, Writer};
+use crate::error::ErrorCode;
+use crate::tools::cluster::Cluster;
+use crate::tools::failure::Failure;
+use crate::types::{Offset, TimestampMs};
+
+/// The writes to one topic.
+pub(super) struct TopicPlan<'a> {
+    pub(super) seed: &'a TopicSeed<'a>,
+    pub(super) is_new: bool,
+    partitions: i32,
+    limits: Limits,
+    now_ms: TimestampMs,
+    /// Number of records that each partition already has; `None` if none are written.
+    written: Option<Vec<Offset>>,
+    /// Number of records in the file for each partition.
+    counts: Vec<i64>,
+    /// True if the topic has its `load_config`.
+    is_loading: bool,
+}
+
+/// Result of a pass over the records of a file.
+#[derive(Default)]
+struct Survey {
+    /// First record that the topic would refuse.
+    refusal: Option<Failure>,
+    has_records: bool,
+    lacks_partition: bool,
+    has_times: bool,
+}
+
+impl<'a> TopicPlan<'a> {
+    /// Reads all records of a topic and writes nothing.
+    pub(super) async fn new(
+        cluster: &Arc<Cluster>,
+        seed: &'a TopicSeed<'a>,
+        found: Description,
+        now_ms: TimestampMs,
+        warnings: &mut Vec<String>,
+    ) -> Result<Self, Failure> {
+        let has_load_config =
+            |config: &Config| seed.load_config.iter().all(|(key, value)| has(config, key, value));
+        let is_loading = !seed.load_config.is_empty()
+            && (found.is_new || found.config.as_ref().is_some_and(has_load_config));
+        let wanted = if is_loading { topics::loading_config(seed) } else { seed.config.clone() };
+        let mut plan = Self {
+            seed,
+            is_new: found.is_new,
+            partitions: found.partitions,
+            limits: Limits::new(found.config.as_ref().unwrap_or(&wanted)),
+            now_ms,
+            written: None,
+            counts: vec![0; usize::try_from(found.partitions).unwrap_or(0).max(1)],
+            is_loading,
+        };
+        let name = seed.name;
+        let mut survey = Survey::default();
+        if let Some(source) = &seed.source {
+            survey = plan.survey(source)?;
+            if matches!(source, Source::File(_)) && !survey.has_records {
+                warnings.push(seed.node.at(format!("topic {name}: the file of records is empty")));
+            }
+            if let Some(reason) = plan.decide(cluster, source, survey.lacks_partition).await? {
+                warnings.push(format!(
+                    "topic {name} {reason}, so none were written: to load them, delete the topic"
+                ));
+                plan.is_loading = false;
+            }
+        }
+        if let Some(difference) = difference(seed, &found, &wanted) {
+            let text = seed.node.at(format!(
+                "topic {name} exists with {difference}: change the file, or alter or delete the topic"
+            ));
+            if plan.written.is_some() {
+                return Err(Failure::Failed(text));
+            }
+            warnings.push(text);
+        }
+        if plan.written.is_some() {
+            survey.refusal.map_or(Ok(()), Err)?;
+            if survey.has_times && plan.limits.uses_append_time {
+                warnings.push(format!(
+                    "topic {name} has LogAppendTime, which replaces the times of the file: to keep them, set \
+                     message.timestamp.type: CreateTime in load_config"
+                ));
+            }
+        }
+        Ok(plan)
+    }
+
+    fn placer(&self) -> Placer {
+        Placer::new(self.seed.partitioner, self.partitions)
+    }
+
+    /// Parses, checks and counts the records. Those that the topic would refuse matter only if it is written to.
+    fn survey(&mut self, source: &Source<'_>) -> Result<Survey, Failure> {
+        let (mut survey, mut placer) = (Survey::default(), self.placer());
+        for record in source.records(self.now_ms)? {
+            let (line, record) = record?;
+            let placed = placer.place(&record).map(|partition| self.counts[index(partition)] += 1);
+            survey.has_records = true;
+            survey.lacks_partition |= placed.is_err();
+            survey.has_times |= record.timestamp.is_some();
+            if survey.refusal.is_none()
+                && let Err(problem) = placed.and_then(|()| self.limits.check(&record, self.now_ms))
+            {
+                survey.refusal = Some(source.at(line, format!("topic {}: {problem}", self.seed.name)));
+            }
+        }
+        Ok(survey)
+    }
+
+    /// Decides where writing begins. Returns the reason if the topic will lack records of the file.
+    async fn decide(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        source: &Source<'_>,
+        lacks_partition: bool,
+    ) -> Result<Option<&'static str>, Failure> {
+        if !lacks_partition && self.counts.iter().all(|count| *count == 0) {
+            return Ok(None);
+        }
+        let extents = if self.is_new { Vec::new() } else { extents(cluster, self.seed.name).await? };
+        let ends: Vec<_> = extents.iter().map(|extent| extent.end).collect();
+        let progress = if ends.iter().all(|end| *end == 0) {
+            Progress::Partial
+        } else if lacks_partition {
+            Progress::Different
+        } else {
+            match progress::compare(cluster, &extents, &self.counts, self.placed(source)?).await {
+                Err(failure) if failure.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+                    return Ok(Some(
+                        "has records that this user may not read and compare with those of the file",
+                    ));
+                }
+                progress => progress?,
+            }
+        };
+        self.written = (progress == Progress::Partial).then_some(ends);
+        Ok((progress == Progress::Different).then_some("has records that differ from those of the file"))
+    }
+
+    /// The records of the file, each with the index of its partition.
+    fn placed<'s>(&self, source: &'s Source<'s>) -> Result<Records<'s, usize>, Failure> {
+        let mut placer = self.placer();
+        Ok(Box::new(source.records(self.now_ms)?.map(move |record| {
+            let (line, record) = record?;
+            let partition = placer.place(&record).map_err(|problem| source.at(line, problem))?;
+            Ok((index(partition), record))
+        })))
+    }
+
+    /// Number of records of the file in each partition, if the seed writes records or creates the topic.
+    pub(super) fn counts(&self) -> Option<&[i64]> {
+        (self.is_new || self.written.is_some()).then_some(&self.counts[..])
+    }
+
+    pub(super) fn writes_records(&self) -> bool {
+        self.written.is_some()
+    }
+
+    /// Writes the missing records and sets the final configuration. Returns the number of records.
+    pub(super) async fn write(&self, cluster: &Arc<Cluster>) -> Result<u64, Failure> {
+        let mut count = 0;
+        if let (Some(source), Some(mut skipped)) = (&self.seed.source, self.written.clone()) {
+            let mut writer = Writer::open(cluster, self.seed.name, &self.limits).await?;
+            for record in self.placed(source)? {
+                let (partition, record) = record?;
+                match skipped.get_mut(partition).filter(|left| **left > 0) {
+                    Some(left) => *left -= 1,
+                    None => {
+                        writer.send(i32::try_from(partition).unwrap_or(i32::MAX), record).await?;
+                        count += 1;
+                    }
+                }
+            }
+            writer.flush().await?;
+        }
+        if self.is_loading {
+            topics::finish_loading(cluster, self.seed).await?;
+        }
+        Ok(count)
+    }
+}
+
+fn index(partition: i32) -> usize {
+    partition.unsigned_abs() as usize
+}
+
+/// True if a configuration has this value, which the broker may spell differently.
+fn has(config: &Config, key: &str, value: &str) -> bool {
+    let normal = |text: &str| text.replace(' ', "").to_ascii_lowercase();
+    let number = |text: &str| text.parse::<f64>().ok().map(f64::to_bits);
+    config.get(key).is_some_and(|actual| {
+        normal(actual) == normal(value)
+            || (actual.contains('.') && number(actual).is_some_and(|one| number(value) == Some(one)))
+    })
+}
+
+/// First difference between an existing topic and the file.
+fn difference(seed: &TopicSeed<'_>, found: &Description, wanted: &Config) -> Option<String> {
+    if found.is_new {
+        return None;
+    }
+    if let Some(partitions) = seed.partitions.filter(|count| *count != found.partitions) {
+        return Some(format!("partitions={}, not {partitions}", found.partitions));
+    }
+    if let Some(factor) = seed
+        .replication_factor
+        .filter(|factor| usize::from(factor.unsigned_abs()) != found.replication_factor)
+    {
+        return Some(format!("replication_factor={}, not {factor}", found.replication_factor));
+    }
+    let config = found.config.as_ref()?;
+    let (key, value) = wanted.iter().find(|(key, value)| !has(config, key, value))?;
+    Some(config.get(key).map_or_else(|| format!("no {key}"), |actual| format!("{key}={actual}, not {value}")))
+}
