@@ -388,3 +388,34 @@ async fn clients_of_a_starting_broker_wait_until_it_has_caught_up() {
     }
     cluster.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cordoned_broker_gets_no_new_partitions() {
+    use crate::metadata::command::ConfigReplacement;
+    use crate::metadata::image::ConfigResource;
+
+    let mut cluster = Cluster::three(&[]).await;
+    let metadata = Arc::clone(&cluster.nodes[&1].broker.handles.metadata);
+    let configure = async |values: &[(&str, &str)]| {
+        let values = values.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        let replacement = ConfigReplacement { resource: ConfigResource::broker(3), values };
+        metadata.alter_configs(vec![replacement], false).await.remove(0).unwrap();
+    };
+    let create = async || {
+        let topic = NewTopic { assignments: vec![(0, vec![3])], ..NewTopic::with_defaults(TOPIC) };
+        let created = metadata.create_topics(vec![topic], false, PartitionQuota::NONE).await.remove(0);
+        created.map(drop).map_err(|error| error.code)
+    };
+    let is_cordoned = || metadata.image().brokers[&3].is_cordoned();
+    configure(&[("cordoned.log.dirs", "*")]).await;
+    eventually("the broker is cordoned", is_cordoned).await;
+    assert_eq!(create().await, Err(ErrorCode::InvalidReplicaAssignment));
+    cluster.stop(3).await;
+    cluster.start(3).await;
+    eventually("the broker is cordoned after a restart", is_cordoned).await;
+    configure(&[]).await;
+    eventually("the broker is no longer cordoned", || !is_cordoned()).await;
+    assert_eq!(create().await, Ok(()));
+    drop(metadata);
+    cluster.stop_all().await;
+}
