@@ -168,8 +168,21 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "tools",
         &[
-            "client", "clock", "config", "error", // Durations are written as in rules.
-            "faults", "log", "metadata", "protocol", "security", "storage", "types",
+            "client",
+            "clock",
+            "config",
+            "error", // Durations are written as in rules.
+            "faults",
+            "log",
+            "metadata",
+            "protocol",
+            "security",
+            "storage",
+            "types",
+            // Internal records are decoded for dumps, and commands in messages are quoted.
+            "coordinator",
+            "process",
+            "quorum",
         ],
     ),
     // `klamm cluster` creates topics, and `klamm format` validates features.

@@ -81,6 +81,13 @@ macro_rules! records {
                 Ok(value.freeze())
             }
 
+            /// The name of the body's type, and the body as JSON.
+            pub(crate) fn json(&self, version: i16) -> (&'static str, String) {
+                match self {
+                    $(Self::$name(body) => ($body::NAME, crate::protocol::json::of(body, version)),)*
+                }
+            }
+
             /// Supported versions of this record type.
             pub fn versions(&self) -> std::ops::RangeInclusive<i16> {
                 match self {

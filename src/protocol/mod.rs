@@ -15,6 +15,7 @@
 
 pub mod guard;
 pub mod header;
+pub(crate) mod json;
 pub mod messages;
 pub mod schema;
 pub(crate) mod shape;

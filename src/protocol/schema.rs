@@ -223,6 +223,10 @@ pub fn take_tag<T: Field>(
     let Some(at) = tags.iter().rposition(|(other, _)| *other == tag) else { return Ok(None) };
     let (_, mut bytes) = tags.remove(at);
     tags.retain(|(other, _)| *other != tag);
+    // In a tagged field Kafka marks a null struct with 0, elsewhere with -1.
+    if matches!(T::KIND, Kind::Struct { nullable: true, .. }) && bytes[..] == [0] {
+        bytes = Bytes::from_static(&[0xff]);
+    }
     let value = T::read(&mut bytes, form)?;
     if bytes.is_empty() { Ok(Some(value)) } else { Err(DecodeError::TagSize { tag, remaining: bytes.len() }) }
 }
@@ -403,6 +407,21 @@ macro_rules! schema {
 
                 fn initial() -> Self {
                     Self::default()
+                }
+            }
+
+            impl $crate::protocol::json::Json for $name {
+                // Only the few structs that are printed get code.
+                #[inline]
+                #[allow(unused_variables, clippy::allow_attributes, reason = "some structs have no fields")]
+                fn json(&self, form: Form) -> String {
+                    let default = Self::default();
+                    $crate::protocol::json::object(&[$($crate::protocol::json::member(
+                        stringify!($field),
+                        (&self.$field, &default.$field),
+                        schema!(@spec $($($spec)*)?),
+                        form,
+                    )),*])
                 }
             }
 

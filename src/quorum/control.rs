@@ -5,6 +5,7 @@ use uuid::Uuid;
 
 use super::election::ReplicaKey;
 use super::voters::{VersionRange, Voter, VoterEndpoint, Voters};
+use crate::protocol::json::{self, Decoder};
 use crate::protocol::schema::{Schema as _, schema};
 use crate::protocol::wire::{DecodeError, EncodeError};
 use crate::types::{NodeId, TimestampMs};
@@ -216,6 +217,18 @@ fn voter_from_record(voter: RecordVoter) -> Voter {
             max: versions.max_supported_version,
         },
     }
+}
+
+/// The label in Kafka's log dumps and the JSON decoder of a type of control records.
+pub(crate) fn json_decoder(kind: i16) -> Option<(&'static str, Decoder)> {
+    Some(match kind {
+        LEADER_CHANGE => ("LeaderChange:", json::value::<LeaderChangeMessage>),
+        SNAPSHOT_HEADER => ("SnapshotHeader", json::value::<SnapshotHeaderRecord>),
+        SNAPSHOT_FOOTER => ("SnapshotFooter", json::value::<SnapshotFooterRecord>),
+        KRAFT_VERSION_TYPE => ("KRaftVersion", json::value::<KRaftVersionRecord>),
+        KRAFT_VOTERS => ("KRaftVoters", json::value::<VotersRecord>),
+        _ => return None,
+    })
 }
 
 #[cfg(test)]

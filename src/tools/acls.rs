@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io;
+use std::io::{self, Write as _};
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -95,7 +95,7 @@ pub(super) struct Options {
     #[arg(long, value_name = "TYPE", value_enum, ignore_case = true, default_value = "literal")]
     resource_pattern_type: PatternType,
     /// Operation that is allowed or denied: Read, Write, Describe, …; repeatable [default: All]
-    #[arg(long)]
+    #[arg(long, conflicts_with = "list")]
     operation: Vec<String>,
     /// Allowed principal, such as User:alice or 'User:*'; repeatable
     #[arg(long, value_name = "TYPE:NAME")]
@@ -104,10 +104,10 @@ pub(super) struct Options {
     #[arg(long, value_name = "TYPE:NAME")]
     deny_principal: Vec<String>,
     /// The address from which it is allowed; repeatable [default: all]
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", requires = "allow_principal", conflicts_with = "list")]
     allow_host: Vec<String>,
     /// The address from which it is denied; repeatable [default: all]
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", requires = "deny_principal", conflicts_with = "list")]
     deny_host: Vec<String>,
     /// List only the ACLs of a principal; repeatable
     #[arg(long, value_name = "TYPE:NAME", requires = "list")]
@@ -142,6 +142,16 @@ impl Tool for Options {
 
 impl Options {
     async fn act(&self, output: Output<'_>) -> Result<(), Failure> {
+        if self.cluster && self.resource_pattern_type == PatternType::Prefixed {
+            return Err(Failure::Usage("--cluster has no prefix: give it a command of its own".to_owned()));
+        }
+        // Without a principal --remove deletes every entry of the resource, whatever its operation.
+        let has_operations = !self.operation.is_empty() || self.producer || self.consumer;
+        if self.remove && has_operations && self.allow_principal.is_empty() && self.deny_principal.is_empty()
+        {
+            let text = "removing some operations needs --allow-principal or --deny-principal; to remove all entries, name only the resource";
+            return Err(Failure::Usage(text.to_owned()));
+        }
         let resources = self.resources();
         if self.list {
             let cluster = self.connect.open().await?;
@@ -182,7 +192,7 @@ impl Options {
         let named = named.into_iter().flat_map(|(kind, names)| {
             names.iter().map(move |name| Resource { kind, name: name.trim().to_owned(), pattern })
         });
-        let has_cluster = pattern == PatternType::Literal && (self.cluster || self.idempotent);
+        let has_cluster = self.cluster || self.idempotent;
         named.chain(has_cluster.then(cluster_resource)).collect()
     }
 
@@ -223,7 +233,13 @@ impl Options {
                 | ResourceType::TransactionalId
                 | ResourceType::Cluster
                 | ResourceType::DelegationToken
-                | ResourceType::User => continue,
+                | ResourceType::User => {
+                    writeln!(
+                        io::stderr(),
+                        "Warning: --producer and --consumer have no entries for {resource}"
+                    )?;
+                    continue;
+                }
             }
             acls.insert(resource, self.entries(&operations)?);
         }

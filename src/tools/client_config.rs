@@ -40,7 +40,11 @@ impl ClientConfig {
         for warning in warnings {
             writeln!(io::stderr(), "{warning}")?;
         }
-        warn_of_unknown("client", &keys::check(properties)?)?;
+        let unknown = keys::check(properties)?;
+        // The file of a node serves its tools too.
+        if !["process.roles", "listeners"].iter().any(|key| properties.contains_key(*key)) {
+            warn_of_unknown("client", &unknown)?;
+        }
         let client_id = properties.get("client.id").map_or(client_id, String::as_str).to_owned();
         let api_timeout_ms = number(properties, "default.api.timeout.ms")?.unwrap_or(60_000);
         Ok(Self {

@@ -55,6 +55,8 @@ enum Action {
 }
 
 impl Tool for Options {
+    const SYNONYMS: &'static [(&'static str, &'static str)] = &[("--config", "--command-config")];
+
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         match self.action {
             Action::ClusterId { connect } => {

@@ -83,7 +83,7 @@ pub(super) struct Options {
     #[arg(long, conflicts_with_all = ["add_config", "add_config_file", "delete_config"])]
     describe: bool,
     /// Show static configurations and defaults too
-    #[arg(long)]
+    #[arg(long, requires = "describe")]
     all: bool,
     /// Type of the entity; users and clients can be given together
     #[arg(long, value_name = "TYPE", value_enum)]

@@ -7,6 +7,7 @@ mod assignor;
 mod config;
 mod fetcher;
 mod member;
+pub(super) mod share;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};

@@ -16,6 +16,7 @@ use super::offsets::{LATEST, list_offsets};
 use super::options::{OptionalConnect, join, text};
 use super::reset_offsets::{Plans, Reset, partitions_of_topics, print_plans};
 use super::{Output, Tool};
+use crate::coordinator::pattern::{Alphabet, Pattern};
 use crate::types::TopicPartition;
 
 pub(super) use print::capitalised;
@@ -99,13 +100,9 @@ impl Tool for Options {
 }
 
 fn validate(regex: &str, output: Output<'_>) -> Result<(), Failure> {
-    match regex::Regex::new(regex) {
+    match Pattern::new(regex, Alphabet::Ascii) {
         Ok(_) => writeln!(output, "The regular expression `{regex}` is valid.")?,
-        Err(error) => {
-            let error = error.to_string();
-            let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
-            writeln!(output, "The regular expression `{regex}` is invalid: {reason}.")?;
-        }
+        Err(reason) => writeln!(output, "The regular expression `{regex}` is invalid: {reason}.")?,
     }
     Ok(())
 }

@@ -61,6 +61,8 @@ impl Options {
 }
 
 impl Tool for Options {
+    const SYNONYMS: &'static [(&'static str, &'static str)] = &[("--admin.config", "--command-config")];
+
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         let partitions = self.partitions()?;
         let cluster = self.connect.open().await?;

@@ -14,18 +14,23 @@ mod cluster_command;
 mod configs;
 mod console_consumer;
 mod console_producer;
+mod console_share_consumer;
 mod consumer;
 mod consumer_groups;
 mod consumer_perf;
 mod delete_records;
 mod doctor;
 mod dump;
+mod dump_log;
+mod e2e_latency;
 pub(crate) mod failure;
 mod features;
 mod get_offsets;
 pub(crate) mod groups;
+mod internal_records;
 mod java;
 mod leader_election;
+mod legacy;
 mod list_groups;
 mod log_dirs;
 mod metadata_quorum;
@@ -41,10 +46,12 @@ pub mod seed;
 mod share_groups;
 mod signals;
 mod storage;
+mod streams_reset;
 mod table;
 pub(crate) mod time;
 mod topics;
 mod transactions;
+mod verifiable_producer;
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
@@ -69,6 +76,8 @@ type Output<'a> = &'a mut (dyn Write + Send);
 trait Tool: clap::Args {
     /// Arguments that stand for others.
     const SYNONYMS: &'static [(&'static str, &'static str)] = &[];
+    /// Options whose values the deprecated form of the command line gives in this order, without their names.
+    const POSITIONAL: &'static [&'static str] = &[];
 
     async fn run(self, output: Output<'_>) -> Result<(), Failure>;
 }
@@ -98,12 +107,18 @@ const TOOLS: &[Entry] = &[
     tool::<configs::Options>("configs", "Show and change configurations, quotas and SCRAM credentials"),
     tool::<console_consumer::Options>("console-consumer", "Print the records of topics"),
     tool::<console_producer::Options>("console-producer", "Write the lines of standard input as records"),
+    tool::<console_share_consumer::Options>(
+        "console-share-consumer",
+        "Print the records that a share group delivers",
+    ),
     tool::<consumer_groups::Options>(
         "consumer-groups",
         "List, describe and delete groups of consumers, or reset their offsets",
     ),
     tool::<consumer_perf::Options>("consumer-perf-test", "Measure how fast records are read"),
     tool::<delete_records::Options>("delete-records", "Delete the records of partitions up to an offset"),
+    tool::<dump_log::Options>("dump-log", "Print Apache Kafka's segment and index files"),
+    tool::<e2e_latency::Options>("e2e-latency", "Measure the latency from producer to consumer"),
     tool::<features::Options>("features", "Show and change the feature levels of a cluster"),
     tool::<get_offsets::Options>("get-offsets", "Print the offsets of partitions"),
     tool::<list_groups::Options>("groups", "List groups of all types"),
@@ -123,30 +138,29 @@ const TOOLS: &[Entry] = &[
         "List, describe and delete share groups, or reset their offsets",
     ),
     tool::<storage::Options>("storage", "Print ids, log directories and the features of releases"),
+    tool::<streams_reset::Options>("streams-application-reset", "Reset a Kafka Streams application"),
     tool::<topics::Options>("topics", "Create, delete, describe, or change a topic"),
     tool::<transactions::Options>("transactions", "List transactions, and find and abort those that hang"),
+    tool::<verifiable_producer::Options>(
+        "verifiable-producer",
+        "Write numbers and print the outcome of each as JSON",
+    ),
 ];
 
 /// Scripts of Kafka that klamm does not replace, with what to use instead.
 const MISSING: &[(&str, &str)] = &[
-    ("console-share-consumer", "use Apache Kafka's tool, which works with klamm"),
     ("delegation-tokens", "use Apache Kafka's tool, which works with klamm"),
-    ("dump-log", "read records with klamm console-consumer, and the metadata log with klamm export-metadata"),
-    ("e2e-latency", "measure latency with klamm producer-perf-test"),
     ("jmx", "read the metrics of klamm at http://localhost:9404/metrics"),
     ("metadata-shell", "klamm export-metadata writes the metadata log for Apache Kafka's shell"),
     (
         "replica-verification",
         "find lagging replicas with klamm topics --describe --under-replicated-partitions",
     ),
-    ("run-class", "klamm runs no Java classes"),
     ("server-start", "start a broker with klamm --config FILE"),
     ("server-stop", "stop a broker with kill: it ends in order"),
     ("share-consumer-perf-test", "use Apache Kafka's tool, which works with klamm"),
-    ("streams-application-reset", "use Apache Kafka's tool, which works with klamm"),
     ("streams-groups", "use Apache Kafka's tool, which works with klamm"),
     ("verifiable-consumer", "use Apache Kafka's tool, which works with klamm"),
-    ("verifiable-producer", "use Apache Kafka's tool, which works with klamm"),
     ("verifiable-share-consumer", "use Apache Kafka's tool, which works with klamm"),
 ];
 
@@ -168,6 +182,9 @@ pub fn run(arguments: &[OsString]) -> Option<i32> {
         list();
         return Some(0);
     }
+    if command == "help" {
+        return help(arguments.get(2)?.to_str()?);
+    }
     if command == "doctor" {
         return Some(execute("doctor", Doctor::parse_from(&arguments[1..])));
     }
@@ -182,6 +199,16 @@ pub fn run(arguments: &[OsString]) -> Option<i32> {
     run_named(name, &arguments[2..])
 }
 
+/// Prints the options of a tool for `klamm help NAME`, or returns `None` for any other name.
+fn help(name: &str) -> Option<i32> {
+    let mut commands = commands().into_iter().map(|(command, _)| command);
+    let mut command =
+        commands.find(|command| command.get_name() == name && !COMMANDS_OF_KLAMM.contains(&name))?;
+    // A closed standard output has no reader.
+    let _ = command.print_long_help();
+    Some(0)
+}
+
 /// The tool in `kafka-topics.sh` or `kafka-topics`.
 fn script(name: &OsStr) -> Option<&str> {
     let name = name.to_str()?.strip_prefix("kafka-")?;
@@ -189,19 +216,32 @@ fn script(name: &OsStr) -> Option<&str> {
 }
 
 fn run_named(name: &str, arguments: &[OsString]) -> Option<i32> {
+    if name == "run-class" {
+        return match legacy::tool_of_class(arguments) {
+            Ok((tool, arguments)) => run_named(tool, arguments),
+            Err(failure) => Some(report(name, &failure)),
+        };
+    }
     if let Some((_, instead)) = MISSING.iter().find(|(missing, _)| *missing == name) {
         return Some(report(name, &Failure::Failed(format!("kafka-{name} is not part of klamm; {instead}"))));
     }
     let entry = TOOLS.iter().find(|entry| entry.name == name)?;
+    if let Err(failure) = legacy::reject_zookeeper(name, arguments) {
+        return Some(report(name, &failure));
+    }
     Some((entry.run)(entry, arguments))
 }
 
 fn list() {
-    let tools = TOOLS.iter().map(|entry| format!("  {:<24} {}", entry.name, entry.about));
-    let tools = tools.collect::<Vec<_>>().join("\n");
+    let line = |(name, about): (&str, &str)| format!("  {name:<26} {about}");
+    let tools = TOOLS.iter().map(|entry| (entry.name, entry.about));
+    let tools = tools.chain([("run-class", "Run one of these tools by the name of its Java class")]);
+    let tools = tools.map(line).collect::<Vec<_>>().join("\n");
+    let missing = MISSING.iter().copied().map(line).collect::<Vec<_>>().join("\n");
     let text = format!(
         "Kafka's command-line tools, with the options and output of Apache Kafka {KAFKA_VERSION}.\n\
-         Call them as klamm topics --list …, or link klamm to kafka-topics.sh.\n\n{tools}"
+         Call them as klamm topics --bootstrap-server HOST:PORT --list, or link klamm to kafka-topics.sh.\n\n{tools}\n\n\
+         Not part of klamm:\n{missing}"
     );
     // A closed standard output has no reader.
     let _ = writeln!(io::stdout(), "{text}");
@@ -245,7 +285,17 @@ fn parse_and_run<T: Tool>(entry: &Entry, arguments: &[OsString]) -> i32 {
         let _ = writeln!(io::stdout(), "{KAFKA_VERSION}");
         return 0;
     }
-    let mut command = (entry.command)(entry);
+    let named = legacy::name_positional(T::POSITIONAL, arguments);
+    if named.is_some() {
+        let _ = writeln!(
+            io::stdout(),
+            "WARNING: Positional argument usage is deprecated and will be removed in Apache Kafka 5.0. Please use named \
+             arguments instead: {}",
+            T::POSITIONAL.join(", ")
+        );
+    }
+    let arguments = named.as_deref().unwrap_or(arguments);
+    let command = (entry.command)(entry);
     let has_subcommands = command.has_subcommands();
     let line = arguments.iter().map(|argument| {
         let argument = with_two_hyphens(&command, argument);
@@ -253,7 +303,7 @@ fn parse_and_run<T: Tool>(entry: &Entry, arguments: &[OsString]) -> i32 {
         synonym.map_or(argument, |(_, other)| OsString::from(other))
     });
     let line: Vec<_> = [OsString::from(command.get_name())].into_iter().chain(line).collect();
-    let parsed = command.try_get_matches_from_mut(line).and_then(|matches| T::from_arg_matches(&matches));
+    let parsed = options::parse(command, line).and_then(|matches| T::from_arg_matches(&matches));
     match parsed {
         Ok(tool) => execute(entry.name, tool),
         // Kafka's tools with subcommands print their help to standard output; for the others it is an error.
@@ -297,7 +347,6 @@ fn report(name: &str, failure: &Failure) -> i32 {
 }
 
 /// Command lines of all tools, each with the arguments that stand for others.
-#[cfg(test)]
 pub(crate) fn commands() -> Vec<(Command, Vec<&'static str>)> {
     use clap::CommandFactory as _;
 

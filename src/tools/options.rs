@@ -1,5 +1,6 @@
 //! Options and arguments that several tools have in common.
 
+use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -129,6 +130,29 @@ pub(super) fn is_shown(topic: &str, pattern: Option<&TopicPattern>, exclude_inte
     pattern.is_none_or(|pattern| pattern.matches(topic)) && !(exclude_internal && is_internal_topic(topic))
 }
 
+/// Parses a command line.
+///
+/// clap waives `requires = "x"` when an option that conflicts with `x` is present, so with exclusive actions it would
+/// accept `--delete --dry-run`. The actions are therefore declared as compatible, and counted here.
+pub(super) fn parse(
+    mut command: clap::Command,
+    line: Vec<OsString>,
+) -> Result<clap::ArgMatches, clap::Error> {
+    const ACTIONS: &str = "action";
+    if command.get_groups().all(|group| group.get_id() != ACTIONS) {
+        return command.try_get_matches_from(line);
+    }
+    command = command.mut_group(ACTIONS, |group| group.multiple(true));
+    let matches = command.try_get_matches_from_mut(line)?;
+    let actions = matches.get_many::<clap::Id>(ACTIONS).into_iter().flatten();
+    let actions: Vec<_> = actions.map(|id| format!("--{}", id.as_str().replace('_', "-"))).collect();
+    if actions.len() > 1 {
+        let text = format!("{} cannot be used together: choose one", actions.join(" and "));
+        return Err(command.error(clap::error::ErrorKind::ArgumentConflict, text));
+    }
+    Ok(matches)
+}
+
 /// Rejects `--print-metrics`, whose output is the metrics of Kafka's Java client.
 pub(super) fn reject_print_metrics(is_set: bool) -> Result<(), Failure> {
     let text = "--print-metrics is not supported: klamm's clients have no metrics; remove it, or use Apache Kafka's tool";
@@ -137,8 +161,11 @@ pub(super) fn reject_print_metrics(is_set: bool) -> Result<(), Failure> {
 
 /// Reads a text file that an option names.
 pub(super) fn read_text(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path)
-        .map_err(|error| Failure::Failed(format!("{} cannot be read: {error}", path.display())))
+    fs::read_to_string(path).map_err(|error| unreadable(path, &error))
+}
+
+pub(super) fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::Failed(format!("{} cannot be read: {error}", path.display()))
 }
 
 /// Reads a JSON file that an option names.

@@ -48,7 +48,7 @@ pub(super) struct Options {
     list: bool,
     /// JSON file with the new replicas, as --generate prints it: {"version": 1, "partitions": [{"topic": "orders",
     /// "partition": 0, "replicas": [1, 2], "log_dirs": ["any", "any"]}]}
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", conflicts_with = "generate")]
     reassignment_json_file: Option<PathBuf>,
     /// JSON file with the topics for --generate: {"version": 1, "topics": [{"topic": "orders"}]}
     #[arg(long, value_name = "FILE", requires = "generate")]
@@ -118,6 +118,16 @@ impl Options {
         let topics = file.get("topics").and_then(Value::as_array).into_iter().flatten();
         let topics = topics.map(|topic| string(topic, "topic").map(str::to_owned));
         let topics = topics.collect::<Result<BTreeSet<_>, _>>()?;
+        if topics.is_empty() {
+            let text = r#"--topics-to-move-json-file names no topic: write {"topics":[{"topic":"NAME"}]}"#;
+            return Err(Failure::Failed(text.to_owned()));
+        }
+        let live = cluster.node_ids();
+        if let Some(unknown) = self.broker_list.iter().find(|broker| !live.contains(broker)) {
+            return Err(Failure::Failed(format!(
+                "Unknown broker id {unknown}: start it, or remove it from --broker-list"
+            )));
+        }
         let current = current_replicas(cluster, topics).await?;
         let brokers: Vec<_> = cluster
             .describe(false)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::Output;
 use super::cluster::Cluster;
@@ -22,57 +22,65 @@ pub(super) type Plans = BTreeMap<String, Plan>;
 
 /// Offsets to reset to, and what to do with them.
 #[derive(Clone, Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("reset_to").requires("reset_offsets"))]
 pub(super) struct Reset {
     /// Reset the partitions of all topics for which the group has offsets
-    #[arg(long, requires = "reset_offsets", conflicts_with = "topic")]
+    #[arg(long, conflicts_with_all = ["topic", "list", "delete", "delete_offsets"])]
     all_topics: bool,
     /// Only show the new offsets, which is what happens without --execute too
     #[arg(long, requires = "reset_offsets", conflicts_with = "execute")]
     dry_run: bool,
     /// Reset the offsets
-    #[arg(long, requires = "reset_offsets")]
+    #[arg(long, conflicts_with_all = ["list", "describe"])]
     execute: bool,
     /// Print the new offsets as CSV
     #[arg(long, requires = "reset_offsets")]
     export: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// The offsets to reset to.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct Target {
     /// To this offset
-    #[arg(long, value_name = "OFFSET", group = "reset_to", requires = "reset_offsets")]
-    to_offset: Option<Offset>,
+    #[arg(long, value_name = "OFFSET", group = "reset_to")]
+    pub(super) to_offset: Option<Offset>,
     /// To the offsets in a file of CSV, as --export prints it
-    #[arg(long, value_name = "FILE", group = "reset_to", requires = "reset_offsets")]
-    from_file: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", group = "reset_to")]
+    pub(super) from_file: Option<PathBuf>,
     /// To the first records since a time, such as 2026-01-31T00:00:00.000
-    #[arg(long, value_name = "TIME", group = "reset_to", requires = "reset_offsets")]
-    to_datetime: Option<String>,
+    #[arg(long, value_name = "TIME", group = "reset_to")]
+    pub(super) to_datetime: Option<String>,
     /// To the first records of the latest time, such as PT1H30M or P7D
-    #[arg(long, value_name = "DURATION", group = "reset_to", requires = "reset_offsets")]
-    by_duration: Option<String>,
+    #[arg(long, value_name = "DURATION", group = "reset_to")]
+    pub(super) by_duration: Option<String>,
     /// To the first records
-    #[arg(long, group = "reset_to", requires = "reset_offsets")]
-    to_earliest: bool,
+    #[arg(long, group = "reset_to")]
+    pub(super) to_earliest: bool,
     /// To the end
-    #[arg(long, group = "reset_to", requires = "reset_offsets")]
-    to_latest: bool,
+    #[arg(long, group = "reset_to")]
+    pub(super) to_latest: bool,
     /// To the current offsets
-    #[arg(long, group = "reset_to", requires = "reset_offsets")]
-    to_current: bool,
+    #[arg(long, group = "reset_to")]
+    pub(super) to_current: bool,
     /// By so many records forward, or backward with a negative number
-    #[arg(long, value_name = "N", group = "reset_to", requires = "reset_offsets")]
-    shift_by: Option<i64>,
+    #[arg(long, value_name = "N", group = "reset_to")]
+    pub(super) shift_by: Option<i64>,
 }
 
 impl Reset {
     /// Checks the options before the cluster is asked.
     pub(super) fn check(&self, has_topics: bool) -> Result<(), Failure> {
-        let has_target = self.to_offset.is_some()
-            || self.from_file.is_some()
-            || self.to_datetime.is_some()
-            || self.by_duration.is_some()
-            || self.shift_by.is_some()
-            || self.to_earliest
-            || self.to_latest
-            || self.to_current;
-        if !has_topics && !self.all_topics && self.from_file.is_none() {
+        let has_target = self.target.to_offset.is_some()
+            || self.target.from_file.is_some()
+            || self.target.to_datetime.is_some()
+            || self.target.by_duration.is_some()
+            || self.target.shift_by.is_some()
+            || self.target.to_earliest
+            || self.target.to_latest
+            || self.target.to_current;
+        if !has_topics && !self.all_topics && self.target.from_file.is_none() {
             return Err(Failure::Usage("--reset-offsets needs --topic or --all-topics".to_owned()));
         }
         if !has_target {
@@ -108,12 +116,27 @@ impl Reset {
         current: &Plan,
         output: Output<'_>,
     ) -> Result<Plan, Failure> {
-        if let Some(file) = &self.from_file {
-            let plans = parse_csv(&read_text(file)?, groups)?;
+        if let Some(file) = &self.target.from_file {
+            let plans = read_csv(file, groups)?;
+            let others: Vec<_> = plans.keys().filter(|planned| !groups.contains(planned)).collect();
+            if !others.is_empty() && groups.first().is_some_and(|first| first == group) {
+                writeln!(
+                    io::stderr(),
+                    "Skipping the lines of groups that were not named: {}",
+                    join(others, ", ")
+                )?;
+            }
             let Some(plan) = plans.get(group) else {
                 writeln!(output, "\nError: No reset plan for group {group} found")?;
                 return Ok(Plan::new());
             };
+            if !topics.is_empty() {
+                writeln!(
+                    io::stderr(),
+                    "Warning: --topic has no effect with --from-file, which names the partitions"
+                )?;
+            }
+            check_existence(cluster, &plan.keys().cloned().collect::<Vec<_>>()).await?;
             return within_log(cluster, plan.clone()).await;
         }
         let partitions: Vec<_> = if topics.is_empty() {
@@ -126,10 +149,10 @@ impl Reset {
             let offsets = partitions.iter().map(|partition| Ok((partition.clone(), offset(partition)?)));
             offsets.collect::<Result<BTreeMap<_, _>, Failure>>()
         };
-        if let Some(offset) = self.to_offset {
+        if let Some(offset) = self.target.to_offset {
             return within_log(cluster, fixed(&|_| Ok(offset))?).await;
         }
-        if let Some(by) = self.shift_by {
+        if let Some(by) = self.target.shift_by {
             let shifted = fixed(&|partition| {
                 let committed = current.get(partition).ok_or_else(|| {
                     let text = format!("{partition} has no committed offset that could be shifted");
@@ -139,11 +162,11 @@ impl Reset {
             })?;
             return within_log(cluster, shifted).await;
         }
-        if self.to_earliest || self.to_latest {
-            let time = if self.to_earliest { EARLIEST } else { LATEST };
+        if self.target.to_earliest || self.target.to_latest {
+            let time = if self.target.to_earliest { EARLIEST } else { LATEST };
             return offsets_at(cluster, &partitions, time, output).await;
         }
-        if self.to_current {
+        if self.target.to_current {
             let (known, unknown): (Vec<_>, Vec<_>) =
                 partitions.into_iter().partition(|partition| current.contains_key(partition));
             let mut plan = offsets_at(cluster, &unknown, LATEST, output).await?;
@@ -154,11 +177,13 @@ impl Reset {
             plan.extend(known.into_iter().map(offset));
             return Ok(plan);
         }
-        offsets_at(cluster, &partitions, self.time()?, output).await
+        offsets_at(cluster, &partitions, self.target.time()?, output).await
     }
+}
 
+impl Target {
     /// The time of `--to-datetime` or `--by-duration`.
-    fn time(&self) -> Result<TimestampMs, Failure> {
+    pub(super) fn time(&self) -> Result<TimestampMs, Failure> {
         if let Some(text) = &self.to_datetime {
             return parse_date_time(text).ok_or_else(|| {
                 Failure::Usage(format!("--to-datetime {text}: write a time such as 2026-01-31T00:00:00.000"))
@@ -286,28 +311,59 @@ pub(super) async fn check_existence(cluster: &Cluster, partitions: &[TopicPartit
     Err(Failure::Failed(format!("The partitions \"{}\" {}", join(problem.0, ","), problem.1)))
 }
 
+/// Offsets of a file by group.
+type Planned = BTreeMap<String, BTreeMap<TopicPartition, Offset>>;
+
+pub(super) fn read_csv(file: &Path, groups: &[String]) -> Result<Planned, Failure> {
+    parse_csv(&read_text(file)?, groups)
+        .map_err(|reason| Failure::Failed(format!("{}: {reason}", file.display())))
+}
+
 /// Reads offsets as `--export` writes them: topic, partition and offset for one group, the group before them for several.
-fn parse_csv(
-    text: &str,
-    groups: &[String],
-) -> Result<BTreeMap<String, BTreeMap<TopicPartition, Offset>>, Failure> {
-    let mut plans: BTreeMap<String, BTreeMap<_, _>> = BTreeMap::new();
-    for line in text.lines().filter(|line| !line.trim().is_empty()) {
-        let wrong = || {
-            let text =
-                format!("\"{line}\" is not a line of TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET");
-            Failure::Failed(text)
-        };
-        let cells: Vec<_> = line.split(',').map(|cell| cell.trim().trim_matches('"')).collect();
+fn parse_csv(text: &str, groups: &[String]) -> Result<Planned, String> {
+    let mut reader = csv::ReaderBuilder::new()
+        .has_headers(false)
+        .flexible(true)
+        .trim(csv::Trim::All)
+        .from_reader(text.as_bytes());
+    let mut plans = Planned::new();
+    let mut width = None;
+    for row in reader.records() {
+        let row = row.map_err(|error| error.to_string())?;
+        let cells: Vec<_> = row.iter().collect();
+        if cells.iter().all(|cell| cell.is_empty()) {
+            continue;
+        }
+        let line = row.position().map_or(0, csv::Position::line);
+        let wrong = |reason: &str| format!("line {line} ({}): {reason}", cells.join(",").escape_debug());
         let (group, topic, partition, offset) = match (cells.as_slice(), groups) {
             ([topic, partition, offset], [group]) => (group.as_str(), topic, partition, offset),
             ([group, topic, partition, offset], _) => (*group, topic, partition, offset),
-            _ => return Err(wrong()),
+            _ => {
+                return Err(wrong(
+                    "write GROUP,TOPIC,PARTITION,OFFSET, or TOPIC,PARTITION,OFFSET for one group",
+                ));
+            }
         };
-        let partition =
-            TopicPartition { topic: (*topic).into(), partition: partition.parse().map_err(|_| wrong())? };
-        let offset = offset.parse().map_err(|_| wrong())?;
-        plans.entry(group.to_owned()).or_default().insert(partition, offset);
+        // Otherwise an offset such as 1,200 would make its line one of another group.
+        if *width.get_or_insert(cells.len()) != cells.len() {
+            return Err(wrong(
+                "the lines differ in their number of fields; write offsets without separators",
+            ));
+        }
+        let number =
+            partition.parse().map_err(|_| wrong("the partition is not a whole number; write no header"))?;
+        let offset =
+            offset.parse().map_err(|_| wrong("the offset is not a whole number; write only digits"))?;
+        let partition = TopicPartition { topic: (*topic).into(), partition: number };
+        if plans
+            .entry(group.to_owned())
+            .or_default()
+            .insert(partition, offset)
+            .is_some_and(|other| other != offset)
+        {
+            return Err(wrong("an earlier line has another offset for this partition; remove one"));
+        }
     }
     Ok(plans)
 }
@@ -377,6 +433,21 @@ mod tests {
         }
         assert!(parse_csv("orders,0\n", &groups).is_err());
         assert!(parse_csv("orders,0,5\n", &[]).is_err());
+    }
+
+    #[test]
+    fn no_line_of_csv_is_dropped() {
+        let parse = |text| parse_csv(text, &["g".to_owned()]);
+        for (text, expected) in [
+            ("orders,1,7\norders,0,\"1,200\"\n", "line 2 (orders,0,1,200): the offset is not a whole number"),
+            ("orders,1,7\norders,0,1,200\n", "line 2 (orders,0,1,200): the lines differ"),
+            ("orders,0,7\norders,0,8\n", "another offset for this partition"),
+        ] {
+            let error = parse(text).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+        let read = parse("\u{feff}\"a,\"\"b\",orders,0, 5\r\n,,,\r\n").unwrap();
+        assert_eq!(read["a,\"b"], BTreeMap::from([(partition("orders", 0), 5)]));
     }
 
     #[test]

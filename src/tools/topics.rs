@@ -1,7 +1,6 @@
 //! `kafka-topics.sh`: creates, deletes, describes and changes topics.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Write as _};
 
 use kafka_protocol::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
@@ -60,12 +59,12 @@ pub(super) struct Options {
     #[arg(long)]
     topic: Option<String>,
     /// The id of the topic to describe
-    #[arg(long)]
+    #[arg(long, requires = "describe")]
     topic_id: Option<String>,
     /// A configuration of the topic to create; repeatable
     #[arg(long, value_name = "NAME=VALUE", conflicts_with_all = ["list", "delete", "describe"])]
     config: Vec<String>,
-    /// No effect; kafka-configs.sh removes configurations
+    /// Not supported; kafka-configs.sh removes configurations
     #[arg(long, value_name = "NAME", hide = true)]
     delete_config: Option<String>,
     /// The number of partitions [default: num.partitions of the cluster]
@@ -127,7 +126,12 @@ impl Tool for Options {
 impl Options {
     async fn act(&self, output: Output<'_>) -> Result<(), Failure> {
         if self.delete_config.is_some() {
-            writeln!(io::stderr(), "--delete-config has no effect: use kafka-configs.sh")?;
+            let text = "--delete-config is no longer supported: use kafka-configs.sh --alter --delete-config";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        if self.create && self.replica_assignment.is_some() && self.partitions.is_some() {
+            let text = "--replica-assignment sets the number of partitions: remove --partitions";
+            return Err(Failure::Usage(text.to_owned()));
         }
         let cluster = self.connect.open().await?;
         if self.create {
@@ -230,7 +234,10 @@ async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Fai
 }
 
 async fn delete(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
-    let names = chosen(cluster, options).await?;
+    delete_topics(cluster, &chosen(cluster, options).await?).await
+}
+
+pub(super) async fn delete_topics(cluster: &Cluster, names: &[String]) -> Result<(), Failure> {
     if names.is_empty() {
         return Ok(());
     }

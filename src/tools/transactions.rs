@@ -65,7 +65,7 @@ enum Action {
         #[arg(long, value_name = "ID")]
         partition: i32,
         /// The first offset of the transaction
-        #[arg(long, value_name = "OFFSET", required_unless_present = "producer_id")]
+        #[arg(long, value_name = "OFFSET", required_unless_present = "producer_id", conflicts_with_all = ["producer_id", "producer_epoch", "coordinator_epoch"])]
         start_offset: Option<Offset>,
         #[arg(long, value_name = "ID", requires_all = ["producer_epoch", "coordinator_epoch"])]
         producer_id: Option<i64>,

@@ -16,6 +16,7 @@ use super::offsets::CommittedOffset;
 use super::share::share_record::ShareRecord;
 use super::streams::streams_record::StreamsRecord;
 use crate::coordinator::RecordError;
+use crate::protocol::json::{self, Decoder};
 use crate::protocol::schema::{Schema as _, prefixed, schema, versioned};
 use crate::protocol::wire::EncodeError;
 use crate::types::TimestampMs;
@@ -298,6 +299,47 @@ pub fn decode_group(bytes: Bytes) -> Result<GroupMetadata, RecordError> {
         leader: value.leader.map(Into::into),
         state_since_ms: value.current_state_timestamp,
         members: value.members.into_iter().map(member).collect(),
+    })
+}
+
+/// Like [`json_decoders`], with the subscriptions and assignments of classic consumers decoded too.
+pub(crate) fn deep_json_decoders(kind: i16) -> Option<(Decoder, Decoder)> {
+    let of_group: Decoder = |mut bytes, version| {
+        let group = GroupMetadataValue::decode(&mut bytes, version)?;
+        let mut text = json::of(&group, version);
+        for member in group.members.iter().filter(|_| group.protocol_type == "consumer") {
+            let decoded = super::consumer::consumer_protocol::as_json(
+                member.subscription.clone(),
+                member.assignment.clone(),
+            );
+            let fields = [("subscription", &member.subscription), ("assignment", &member.assignment)];
+            for ((name, bytes), decoded) in fields.into_iter().zip(decoded) {
+                if let Some(decoded) = decoded {
+                    text = text.replacen(
+                        &format!("\"{name}\":{}", json::base64(bytes)),
+                        &format!("\"{name}\":{decoded}"),
+                        1,
+                    );
+                }
+            }
+        }
+        Ok(text)
+    };
+    json_decoders(kind).map(|(key, value)| (key, if kind == GROUP_METADATA { of_group } else { value }))
+}
+
+/// The JSON decoders of the key and the value of a record type.
+pub(crate) fn json_decoders(kind: i16) -> Option<(Decoder, Decoder)> {
+    Some(match kind {
+        LEGACY_OFFSET_COMMIT | OFFSET_COMMIT => {
+            (json::key::<OffsetCommitKey>, json::value::<OffsetCommitValue>)
+        }
+        GROUP_METADATA => (json::key::<GroupMetadataKey>, json::value::<GroupMetadataValue>),
+        _ => {
+            return super::consumer::consumer_record::json_decoders(kind)
+                .or_else(|| super::share::share_record::json_decoders(kind))
+                .or_else(|| super::streams::streams_record::json_decoders(kind));
+        }
     })
 }
 

@@ -8,6 +8,7 @@ use uuid::Uuid;
 
 use crate::coordinator::RecordError;
 use crate::coordinator::share_state::types::{SharePartition, StateBatch};
+use crate::protocol::json::{self, Decoder};
 use crate::protocol::schema::{Schema as _, prefixed, schema, versioned};
 use crate::protocol::wire::EncodeError;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
@@ -215,4 +216,13 @@ fn read(batches: Vec<BatchSchema>) -> Vec<StateBatch> {
         delivery_count: batch.delivery_count,
     });
     read.collect()
+}
+
+/// The JSON decoders of the key and the value of a record type.
+pub(crate) fn json_decoders(kind: i16) -> Option<(Decoder, Decoder)> {
+    Some(match kind {
+        SNAPSHOT => (json::key::<ShareStateKey>, json::value::<ShareSnapshotValue>),
+        UPDATE => (json::key::<ShareStateKey>, json::value::<ShareUpdateValue>),
+        _ => return None,
+    })
 }

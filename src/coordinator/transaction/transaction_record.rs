@@ -10,6 +10,7 @@ use bytes::{Buf, Bytes};
 
 use super::state::{NO_EPOCH, Transaction, TransactionState};
 use crate::coordinator::RecordError;
+use crate::protocol::json::{self, Decoder};
 use crate::protocol::schema::{Schema as _, prefixed, schema, versioned};
 use crate::protocol::wire::EncodeError;
 use crate::types::TopicPartition;
@@ -126,4 +127,17 @@ pub fn decode_value(bytes: Bytes) -> Result<Transaction, RecordError> {
         updated_ms: value.transaction_last_update_timestamp_ms,
         client_version: value.client_transaction_version,
     })
+}
+
+/// The JSON decoders of the key and the value of a record type.
+pub(crate) fn json_decoders(kind: i16) -> Option<(Decoder, Decoder)> {
+    // Kafka's tools print the state by its name.
+    let of_value: Decoder = |mut bytes, version| {
+        let value = TransactionLogValue::decode(&mut bytes, version)?;
+        let (text, status) = (json::of(&value, version), value.transaction_status);
+        let Some(state) = TransactionState::from_id(status) else { return Ok(text) };
+        let name = "\"transactionStatus\"";
+        Ok(text.replacen(&format!("{name}:{status}"), &format!("{name}:\"{}\"", state.name()), 1))
+    };
+    (kind == TRANSACTION_LOG).then_some((json::key::<TransactionLogKey>, of_value))
 }

@@ -10,6 +10,7 @@ use crate::tools::Output;
 use crate::tools::client_config::{Properties, extend, flag, merged, warn_of_unknown};
 use crate::tools::consumer::Consumed;
 use crate::tools::failure::Failure;
+use crate::tools::internal_records::{Decoded, InternalRecords};
 
 /// Prefixes of the class names of Kafka's formatters, in this and in older releases.
 const PACKAGES: [&str; 7] = [
@@ -74,6 +75,8 @@ impl Format {
 #[derive(Debug)]
 pub(in crate::tools) enum Formatter {
     Default(Box<Columns>),
+    /// Prints the records of an internal topic as JSON.
+    Internal(InternalRecords),
     /// Prints nothing.
     NoOp,
 }
@@ -106,9 +109,13 @@ impl Formatter {
                 Self::Default(Box::new(Columns::new(properties)?))
             }
             "NoOpMessageFormatter" => Self::NoOp,
+            "OffsetsMessageFormatter" => Self::Internal(InternalRecords::OFFSETS),
+            "GroupMetadataMessageFormatter" => Self::Internal(InternalRecords::CLASSIC_GROUPS),
+            "TransactionLogMessageFormatter" => Self::Internal(InternalRecords::TRANSACTIONS),
+            "ShareGroupStateMessageFormatter" => Self::Internal(InternalRecords::SHARE_STATE),
             _ => {
                 return Err(Failure::Usage(format!(
-                    "--formatter {class}: klamm runs no Java classes; print the records with DefaultMessageFormatter"
+                    "--formatter {class}: klamm runs no Java classes; --help lists the formatters that it has"
                 )));
             }
         };
@@ -122,6 +129,7 @@ impl Formatter {
     pub(in crate::tools) fn write(&self, consumed: &Consumed, output: Output<'_>) -> Result<(), Failure> {
         let written = match self {
             Self::Default(columns) => columns.write(consumed, output),
+            Self::Internal(records) => write_internal(records, consumed, output),
             Self::NoOp => Ok(()),
         };
         if let Err(Failure::Failed(reason)) = written {
@@ -132,6 +140,20 @@ impl Formatter {
         }
         written
     }
+}
+
+/// Like Kafka's formatters, this skips records of other types and writes no line breaks.
+fn write_internal(records: &InternalRecords, consumed: &Consumed, output: Output<'_>) -> Result<(), Failure> {
+    if let Some(Decoded::Known { kind, key, value }) =
+        records.decode(&consumed.record).map_err(Failure::Failed)?
+    {
+        let value = value.map_or_else(
+            || "null".to_owned(),
+            |(version, data)| format!(r#"{{"version":{version},"data":{data}}}"#),
+        );
+        write!(output, r#"{{"key":{{"type":{kind},"data":{key}}},"value":{value}}}"#)?;
+    }
+    Ok(())
 }
 
 impl Columns {

@@ -22,14 +22,14 @@ use crate::tools::options::text;
 use crate::types::{NodeId, Offset, TopicPartition};
 
 /// Pause before leaders are looked for again.
-const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Time for which the other partitions are fetched before those without a leader are looked up again.
-const LEADERLESS_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const LEADERLESS_INTERVAL: Duration = Duration::from_secs(1);
 
 type Sender = mpsc::Sender<Result<Fetched, Failure>>;
 
 /// A partition to fetch, with the id of its topic.
-type Wanted = (Arc<Position>, Uuid);
+pub(super) type Wanted = (Arc<Position>, Uuid);
 
 /// Fetches until the task is aborted, or an error is sent.
 pub(super) async fn run(
@@ -69,7 +69,7 @@ pub(super) async fn run(
 }
 
 /// Sorts partitions by their leaders. Those without one are left out until the next time.
-async fn by_leader(
+pub(super) async fn by_leader(
     cluster: &Cluster,
     positions: &[Arc<Position>],
 ) -> Result<BTreeMap<NodeId, Vec<Wanted>>, Failure> {

@@ -268,7 +268,6 @@ impl Member {
 
     /// Sends heartbeats and commits until the group rebalances.
     async fn stay(&mut self) -> Result<(), Failure> {
-        let coordinator = self.coordinator().await?;
         let heartbeat = self.config.heartbeat_interval;
         let mut heartbeats = interval_at(Instant::now() + heartbeat, heartbeat);
         let commits = self.config.commit_interval;
@@ -278,27 +277,26 @@ impl Member {
         let mut metadata = interval_at(Instant::now() + metadata, metadata);
         loop {
             let has_changed = tokio::select! {
-                _ = heartbeats.tick() => {
-                    let request = HeartbeatRequest::default()
-                        .with_group_id(self.group_id())
-                        .with_generation_id(self.committer.generation)
-                        .with_member_id(text(&self.committer.member_id))
-                        .with_group_instance_id(self.instance_id());
-                    match self.ask(&coordinator, request).await.and_then(|response| check(response.error_code, None)) {
-                        Err(failure) if failure.code() == Some(ErrorCode::RebalanceInProgress) => true,
-                        result => { result?; false }
-                    }
-                }
-                _ = commits.tick() => {
-                    self.commit().await?;
-                    false
-                }
-                _ = metadata.tick() => self.count_partitions().await? != self.partitions,
+                _ = heartbeats.tick() => self.send_heartbeat().await.map(|()| false),
+                _ = commits.tick() => self.commit().await.map(|()| false),
+                _ = metadata.tick() => self.count_partitions().await.map(|counts| counts != self.partitions),
             };
-            if has_changed {
-                return Ok(());
+            match has_changed {
+                Ok(false) => {}
+                // The membership survives a failover of the coordinator. Joining again would lose the positions.
+                Err(failure) if failure.is_retriable() => {}
+                ended => return ended.map(|_| ()),
             }
         }
+    }
+
+    async fn send_heartbeat(&self) -> Result<(), Failure> {
+        let request = HeartbeatRequest::default()
+            .with_group_id(self.group_id())
+            .with_generation_id(self.committer.generation)
+            .with_member_id(text(&self.committer.member_id))
+            .with_group_instance_id(self.instance_id());
+        check(self.ask(&*self.coordinator().await?, request).await?.error_code, None)
     }
 
     async fn ask<R: Request + Send + 'static>(

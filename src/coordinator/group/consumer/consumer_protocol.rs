@@ -7,6 +7,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::coordinator::group::assignor::Partitions;
 use crate::coordinator::group::cluster::ClusterView;
+use crate::protocol::json;
 use crate::protocol::schema::{Schema, schema};
 use crate::protocol::wire::{DecodeError, EncodeError};
 
@@ -52,6 +53,18 @@ pub(super) struct Subscription {
     /// Owned partitions by topic name.
     pub owned: BTreeMap<String, BTreeSet<i32>>,
     pub rack_id: Option<Arc<str>>,
+}
+
+/// The JSON of a subscription and of an assignment, each if it is valid.
+pub(in crate::coordinator::group) fn as_json(subscription: Bytes, assignment: Bytes) -> [Option<String>; 2] {
+    let decode = |decoder: json::Decoder, mut bytes| {
+        let version = version(&mut bytes).ok()?;
+        decoder(bytes, version).ok()
+    };
+    [
+        decode(json::value::<ConsumerProtocolSubscription>, subscription),
+        decode(json::value::<ConsumerProtocolAssignment>, assignment),
+    ]
 }
 
 fn version(bytes: &mut Bytes) -> Result<i16, ConsumerProtocolError> {

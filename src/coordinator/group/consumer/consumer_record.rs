@@ -10,11 +10,13 @@ use super::group::ConsumerGroup;
 use super::member::{ClassicMetadata, Epochs, MemberState};
 use crate::coordinator::RecordError;
 use crate::coordinator::group::classic::join::Protocol;
+use crate::coordinator::group::epoch_group::epoch_group_record::SharedJson;
 use crate::coordinator::group::epoch_group::epoch_group_record::{
     self, ExtraRecord, GroupRecord, RecordTypes, Value, decode, encode, optional, texts,
 };
 pub use crate::coordinator::group::epoch_group::epoch_group_record::{GroupEpoch, TargetEpoch};
 use crate::coordinator::group::epoch_group::{Current, LEAVE_EPOCH};
+use crate::protocol::json::{self, Decoder};
 use crate::protocol::schema::schema;
 use crate::protocol::wire::EncodeError;
 use crate::types::TimestampMs;
@@ -305,5 +307,20 @@ fn decode_expression(bytes: Bytes) -> Result<ResolvedExpression, RecordError> {
         topics: Arc::new(value.topics.into_iter().map(Into::into).collect()),
         version: value.version,
         resolved_at_ms: value.timestamp,
+    })
+}
+
+/// The JSON decoders of the key and the value of a record type.
+pub(in crate::coordinator::group) fn json_decoders(kind: i16) -> Option<(Decoder, Decoder)> {
+    Some(match kind {
+        EXPRESSION => (SharedJson::EXPRESSION, json::value::<ConsumerGroupRegularExpressionValue>),
+        _ if kind == TYPES.epoch => (SharedJson::GROUP, json::value::<ConsumerGroupMetadataValue>),
+        _ if kind == TYPES.member => (SharedJson::MEMBER, json::value::<ConsumerGroupMemberMetadataValue>),
+        _ if kind == TYPES.target_epoch => (SharedJson::GROUP, SharedJson::TARGET_EPOCH),
+        _ if kind == TYPES.target => (SharedJson::MEMBER, SharedJson::TARGET),
+        _ if kind == TYPES.current => {
+            (SharedJson::MEMBER, json::value::<ConsumerGroupCurrentMemberAssignmentValue>)
+        }
+        _ => return None,
     })
 }

@@ -16,7 +16,7 @@
 //! - `migration`: conversion between the protocols while the group has members.
 
 mod classic;
-mod consumer_protocol;
+pub(super) mod consumer_protocol;
 pub mod consumer_record;
 pub mod describe;
 pub mod expression;

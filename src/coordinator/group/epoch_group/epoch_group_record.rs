@@ -13,6 +13,7 @@ use uuid::Uuid;
 use super::EpochGroup;
 use crate::coordinator::RecordError;
 use crate::coordinator::group::assignor::Partitions;
+use crate::protocol::json::{self, Decoder};
 use crate::protocol::schema::{Schema, prefixed, schema, versioned};
 use crate::protocol::wire::EncodeError;
 use crate::types::TimestampMs;
@@ -301,5 +302,21 @@ impl<G> Value<G> for Partitions {
 
     fn decode(bytes: Bytes) -> Result<Self, RecordError> {
         Ok(partitions_of(decode::<TargetPartitionsValue>(bytes)?.topic_partitions))
+    }
+}
+
+/// JSON decoders of the keys and values that all types of groups share.
+pub(in crate::coordinator::group) struct SharedJson;
+
+impl SharedJson {
+    pub(in crate::coordinator::group) const GROUP: Decoder = json::key::<GroupKey>;
+    pub(in crate::coordinator::group) const MEMBER: Decoder = |key, kind| Self::item(key, kind, "memberId");
+    pub(in crate::coordinator::group) const EXPRESSION: Decoder =
+        |key, kind| Self::item(key, kind, "regularExpression");
+    pub(in crate::coordinator::group) const TARGET_EPOCH: Decoder = json::value::<TargetEpochValue>;
+    pub(in crate::coordinator::group) const TARGET: Decoder = json::value::<TargetPartitionsValue>;
+
+    fn item(key: Bytes, kind: i16, name: &str) -> Result<String, crate::protocol::wire::DecodeError> {
+        Ok(json::key::<ItemKey>(key, kind)?.replacen(",\"item\":", &format!(",\"{name}\":"), 1))
     }
 }

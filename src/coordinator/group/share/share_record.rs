@@ -10,11 +10,13 @@ use super::group::ShareGroup;
 use crate::coordinator::RecordError;
 use crate::coordinator::group::assignor::Partitions;
 use crate::coordinator::group::consumer::member::MemberState;
+use crate::coordinator::group::epoch_group::epoch_group_record::SharedJson;
 use crate::coordinator::group::epoch_group::epoch_group_record::{
     self, ExtraRecord, GroupEpoch, GroupRecord, RecordTypes, TopicPartitions, Value, decode, encode,
     optional, partitions_of, texts, topic_partitions,
 };
 use crate::coordinator::group::epoch_group::{Current, LEAVE_EPOCH};
+use crate::protocol::json::{self, Decoder};
 use crate::protocol::schema::schema;
 use crate::protocol::wire::EncodeError;
 
@@ -240,6 +242,21 @@ fn decode_state_partitions(bytes: Bytes) -> Result<StatePartitions, RecordError>
         initializing: topics(value.initializing_topics),
         initialized: topics(value.initialized_topics),
         deleting: value.deleting_topics.into_iter().map(|t| (t.topic_id, t.topic_name.into())).collect(),
+    })
+}
+
+/// The JSON decoders of the key and the value of a record type.
+pub(in crate::coordinator::group) fn json_decoders(kind: i16) -> Option<(Decoder, Decoder)> {
+    Some(match kind {
+        STATE_PARTITIONS => (SharedJson::GROUP, json::value::<ShareGroupStatePartitionMetadataValue>),
+        _ if kind == TYPES.epoch => (SharedJson::GROUP, json::value::<ShareGroupMetadataValue>),
+        _ if kind == TYPES.member => (SharedJson::MEMBER, json::value::<ShareGroupMemberMetadataValue>),
+        _ if kind == TYPES.target_epoch => (SharedJson::GROUP, SharedJson::TARGET_EPOCH),
+        _ if kind == TYPES.target => (SharedJson::MEMBER, SharedJson::TARGET),
+        _ if kind == TYPES.current => {
+            (SharedJson::MEMBER, json::value::<ShareGroupCurrentMemberAssignmentValue>)
+        }
+        _ => return None,
     })
 }
 

@@ -10,10 +10,12 @@ use super::member::MemberState;
 use super::tasks::{AssignedTasks, TaskEpochs, TaskIds, Tasks};
 use super::topology::{self, Topology};
 use crate::coordinator::RecordError;
+use crate::coordinator::group::epoch_group::epoch_group_record::SharedJson;
 use crate::coordinator::group::epoch_group::epoch_group_record::{
     self, ExtraRecord, GroupRecord, RecordTypes, Value, decode, encode, optional, texts,
 };
 use crate::coordinator::group::epoch_group::{Current, LEAVE_EPOCH};
+use crate::protocol::json::{self, Decoder};
 use crate::protocol::schema::schema;
 use crate::protocol::wire::EncodeError;
 
@@ -458,4 +460,21 @@ fn decode_topology(bytes: Bytes) -> Result<Topology, RecordError> {
     };
     let subtopologies = value.subtopologies.into_iter().map(subtopology).collect();
     Ok(Topology { epoch: value.epoch, subtopologies })
+}
+
+/// The JSON decoders of the key and the value of a record type.
+pub(in crate::coordinator::group) fn json_decoders(kind: i16) -> Option<(Decoder, Decoder)> {
+    Some(match kind {
+        TOPOLOGY => (SharedJson::GROUP, json::value::<StreamsGroupTopologyValue>),
+        _ if kind == TYPES.epoch => (SharedJson::GROUP, json::value::<StreamsGroupMetadataValue>),
+        _ if kind == TYPES.member => (SharedJson::MEMBER, json::value::<StreamsGroupMemberMetadataValue>),
+        _ if kind == TYPES.target_epoch => (SharedJson::GROUP, SharedJson::TARGET_EPOCH),
+        _ if kind == TYPES.target => {
+            (SharedJson::MEMBER, json::value::<StreamsGroupTargetAssignmentMemberValue>)
+        }
+        _ if kind == TYPES.current => {
+            (SharedJson::MEMBER, json::value::<StreamsGroupCurrentMemberAssignmentValue>)
+        }
+        _ => return None,
+    })
 }

@@ -3,6 +3,9 @@
 //! `data/kafka_tools.txt` has commands with the output of Apache Kafka 4.4.0. It is written anew from the commands in it by
 //! `KLAMM_TEST_BOOTSTRAP=HOST:PORT KLAMM_RECORD=1 cargo test --test kafka_tools`, with an empty Apache Kafka at that address.
 
+mod behaviour;
+mod decoders;
+
 use std::fmt::Write as _;
 use std::fs;
 use std::io::Write as _;
@@ -64,6 +67,13 @@ fn run(bootstrap: &str, line: &str, input: &str) -> Output {
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
     child.wait_with_output().expect("the tool ends")
+}
+
+/// The standard output of a command that has to succeed.
+fn printed(bootstrap: &str, line: &str, input: &str) -> String {
+    let output = run(bootstrap, line, input);
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8(output.stdout).expect("the tools print text")
 }
 
 /// Output without what differs from run to run, without spaces at the ends of lines, and with the exit code.

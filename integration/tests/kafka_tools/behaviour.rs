@@ -1,0 +1,247 @@
+//! Failover, exit paths and options of the built-in tools.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use integration::cluster::{Cluster, Kind, Layout, Voters};
+use integration::{Klamm, binary, until};
+
+use super::{printed, run};
+
+const PATIENCE: Duration = Duration::from_secs(90);
+
+fn spawn(bootstrap: &str, line: &str, stdout: impl Into<Stdio>) -> Child {
+    let mut command = Command::new(binary());
+    command.args(line.split_whitespace()).args(["--bootstrap-server", bootstrap]);
+    command.stdin(Stdio::piped()).stdout(stdout).spawn().expect("klamm can be started")
+}
+
+fn feed(child: &mut Child, text: &str) {
+    child.stdin.as_mut().expect("a pipe").write_all(text.as_bytes()).expect("the tool reads");
+}
+
+fn signal(child: &Child, name: &str) {
+    let sent = Command::new("kill").args([name, &child.id().to_string()]).status();
+    assert!(sent.expect("kill can be started").success());
+}
+
+/// The end offsets of the partitions of a topic.
+fn ends(bootstrap: &str, topic: &str) -> Vec<u32> {
+    let output = run(bootstrap, &format!("get-offsets --topic {topic}"), "");
+    String::from_utf8_lossy(&output.stdout)
+        .lines()
+        .filter_map(|line| line.rsplit(':').next()?.parse().ok())
+        .collect()
+}
+
+/// The standard error of a command that has to fail.
+fn error(bootstrap: &str, line: &str, input: &str) -> String {
+    let output = run(bootstrap, line, input);
+    assert_eq!(output.status.code(), Some(1), "{line}: {output:?}");
+    String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+}
+
+#[test]
+fn console_tools_outlive_their_bootstrap_server() {
+    let mut cluster = Cluster::start(Layout::three(Kind::under_test(), Voters::Initial).quick());
+    cluster.routes().create_topic("t", 3, 3, &[]);
+    cluster.await_in_sync("t");
+    // The node that fails is also the coordinator, whose failover must not reset the consumer's positions.
+    let first = cluster.until("a coordinator", |cluster| cluster.routes().coordinator_address("g", 0).ok());
+    let failing = (1..=3).find(|id| cluster.node(*id).address() == first).expect("a node of the cluster");
+    cluster.await_in_sync("__consumer_offsets");
+    let read = cluster.scratch().join("read");
+    let output = File::create(&read).expect("a file can be created");
+    let properties =
+        "--command-property enable.auto.commit=false --command-property heartbeat.interval.ms=100";
+    let line = format!("console-consumer --topic t --from-beginning --group g {properties}");
+    let mut consumer = spawn(&first, &line, output);
+    let mut producer = spawn(
+        &first,
+        "console-producer --topic t --timeout 0 --reader-property parse.key=true",
+        Stdio::null(),
+    );
+    for round in ["before", "after"] {
+        let lines: Vec<_> = (0..30).map(|key| format!("{key}\t{round}-{key}\n")).collect();
+        feed(&mut producer, &lines.concat());
+        until(&format!("the records {round} the failure"), PATIENCE, || {
+            let text = fs::read_to_string(&read).ok()?;
+            (0..30).all(|key| text.contains(&format!("{round}-{key}\n"))).then_some(())
+        });
+        if round == "before" {
+            cluster.kill9(failing);
+        }
+    }
+    signal(&consumer, "-TERM");
+    assert!(producer.wait().expect("the producer ends").success());
+    assert!(consumer.wait().expect("the consumer ends").success());
+    assert_eq!(ends(&cluster.bootstrap(), "t").iter().sum::<u32>(), 60);
+    assert_eq!(fs::read_to_string(&read).expect("the output can be read").lines().count(), 60);
+}
+
+#[test]
+fn the_producer_writes_what_it_has_read_on_every_exit() {
+    let klamm = Klamm::spawn(&["--topic", "bad:1", "--topic", "large:1"]);
+    let bootstrap = klamm.bootstrap();
+    let line = "console-producer --topic bad --timeout 600000 --reader-property parse.key=true";
+    assert!(error(bootstrap, line, "a\t1\nb\t2\n\nc\t3\n").contains("line number 3"));
+    assert_eq!(ends(bootstrap, "bad"), [2]);
+
+    let line = "console-producer --topic large --command-property max.request.size=200";
+    let output = run(bootstrap, line, &format!("a\n{}\nb", "x".repeat(300)));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("value: 300 bytes"), "{output:?}");
+    assert_eq!(ends(bootstrap, "large"), [2]);
+
+    for (name, code) in [("INT", 130), ("TERM", 143)] {
+        let mut producer =
+            spawn(bootstrap, &format!("console-producer --topic {name} --timeout 600000"), Stdio::null());
+        feed(&mut producer, "a\nb\n");
+        // The first record creates the topic, and then lingers.
+        until("the lines to be read", PATIENCE, || (ends(bootstrap, name) == [0]).then_some(()));
+        let _open = producer.stdin.take();
+        signal(&producer, &format!("-{name}"));
+        assert_eq!(producer.wait().expect("the producer ends").code(), Some(code));
+        assert_eq!(ends(bootstrap, name), [2]);
+    }
+}
+
+#[test]
+fn consumers_acknowledge_only_what_reached_their_output() {
+    let klamm = Klamm::spawn(&["--topic", "t:1"]);
+    let bootstrap = klamm.bootstrap();
+    printed(bootstrap, "console-producer --topic t", "a\nb\nc\n");
+    printed(bootstrap, "configs --alter --group shared --add-config share.auto.offset.reset=earliest", "");
+    for consume in [
+        "console-consumer --topic t --group g --from-beginning",
+        "console-share-consumer --topic t --group shared",
+    ] {
+        let (reader, closed) = std::io::pipe().expect("a pipe");
+        drop(reader);
+        spawn(bootstrap, consume, closed).wait().expect("the consumer ends");
+        assert_eq!(
+            printed(bootstrap, &format!("{consume} --max-messages 2 --timeout-ms 60000"), ""),
+            "a\nb\n"
+        );
+        assert_eq!(printed(bootstrap, &format!("{consume} --max-messages 1 --timeout-ms 60000"), ""), "c\n");
+    }
+}
+
+#[test]
+fn properties_take_effect() {
+    let klamm = Klamm::spawn(&["--topic", "t:3"]);
+    let bootstrap = &format!("PLAINTEXT://{}", klamm.bootstrap());
+    let partitioner = "partitioner.class=org.apache.kafka.clients.producer.RoundRobinPartitioner";
+    let line = format!(
+        "console-producer --topic t --command-property {partitioner} --command-property send.buffer.bytes=1"
+    );
+    let output = run(bootstrap, &line, "1\n2\n3\n4\n5\n6\n");
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    assert_eq!(ends(bootstrap, "t"), [2, 2, 2]);
+
+    let assignor = "partition.assignment.strategy=org.apache.kafka.clients.consumer.RoundRobinAssignor";
+    let line = format!("console-consumer --topic t --group g --from-beginning --command-property {assignor}");
+    let mut consumer = spawn(bootstrap, &line, Stdio::null());
+    until("the assignor to be chosen", PATIENCE, || {
+        printed(bootstrap, "consumer-groups --describe --group g --state", "")
+            .contains("roundrobin")
+            .then_some(())
+    });
+    signal(&consumer, "-TERM");
+    assert!(consumer.wait().expect("the consumer ends").success());
+
+    // The group's records are in an internal topic, which patterns leave out.
+    let read = printed(bootstrap, "console-consumer --whitelist .* --from-beginning --max-messages 6", "");
+    let mut lines: Vec<_> = read.lines().collect();
+    lines.sort_unstable();
+    assert_eq!(lines, ["1", "2", "3", "4", "5", "6"]);
+
+    let line =
+        "console-consumer --topic absent --timeout-ms 500 --command-property allow.auto.create.topics=false";
+    let output = run(bootstrap, &format!("{line} --formatter-property print.keys=true"), "");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("have no effect: print.keys"), "{output:?}");
+    assert!(!printed(bootstrap, "topics --list", "").contains("absent"));
+    assert!(error(bootstrap, "console-consumer --topic not/valid", "").contains("topic not/valid"));
+}
+
+#[test]
+fn options_that_would_be_ignored_are_rejected() {
+    let klamm = Klamm::spawn(&["--topic", "t:1"]);
+    for (line, expected) in [
+        ("consumer-groups --delete --group g --dry-run", "--reset-offsets"),
+        ("consumer-groups --describe --group g --to-earliest", "--reset-offsets"),
+        ("consumer-groups --list --describe --all-groups", "choose one"),
+        ("topics --list --under-replicated-partitions", "--describe"),
+        ("topics --delete --topic t --topic-id AAAAAAAAAAAAAAAAAAAAAQ", "--describe"),
+        ("topics --create --topic u --partitions 2 --replica-assignment 1", "remove --partitions"),
+        ("topics --list --zookeeper localhost:2181", "klamm has no ZooKeeper"),
+        ("acls --remove --topic t --operation Read --force", "needs --allow-principal"),
+        ("acls --add --topic t --deny-principal User:a --allow-host 10.0.0.1", "--allow-principal"),
+        ("console-consumer --topic t --formatter-property print.key=yes", "write true or false"),
+        ("console-consumer --topic t --partition 0 --command-property group.id=g", "without a group"),
+        (
+            "console-share-consumer --topic t --command-property auto.offset.reset=earliest",
+            "share.auto.offset.reset",
+        ),
+        ("consumer-perf-test --topic t --num-records 1 --print-metrics", "no metrics"),
+        (
+            "producer-perf-test --topic t --num-records 1 --record-size 1 --throughput -1 --print-metrics",
+            "no metrics",
+        ),
+    ] {
+        let error = error(klamm.bootstrap(), line, "");
+        assert!(error.contains(expected), "{line}: {error}");
+    }
+}
+
+#[test]
+fn old_command_lines_work() {
+    let klamm = Klamm::spawn(&["--topic", "t:1"]);
+    let bootstrap = klamm.bootstrap();
+    printed("", &format!("console-producer --broker-list {bootstrap} --topic t"), "a\n");
+    let line = format!(
+        "kafka-run-class.sh kafka.tools.GetOffsetShell --broker-list {bootstrap} --topic t --time -1"
+    );
+    assert_eq!(printed("", &line, ""), "t:0:1\n");
+    let line = "console-consumer --topic t --partition 0 --offset 0 --max-messages 1";
+    assert_eq!(
+        printed(bootstrap, &format!("{line} --formatter kafka.tools.DefaultMessageFormatter"), ""),
+        "a\n"
+    );
+    let measured = printed("", &format!("e2e-latency {bootstrap} new 20 all 10"), "");
+    assert!(
+        measured.contains("\nAvg latency: ") && measured.contains("\nPercentiles: 50th = "),
+        "{measured}"
+    );
+    assert_eq!(ends(bootstrap, "new"), [20]);
+    assert!(printed("", "help doctor", "").contains("--command-config"));
+}
+
+#[test]
+fn a_streams_application_is_reset() {
+    let topics = ["in:1", "app-store-changelog:1", "app-output:1"].map(|topic| ["--topic", topic]);
+    let klamm = Klamm::spawn(&topics.concat());
+    let bootstrap = klamm.bootstrap();
+    printed(bootstrap, "console-producer --topic in", "a\nb\nc\n");
+    let mut member = spawn(bootstrap, "console-consumer --topic in --group app", Stdio::null());
+    until("a member", PATIENCE, || {
+        printed(bootstrap, "consumer-groups --describe --group app --state", "")
+            .contains("Stable")
+            .then_some(())
+    });
+    member.kill().and_then(|()| member.wait()).expect("the member ends");
+    let reset = "streams-application-reset --application-id app --input-topics in --to-offset 1";
+    assert!(error(bootstrap, reset, "").contains("is still active"));
+    printed(bootstrap, &format!("{reset} --force --dry-run"), "");
+    assert!(printed(bootstrap, "topics --list", "").contains("app-store-changelog"));
+    assert_eq!(
+        printed(bootstrap, &format!("{reset} --force"), ""),
+        "Force deleting all active members in the group: app\nReset-offsets for input topics [in]\n\
+         Following input topics offsets will be reset to (for consumer group app)\nTopic: in Partition: 0 Offset: 1\nDone.\n\
+         Deleting inferred internal topics [app-store-changelog]\nDone.\n"
+    );
+    assert_eq!(printed(bootstrap, "topics --list --exclude-internal", ""), "app-output\nin\n");
+    let current = "consumer-groups --reset-offsets --group app --all-topics --to-current --export --dry-run";
+    assert_eq!(printed(bootstrap, current, "").trim(), "in,0,1");
+}

@@ -1,0 +1,142 @@
+//! Older ways to call the tools: by their Java class, with ZooKeeper, and with positional arguments.
+
+use std::ffi::OsString;
+
+use super::failure::Failure;
+use crate::process::shell;
+
+/// The tool of each main class, without its package, which differs between Kafka's releases.
+const CLASSES: &[(&str, &str)] = &[
+    ("AclCommand", "acls"),
+    ("BrokerApiVersionsCommand", "broker-api-versions"),
+    ("ClientMetricsCommand", "client-metrics"),
+    ("ClusterTool", "cluster"),
+    ("ConfigCommand", "configs"),
+    ("ConsoleConsumer", "console-consumer"),
+    ("ConsoleProducer", "console-producer"),
+    ("ConsoleShareConsumer", "console-share-consumer"),
+    ("ConsumerGroupCommand", "consumer-groups"),
+    ("ConsumerPerformance", "consumer-perf-test"),
+    ("DelegationTokenCommand", "delegation-tokens"),
+    ("DeleteRecordsCommand", "delete-records"),
+    ("DumpLogSegments", "dump-log"),
+    ("EndToEndLatency", "e2e-latency"),
+    ("FeatureCommand", "features"),
+    ("GetOffsetShell", "get-offsets"),
+    ("GroupsCommand", "groups"),
+    ("JmxTool", "jmx"),
+    ("Kafka", "server-start"),
+    ("LeaderElectionCommand", "leader-election"),
+    ("LogDirsCommand", "log-dirs"),
+    ("MetadataQuorumCommand", "metadata-quorum"),
+    ("MetadataShell", "metadata-shell"),
+    ("ProducerPerformance", "producer-perf-test"),
+    ("ReassignPartitionsCommand", "reassign-partitions"),
+    ("ReplicaVerificationTool", "replica-verification"),
+    ("ShareConsumerPerformance", "share-consumer-perf-test"),
+    ("ShareGroupCommand", "share-groups"),
+    ("StorageTool", "storage"),
+    ("StreamsGroupCommand", "streams-groups"),
+    ("StreamsResetter", "streams-application-reset"),
+    ("TopicCommand", "topics"),
+    ("TransactionsCommand", "transactions"),
+    ("VerifiableConsumer", "verifiable-consumer"),
+    ("VerifiableProducer", "verifiable-producer"),
+    ("VerifiableShareConsumer", "verifiable-share-consumer"),
+];
+
+/// The tool that `kafka-run-class.sh` is asked to run, with its arguments.
+pub(super) fn tool_of_class(arguments: &[OsString]) -> Result<(&'static str, &[OsString]), Failure> {
+    match arguments {
+        // These only name and fill the log files of the JVM.
+        [option, _, rest @ ..] if option == "-name" => tool_of_class(rest),
+        [option, rest @ ..] if option == "-loggc" => tool_of_class(rest),
+        [option, ..] if option == "-daemon" => Err(Failure::Failed(
+            "-daemon is not supported: start the tool in the background with &".to_owned(),
+        )),
+        [class, rest @ ..] if !class.as_encoded_bytes().starts_with(b"-") => {
+            let class = class.to_string_lossy();
+            let is_of_kafka = class.starts_with("kafka.") || class.starts_with("org.apache.kafka.");
+            let found =
+                CLASSES.iter().find(|(name, _)| is_of_kafka && class.rsplit('.').next() == Some(*name));
+            let unknown = || {
+                format!("klamm runs no Java classes, and {class} is none of Kafka's tools: run it with java")
+            };
+            Ok((found.ok_or_else(|| Failure::Failed(unknown()))?.1, rest))
+        }
+        _ => Err(Failure::Failed(
+            "Usage: kafka-run-class.sh CLASS [OPTIONS], such as kafka.tools.GetOffsetShell".to_owned(),
+        )),
+    }
+}
+
+/// Rejects a command line that names ZooKeeper, with the one to write instead.
+pub(super) fn reject_zookeeper(tool: &str, arguments: &[OsString]) -> Result<(), Failure> {
+    let mut words = arguments.iter().map(|argument| argument.to_string_lossy().into_owned());
+    let (mut kept, mut address) = (Vec::new(), None);
+    while let Some(word) = words.next() {
+        let (name, value) =
+            word.split_once('=').map_or((word.as_str(), None), |(name, value)| (name, Some(value)));
+        if matches!(name, "--zookeeper" | "-zookeeper" | "--authorizer-properties") {
+            address = Some(value.map(str::to_owned).or_else(|| words.next()).unwrap_or_default());
+        } else if ["password=", "jaas.config="].iter().any(|secret| word.contains(secret)) {
+            kept.push("…".to_owned());
+        } else {
+            kept.push(shell::word(&word));
+        }
+    }
+    let Some(address) = address else { return Ok(()) };
+    if !kept.iter().any(|word| word.starts_with("--bootstrap-server")) {
+        let host = if address.contains("localhost") || address.contains("127.0.0.1") {
+            "localhost"
+        } else {
+            "BROKER"
+        };
+        kept.insert(0, format!("--bootstrap-server {host}:9092"));
+    }
+    Err(Failure::Failed(format!(
+        "klamm has no ZooKeeper, like Apache Kafka 4. Name a broker instead:\n  kafka-{tool}.sh {}",
+        kept.join(" ")
+    )))
+}
+
+/// Puts the names of the options before arguments that have none; `None` if the arguments are of another form.
+pub(super) fn name_positional(names: &[&str], arguments: &[OsString]) -> Option<Vec<OsString>> {
+    let is_positional = arguments.iter().all(|argument| !argument.as_encoded_bytes().starts_with(b"-"));
+    let pairs = names.iter().zip(arguments).flat_map(|(name, value)| [OsString::from(name), value.clone()]);
+    (is_positional && (1..=names.len()).contains(&arguments.len())).then(|| pairs.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::{MISSING, TOOLS};
+
+    fn words(line: &str) -> Vec<OsString> {
+        line.split(' ').map(OsString::from).collect()
+    }
+
+    #[test]
+    fn every_tool_has_a_class() {
+        let mut tools: Vec<_> =
+            TOOLS.iter().map(|entry| entry.name).chain(MISSING.iter().map(|(name, _)| *name)).collect();
+        tools.retain(|tool| *tool != "server-stop");
+        let mut of_classes: Vec<_> = CLASSES.iter().map(|(_, tool)| *tool).collect();
+        tools.sort_unstable();
+        of_classes.sort_unstable();
+        assert_eq!(tools, of_classes);
+        assert!(tool_of_class(&words("com.example.TopicCommand")).is_err());
+    }
+
+    #[test]
+    fn zookeeper_is_rejected_with_the_line_to_write() {
+        let error = |line| reject_zookeeper("topics", &words(line)).expect_err(line).to_string();
+        let list = error("--list --zookeeper localhost:2181 --topic a*");
+        assert!(
+            list.ends_with("kafka-topics.sh --bootstrap-server localhost:9092 --list --topic 'a*'"),
+            "{list}"
+        );
+        let secret = error("--zookeeper=zk:2181 --add-config SCRAM-SHA-256=[password=s]");
+        assert!(secret.ends_with("--bootstrap-server BROKER:9092 --add-config …"), "{secret}");
+    }
+}
