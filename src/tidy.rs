@@ -171,8 +171,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "client",
             "clock",
             "config",
-            "error", // Durations are written as in rules.
-            "faults",
+            "error",
             "log",
             "metadata",
             "protocol",

@@ -128,7 +128,17 @@ def parts(message: Message) -> tuple[object, ...]:
 
 
 def random_bytes(chance: random.Random) -> bytes | None:
-    texts = ["", "007", "1.10", "null", '{"text":"a"}', '{"base64": "AA=="}', " a\r\n", "\0\x7f\x85\u2028\ufeff", "é😀\"\\"]
+    texts = [
+        "",
+        "007",
+        "1.10",
+        "null",
+        '{"text":"a"}',
+        '{"base64": "AA=="}',
+        " a\r\n",
+        "\0\x7f\x85\u2028\ufeff",
+        'é😀"\\',
+    ]
     return chance.choice([None, chance.choice(texts).encode(), chance.randbytes(chance.randrange(300))])
 
 
@@ -146,7 +156,9 @@ def fill_randomly(kafka: Kafka, chance: random.Random) -> dict[str, tuple[int, i
             producer.begin_transaction()
             records = chance.randint(1, 30)
             for _ in range(records):
-                headers = [(chance.choice(["a", "b", "<<", "é"]), random_bytes(chance)) for _ in range(chance.randrange(4))]
+                headers = [
+                    (chance.choice(["a", "b", "<<", "é"]), random_bytes(chance)) for _ in range(chance.randrange(4))
+                ]
                 timestamp = chance.choice([chance.randrange(1, 10**12), int(time.time() * 1000) + 86_400_000])
                 value = b"z" * 2_000_000 if chance.random() < 0.003 else random_bytes(chance)
                 partition = chance.randrange(partitions)
@@ -243,7 +255,10 @@ def test_a_dump_names_the_offsets_behind_an_open_transaction(kafka: Kafka, tmp_p
 @pytest.mark.parametrize(
     ("rest", "error"),
     [
-        ("  t: { config: { cleanup.policy: compact }, records: [{ value: a }] }", "line 3: topic t: the record has no key"),
+        (
+            "  t: { config: { cleanup.policy: compact }, records: [{ value: a }] }",
+            "line 3: topic t: the record has no key",
+        ),
         ("  t: { config: { max.message.bytes: 70 }, records: [{ value: abc }] }", "takes 71 bytes"),
         ("  t: { records: [{ value: " + "x" * 2_000_000 + " }] }", "max.message.bytes=1048588"),
         ("  t: { partitions: 2, records: [{ partition: 2 }] }", "has no partition 2"),
@@ -260,7 +275,9 @@ def test_a_dump_names_the_offsets_behind_an_open_transaction(kafka: Kafka, tmp_p
     ids=lambda text: text[:60],
 )
 @pytest.mark.kafka(topics=["old"])
-def test_a_file_that_the_cluster_would_refuse_writes_nothing(kafka: Kafka, tmp_path: Path, rest: str, error: str) -> None:
+def test_a_file_that_the_cluster_would_refuse_writes_nothing(
+    kafka: Kafka, tmp_path: Path, rest: str, error: str
+) -> None:
     done = seed(kafka, tmp_path, f"topics:\n  first: {{ records: [{{ value: a }}] }}\n{rest}\nusers: {{ alice: a }}")
     assert done.returncode == 1 and error in done.stderr
     assert output(kafka, "get-offsets", "--exclude-internal-topics") == "old:0:0"
@@ -278,7 +295,9 @@ def test_a_group_with_members_is_found_before_writing(kafka: Kafka, tmp_path: Pa
     assert ends(kafka, "old") == [0]
 
 
-@pytest.mark.parametrize("rule", ["skip=3 error=INVALID_RECORD", "skip=4 after error=INVALID_RECORD", "error=INVALID_RECORD"])
+@pytest.mark.parametrize(
+    "rule", ["skip=3 error=INVALID_RECORD", "skip=4 after error=INVALID_RECORD", "error=INVALID_RECORD"]
+)
 def test_the_next_run_completes_a_failed_seed(kafka: Kafka, tmp_path: Path, rule: str) -> None:
     values = [f"{number:0100}" for number in range(300)]
     (tmp_path / "t.jsonl").write_text("".join(json.dumps({"value": value}) + "\n" for value in values))
@@ -291,7 +310,9 @@ groups: { g: { t: end } }"""
     missing = 300 - sum(ends(kafka, "t"))
     assert missing > 0
     assert output(kafka, "seed", tmp_path / "seed.yaml") == f"topics: 1, new records: {missing}, groups: 1"
-    assert [message.value().decode() for message in read(kafka, "t", 3, 300)] == values[0::3] + values[1::3] + values[2::3]
+    assert [message.value().decode() for message in read(kafka, "t", 3, 300)] == values[0::3] + values[1::3] + values[
+        2::3
+    ]
     assert ends(kafka, "t") == [100, 100, 100] and committed(kafka, "g", "t", 2) == (100, "")
     assert "max.message.bytes" not in output(kafka, "configs", "--describe", "--topic", "t")
 
@@ -349,7 +370,11 @@ def test_the_commands_of_the_manual_print_what_it_says(kafka: Kafka, kafka_lab: 
     (tmp_path / "seed.yaml").write_text(examples("yaml")[0])
     (tmp_path / "audit.jsonl").write_text(examples("jsonl")[0])
     with kafka_lab.kafka() as other:
-        addresses = {"klamm": binary(), "localhost:9092": kafka.bootstrap_servers, "localhost:19092": other.bootstrap_servers}
+        addresses = {
+            "klamm": binary(),
+            "localhost:9092": kafka.bootstrap_servers,
+            "localhost:19092": other.bootstrap_servers,
+        }
         for line in "".join(examples("sh")).splitlines():
             command, printed = line.split(" # ")
             words = [addresses.get(word, word) for word in shlex.split(command)]
