@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use futures_util::TryStreamExt as _;
 use reqwest::{Body, Response, StatusCode};
+use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use tempfile::NamedTempFile;
 use tokio_util::io::{ReaderStream, StreamReader};
@@ -65,6 +66,21 @@ enum Action {
         /// Longest wait
         #[arg(long, default_value = "30s")]
         timeout: String,
+    },
+    /// Print the committed records of a topic, one JSON object per line
+    Records {
+        cluster: String,
+        #[arg(value_name = "TOPIC")]
+        name: String,
+    },
+    /// Write records: lab produce main orders '{"key": "o-1", "value": {"total": 9.50}}'
+    Produce {
+        cluster: String,
+        #[arg(value_name = "TOPIC")]
+        name: String,
+        /// JSON objects with key, value, headers, time and partition, as in a seed file
+        #[arg(required = true)]
+        records: Vec<String>,
     },
     /// Keep the state of a cluster under a name [default: that of the cluster]
     Snapshot { cluster: String, name: Option<String> },
@@ -126,19 +142,13 @@ impl LabOptions {
         let base = format!("{scheme}{}/lab", at.trim_end_matches('/'));
         let of = |cluster: &str, rest: &str| format!("/clusters/{}{rest}", escaped(cluster));
         let snapshot = |name: &str, rest: &str| format!("/snapshots/{}{rest}", escaped(name));
+        let records_of = |topic: &str| format!("/topics/{}/records", escaped(topic));
         let (method, path, body) = match &self.action {
             Action::Create { name, nodes, set, from } => {
-                let mut wishes = Map::from_iter([("keep".to_owned(), json!(true))]);
-                nodes.iter().for_each(|nodes| drop(wishes.insert("nodes".to_owned(), json!(nodes))));
-                name.iter().for_each(|name| drop(wishes.insert("name".to_owned(), json!(name))));
-                from.iter().for_each(|from| drop(wishes.insert("from".to_owned(), json!(from))));
-                wishes.insert("topics".to_owned(), json!(topics));
-                let pairs = set.iter().map(|pair| {
-                    let pair = pair.split_once('=').map(|(key, value)| (key.to_owned(), json!(value)));
-                    pair.ok_or_else(|| ConfigError("--set needs KEY=VALUE".to_owned()))
+                let wishes = json!({
+                    "keep": true, "name": name, "nodes": nodes, "from": from, "topics": topics, "config": config(set)?,
                 });
-                wishes.insert("config".to_owned(), Value::Object(pairs.collect::<Result<_, _>>()?));
-                ("POST", "/clusters".to_owned(), Some(Value::Object(wishes).to_string()))
+                ("POST", "/clusters".to_owned(), Some(wishes.to_string()))
             }
             Action::List => ("GET", "/clusters".to_owned(), None),
             Action::Delete { name } => ("DELETE", of(name, ""), None),
@@ -159,6 +169,10 @@ impl LabOptions {
                 of(cluster, &format!("/wait?timeout={}", escaped(timeout))),
                 Some(json!(condition).to_string()),
             ),
+            Action::Records { cluster, name } => ("GET", of(cluster, &records_of(name)), None),
+            Action::Produce { cluster, name, records } => {
+                ("POST", of(cluster, &records_of(name)), Some(new_records(records)?))
+            }
             Action::Snapshot { cluster, name } => {
                 ("POST", of(cluster, "/snapshots"), Some(json!({"name": name}).to_string()))
             }
@@ -184,20 +198,51 @@ impl LabOptions {
                 ("GET", of(cluster, &format!("/requests?last={last}{client}")), None)
             }
         };
+        self.call(at, method, &format!("{base}{path}"), body).await
+    }
+
+    async fn call(
+        &self,
+        at: &str,
+        method: &str,
+        url: &str,
+        body: Option<String>,
+    ) -> Result<String, ConfigError> {
         let timeout = if let Action::Wait { timeout, .. } = &self.action {
             crate::faults::rule::duration(timeout).map_err(ConfigError)? + GRACE
         } else {
             GRACE + GRACE
         };
         let body = body.map(Body::from);
-        let call =
-            Call { method, url: &format!("{base}{path}"), body, authority: None, timeout: Some(timeout) };
+        let call = Call { method, url, body, authority: None, timeout: Some(timeout) };
         let (status, text) = send(call).await.map_err(|error| {
             ConfigError(format!("cannot use the lab at {at}: {error}. Start klamm with --lab"))
         })?;
+        if status.is_success() && matches!(self.action, Action::Records { .. }) {
+            let records: Vec<&RawValue> = serde_json::from_str(&text)
+                .map_err(|error| ConfigError(format!("invalid response: {error}")))?;
+            return Ok(records.iter().map(|record| record.get()).collect::<Vec<_>>().join("\n"));
+        }
         let answer: Value = serde_json::from_str(&text).unwrap_or_default();
         if status.is_success() { Ok(shown(&answer)) } else { Err(ConfigError(refusal(status, &answer))) }
     }
+}
+
+/// Values of `--set` by key.
+fn config(pairs: &[String]) -> Result<Map<String, Value>, ConfigError> {
+    let pairs =
+        pairs.iter().map(|pair| pair.split_once('=').map(|(key, value)| (key.to_owned(), json!(value))));
+    pairs.collect::<Option<_>>().ok_or_else(|| ConfigError("--set needs KEY=VALUE".to_owned()))
+}
+
+/// Body with the records as they were typed.
+fn new_records(records: &[String]) -> Result<String, ConfigError> {
+    for (number, record) in (1..).zip(records) {
+        serde_json::from_str::<&RawValue>(record).map_err(|error| {
+            ConfigError(format!("record {number} is no JSON ({error}): write '{{\"value\": \"text\"}}'"))
+        })?;
+    }
+    Ok(format!("{{\"records\":[{}]}}", records.join(",")))
 }
 
 /// Sentence of the broker.

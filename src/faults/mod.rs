@@ -11,8 +11,10 @@
 
 pub mod errors;
 pub mod journal;
+mod json;
 pub mod rule;
 pub mod rules;
+mod scope;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -129,11 +131,32 @@ impl Faults {
 
     /// Decides about a request.
     pub fn decide(&self, call: &Call<'_>, targets: &[Target]) -> Option<Decision> {
+        self.decide_among(|_| true, call, targets)
+    }
+
+    /// Decides about a request by the rules with some actions.
+    pub(crate) fn decide_among(
+        &self,
+        is_asked: fn(&Action) -> bool,
+        call: &Call<'_>,
+        targets: &[Target],
+    ) -> Option<Decision> {
         // Most of the time there are no rules.
         if self.rules.lock().is_empty() {
             return None;
         }
-        self.change(|rules, now_ms| rules.decide(call, targets, now_ms))
+        self.change(|rules, now_ms| rules.decide_among(is_asked, call, targets, now_ms))
+    }
+
+    /// True if a rule may still damage records.
+    pub(crate) fn corrupts(&self) -> bool {
+        self.rules.lock().corrupts(self.now_ms())
+    }
+
+    /// Waits until the events of a rule's first hits have ended. Returns the last failure of one.
+    pub(crate) async fn failure(&self, id: u64, hits: u64) -> Option<String> {
+        self.until(|rules| (!rules.awaits_events(id, hits)).then_some(())).await;
+        self.list().into_iter().find(|rule| rule.id == id)?.failure
     }
 
     /// Waits until a rule has this number of hits, or is removed.
@@ -179,6 +202,7 @@ impl Faults {
                     tracing::warn!(rule = decision.id, %reason, "event of rule failed");
                     self.change(|rules, _| rules.failed(decision.id, reason));
                 }
+                self.change(|rules, _| rules.end_event(decision.id));
             }
             Action::Error(_) | Action::Cut | Action::Throttle(_) | Action::Corrupt | Action::Observe => {}
         }

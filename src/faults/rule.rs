@@ -3,7 +3,7 @@
 //! | part | words |
 //! |---|---|
 //! | which | the APIs, separated by commas, or `*`; `topic` `partition` `group` `txn` `client` `user` `node`, where `*` stands for any text |
-//! | when | `skip=N`, `times=N` (1 without it) or `always` or `for=5s`, `share=0.1` |
+//! | when | `skip=N`, `times=N` or `always` or `for=5s`, `share=0.1`; once by default, always with `share` |
 //! | where | `after` the work; without it before |
 //! | what | `error=NAME` `cut` `hang` `delay=2s` `throttle=2s` `hold=NAME` `corrupt` `observe` `event="…"` |
 
@@ -12,7 +12,7 @@ use std::time::Duration;
 use regex::Regex;
 use serde_json::Value;
 
-use super::errors;
+use super::{errors, json, scope};
 use crate::error::ErrorCode;
 
 /// Request as rules see it.
@@ -54,6 +54,12 @@ const SELECTORS: [(&str, Selector); 7] = [
     ("user", Selector::User),
     ("node", Selector::Node),
 ];
+
+impl Selector {
+    fn name(self) -> &'static str {
+        SELECTORS.iter().find(|(_, selector)| *selector == self).map_or("", |(name, _)| name)
+    }
+}
 
 /// All other words.
 const WORDS: [&str; 15] = [
@@ -97,8 +103,9 @@ pub struct Event {
     values: Vec<(String, String)>,
 }
 
-/// Events with the values that each takes. Those in front of the bar are needed.
-const EVENTS: [(&str, &[&str], &[&str]); 11] = [
+/// Events with the values that each takes. The first list is required, the second optional.
+const EVENTS: [(&str, &[&str], &[&str]); 12] = [
+    ("compact", &["topic"], &["partition"]),
     ("delete-records", &["topic", "before"], &["partition"]),
     ("disk-full", &["for"], &["node"]),
     ("expire-member", &["group"], &["client"]),
@@ -130,15 +137,44 @@ impl Event {
                 let known = [*needed, *others].concat().join(", ");
                 return Err(format!("{name} does not know {key}: write {known}"));
             }
-            values.push((
-                key.clone(),
-                value.ok_or_else(|| format!("{name}: {key} needs a value: write {key}=…"))?,
-            ));
+            if values.iter().any(|(given, _)| *given == key) {
+                return Err(format!("{name} has {key} twice: make two events"));
+            }
+            let value = value.filter(|value| !value.is_empty());
+            let value = value.ok_or_else(|| format!("{name}: {key} needs a value: write {key}=…"))?;
+            values.push((key, value));
         }
         if let Some(missing) = needed.iter().find(|key| !values.iter().any(|(given, _)| given == *key)) {
             return Err(format!("{name} needs {missing}: write {name} {missing}=…"));
         }
-        Ok(Self { name, values })
+        let event = Self { name, values };
+        event.check()?;
+        Ok(event)
+    }
+
+    /// Refuses values with which the event can do nothing.
+    fn check(&self) -> Result<(), String> {
+        let name = self.name;
+        for (key, value) in &self.values {
+            let fix = match &**key {
+                "topic" if value.contains('*') => "name one topic, as events have no patterns",
+                "topic" => {
+                    scope::check_pattern(key, value)?;
+                    continue;
+                }
+                "node" | "partition" if self.number::<i32>(key)? < Some(0) => "write a number from 0 on",
+                "before" if self.number::<i64>(key)?.is_some_and(|before| before < 1 && before != -1) => {
+                    "write an offset from 1 on, or -1 for all records"
+                }
+                "for" if duration(value)?.is_zero() => "write a longer time",
+                _ => continue,
+            };
+            return Err(format!("{name} does nothing with {key}={value}: {fix}"));
+        }
+        if name == "move-coordinator" && self.values.len() != 1 {
+            return Err("move-coordinator needs either group= or txn=".to_owned());
+        }
+        Ok(())
     }
 
     /// Value of a word; empty if it was not given.
@@ -178,7 +214,7 @@ pub struct Rule {
 }
 
 /// A word, with its value if it has one.
-type Word = (String, Option<String>);
+pub(super) type Word = (String, Option<String>);
 
 /// Splits a line at blanks. Quotes keep blanks in a value, as in a shell.
 fn words(text: &str) -> Result<Vec<Word>, String> {
@@ -246,24 +282,11 @@ impl Rule {
         if let Value::String(text) = value {
             return Self::parse(text);
         }
-        let object = value.as_object().ok_or("a rule is a text or an object")?;
-        let text_of = |value: &Value| match value {
-            Value::String(text) => Ok(Some(text.clone())),
-            Value::Number(number) => Ok(Some(number.to_string())),
-            Value::Bool(true) => Ok(None),
-            Value::Null | Value::Bool(false) | Value::Array(_) | Value::Object(_) => {
-                Err(format!("{value} is neither a text nor a number nor true"))
-            }
-        };
-        let apis: Vec<&str> = match object.get("api") {
-            Some(Value::String(api)) => api.split(',').collect(),
-            Some(Value::Array(apis)) => apis.iter().filter_map(Value::as_str).collect(),
-            _ => return Err("api is missing: write \"api\": \"Produce\" or \"*\"".to_owned()),
-        };
-        let others = object.iter().filter(|(key, value)| *key != "api" && **value != Value::Bool(false));
-        let words: Vec<Word> =
-            others.map(|(key, value)| Ok((key.clone(), text_of(value)?))).collect::<Result<_, String>>()?;
-        Self::new(value.to_string(), apis, words)
+        if !value.is_object() {
+            return Err("a rule is a text or an object".to_owned());
+        }
+        let (apis, words) = json::parse(value)?;
+        Self::new(value.to_string(), apis.iter().map(String::as_str), words)
     }
 
     fn new<'a>(
@@ -271,15 +294,23 @@ impl Rule {
         apis: impl IntoIterator<Item = &'a str>,
         words: impl IntoIterator<Item = Word>,
     ) -> Result<Self, String> {
-        let mut names = Vec::new();
-        for api in apis.into_iter().map(str::trim).filter(|api| *api != "*") {
-            names.push(errors::api(api)?.to_owned());
+        let apis: Vec<_> = apis.into_iter().map(str::trim).collect();
+        if apis.len() > 1 && apis.contains(&"*") {
+            return Err("* stands for all APIs: write it alone".to_owned());
         }
+        let names = apis.into_iter().filter(|api| *api != "*").map(|api| errors::api(api).map(str::to_owned));
+        let names = names.collect::<Result<Vec<_>, _>>()?;
+        let mut seen = Vec::new();
         let (mut selectors, mut actions) = (Vec::new(), Vec::new());
         let (mut skip, mut limits, mut share, mut after) = (0, Vec::new(), None, false);
         for (key, value) in words {
+            if seen.contains(&key) {
+                return Err(format!("the rule has {key} twice: write it once, or make two rules"));
+            }
+            seen.push(key.clone());
             if let Some((_, selector)) = SELECTORS.iter().find(|(name, _)| *name == key) {
                 let value = value.ok_or_else(|| format!("{key} needs a value: write {key}=…"))?;
+                scope::check_pattern(&key, &value)?;
                 selectors.push((*selector, glob(&value)?));
                 continue;
             }
@@ -330,15 +361,43 @@ impl Rule {
             }
             Err(_) => return Err("the rule says more than one thing that happens: make two rules".to_owned()),
         };
-        if action == Action::Corrupt && names != ["Fetch"] {
-            return Err("corrupt damages fetched records: write Fetch".to_owned());
-        }
         let limit = match limits.as_slice() {
+            [] if share.is_some() => Limit::Always,
             [] => Limit::Times(1),
             [limit] => *limit,
             _ => return Err("times, always and for exclude each other".to_owned()),
         };
-        Ok(Self { text, apis: names, selectors, skip, limit, share, after, action })
+        let rule = Self { text, apis: names, selectors, skip, limit, share, after, action };
+        rule.check()?;
+        Ok(rule)
+    }
+
+    /// Refuses a rule that can match no request of one of its APIs, or that does nothing to it.
+    fn check(&self) -> Result<(), String> {
+        let filters: Vec<_> = self.selectors.iter().map(|(selector, _)| selector.name()).collect();
+        self.apis.iter().try_for_each(|api| scope::check_filters(api, &filters))?;
+        if self.action == Action::Corrupt && self.apis != ["Fetch"] {
+            return Err("corrupt damages fetched records: write Fetch".to_owned());
+        }
+        let zero = [
+            ("times", self.limit == Limit::Times(0)),
+            ("for", self.limit == Limit::For(Duration::ZERO)),
+            ("share", self.share.is_some_and(|share| share <= 0.0)),
+            ("delay", self.action == Action::Delay(Duration::ZERO)),
+            ("throttle", self.action == Action::Throttle(Duration::ZERO)),
+        ];
+        if let Some((word, _)) = zero.iter().find(|(_, is_zero)| *is_zero) {
+            return Err(format!("the rule does nothing with {word}=0: write more than 0"));
+        }
+        if self.action == Action::Hold(String::new()) {
+            return Err("hold needs a name to release it by: write hold=NAME".to_owned());
+        }
+        Ok(())
+    }
+
+    /// True unless the rule has this filter and the value does not match it.
+    pub(crate) fn accepts(&self, filter: &str, value: &str) -> bool {
+        self.selectors.iter().all(|(selector, pattern)| selector.name() != filter || pattern.is_match(value))
     }
 
     /// True if the rule is about this API.
@@ -362,9 +421,11 @@ impl Rule {
             Selector::Node => pattern.is_match(&call.node.to_string()),
             Selector::Topic | Selector::Partition | Selector::Group | Selector::Transaction => true,
         };
+        // Errors go into the parts of a response, and a request without targets has none.
+        let needs_target = self.has_targets() || matches!(self.action, Action::Error(_));
         self.is_about(call.api)
             && self.selectors.iter().all(fits)
-            && (targets.is_empty() && !self.has_targets() || targets.iter().any(|target| self.hits(target)))
+            && (targets.is_empty() && !needs_target || targets.iter().any(|target| self.hits(target)))
     }
 
     fn has_targets(&self) -> bool {
@@ -462,10 +523,56 @@ mod tests {
             ("Produce event='fence group=g'", "fence does not know group"),
             ("Produce event=fence", "fence needs txn"),
             ("Produce hold='a", "a quote is not closed"),
+            ("Fetch group=g cut", "cannot select Fetch by group: filter by topic, partition or client"),
+            ("JoinGroup,Produce group=g cut", "cannot select Produce by group"),
+            ("Heartbeat topic=o cut", "cannot select Heartbeat by topic"),
+            ("FindCoordinator group=g txn=t cut", "by group and txn"),
+            ("*,Produce cut", "write it alone"),
+            ("Produce topic=a,b cut", "matches no request"),
+            ("Produce topic= cut", "matches no request"),
+            ("Produce topic=a topic=b cut", "topic twice"),
+            ("Produce partition=x cut", "matches no request"),
+            ("Produce partition=01 cut", "matches no request"),
+            ("Produce node=-1 cut", "matches no request"),
+            ("Produce user=User:alice cut", "without User:"),
+            ("Produce client=klamm-lab cut", "the lab's own requests"),
+            ("Produce times=0 cut", "nothing with times=0"),
+            ("Produce for=0s cut", "nothing with for=0"),
+            ("Produce share=0 cut", "nothing with share=0"),
+            ("Produce delay=0s", "nothing with delay=0"),
+            ("Produce throttle=0s", "nothing with throttle=0"),
+            ("Produce hold=", "hold needs a name"),
+            ("Produce event='stop-node node=x'", "node=x is no number"),
+            ("Produce event='stop-node node='", "node needs a value"),
+            ("Produce event='disk-full for=soon'", "is no duration"),
+            ("Produce event='delete-records topic=o before=0'", "nothing with before=0"),
+            ("Produce event='compact topic=o*'", "no patterns"),
+            ("Produce event='compact topic=a topic=b'", "topic twice"),
+            ("Produce event='move-coordinator group=g txn=t'", "either group= or txn="),
         ] {
             let error = Rule::parse(text).map(|rule| rule.text).expect_err(text);
             assert!(error.contains(expected), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn fields_of_a_wrong_type_are_refused_by_name() {
+        for (object, expected) in [
+            (json!({"api": ["Produce", 1], "cut": true}), "api: expected a string or a list"),
+            (json!({"api": [], "cut": true}), "api is empty"),
+            (json!({"api": "Produce", "topic": false, "cut": true}), "topic: expected a string"),
+            (json!({"api": "Produce", "topic": null, "cut": true}), "topic: expected a string"),
+            (json!({"api": "Produce", "cut": "yes"}), "cut: invalid type"),
+            (json!({"api": "Produce", "cut": true, "afer": false}), "unknown field `afer`"),
+        ] {
+            let error = Rule::from_json(&object).map(|rule| rule.text).expect_err(expected);
+            assert!(error.contains(expected), "{error}");
+        }
+        let timed = Rule::from_json(&json!({"api": "*", "for": "1s", "cut": true, "after": false}));
+        assert_eq!(
+            timed.map(|rule| (rule.limit, rule.after)),
+            Ok((Limit::For(Duration::from_secs(1)), false))
+        );
     }
 
     proptest! {

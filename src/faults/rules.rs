@@ -22,6 +22,8 @@ struct Entry {
     matched: u64,
     hits: u64,
     is_released: bool,
+    /// Events of its hits that have ended, with or without success.
+    events_ended: u64,
     failure: Option<String>,
 }
 
@@ -79,6 +81,7 @@ impl Rules {
             matched: 0,
             hits: 0,
             is_released: false,
+            events_ended: 0,
             failure: None,
         });
         id
@@ -102,6 +105,21 @@ impl Rules {
         }
     }
 
+    pub(super) fn end_event(&mut self, id: u64) {
+        self.entries.iter_mut().filter(|entry| entry.id == id).for_each(|entry| entry.events_ended += 1);
+    }
+
+    /// True while the events of a rule's first hits have not all ended.
+    pub(super) fn awaits_events(&self, id: u64, hits: u64) -> bool {
+        let has_event = |entry: &Entry| matches!(entry.rule.action, Action::Event(_));
+        self.entries.iter().any(|entry| entry.id == id && has_event(entry) && entry.events_ended < hits)
+    }
+
+    /// True if a rule may still damage records.
+    pub(super) fn corrupts(&self, now_ms: u64) -> bool {
+        self.entries.iter().any(|entry| entry.rule.action == Action::Corrupt && !entry.is_over(Some(now_ms)))
+    }
+
     pub fn has(&self, id: u64) -> bool {
         self.entries.iter().any(|entry| entry.id == id)
     }
@@ -113,7 +131,11 @@ impl Rules {
     }
 
     pub fn names_topics_of(&self, api: &str) -> bool {
-        self.entries.iter().any(|entry| entry.rule.is_about(api) && entry.rule.names_topics())
+        // An error needs the partitions of a fetch too, as it takes the place of their results.
+        let needs_topics = |entry: &Entry| {
+            entry.rule.names_topics() || matches!(entry.rule.action, Action::Error(_)) && !entry.is_over(None)
+        };
+        self.entries.iter().any(|entry| entry.rule.is_about(api) && needs_topics(entry))
     }
 
     pub fn list(&self) -> Vec<Hits> {
@@ -129,7 +151,18 @@ impl Rules {
 
     /// Finds the first rule that changes this request. Rules that only observe are counted, and others are asked too.
     pub fn decide(&mut self, call: &Call<'_>, targets: &[Target], now_ms: u64) -> Option<Decision> {
-        for entry in &mut self.entries {
+        self.decide_among(|_| true, call, targets, now_ms)
+    }
+
+    /// Like [`Self::decide`], among the rules with some actions.
+    pub(super) fn decide_among(
+        &mut self,
+        is_asked: fn(&Action) -> bool,
+        call: &Call<'_>,
+        targets: &[Target],
+        now_ms: u64,
+    ) -> Option<Decision> {
+        for entry in self.entries.iter_mut().filter(|entry| is_asked(&entry.rule.action)) {
             if entry.is_released || entry.is_over(Some(now_ms)) || !entry.rule.fits(call, targets) {
                 continue;
             }
@@ -189,11 +222,19 @@ mod tests {
     #[test]
     fn a_share_of_requests_is_the_same_for_the_same_seed() {
         let played = || {
-            let mut rules = rules(&["Fetch always share=0.3 cut"]);
+            let mut rules = rules(&["Fetch share=0.3 cut"]);
             (0..1_000).filter(|_| ask(&mut rules, "Fetch", "o", 0).is_some()).count()
         };
         assert!((250..350).contains(&played()), "{}", played());
         assert_eq!(played(), played());
+    }
+
+    #[test]
+    fn a_request_without_targets_does_not_use_up_an_error() {
+        let mut rules = rules(&["Metadata error=LEADER_NOT_AVAILABLE"]);
+        let call = Call { api: "Metadata", client: "a", user: "ANONYMOUS", node: 1 };
+        assert!(rules.decide(&call, &[], 0).is_none());
+        assert!(ask(&mut rules, "Metadata", "o", 0).is_some());
     }
 
     #[test]

@@ -1,14 +1,17 @@
 //! Conditions that a test can wait for, in a sentence.
 //!
 //! ```text
-//! topic orders has 10 records
+//! topic orders has exactly 10 records
+//! topic orders has at least 10 records
 //! group billing has no lag
 //! group billing has 2 members
 //! group billing is stable
 //! transaction payments-1 is over
 //! ```
 
-use std::collections::BTreeSet;
+pub(super) mod groups;
+
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::{DescribeTransactionsRequest, TransactionalId};
@@ -17,8 +20,8 @@ use kafka_protocol::protocol::StrBytes;
 use crate::error::ErrorCode;
 use crate::tools::cluster::{Cluster, Coordinator};
 use crate::tools::failure::{Failure, check};
-use crate::tools::groups;
-use crate::tools::offsets::ends;
+use crate::tools::seed::read::{Extent, Reader, extents};
+use groups::Group;
 
 /// Pause between two looks.
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -28,11 +31,30 @@ const FIRST_ANSWER: Duration = Duration::from_secs(5);
 /// Something that becomes true.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
-    Records { topic: String, count: i64 },
-    NoLag { group: String },
-    Members { group: String, count: usize },
-    State { group: String, state: String },
-    TransactionOver { id: String },
+    /// At least so many offsets, including those of transaction markers and of aborted or compacted records.
+    Records {
+        topic: String,
+        count: i64,
+    },
+    /// So many committed records, and no open transaction.
+    ExactRecords {
+        topic: String,
+        count: usize,
+    },
+    NoLag {
+        group: String,
+    },
+    Members {
+        group: String,
+        count: usize,
+    },
+    State {
+        group: String,
+        state: String,
+    },
+    TransactionOver {
+        id: String,
+    },
 }
 
 /// States of groups.
@@ -48,12 +70,17 @@ impl Condition {
         let words: Vec<&str> = text.split_whitespace().collect();
         let number = |text: &str| text.parse::<usize>().map_err(|_| format!("{text} is no number"));
         Ok(match words.as_slice() {
-            ["topic", topic, "has", count, "record" | "records"] => Self::Records {
+            ["topic", topic, "has", "exactly", count, "record" | "records"] => {
+                Self::ExactRecords { topic: (*topic).to_owned(), count: number(count)? }
+            }
+            ["topic", topic, "has", count, "record" | "records"]
+            | ["topic", topic, "has", "at", "least", count, "record" | "records"] => Self::Records {
                 topic: (*topic).to_owned(),
                 count: i64::try_from(number(count)?).map_err(|error| error.to_string())?,
             },
             ["group", group, "has", "no", "lag"] => Self::NoLag { group: (*group).to_owned() },
-            ["group", group, "has", count, "member" | "members"] => {
+            ["group", group, "has", count, "member" | "members"]
+            | ["group", group, "has", "exactly", count, "member" | "members"] => {
                 Self::Members { group: (*group).to_owned(), count: number(count)? }
             }
             ["group", group, "is", state] if STATES.contains(&&*state.to_lowercase()) => {
@@ -62,8 +89,8 @@ impl Condition {
             ["transaction", id, "is", "over"] => Self::TransactionOver { id: (*id).to_owned() },
             _ => {
                 return Err(format!(
-                    "{text:?} is nothing to wait for: write 'topic NAME has N records', 'group NAME has no lag', 'group NAME \
-                     has N members', 'group NAME is stable' or 'transaction ID is over'"
+                    "{text:?} is nothing to wait for: write 'topic NAME has exactly N records', 'topic NAME has at least N \
+                     records', 'group NAME has no lag', 'group NAME has N members', 'group NAME is stable' or 'transaction ID is over'"
                 ));
             }
         })
@@ -73,7 +100,7 @@ impl Condition {
     ///
     /// # Errors
     /// A sentence about the missing part when the time is over.
-    pub async fn wait(&self, cluster: &Cluster, timeout: Duration) -> Result<(), String> {
+    pub async fn wait(&self, cluster: &Arc<Cluster>, timeout: Duration) -> Result<(), String> {
         let end = Instant::now() + timeout;
         // Even a short wait looks once, so that its error is about the condition.
         let mut left = timeout.max(FIRST_ANSWER);
@@ -94,39 +121,27 @@ impl Condition {
     }
 
     /// Text about the missing part; `None` if the condition holds.
-    async fn missing(&self, cluster: &Cluster) -> Result<Option<String>, Failure> {
+    async fn missing(&self, cluster: &Arc<Cluster>) -> Result<Option<String>, Failure> {
         match self {
             Self::Records { topic, count } => {
-                let found: i64 = match ends(cluster, vec![topic.clone()]).await {
-                    Err(failure) if failure.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
-                        return Ok(Some(format!("there is no topic {topic}")));
-                    }
-                    ends => ends?.values().map(|(first, end)| end - first).sum(),
-                };
+                let found: i64 =
+                    existing(cluster, topic).await?.iter().map(|extent| extent.end - extent.start).sum();
                 Ok((found < *count).then(|| format!("topic {topic} has {found} records")))
             }
+            Self::ExactRecords { topic, count } => exact_records(cluster, topic, *count).await,
             Self::NoLag { group } => lag(cluster, group).await,
             Self::Members { group, count } => {
-                let found = groups::describe(cluster, group).await?.members.len();
+                let found = Group::find(cluster, group).await?.members.len();
                 Ok((found != *count).then(|| format!("group {group} has {found} members")))
             }
             Self::State { group, state } => {
-                let listed = groups::list(cluster, &[], &[]).await?;
+                let listed = crate::tools::groups::list(cluster, &[], &[]).await?;
                 let found = listed.iter().find(|listed| listed.group_id.as_str() == group);
                 let found = found.map_or_else(|| "dead".to_owned(), |found| found.group_state.to_lowercase());
                 Ok((found != *state).then(|| format!("group {group} is {found}")))
             }
             Self::TransactionOver { id } => {
-                let key = TransactionalId(StrBytes::from_string(id.clone()));
-                let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![key]);
-                let described = cluster.ask_coordinator(Coordinator::Transaction, id, request, |response| {
-                    let state = response.transaction_states.into_iter().next();
-                    let state = state
-                        .ok_or_else(|| Failure::Failed("the answer lacks the transaction".to_owned()))?;
-                    check(state.error_code, None)?;
-                    Ok(state.transaction_state.to_string())
-                });
-                let state = described.await?;
+                let state = transaction_state(cluster, id).await?;
                 let is_over = ["Empty", "CompleteCommit", "CompleteAbort", "Dead"].contains(&&*state);
                 Ok((!is_over).then(|| format!("transaction {id} is {state}")))
             }
@@ -134,19 +149,75 @@ impl Condition {
     }
 }
 
-/// Partitions whose records the group has not committed.
-async fn lag(cluster: &Cluster, group: &str) -> Result<Option<String>, Failure> {
-    let committed = groups::committed(cluster, group).await?;
-    let topics: BTreeSet<String> = committed.keys().map(|partition| partition.topic.to_string()).collect();
+/// State of a transactional id, such as `Ongoing`.
+pub(super) async fn transaction_state(cluster: &Cluster, id: &str) -> Result<String, Failure> {
+    let key = TransactionalId(StrBytes::from_string(id.to_owned()));
+    let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![key]);
+    let described = cluster.ask_coordinator(Coordinator::Transaction, id, request, |response| {
+        let state = response.transaction_states.into_iter().next();
+        let state = state.ok_or_else(|| Failure::Failed("the answer lacks the transaction".to_owned()))?;
+        if state.error_code == ErrorCode::TransactionalIdNotFound.code() {
+            return Err(Failure::Failed(format!("there is no transactional id {id}")));
+        }
+        check(state.error_code, None)?;
+        Ok(state.transaction_state.to_string())
+    });
+    described.await
+}
+
+/// Offsets of a topic's partitions; `None` if there is no such topic.
+pub(super) async fn partitions(cluster: &Cluster, topic: &str) -> Result<Option<Vec<Extent>>, Failure> {
+    // `extents` alone would retry until the topic exists.
+    let found = cluster.topics(Some(vec![topic.to_owned()])).await?;
+    if found.iter().any(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()) {
+        return Ok(None);
+    }
+    extents(cluster, topic).await.map(Some)
+}
+
+/// Like [`partitions`], for a topic that has to exist.
+pub(super) async fn existing(cluster: &Cluster, topic: &str) -> Result<Vec<Extent>, Failure> {
+    partitions(cluster, topic).await?.ok_or_else(|| Failure::Failed(format!("there is no topic {topic}")))
+}
+
+async fn exact_records(cluster: &Arc<Cluster>, topic: &str, count: usize) -> Result<Option<String>, Failure> {
+    let mut found = 0;
+    for extent in existing(cluster, topic).await? {
+        if extent.stable < extent.end {
+            return Ok(Some(format!("topic {topic} has an open transaction")));
+        }
+        let mut reader = Reader::open(cluster, &extent).await?;
+        while reader.next().await?.is_some() {
+            found += 1;
+        }
+    }
+    Ok((found != count).then(|| format!("topic {topic} has {found} records")))
+}
+
+/// Partitions whose records the group has not committed, in the topics that it reads or has offsets for.
+async fn lag(cluster: &Arc<Cluster>, group: &str) -> Result<Option<String>, Failure> {
+    let found = Group::find(cluster, group).await?;
+    if found.is_rebalancing() {
+        return Ok(Some(format!("group {group} is rebalancing")));
+    }
+    let positions = found.positions(cluster, group).await?;
+    let mut topics = found.topics;
+    topics.extend(positions.keys().map(|partition| partition.topic.to_string()));
     if topics.is_empty() {
         return Ok(Some(format!("group {group} has committed nothing")));
     }
     let mut lags = Vec::new();
-    for (partition, (first, end)) in ends(cluster, topics.into_iter().collect()).await? {
-        // Without a commit, the group has everything before it.
-        let next = committed.get(&partition).map_or(first, |committed| committed.offset);
-        if next < end {
-            lags.push(format!("{} of {}-{}", end - next, partition.topic, partition.partition));
+    for topic in topics {
+        for extent in partitions(cluster, &topic).await?.unwrap_or_default() {
+            // Without a commit, the group has everything before it.
+            let start = positions.get(&extent.partition).map_or(extent.start, |next| extent.start.max(*next));
+            let rest = Extent { start, ..extent };
+            // Transaction markers and aborted records are no lag, but an open transaction is.
+            if start < rest.end
+                && (rest.stable < rest.end || Reader::open(cluster, &rest).await?.next().await?.is_some())
+            {
+                lags.push(format!("{} of {topic}-{}", rest.end - start, rest.partition.partition));
+            }
         }
     }
     lags.sort();
@@ -160,7 +231,10 @@ mod tests {
     #[test]
     fn sentences_are_read_or_explained() {
         let records = Condition::Records { topic: "orders".to_owned(), count: 10 };
-        assert_eq!(Condition::parse("topic orders has 10 records"), Ok(records));
+        assert_eq!(Condition::parse("topic orders has 10 records"), Ok(records.clone()));
+        assert_eq!(Condition::parse("topic orders has at least 10 records"), Ok(records));
+        let exact = Condition::ExactRecords { topic: "orders".to_owned(), count: 1 };
+        assert_eq!(Condition::parse("topic orders has exactly 1 record"), Ok(exact));
         let stable = Condition::State { group: "g".to_owned(), state: "stable".to_owned() };
         assert_eq!(Condition::parse(" group g is Stable"), Ok(stable));
         for text in ["", "topic orders", "group g is happy", "topic o has many records"] {

@@ -1,5 +1,7 @@
 //! Events of a cluster: by themselves, or before a request that a rule is about.
 
+mod check;
+
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -14,21 +16,30 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions as ElectedT
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
-    ElectLeadersRequest, InitProducerIdRequest, LeaveGroupRequest, TopicName, TransactionalId,
+    ElectLeadersRequest, GroupId, InitProducerIdRequest, LeaveGroupRequest, ShareGroupHeartbeatRequest,
+    TopicName, TransactionalId,
 };
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::VirtualCluster;
+use super::condition::groups::{Group, Kind};
+use super::condition::{existing, transaction_state};
 use crate::error::ErrorCode;
 use crate::faults::Events;
 use crate::faults::rule::{Event, duration};
 use crate::metadata::ConfigResource;
-use crate::tools::cluster::Coordinator;
+use crate::protocol::messages::StreamsGroupHeartbeatRequest;
+use crate::tools::cluster::{Cluster, Coordinator};
 use crate::tools::failure::{Failure, check};
 use crate::tools::groups;
-use crate::types::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, TopicPartition};
+use crate::tools::seed::read::Extent;
+use crate::types::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 
 const TIMEOUT_MS: i32 = 30_000;
+/// Time for the compaction of one replica.
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(20);
+/// Member epoch of a heartbeat that leaves the group.
+const LEAVE_EPOCH: i32 = -1;
 
 fn text(value: &str) -> StrBytes {
     StrBytes::from_string(value.to_owned())
@@ -36,6 +47,46 @@ fn text(value: &str) -> StrBytes {
 
 fn told(failure: Failure) -> String {
     failure.to_string()
+}
+
+/// Removes a member from a group, with the request that it would send itself.
+async fn leave(cluster: &Cluster, group: &str, kind: Kind, member: &str) -> Result<(), Failure> {
+    let group_id = GroupId(text(group));
+    match kind {
+        Kind::Consumer => {
+            let members = vec![MemberIdentity::default().with_member_id(text(member))];
+            let request = LeaveGroupRequest::default().with_group_id(group_id).with_members(members);
+            let left = cluster.ask_coordinator(Coordinator::Group, group, request, |response| {
+                check(response.error_code, None)?;
+                response.members.iter().try_for_each(|member| check(member.error_code, None))
+            });
+            left.await
+        }
+        Kind::Share => {
+            let request = ShareGroupHeartbeatRequest::default()
+                .with_group_id(group_id)
+                .with_member_id(text(member))
+                .with_member_epoch(LEAVE_EPOCH);
+            cluster
+                .ask_coordinator(Coordinator::Group, group, request, |response| {
+                    check(response.error_code, None)
+                })
+                .await
+        }
+        Kind::Streams => {
+            let request = StreamsGroupHeartbeatRequest {
+                group_id: group.to_owned(),
+                member_id: member.to_owned(),
+                member_epoch: LEAVE_EPOCH,
+                ..Default::default()
+            };
+            cluster
+                .ask_coordinator(Coordinator::Group, group, request, |response| {
+                    check(response.error_code, None)
+                })
+                .await
+        }
+    }
 }
 
 impl Events for Weak<VirtualCluster> {
@@ -53,8 +104,10 @@ impl VirtualCluster {
     /// # Errors
     /// A sentence about what is missing in the cluster.
     pub(super) async fn run_event(self: &Arc<Self>, event: &Event) -> Result<(), String> {
+        self.check_event(event).await?;
         let node = event.number::<i32>("node")?;
         match event.name {
+            "compact" => self.compact(event).await,
             "delete-records" => self.delete_records(event).await,
             "disk-full" => {
                 let time = duration(event.value("for"))?;
@@ -68,7 +121,10 @@ impl VirtualCluster {
                 Ok(())
             }
             "expire-member" => self.expire_member(event.value("group"), event.value("client")).await,
-            "fence" => self.fence(event.value("txn")).await,
+            "fence" => {
+                transaction_state(self.client().await?, event.value("txn")).await.map_err(told)?;
+                self.fence(event.value("txn")).await
+            }
             "forget-offsets" => self.forget_offsets(event.value("group")).await,
             "move-coordinator" => self.move_coordinator(event.value("group"), event.value("txn")).await,
             "move-leader" => self.move_leader(event.value("topic"), event.number("partition")?).await,
@@ -80,39 +136,64 @@ impl VirtualCluster {
         }
     }
 
-    /// Partitions of a topic.
-    async fn partitions(&self, topic: &str) -> Result<Vec<i32>, String> {
-        let topics = self.client().await?.topics(Some(vec![topic.to_owned()])).await.map_err(told)?;
-        let topic = topics.into_iter().next().ok_or("the answer lacks the topic")?;
-        check(topic.error_code, None).map_err(told)?;
-        Ok(topic.partitions.iter().map(|partition| partition.partition_index).collect())
+    /// Offsets of all partitions of a topic, or of one.
+    async fn partitions(&self, topic: &str, only: Option<i32>) -> Result<Vec<Extent>, String> {
+        let mut extents = existing(self.client().await?, topic).await.map_err(told)?;
+        let count = extents.len();
+        extents.retain(|extent| only.is_none_or(|only| only == extent.partition.partition));
+        match only {
+            Some(only) if extents.is_empty() => {
+                Err(format!("topic {topic} has no partition {only}: write less than {count}"))
+            }
+            _ => Ok(extents),
+        }
     }
 
-    async fn delete_records(&self, event: &Event) -> Result<(), String> {
-        let (topic, only) = (event.value("topic"), event.number::<i32>("partition")?);
-        let before = event.number::<i64>("before")?.unwrap_or_default();
-        let client = self.client().await?;
-        for partition in
-            self.partitions(topic).await?.into_iter().filter(|one| only.is_none_or(|only| only == *one))
+    /// Compacts all replicas up to their end.
+    async fn compact(&self, event: &Event) -> Result<(), String> {
+        let topic = event.value("topic");
+        for Extent { partition, stable, end, .. } in
+            self.partitions(topic, event.number("partition")?).await?
         {
-            let leader =
-                client.leader(&TopicPartition { topic: topic.into(), partition }).await.map_err(told)?;
-            let partition =
-                DeleteRecordsPartition::default().with_partition_index(partition).with_offset(before);
+            let failed = |reason: &str| format!("cannot compact {topic}-{}: {reason}", partition.partition);
+            if stable < end {
+                return Err(failed("it has an open transaction: wait until that is over"));
+            }
+            for broker in self.running().await {
+                let id = broker.metadata.image().topics.get(topic).map(|topic| topic.id);
+                let Some(log) = id.and_then(|id| broker.logs.get(id, partition.partition)) else { continue };
+                let compacted =
+                    tokio::time::timeout(COMPACTION_TIMEOUT, broker.logs.compact(&log, end)).await;
+                compacted.map_err(|_| failed("timeout"))?.map_err(|reason| failed(&reason))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the records below an offset: all of them in a partition that ends earlier, or with -1.
+    async fn delete_records(&self, event: &Event) -> Result<(), String> {
+        let topic = event.value("topic");
+        let before = event.number::<i64>("before")?.filter(|before| *before >= 0);
+        let client = self.client().await?;
+        let mut extents = self.partitions(topic, event.number("partition")?).await?;
+        let offset = |extent: &Extent| before.map_or(extent.end, |before| before.min(extent.end));
+        extents.retain(|extent| extent.start < offset(extent));
+        if let Some(before) = before.filter(|_| extents.is_empty()) {
+            return Err(format!("topic {topic} has no records before offset {before}"));
+        }
+        for extent in extents {
+            let leader = client.leader(&extent.partition).await.map_err(told)?;
+            let partition = DeleteRecordsPartition::default()
+                .with_partition_index(extent.partition.partition)
+                .with_offset(offset(&extent));
             let topic = DeleteRecordsTopic::default()
                 .with_name(TopicName(text(topic)))
                 .with_partitions(vec![partition]);
             let request =
                 DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
             let response = client.ask_node(leader, request).await.map_err(told)?;
-            for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
-                match check(partition.error_code, None) {
-                    // A partition with fewer records has none of them.
-                    Err(failure) if failure.code() == Some(ErrorCode::OffsetOutOfRange) && only.is_none() => {
-                    }
-                    result => result.map_err(told)?,
-                }
-            }
+            let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+            partitions.try_for_each(|partition| check(partition.error_code, None)).map_err(told)?;
         }
         Ok(())
     }
@@ -120,20 +201,17 @@ impl VirtualCluster {
     /// Removes members of a group, as if their sessions had expired.
     async fn expire_member(&self, group: &str, client: &str) -> Result<(), String> {
         let cluster = self.client().await?;
-        let described = groups::describe(cluster, group).await.map_err(told)?;
-        let members =
-            described.members.iter().filter(|member| client.is_empty() || member.client_id == client);
-        let members: Vec<_> =
-            members.map(|member| MemberIdentity::default().with_member_id(text(&member.id))).collect();
+        let Group { kind, mut members, .. } = Group::find(cluster, group).await.map_err(told)?;
+        members.retain(|member| client.is_empty() || member.client_id == client);
         if members.is_empty() {
-            return Err(format!("group {group} has no member with the client id {client}"));
+            let which =
+                if client.is_empty() { String::new() } else { format!(" with the client id {client}") };
+            return Err(format!("group {group} has no member{which}"));
         }
-        let request = LeaveGroupRequest::default()
-            .with_group_id(kafka_protocol::messages::GroupId(text(group)))
-            .with_members(members);
-        let left = cluster
-            .ask_coordinator(Coordinator::Group, group, request, |response| check(response.error_code, None));
-        left.await.map_err(told)
+        for member in members {
+            leave(cluster, group, kind, &member.id).await.map_err(told)?;
+        }
+        Ok(())
     }
 
     /// Gives a transactional id a new epoch, so that its producer is fenced.
@@ -161,6 +239,13 @@ impl VirtualCluster {
 
     /// Makes a classic group rebalance.
     async fn rebalance(&self, group: &str) -> Result<(), String> {
+        let found = Group::find(self.client().await?, group).await.map_err(told)?;
+        if found.kind != Kind::Consumer {
+            return Err(format!("{group} is no classic group, and only those rebalance: use expire-member"));
+        }
+        if found.members.is_empty() {
+            return Err(format!("group {group} has no member"));
+        }
         let id: Arc<str> = group.into();
         let mut refusal = None;
         for broker in self.running().await {
@@ -183,7 +268,7 @@ impl VirtualCluster {
 
     /// Deletes a topic and makes it again, empty and with a new id.
     async fn recreate(&self, name: &str) -> Result<(), String> {
-        let partitions = i32::try_from(self.partitions(name).await?.len()).unwrap_or(i32::MAX);
+        let partitions = i32::try_from(self.partitions(name, None).await?.len()).unwrap_or(i32::MAX);
         let configs = self
             .running()
             .await
@@ -216,12 +301,14 @@ impl VirtualCluster {
         let running = self.running().await;
         let broker = running.first().ok_or("no node runs")?;
         match (group, txn) {
-            ("", "") => Err("move-coordinator needs group= or txn=".to_owned()),
             ("", txn) => {
+                self.client().await?.find_coordinator(Coordinator::Transaction, txn).await.map_err(told)?;
                 let partition = broker.transactions.partition_for(txn);
                 self.move_leader(TRANSACTION_STATE_TOPIC, Some(partition)).await
             }
             (group, _) => {
+                // This creates the topic if no group has yet.
+                self.client().await?.find_coordinator(Coordinator::Group, group).await.map_err(told)?;
                 self.move_leader(CONSUMER_OFFSETS_TOPIC, Some(broker.groups.partition_for(group))).await
             }
         }
@@ -229,6 +316,9 @@ impl VirtualCluster {
 
     /// Deletes the committed offsets of a group, as if they had expired.
     async fn forget_offsets(&self, group: &str) -> Result<(), String> {
+        if groups::committed(self.client().await?, group).await.map_err(told)?.is_empty() {
+            return Err(format!("group {group} has no committed offsets"));
+        }
         let id: Arc<str> = group.into();
         for broker in self.running().await {
             let own = Arc::clone(&id);
@@ -242,6 +332,7 @@ impl VirtualCluster {
 
     /// Moves the leadership of partitions to another replica.
     async fn move_leader(&self, name: &str, only: Option<i32>) -> Result<(), String> {
+        self.partitions(name, only).await?;
         let client = self.client().await?;
         let topics = client.topics(Some(vec![name.to_owned()])).await.map_err(told)?;
         let partitions = topics.into_iter().flat_map(|topic| topic.partitions);
@@ -263,6 +354,9 @@ impl VirtualCluster {
                 .with_timeout_ms(TIMEOUT_MS);
             let response = client.ask_controller(request).await.map_err(told)?;
             check(response.error_code, response.error_message.as_deref()).map_err(told)?;
+            for result in response.responses.iter().flat_map(|topic| &topic.partitions) {
+                check(result.error_code, result.error_message.as_deref()).map_err(told)?;
+            }
             let elected =
                 ElectedTopic::default().with_topic(TopicName(text(name))).with_partitions(vec![index]);
             let request = ElectLeadersRequest::default()
@@ -271,6 +365,10 @@ impl VirtualCluster {
                 .with_timeout_ms(TIMEOUT_MS);
             let response = client.ask_controller(request).await.map_err(told)?;
             check(response.error_code, None).map_err(told)?;
+            let results = response.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
+            for result in results.filter(|result| result.error_code != ErrorCode::ElectionNotNeeded.code()) {
+                check(result.error_code, result.error_message.as_deref()).map_err(told)?;
+            }
         }
         Ok(())
     }

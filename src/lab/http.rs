@@ -2,6 +2,8 @@
 //!
 //! The HTTP server asks for the permission. Besides, pages of other sites are refused, also on other machines.
 
+mod body;
+mod records;
 mod snapshots;
 
 use std::collections::BTreeMap;
@@ -9,12 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
-use axum::extract::{Path, Query, Request, State};
+use axum::extract::{DefaultBodyLimit, Path, Request, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post};
 use axum::{Extension, Router};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::clock::ClockChange;
@@ -26,6 +29,8 @@ use crate::admin::origin::Sender;
 use crate::cli::topic;
 use crate::faults::rule::{Event, Rule, duration};
 use crate::metadata::command::NewTopic;
+use crate::tools::cluster::Cluster;
+use body::{Body, Parameters};
 
 /// Description of all routes.
 const OPENAPI: &str = include_str!("openapi.json");
@@ -86,10 +91,12 @@ pub(super) fn routes(lab: Arc<Lab>) -> Router {
         .route("/lab/clusters/{name}/release", post(release))
         .route("/lab/clusters/{name}/wait", post(wait))
         .route("/lab/clusters/{name}/requests", get(requests))
+        .route("/lab/clusters/{name}/topics/{topic}/records", get(records::read).post(records::produce))
         .route("/lab/snapshots", get(snapshots::list))
         .route("/lab/snapshots/{name}", delete(snapshots::remove))
         .route("/lab/snapshots/{name}/file", get(snapshots::save).put(snapshots::load))
         .merge(changes)
+        .layer(DefaultBodyLimit::max(records::BYTES_MAX))
         .layer(from_fn(only_own_pages))
         .with_state(lab)
 }
@@ -119,22 +126,16 @@ fn described(cluster: &VirtualCluster) -> Value {
     json!({"name": cluster.name, "bootstrap_servers": cluster.bootstrap})
 }
 
-/// Reads a body: JSON, or the bare text of a rule, an event or a condition.
-fn body(bytes: &Bytes) -> Result<Value, Refusal> {
-    let text = std::str::from_utf8(bytes).map_err(|_| invalid("the body is not UTF-8"))?.trim();
-    if text.starts_with(['{', '"']) {
-        serde_json::from_str(text).map_err(|error| invalid(format!("the body is no JSON: {error}")))
-    } else {
-        Ok(Value::String(text.to_owned()))
-    }
-}
-
-/// The text in a body, by itself or under this name.
-fn text_of<'a>(value: &'a Value, name: &str) -> Result<&'a str, Refusal> {
-    let text =
-        value.as_str().or_else(|| value.get(name).and_then(Value::as_str)).filter(|text| !text.is_empty());
-    text.ok_or_else(|| {
-        invalid(format!("the body lacks {name}: write it as text, or as {{\"{name}\": \"…\"}}"))
+/// Connections of the lab to a cluster.
+async fn client(cluster: &VirtualCluster) -> Result<&Arc<Cluster>, Refusal> {
+    cluster.client().await.map_err(|reason| {
+        let limit =
+            "the lab connects without TLS and without a login, so it does not work with --user or --tls";
+        let name = &cluster.name;
+        Refusal(
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("cannot connect to cluster {name} ({limit}): {reason}"),
+        )
     })
 }
 
@@ -142,29 +143,37 @@ async fn list(State(lab): State<Arc<Lab>>) -> Response {
     ok(&lab.list().iter().map(|cluster| described(cluster)).collect())
 }
 
-/// Keys of a new cluster.
-const KEYS: [&str; 7] = ["name", "nodes", "topics", "config", "keep", "seed", "from"];
+/// Body of a request for a cluster.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NewCluster {
+    name: Option<String>,
+    nodes: Option<i32>,
+    topics: Option<Vec<String>>,
+    config: Option<BTreeMap<String, Setting>>,
+    keep: Option<bool>,
+    seed: Option<u64>,
+    from: Option<String>,
+}
 
-fn plan(lab: &Lab, wishes: &Value) -> Result<Plan, Refusal> {
-    let object = wishes.as_object().cloned().unwrap_or_default();
-    if let Some(unknown) = object.keys().find(|key| !KEYS.contains(&key.as_str())) {
-        return Err(invalid(format!("a cluster has no {unknown}: write {}", KEYS.join(", "))));
-    }
-    let from = match object.get("from") {
-        None => None,
-        Some(name) => Some(lab.find_snapshot(name.as_str().ok_or_else(|| invalid("from is a text"))?)?),
-    };
-    let nodes = match object.get("nodes") {
+/// Value of a configuration key.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a string, a number or a boolean")]
+enum Setting {
+    Text(String),
+    Number(serde_json::Number),
+    Flag(bool),
+}
+
+fn plan(lab: &Lab, wishes: &NewCluster) -> Result<Plan, Refusal> {
+    let from = wishes.from.as_ref().map(|name| lab.find_snapshot(name)).transpose()?;
+    let nodes = match wishes.nodes {
         Some(_) if from.is_some() => return Err(invalid("a snapshot has its own nodes: leave nodes out")),
         None => from.as_ref().map_or(1, |snapshot| i32::try_from(snapshot.nodes.len()).unwrap_or(i32::MAX)),
-        Some(nodes) => nodes
-            .as_i64()
-            .and_then(|nodes| i32::try_from(nodes).ok())
-            .ok_or_else(|| invalid("nodes is a number"))?,
+        Some(nodes) => nodes,
     };
     let mut topics = Vec::new();
-    for wish in object.get("topics").and_then(Value::as_array).into_iter().flatten() {
-        let wish = wish.as_str().ok_or_else(|| invalid("topics are texts such as \"orders:3\""))?;
+    for wish in wishes.topics.iter().flatten() {
         let seed = topic(wish).map_err(|error| invalid(error.to_string().replace("--topic ", "topic ")))?;
         topics.push(NewTopic {
             partitions: seed.partitions,
@@ -173,22 +182,23 @@ fn plan(lab: &Lab, wishes: &Value) -> Result<Plan, Refusal> {
         });
     }
     let mut config = from.as_ref().map(|snapshot| snapshot.config.clone()).unwrap_or_default();
-    for (key, value) in object.get("config").and_then(Value::as_object).into_iter().flatten() {
-        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    for (key, value) in wishes.config.iter().flatten() {
+        let text = match value {
+            Setting::Text(text) => text.clone(),
+            Setting::Number(number) => number.to_string(),
+            Setting::Flag(flag) => flag.to_string(),
+        };
         config.insert(key.clone(), text);
     }
-    let seed = object.get("seed").and_then(Value::as_u64).unwrap_or_default();
+    let seed = wishes.seed.unwrap_or_default();
     Ok(Plan { nodes, config, topics, seed, from })
 }
 
 async fn create(State(lab): State<Arc<Lab>>, Extension(lease): Extension<Lease>, bytes: Bytes) -> Answer {
-    let wishes = if bytes.is_empty() { json!({}) } else { body(&bytes)? };
-    let name = match wishes.get("name") {
-        None => None,
-        Some(name) => Some(name.as_str().ok_or_else(|| invalid("name is a text"))?.to_owned()),
-    };
-    let cluster = lab.create(name, plan(&lab, &wishes)?).await?;
-    if wishes.get("keep") != Some(&Value::Bool(true)) {
+    let wishes: NewCluster = body::object(&bytes)?;
+    let plan = plan(&lab, &wishes)?;
+    let cluster = lab.create(wishes.name, plan).await?;
+    if wishes.keep != Some(true) {
         lab.delete_with(&lease, &cluster.name);
     }
     Ok(answer(StatusCode::CREATED, &described(&cluster)))
@@ -220,7 +230,12 @@ async fn faults(State(lab): State<Arc<Lab>>, Path(name): Path<String>) -> Answer
 
 async fn add_fault(State(lab): State<Arc<Lab>>, Path(name): Path<String>, bytes: Bytes) -> Answer {
     let cluster = find(&lab, &name)?;
-    let rule = Rule::from_json(&body(&bytes)?).map_err(invalid)?;
+    let rule = match Body::parse(&bytes)? {
+        Body::Text(text) => Rule::parse(&text),
+        Body::Object(object) => Rule::from_json(&object),
+    };
+    let rule = rule.map_err(invalid)?;
+    cluster.check_rule(&rule).await.map_err(invalid)?;
     Ok(answer(StatusCode::CREATED, &json!({"id": cluster.faults.add(rule)})))
 }
 
@@ -238,26 +253,39 @@ async fn remove_fault(State(lab): State<Arc<Lab>>, Path((name, id)): Path<(Strin
     if is_removed { Ok(StatusCode::NO_CONTENT.into_response()) } else { Err(no_rule(id)) }
 }
 
-fn timeout(query: &BTreeMap<String, String>) -> Result<Duration, Refusal> {
-    match query.get("timeout") {
+fn timeout(text: Option<&str>) -> Result<Duration, Refusal> {
+    match text {
         None => Ok(WAIT_DEFAULT),
         Some(text) => Ok(duration(text).map_err(invalid)?.min(WAIT_MAX)),
     }
 }
 
-/// Waits until a rule has changed so many requests.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct HitsQuery {
+    #[serde(default)]
+    atleast: u64,
+    timeout: Option<String>,
+}
+
+/// Waits until a rule has changed so many requests, and the events of these hits have ended.
 async fn hits(
     State(lab): State<Arc<Lab>>,
     Path((name, id)): Path<(String, u64)>,
-    Query(query): Query<BTreeMap<String, String>>,
+    parameters: Parameters<HitsQuery>,
 ) -> Answer {
-    let cluster = find(&lab, &name)?;
-    let wanted = match query.get("atleast") {
-        None => 0,
-        Some(text) => text.parse().map_err(|_| invalid(format!("atleast={text} is no number")))?,
-    };
-    match tokio::time::timeout(timeout(&query)?, cluster.faults.hits(id, wanted)).await {
-        Ok(Some(hits)) => Ok(ok(&json!({"hits": hits}))),
+    let (cluster, query) = (find(&lab, &name)?, body::query(parameters)?);
+    let wanted = query.atleast;
+    match tokio::time::timeout(timeout(query.timeout.as_deref())?, cluster.faults.hits(id, wanted)).await {
+        Ok(Some(hits)) => match tokio::time::timeout(WAIT_DEFAULT, cluster.faults.failure(id, hits)).await {
+            Ok(None) => Ok(ok(&json!({"hits": hits}))),
+            Ok(Some(reason)) => {
+                Err(Refusal(StatusCode::CONFLICT, format!("the event of rule {id} failed: {reason}")))
+            }
+            Err(_) => {
+                Err(Refusal(StatusCode::REQUEST_TIMEOUT, format!("the event of rule {id} has not ended")))
+            }
+        },
         Ok(None) => Err(no_rule(id)),
         Err(_) => {
             let hits =
@@ -267,18 +295,29 @@ async fn hits(
     }
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ReleaseBody {
+    hold: String,
+}
+
 async fn release(State(lab): State<Arc<Lab>>, Path(name): Path<String>, bytes: Bytes) -> Answer {
-    let (cluster, held) = (find(&lab, &name)?, body(&bytes)?);
-    let held = text_of(&held, "hold")?;
-    if cluster.faults.release(held) {
+    let (cluster, held) = (find(&lab, &name)?, body::line(&bytes, |body: ReleaseBody| body.hold)?);
+    if cluster.faults.release(&held) {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     Err(Refusal(StatusCode::NOT_FOUND, format!("no rule has hold={held}")))
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct EventBody {
+    event: String,
+}
+
 async fn event(State(lab): State<Arc<Lab>>, Path(name): Path<String>, bytes: Bytes) -> Answer {
-    let (cluster, event) = (find(&lab, &name)?, body(&bytes)?);
-    let event = Event::parse(text_of(&event, "event")?).map_err(invalid)?;
+    let (cluster, event) = (find(&lab, &name)?, body::line(&bytes, |body: EventBody| body.event)?);
+    let event = Event::parse(&event).map_err(invalid)?;
     cluster.run_event(&event).await.map_err(|reason| Refusal(StatusCode::CONFLICT, reason))?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -292,49 +331,64 @@ async fn clock(State(lab): State<Arc<Lab>>, Path(name): Path<String>) -> Answer 
     Ok(ok(&shown_time(&*find(&lab, &name)?)))
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ClockBody {
+    clock: String,
+}
+
 async fn change_clock(State(lab): State<Arc<Lab>>, Path(name): Path<String>, bytes: Bytes) -> Answer {
-    let (cluster, change) = (find(&lab, &name)?, body(&bytes)?);
-    let change = ClockChange::parse(text_of(&change, "clock")?).map_err(invalid)?;
+    let (cluster, change) = (find(&lab, &name)?, body::line(&bytes, |body: ClockBody| body.clock)?);
+    let change = ClockChange::parse(&change).map_err(invalid)?;
     let happened = cluster.change_clock(change).await.map_err(invalid)?;
     let mut answer = shown_time(&cluster);
     answer["happened"] = json!(happened);
     Ok(ok(&answer))
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WaitBody {
+    r#for: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WaitQuery {
+    timeout: Option<String>,
+}
+
 async fn wait(
     State(lab): State<Arc<Lab>>,
     Path(name): Path<String>,
-    Query(query): Query<BTreeMap<String, String>>,
+    parameters: Parameters<WaitQuery>,
     bytes: Bytes,
 ) -> Answer {
-    let (cluster, condition) = (find(&lab, &name)?, body(&bytes)?);
-    let condition = Condition::parse(text_of(&condition, "for")?).map_err(invalid)?;
-    let client = cluster.client().await.map_err(|reason| {
-        let limit = "wait connects without TLS and without a login, so it does not work with --user or --tls";
-        Refusal(
-            StatusCode::SERVICE_UNAVAILABLE,
-            format!("cannot connect to cluster {name} ({limit}): {reason}"),
-        )
-    })?;
+    let (cluster, condition) = (find(&lab, &name)?, body::line(&bytes, |body: WaitBody| body.r#for)?);
+    let condition = Condition::parse(&condition).map_err(invalid)?;
+    let timeout = timeout(body::query(parameters)?.timeout.as_deref())?;
     condition
-        .wait(client, timeout(&query)?)
+        .wait(client(&cluster).await?, timeout)
         .await
         .map_err(|missing| Refusal(StatusCode::REQUEST_TIMEOUT, missing))?;
     Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RequestsQuery {
+    client: Option<String>,
+    last: Option<usize>,
 }
 
 /// The last requests of clients, the oldest first.
 async fn requests(
     State(lab): State<Arc<Lab>>,
     Path(name): Path<String>,
-    Query(query): Query<BTreeMap<String, String>>,
+    parameters: Parameters<RequestsQuery>,
 ) -> Answer {
-    let cluster = find(&lab, &name)?;
-    let limit = match query.get("last") {
-        None => REQUESTS_SHOWN,
-        Some(text) => text.parse().map_err(|_| invalid(format!("last={text} is no number")))?,
-    };
-    let client = query.get("client").map(String::as_str);
+    let (cluster, query) = (find(&lab, &name)?, body::query(parameters)?);
+    let (client, limit) = (query.client.as_deref(), query.last.unwrap_or(REQUESTS_SHOWN));
     let entries = cluster.faults.journal(|journal| journal.last(client, limit));
     let entry = |entry: crate::faults::journal::Entry| {
         json!({
@@ -366,12 +420,19 @@ mod tests {
     fn wrong_wishes_are_explained() {
         let lab = Lab::new(crate::logging::LogLevels::default()).expect("a lab");
         for (wishes, expected) in [
-            (json!({"node": 3}), "a cluster has no node: write name, nodes"),
-            (json!({"nodes": "three"}), "nodes is a number"),
+            (json!({"node": 3}), "unknown field `node`"),
+            (json!({"nodes": "three"}), "nodes: invalid type"),
+            (json!({"topics": "orders:3"}), "topics: invalid type"),
+            (json!({"config": ["a=b"]}), "config: invalid type"),
+            (json!({"config": {"a": null}}), "config.a: expected a string"),
+            (json!({"keep": "true"}), "keep: invalid type"),
+            (json!({"seed": "orders.yaml"}), "seed: invalid type"),
+            (json!(["orders"]), "must be a JSON object"),
             (json!({"topics": ["a b"]}), "a topic name consists of letters"),
             (json!({"from": "base"}), "there is no snapshot base: make one first"),
         ] {
-            let Err(Refusal(status, reason)) = plan(&lab, &wishes) else { panic!("{wishes} is wrong") };
+            let planned = body::object(&wishes.to_string().into()).and_then(|wishes| plan(&lab, &wishes));
+            let Err(Refusal(status, reason)) = planned else { panic!("{wishes} is wrong") };
             assert!(status.is_client_error() && reason.contains(expected), "{reason}");
         }
     }

@@ -219,6 +219,16 @@ impl ShareSessions {
         wanted.iter().copied().filter(is_missing).collect()
     }
 
+    /// Returns the partitions in a member's session, in no order.
+    pub(crate) fn partitions(&self, member: &ShareMember) -> Vec<TopicIdPartition> {
+        let inner = self.inner.lock();
+        inner
+            .by_member
+            .get(member)
+            .map(|session| session.places.keys().copied().collect())
+            .unwrap_or_default()
+    }
+
     /// Returns for each partition if the response has to include it.
     ///
     /// # Errors

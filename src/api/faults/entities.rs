@@ -112,11 +112,11 @@ async fn refuse_typed<R: Faulty>(
 /// Declares the requests by API key.
 macro_rules! faulty {
     ($($key:literal $request:ty),* $(,)?) => {
-        /// Targets of a request. One of another API has none.
-        pub(super) fn targets(header: &RequestHeader, body: Bytes, names: &Names<'_>) -> Vec<Target> {
+        /// Targets of a request; `None` for one of another API.
+        pub(super) fn targets(header: &RequestHeader, body: Bytes, names: &Names<'_>) -> Option<Vec<Target>> {
             match header.api_key {
-                $($key => decode::<$request>(header, body).map(|request| request.targets(names)).unwrap_or_default(),)*
-                _ => Vec::new(),
+                $($key => decode::<$request>(header, body).map(|request| request.targets(names)).ok(),)*
+                _ => None,
             }
         }
 
@@ -368,11 +368,11 @@ macro_rules! whole {
     )*};
 }
 
-fn group(id: &str) -> Target {
+pub(super) fn group(id: &str) -> Target {
     Target { group: Some(id.to_owned()), ..Target::default() }
 }
 
-fn transaction(id: &str) -> Target {
+pub(super) fn transaction(id: &str) -> Target {
     Target { transaction: Some(id.to_owned()), ..Target::default() }
 }
 

@@ -2,12 +2,15 @@
 //! journal. Without rules from a test, this code is not reached.
 
 mod entities;
+mod subjects;
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::messages::fetch_response::PartitionData;
+use tokio::sync::oneshot;
 
 use super::context::{Context, Disconnect};
 use super::request::{Encoded, Request, Running};
@@ -19,7 +22,8 @@ use crate::faults::rules::Decision;
 use crate::faults::{Faults, OWN_CLIENT_ID};
 use crate::protocol::header::{RequestHeader, decode_response_header};
 use crate::protocol::messages::{Body as _, FetchResponse};
-use entities::{Fails, Faulty, Names, codes, refuse, targets};
+use crate::share_partition::sessions::ShareSessions;
+use entities::{Fails, Faulty, Names, codes, refuse};
 
 const FETCH: i16 = 1;
 const API_VERSIONS: i16 = 18;
@@ -68,19 +72,28 @@ async fn run(request: Request, context: Context, faults: Arc<Faults>) -> Result<
     } else {
         request
     };
-    let targets = targets(&header, request.body(), &names);
+    let targets = targets(&header, request.body(), &names, broker.shares.sessions());
+    let user = context.connection.principal().name().to_owned();
     let call = Call {
         api: api.name,
-        client: context.client_id(),
-        user: context.connection.principal().name(),
+        client: header.client_id.as_deref().unwrap_or_default(),
+        user: &user,
         node: broker.node_id,
     };
-    let decision = faults.decide(&call, &targets);
-    let did = decision.as_ref().map(|decision| decision.rule.text.clone());
-    let outcome = match decision {
+    // Only the response shows whether there are records to damage.
+    let mut decision = faults.decide_among(|action| *action != Action::Corrupt, &call, &targets);
+    let mut outcome = match &decision {
         None => request.serve(context)?.await,
-        Some(decision) => act(request, context, &faults, &decision, &names).await,
+        Some(decision) => act(request, context, &faults, decision, &names).await,
     };
+    if header.api_key == FETCH
+        && faults.corrupts()
+        && let Ok(Some(response)) = outcome
+    {
+        let (response, damage) = damaged(&header, response, &faults, &call, &names)?;
+        (outcome, decision) = (Ok(Some(response)), damage.or(decision));
+    }
+    let did = decision.map(|decision| decision.rule.text);
     if !passes && !faults.enter().await {
         return Err(Disconnect::Injected);
     }
@@ -105,43 +118,70 @@ async fn run(request: Request, context: Context, faults: Arc<Faults>) -> Result<
     outcome
 }
 
+/// Topics, groups and transactions of a request. One that cannot be decoded has none.
+fn targets(header: &RequestHeader, body: Bytes, names: &Names<'_>, sessions: &ShareSessions) -> Vec<Target> {
+    entities::targets(header, body.clone(), names)
+        .or_else(|| subjects::targets(header, body, names, sessions).ok())
+        .unwrap_or_default()
+}
+
+/// Pauses a request as its rule says. An event has a task of its own, so that it also runs to its end if the connection
+/// closes: it starts when the returned future is first polled, or dropped.
+fn pause<'a>(faults: &'a Arc<Faults>, decision: &'a Decision) -> impl Future<Output = ()> + 'a {
+    let event = matches!(decision.action, Action::Event(_)).then(|| {
+        let (faults, decision) = (Arc::clone(faults), decision.clone());
+        let (start, started) = oneshot::channel::<()>();
+        let task = tokio::spawn(async move {
+            let _ = started.await;
+            faults.pause(&decision).await;
+        });
+        (start, task)
+    });
+    async move {
+        let Some((start, task)) = event else { return faults.pause(decision).await };
+        drop(start);
+        // It fails only when the process ends.
+        let _ = task.await;
+    }
+}
+
 /// Does what a rule says.
 async fn act(
     request: Request,
     context: Context,
-    faults: &Faults,
+    faults: &Arc<Faults>,
     decision: &Decision,
     names: &Names<'_>,
 ) -> Result<Option<Encoded>, Disconnect> {
     let (key, version) = (request.header.api_key, request.header.api_version);
-    let header = request.header.clone();
     if let Action::Error(code) = decision.action {
         return refuse(request, context, &Fails { code: code.code(), decision, names }).await;
     }
-    if !decision.rule.after {
-        faults.pause(decision).await;
-        if matches!(decision.action, Action::Cut | Action::Hang) {
-            return Err(Disconnect::Injected);
-        }
-    }
-    let mut response = request.serve(context)?.await?;
-    if decision.rule.after {
-        faults.pause(decision).await;
-        if matches!(decision.action, Action::Cut | Action::Hang) {
-            return Err(Disconnect::Injected);
-        }
-    }
-    if let (Action::Throttle(time), Some(response)) = (&decision.action, &mut response) {
-        let throttle_ms = i32::try_from(time.as_millis()).unwrap_or(i32::MAX);
-        if response.set_throttle_ms(key, version, throttle_ms) {
-            response.mute(throttle_ms);
-        }
-    }
-    if decision.action == Action::Corrupt {
-        damaged(&header, response, decision, names)
+    let pause = pause(faults, decision);
+    let disconnects = matches!(decision.action, Action::Cut | Action::Hang);
+    let mut response = if decision.rule.after {
+        let response = request.serve(context)?.await?;
+        pause.await;
+        response
     } else {
-        Ok(response)
+        pause.await;
+        if disconnects { None } else { request.serve(context)?.await? }
+    };
+    if disconnects {
+        return Err(Disconnect::Injected);
     }
+    if let Action::Throttle(time) = decision.action {
+        let throttle_ms = i32::try_from(time.as_millis()).unwrap_or(i32::MAX);
+        // The client is held back even if it cannot be told: with acks=0, or in a version without the field.
+        match &mut response {
+            Some(response) => {
+                response.set_throttle_ms(key, version, throttle_ms);
+                response.mute(throttle_ms);
+            }
+            None => tokio::time::sleep(time).await,
+        }
+    }
+    Ok(response)
 }
 
 /// Turns a fetch of a session into one that names all its partitions, as rules about topics have to see them. Returns the answer
@@ -178,36 +218,46 @@ fn decoded<R: Faulty>(header: &RequestHeader, response: Encoded) -> Result<R::Re
     R::Response::decode(&mut frame, header.api_version).map_err(|error| unreadable(error.to_string()))
 }
 
-/// Changes a byte of the records that a rule is about, so that their checksum is wrong.
+/// Asks the rules about the partitions that have records in a fetch response. Changes a byte of those that a rule is
+/// about, so that their checksum is wrong.
 fn damaged(
     header: &RequestHeader,
-    response: Option<Encoded>,
-    decision: &Decision,
+    response: Encoded,
+    faults: &Faults,
+    call: &Call<'_>,
     names: &Names<'_>,
-) -> Result<Option<Encoded>, Disconnect> {
-    let Some(response) = response else { return Ok(None) };
+) -> Result<(Encoded, Option<Decision>), Disconnect> {
+    let muted_ms = response.muted_ms();
     let mut fetched = decoded::<FetchRequest>(header, response)?;
+    let (mut targets, mut batches) = (Vec::new(), Vec::new());
     for topic in &mut fetched.responses {
         let name = names.of(topic.topic.as_str(), topic.topic_id);
-        for partition in &mut topic.partitions {
-            let target = Target {
-                topic: name.clone(),
-                partition: Some(partition.partition_index),
-                ..Target::default()
-            };
-            if decision.rule.hits(&target)
-                && let Some(records) = partition.records.as_mut().filter(|records| !records.is_empty())
-            {
-                let mut bytes = records.to_vec();
-                // The last byte belongs to the last record, and so to the checksum of its batch.
-                if let Some(last) = bytes.last_mut() {
-                    *last ^= 0xff;
-                }
-                *records = bytes.into();
+        for PartitionData { partition_index, records, .. } in &mut topic.partitions {
+            if let Some(records) = records.as_mut().filter(|records| !records.is_empty()) {
+                targets.push(Target {
+                    topic: name.clone(),
+                    partition: Some(*partition_index),
+                    ..Target::default()
+                });
+                batches.push(records);
             }
         }
     }
-    Encoded::response(header, &fetched).map(Some)
+    let is_corrupt = |action: &Action| *action == Action::Corrupt;
+    let decision = if targets.is_empty() { None } else { faults.decide_among(is_corrupt, call, &targets) };
+    for (target, records) in targets.iter().zip(batches) {
+        if decision.as_ref().is_some_and(|decision| decision.rule.hits(target)) {
+            let mut bytes = records.to_vec();
+            // The last byte belongs to the last record, and so to the checksum of its batch.
+            if let Some(last) = bytes.last_mut() {
+                *last ^= 0xff;
+            }
+            *records = bytes.into();
+        }
+    }
+    let mut response = Encoded::response(header, &fetched)?;
+    response.mute(muted_ms);
+    Ok((response, decision))
 }
 
 /// Names of the errors in a response.

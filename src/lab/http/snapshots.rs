@@ -8,39 +8,47 @@ use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::TryStreamExt as _;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 use tokio_util::io::{ReaderStream, StreamReader, SyncIoBridge};
 
-use super::{Answer, Refusal, answer, body, find, invalid, ok};
+use super::{Answer, Refusal, answer, body, find, ok};
 use crate::lab::snapshots::ClusterSnapshot;
 use crate::lab::{Lab, LabError, check_name};
 
 /// Bytes between the thread that reads a snapshot and the connection.
 const PIPE_BYTES: usize = 256 << 10;
 
-/// Name of a snapshot in a body: as text, under `key`, or that of the cluster.
-fn name_of(bytes: &Bytes, key: &str, cluster: &str) -> Result<(String, Value), Refusal> {
-    let wishes = if bytes.is_empty() { json!({}) } else { body(bytes)? };
-    let name =
-        if wishes.is_string() { Some(&wishes) } else { wishes.get(key).filter(|name| !name.is_null()) };
-    let name = match name {
-        None => cluster.to_owned(),
-        Some(name) => name.as_str().ok_or_else(|| invalid(format!("{key} is a text")))?.to_owned(),
-    };
-    Ok((name, wishes))
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NewSnapshot {
+    name: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Reset {
+    snapshot: Option<String>,
+    like_a_restore: Option<bool>,
 }
 
 pub(super) async fn take(State(lab): State<Arc<Lab>>, Path(cluster): Path<String>, bytes: Bytes) -> Answer {
-    let (name, _) = name_of(&bytes, "name", &cluster)?;
+    let name = match body::Body::parse(&bytes)? {
+        body::Body::Text(name) => Some(name).filter(|name| !name.is_empty()),
+        body::Body::Object(NewSnapshot { name }) => name,
+    };
+    let name = name.unwrap_or_else(|| cluster.clone());
     lab.snapshot(&*find(&lab, &cluster)?, &name).await?;
     Ok(answer(StatusCode::CREATED, &json!({"name": name})))
 }
 
 pub(super) async fn reset(State(lab): State<Arc<Lab>>, Path(name): Path<String>, bytes: Bytes) -> Answer {
     let cluster = find(&lab, &name)?;
-    let (snapshot, wishes) = name_of(&bytes, "snapshot", &name)?;
-    let snapshot = lab.find_snapshot(&snapshot)?;
-    let like_a_restore = wishes.get("like_a_restore") == Some(&Value::Bool(true));
+    let (snapshot, like_a_restore) = match body::Body::parse(&bytes)? {
+        body::Body::Text(name) => (Some(name).filter(|name| !name.is_empty()), false),
+        body::Body::Object(Reset { snapshot, like_a_restore }) => (snapshot, like_a_restore == Some(true)),
+    };
+    let snapshot = lab.find_snapshot(&snapshot.unwrap_or(name))?;
     let reset = cluster.reset(snapshot, &lab.new_directory(), like_a_restore).await;
     reset.map_err(|reason| Refusal(StatusCode::CONFLICT, reason))?;
     Ok(StatusCode::NO_CONTENT.into_response())

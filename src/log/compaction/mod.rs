@@ -19,6 +19,7 @@
 
 mod cleaner_throttle;
 mod filter;
+mod forced;
 mod offset_map;
 mod output;
 mod pass;
@@ -80,6 +81,16 @@ impl From<&BrokerConfig> for CleanerSettings {
             io_bytes_per_second_max: config.log_cleaner_io_max_bytes_per_second,
             backoff_ms: config.log_cleaner_backoff_ms,
         }
+    }
+}
+
+impl CleanerSettings {
+    /// Creates a cleaning with one thread's share of the buffers.
+    fn pass(&self, partition: Arc<Partition>, range: Dirtiness) -> Pass {
+        let threads = self.threads.max(1);
+        let map = MapBound { bytes: self.dedupe_buffer_bytes / threads, load_factor: self.load_factor };
+        let step_bytes = (self.io_buffer_bytes / threads).max(1);
+        Pass::new(partition, range, PassSettings { map, output: OutputBounds::default(), step_bytes })
     }
 }
 
@@ -181,6 +192,8 @@ impl LogManager {
                 let Some(pass) = self.dirtiest_log(&settings) else { break };
                 running.push(self.clean(pass));
             }
+            // A jump of the clock waits for the cleanings.
+            let _working = (!running.is_empty()).then(|| clock.worker());
             tokio::select! {
                 Some(()) = running.next() => {}
                 () = clock.sleep_until_round(next_ms) => {}
@@ -253,12 +266,7 @@ impl LogManager {
         }
         let (partition, dirtiness) = chosen?;
         state.in_progress.insert(partition.id());
-        let threads = settings.threads.max(1);
-        let bound =
-            MapBound { bytes: settings.dedupe_buffer_bytes / threads, load_factor: settings.load_factor };
-        let step_bytes = (settings.io_buffer_bytes / threads).max(1);
-        let settings = PassSettings { map: bound, output: OutputBounds::default(), step_bytes };
-        Some(Pass::new(partition, dirtiness, settings))
+        Some(settings.pass(partition, dirtiness))
     }
 
     async fn clean(&self, pass: Pass) {

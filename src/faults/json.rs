@@ -1,0 +1,77 @@
+//! A rule as a JSON object, with the words of the line as fields.
+
+use serde::Deserialize;
+
+use super::rule::Word;
+
+/// One API, several separated by commas, or a list.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a string or a list of strings")]
+enum Apis {
+    Text(String),
+    List(Vec<String>),
+}
+
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a string or a number")]
+enum Scalar {
+    Text(String),
+    Number(serde_json::Number),
+}
+
+impl Scalar {
+    fn into_text(self) -> String {
+        match self {
+            Self::Text(text) => text,
+            Self::Number(number) => number.to_string(),
+        }
+    }
+}
+
+/// Declares the fields: words with a value, and words without one.
+macro_rules! fields {
+    ($($value:ident)*; $($flag:ident)*) => {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct Fields {
+            api: Apis,
+            $(#[serde(default, deserialize_with = "present")] $value: Option<Scalar>,)*
+            $(#[serde(default, deserialize_with = "present")] $flag: Option<bool>,)*
+        }
+
+        impl Fields {
+            fn into_parts(self) -> (Apis, Vec<Word>) {
+                let name = |field: &str| field.trim_start_matches("r#").to_owned();
+                let words = [
+                    $(self.$value.map(|value| (name(stringify!($value)), Some(value.into_text()))),)*
+                    $((self.$flag == Some(true)).then(|| (name(stringify!($flag)), None)),)*
+                ];
+                (self.api, words.into_iter().flatten().collect())
+            }
+        }
+    };
+}
+
+fields! {
+    topic partition group txn client user node skip times r#for share error delay throttle hold event;
+    always after cut hang corrupt observe
+}
+
+/// Refuses `null`: a filter that is dropped would widen the rule.
+fn present<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
+    T::deserialize(deserializer).map(Some)
+}
+
+/// Returns the APIs and the other words of a rule.
+pub(super) fn parse(object: &serde_json::Value) -> Result<(Vec<String>, Vec<Word>), String> {
+    let fields: Fields =
+        serde_path_to_error::deserialize(object).map_err(|error| format!("invalid rule: {error}"))?;
+    let (apis, words) = fields.into_parts();
+    match apis {
+        Apis::Text(text) => Ok((text.split(',').map(str::to_owned).collect(), words)),
+        Apis::List(apis) if apis.is_empty() => Err("api is empty: name an API, or write \"*\"".to_owned()),
+        Apis::List(apis) => Ok((apis, words)),
+    }
+}

@@ -1,0 +1,158 @@
+//! Groups of all four types, as far as conditions and events need them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::error::ErrorCode;
+use crate::protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
+use crate::protocol::messages::{DescribeShareGroupOffsetsRequest, StreamsGroupDescribeRequest};
+use crate::tools::cluster::{Cluster, Coordinator};
+use crate::tools::failure::{Failure, check};
+use crate::tools::groups;
+use crate::types::{Offset, TopicPartition};
+
+/// Protocol of a group's members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::lab) enum Kind {
+    /// The classic or the consumer protocol.
+    Consumer,
+    Share,
+    Streams,
+}
+
+pub(in crate::lab) struct Member {
+    pub(in crate::lab) id: String,
+    pub(in crate::lab) client_id: String,
+}
+
+pub(in crate::lab) struct Group {
+    pub(in crate::lab) kind: Kind,
+    pub(in crate::lab) state: String,
+    pub(in crate::lab) members: Vec<Member>,
+    /// Topics that the members read.
+    pub(in crate::lab) topics: BTreeSet<String>,
+}
+
+fn is_not_found<T>(result: &Result<T, Failure>) -> bool {
+    result.as_ref().is_err_and(|failure| failure.code() == Some(ErrorCode::GroupIdNotFound))
+}
+
+fn only<T>(groups: Vec<T>) -> Result<T, Failure> {
+    groups.into_iter().next().ok_or_else(|| Failure::Failed("the response lacks the group".to_owned()))
+}
+
+impl Group {
+    /// Describes a group of any type.
+    pub(in crate::lab) async fn find(cluster: &Cluster, id: &str) -> Result<Self, Failure> {
+        let mut found = Self::of_consumers(cluster, id).await;
+        if is_not_found(&found) {
+            found = Self::share(cluster, id).await;
+        }
+        if is_not_found(&found) {
+            found = Self::streams(cluster, id).await;
+        }
+        if is_not_found(&found) { Err(Failure::Failed(format!("there is no group {id}"))) } else { found }
+    }
+
+    async fn of_consumers(cluster: &Cluster, id: &str) -> Result<Self, Failure> {
+        let group = groups::describe(cluster, id).await?;
+        let partitions =
+            group.members.iter().flat_map(|member| member.assignment.iter().chain(&member.target));
+        let topics = partitions.map(|partition| partition.topic.to_string()).collect();
+        let members =
+            group.members.into_iter().map(|member| Member { id: member.id, client_id: member.client_id });
+        Ok(Self { kind: Kind::Consumer, state: group.state, members: members.collect(), topics })
+    }
+
+    async fn share(cluster: &Cluster, id: &str) -> Result<Self, Failure> {
+        let request = ShareGroupDescribeRequest::default()
+            .with_group_ids(vec![GroupId(StrBytes::from_string(id.to_owned()))]);
+        let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
+            let group = only(response.groups)?;
+            check(group.error_code, group.error_message.as_deref())?;
+            Ok(group)
+        });
+        let group = described.await?;
+        let topics = group.members.iter().flat_map(|member| &member.subscribed_topic_names);
+        let members = group.members.iter().map(|member| Member {
+            id: member.member_id.to_string(),
+            client_id: member.client_id.to_string(),
+        });
+        Ok(Self {
+            kind: Kind::Share,
+            state: group.group_state.to_string(),
+            members: members.collect(),
+            topics: topics.map(|topic| topic.to_string()).collect(),
+        })
+    }
+
+    async fn streams(cluster: &Cluster, id: &str) -> Result<Self, Failure> {
+        let request = StreamsGroupDescribeRequest { group_ids: vec![id.to_owned()], ..Default::default() };
+        let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
+            let group = only(response.groups)?;
+            check(group.error_code, group.error_message.as_deref())?;
+            Ok(group)
+        });
+        let group = described.await?;
+        let subtopologies = group.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
+        let topics = subtopologies.into_iter().flat_map(|subtopology| {
+            let repartitioned = subtopology.repartition_source_topics.into_iter().map(|topic| topic.name);
+            subtopology.source_topics.into_iter().chain(repartitioned)
+        });
+        let members = group
+            .members
+            .into_iter()
+            .map(|member| Member { id: member.member_id, client_id: member.client_id });
+        Ok(Self {
+            kind: Kind::Streams,
+            state: group.group_state,
+            members: members.collect(),
+            topics: topics.collect(),
+        })
+    }
+
+    /// True while the assignment may lack topics that the members subscribe to.
+    pub(super) fn is_rebalancing(&self) -> bool {
+        self.kind == Kind::Consumer && !["Stable", "Empty", "Reconciling", "Dead"].contains(&&*self.state)
+    }
+
+    /// First offset of each partition that the group has not finished.
+    pub(super) async fn positions(
+        &self,
+        cluster: &Cluster,
+        id: &str,
+    ) -> Result<BTreeMap<TopicPartition, Offset>, Failure> {
+        if self.kind != Kind::Share {
+            let committed = groups::committed(cluster, id).await?;
+            return Ok(committed
+                .into_iter()
+                .map(|(partition, committed)| (partition, committed.offset))
+                .collect());
+        }
+        let group = DescribeShareGroupOffsetsRequestGroup {
+            group_id: id.to_owned(),
+            topics: None,
+            ..Default::default()
+        };
+        let request = DescribeShareGroupOffsetsRequest { groups: vec![group], ..Default::default() };
+        let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
+            let group = only(response.groups)?;
+            check(group.error_code, group.error_message.as_deref())?;
+            let mut positions = BTreeMap::new();
+            for topic in group.topics {
+                for found in topic.partitions {
+                    check(found.error_code, found.error_message.as_deref())?;
+                    let partition = TopicPartition {
+                        topic: topic.topic_name.as_str().into(),
+                        partition: found.partition_index,
+                    };
+                    positions.insert(partition, found.start_offset);
+                }
+            }
+            Ok(positions)
+        });
+        described.await
+    }
+}

@@ -1,0 +1,45 @@
+//! Refuses the rules and events that can never take effect in a cluster, whatever its clients do.
+
+use crate::faults::rule::{Action, Event, Rule};
+use crate::lab::MAIN;
+use crate::lab::cluster::VirtualCluster;
+
+impl VirtualCluster {
+    async fn node_ids(&self) -> Vec<String> {
+        self.nodes.lock().await.keys().map(ToString::to_string).collect()
+    }
+
+    /// Checks the filters and the event of a rule. Topics, groups and transactions may come later.
+    pub(in crate::lab) async fn check_rule(&self, rule: &Rule) -> Result<(), String> {
+        let nodes = self.node_ids().await;
+        if !nodes.iter().any(|node| rule.accepts("node", node)) {
+            return Err(format!("node= matches no node: write one of {}", nodes.join(", ")));
+        }
+        if self.name != MAIN && !rule.accepts("user", "ANONYMOUS") {
+            return Err(
+                "user= matches no request, as a cluster of the lab has no users: filter by client".to_owned()
+            );
+        }
+        if let Action::Event(event) = &rule.action { self.check_event(event).await } else { Ok(()) }
+    }
+
+    pub(super) async fn check_event(&self, event: &Event) -> Result<(), String> {
+        let (name, nodes) = (event.name, self.node_ids().await);
+        if self.name == MAIN {
+            // The broker of the process may have peers that the lab does not know.
+            if matches!(name, "disk-full" | "start-node" | "stop-node") {
+                return Err(format!(
+                    "{name} does not apply to the broker of the process: make a cluster in the lab"
+                ));
+            }
+        } else if matches!(name, "move-coordinator" | "move-leader") && nodes.len() < 2 {
+            return Err(format!("{name} needs another node: make the cluster with nodes=3"));
+        }
+        match event.number::<i32>("node")? {
+            Some(node) if !nodes.contains(&node.to_string()) => {
+                Err(format!("there is no node {node}, but {}", nodes.join(", ")))
+            }
+            _ => Ok(()),
+        }
+    }
+}

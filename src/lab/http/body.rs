@@ -1,0 +1,58 @@
+//! Request bodies and queries as typed values. Unknown fields and wrong types are refused with the field's name.
+
+use axum::body::Bytes;
+use axum::extract::Query;
+use axum::extract::rejection::QueryRejection;
+use serde::de::DeserializeOwned;
+
+use super::{Refusal, invalid};
+
+/// A JSON object, or a line of text: bare, or as a JSON string.
+pub(super) enum Body<T> {
+    Text(String),
+    Object(T),
+}
+
+fn json<T: DeserializeOwned>(text: &str) -> Result<T, Refusal> {
+    let mut deserializer = serde_json::Deserializer::from_str(text);
+    let value = serde_path_to_error::deserialize(&mut deserializer);
+    let value = value.map_err(|error| invalid(format!("invalid body: {error}")))?;
+    deserializer.end().map_err(|error| invalid(format!("invalid body: {error}")))?;
+    Ok(value)
+}
+
+impl<T: DeserializeOwned> Body<T> {
+    pub(super) fn parse(bytes: &Bytes) -> Result<Self, Refusal> {
+        let text = std::str::from_utf8(bytes).map_err(|_| invalid("the body is not UTF-8"))?.trim();
+        match text.chars().next() {
+            Some('{') => json(text).map(Self::Object),
+            Some('"') => json(text).map(Self::Text),
+            _ => Ok(Self::Text(text.to_owned())),
+        }
+    }
+}
+
+/// Parses a JSON object. An empty body is one without fields.
+pub(super) fn object<T: DeserializeOwned>(bytes: &Bytes) -> Result<T, Refusal> {
+    match Body::parse(bytes)? {
+        Body::Object(object) => Ok(object),
+        Body::Text(text) if text.is_empty() => json("{}"),
+        Body::Text(_) => Err(invalid("the body must be a JSON object: see /lab/openapi.json")),
+    }
+}
+
+/// Parses a line of text, which may also be the only field of an object.
+pub(super) fn line<T: DeserializeOwned>(bytes: &Bytes, field: fn(T) -> String) -> Result<String, Refusal> {
+    let text = match Body::parse(bytes)? {
+        Body::Text(text) => text,
+        Body::Object(object) => field(object),
+    };
+    if text.is_empty() { Err(invalid("the body is empty: see /lab/openapi.json")) } else { Ok(text) }
+}
+
+/// Query of a request, before its error is turned into the lab's format.
+pub(super) type Parameters<T> = Result<Query<T>, QueryRejection>;
+
+pub(super) fn query<T>(parameters: Parameters<T>) -> Result<T, Refusal> {
+    parameters.map(|Query(query)| query).map_err(|rejection| invalid(rejection.body_text()))
+}
