@@ -75,6 +75,7 @@ public class TrustMatrix {
     static Cert intermediates(Cert root) throws Exception {
         Cert first = ca("first", root), second = ca("second", first), foreign = ca("foreign", null);
         chain("intermediate", leaf(first), first);
+        chain("intermediate-and-version-1", leaf(first).version1(), first);
         chain("intermediate-missing", leaf(first));
         chain("two-intermediates", leaf(second), second, first, root);
         chain("unordered", leaf(second), root, first, second);

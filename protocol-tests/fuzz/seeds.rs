@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 /// Texts for `fuzz_targets/security.rs`, after the number of their parser.
 const SECURITY: [(u8, &str); 10] = [
@@ -25,6 +26,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     for (number, (parser, text)) in SECURITY.iter().enumerate() {
         fs::write(security.join(number.to_string()), [&[*parser], text.as_bytes()].concat())?;
     }
+    let request = "req -x509 -newkey ed25519 -nodes -keyout /dev/null -outform DER -subj /CN=*.example.com \
+                   -addext subjectAltName=IP:::1";
+    let certificate = Command::new("openssl").args(request.split_whitespace()).output()?.stdout;
+    let name_constraints = b"\x30\x11\xa0\x0f\x30\x0d\x82\x0bexample.com";
+    fs::write(security.join("subject"), [&[6], &*certificate].concat())?;
+    fs::write(security.join("names"), [&[14], &*certificate, name_constraints].concat())?;
     let corpus = here.join("corpus/requests");
     fs::create_dir_all(&corpus)?;
     for (name, key) in names_and_keys(here)? {

@@ -14,7 +14,8 @@ use crate::security::sasl::initial::InitialCredential;
 use crate::security::sasl::scram::{Credential, Hash};
 use crate::security::sasl::server::Authentication;
 use crate::security::sasl::{Credentials, Login, Mechanism};
-use crate::security::tls::{Contents, subject};
+use crate::security::tls::certificate::Certificate;
+use crate::security::tls::{Contents, constraints, hosts, subject};
 
 struct Users;
 
@@ -37,7 +38,7 @@ impl Credentials for Users {
 }
 
 /// Number of parsers.
-pub const PARSERS: u8 = 14;
+pub const PARSERS: u8 = 15;
 
 /// Feeds the bytes to one of the parsers.
 pub fn read(parser: u8, bytes: &[u8]) {
@@ -63,7 +64,18 @@ pub fn read(parser: u8, bytes: &[u8]) {
         10 => drop(UserNames::parse(&[text.into_owned()], "EXAMPLE.COM")),
         11 => drop(acceptor::request(bytes)),
         13 => drop(jaas::file::parse(&text, &|name| (name.len() < 5).then(|| name.to_owned()))),
+        14 => check_names(bytes),
         _ => Mechanism::ALL.into_iter().for_each(|mechanism| log_in(mechanism, bytes)),
+    }
+}
+
+/// Reads a certificate, and its names as those of a server under the name constraints that follow it.
+fn check_names(bytes: &[u8]) {
+    let Ok((extension, _)) = x509_parser::parse_x509_certificate(bytes) else { return };
+    let Ok(certificate) = Certificate::parse(&bytes[..bytes.len() - extension.len()]) else { return };
+    let _ = constraints::check_common_name(extension, &certificate);
+    for server in ["a.example.com", "::1"].into_iter().filter_map(|name| name.try_into().ok()) {
+        let _ = hosts::check(&certificate, &server);
     }
 }
 

@@ -13,7 +13,13 @@ use rustls::{ClientConfig, ClientConnection, ConnectionCommon, ServerConfig, Ser
 const REFUSED: &str = "refused";
 
 /// Chains that Java accepts and klamm refuses on purpose.
-const STRICTER: [(&str, &str); 7] = [
+const STRICTER: &[(&str, &str)] = &[
+    ("intermediate-and-version-1", "webpki validates no path to a version 1 certificate"),
+    ("issuer-in-other-case", "webpki compares the names of issuers byte by byte"),
+    ("critical-policy", "webpki does not evaluate certificate policies"),
+    ("permitted-mail", "webpki has no name constraints on e-mail addresses"),
+    ("permitted-subject", "webpki has no name constraints on subjects"),
+    ("path-length-self-issued", "webpki counts self-issued CAs in a path length"),
     ("self-signed-expired", "a certificate that is trusted as itself expires too"),
     (
         "by-issued-version-1",
@@ -142,7 +148,7 @@ fn trust_decisions_and_principals_equal_those_of_java() {
                 Err(_) if javas == REFUSED => continue,
                 Ok(_) if javas == REFUSED => &LAXER[..],
                 Ok(_) => &[],
-                Err(_) => &STRICTER,
+                Err(_) => STRICTER,
             };
             // A laxer rule must not hide that the wrong CA or host is accepted.
             let has_reason = |(name, _): &(&str, &str)| {

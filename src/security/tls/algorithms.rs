@@ -76,9 +76,12 @@ impl SignatureVerificationAlgorithm for Ecdsa {
     }
 }
 
-fn all() -> impl Iterator<Item = Algorithm> {
-    RING.all.iter().chain(&OTHERS).copied()
-}
+/// Algorithms of signatures in certificates.
+pub(super) static ALL: LazyLock<Vec<Algorithm>> =
+    LazyLock::new(|| RING.all.iter().chain(&OTHERS).copied().collect());
+
+pub(super) const UNSUPPORTED: &str =
+    "the key or signature algorithm is not supported: use RSA, ECDSA or Ed25519, and SHA-256 or stronger";
 
 /// Signature schemes of handshakes, each with the algorithm that it means in TLS 1.3.
 pub(super) fn schemes() -> impl Iterator<Item = (SignatureScheme, Algorithm)> {
@@ -112,9 +115,7 @@ impl<'a> PublicKey<'a> {
         let fits = |known: &Algorithm| {
             *known.signature_alg_id() == *algorithm && *known.public_key_alg_id() == *self.algorithm
         };
-        let known = all().find(fits).ok_or_else(|| {
-            rejected("the key or signature algorithm is not supported: use RSA, ECDSA or Ed25519, and SHA-256 or stronger")
-        })?;
+        let known = ALL.iter().copied().find(fits).ok_or_else(|| rejected(UNSUPPORTED))?;
         known.verify_signature(self.bits, message, signature).map_err(|_| CertificateError::BadSignature)
     }
 

@@ -17,17 +17,17 @@ pub(super) enum Purpose {
     Server,
 }
 
-pub(super) struct Certificate<'a> {
+pub(in crate::security) struct Certificate<'a> {
     pub(super) x509: X509Certificate<'a>,
     pub(super) subject: Canonical,
-    pub(super) issuer: Canonical,
+    issuer: Canonical,
     pub(super) key: PublicKey<'a>,
     signature_algorithm: &'a [u8],
     signature: &'a [u8],
 }
 
 impl<'a> Certificate<'a> {
-    pub(super) fn parse(bytes: &'a [u8]) -> Result<Self, CertificateError> {
+    pub(in crate::security) fn parse(bytes: &'a [u8]) -> Result<Self, CertificateError> {
         let (_, x509) = x509_parser::parse_x509_certificate(bytes).map_err(|_| BadEncoding)?;
         let Some(&[_, signature_algorithm, [0, signature @ ..]]) = der::fields(bytes).as_deref() else {
             return Err(BadEncoding);
@@ -56,12 +56,15 @@ impl<'a> Certificate<'a> {
         self.x509.version() != X509Version::V3
     }
 
-    /// Number of CAs that may follow this one; `None` if it may not issue certificates.
-    pub(super) fn path_length(&self) -> Option<u32> {
-        let constraints = self.x509.basic_constraints().ok()??.value;
-        let signs = self.x509.key_usage().ok()?.is_none_or(|usage| usage.value.key_cert_sign());
-        let is_ca = !self.lacks_extensions() && constraints.ca && signs;
-        is_ca.then(|| constraints.path_len_constraint.unwrap_or(u32::MAX))
+    pub(super) fn is_marked_as_ca(&self) -> bool {
+        self.x509.basic_constraints().is_ok_and(|constraints| constraints.is_some_and(|found| found.value.ca))
+    }
+
+    /// True for a CA whose key may sign certificates.
+    pub(super) fn may_issue(&self) -> bool {
+        let signs =
+            self.x509.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
+        !self.lacks_extensions() && self.is_marked_as_ca() && signs
     }
 
     /// Value of the extension with the name constraints.
@@ -133,22 +136,15 @@ impl<'a> Certificate<'a> {
     }
 }
 
-/// True for the extensions that Java accepts as critical. Policies restrict nothing while no explicit one is required.
+/// True for the extensions that may be critical: the same as in webpki.
 fn is_handled(extension: &X509Extension<'_>) -> bool {
     use ParsedExtension as Parsed;
-    let parsed = extension.parsed_extension();
-    if let Parsed::CertificatePolicies(policies) = parsed {
-        return policies.iter().all(|policy| policy.policy_qualifiers.is_none());
-    }
     matches!(
-        parsed,
+        extension.parsed_extension(),
         Parsed::BasicConstraints(_)
             | Parsed::KeyUsage(_)
             | Parsed::ExtendedKeyUsage(_)
             | Parsed::SubjectAlternativeName(_)
             | Parsed::NameConstraints(_)
-            | Parsed::PolicyConstraints(_)
-            | Parsed::PolicyMappings(_)
-            | Parsed::InhibitAnyPolicy(_)
     )
 }

@@ -10,7 +10,10 @@ use super::certificate::Certificate;
 
 /// Checks that a certificate names the server. The common name counts for a host name if there is no other DNS name,
 /// and never for an IP address.
-pub(super) fn check(certificate: &Certificate<'_>, server: &ServerName<'_>) -> Result<(), CertificateError> {
+pub(in crate::security) fn check(
+    certificate: &Certificate<'_>,
+    server: &ServerName<'_>,
+) -> Result<(), CertificateError> {
     let (mut patterns, mut addresses) = (Vec::new(), Vec::new());
     for name in certificate.alternative_names()? {
         if let GeneralName::DNSName(pattern) = name {
@@ -47,13 +50,6 @@ fn address(bytes: &[u8]) -> Option<IpAddr> {
         .or_else(|_| long())
         .ok()
         .map(|address| address.to_canonical())
-}
-
-pub(super) fn octets(address: IpAddr) -> Vec<u8> {
-    match address {
-        IpAddr::V4(address) => address.octets().to_vec(),
-        IpAddr::V6(address) => address.octets().to_vec(),
-    }
 }
 
 /// True if the text can match a host name.

@@ -4,12 +4,12 @@
 //! while the node runs. [`trust`] and [`hosts`] decide about the certificates of peers.
 
 mod algorithms;
-mod certificate;
-mod constraints;
+pub(super) mod certificate;
+pub(super) mod constraints;
 mod der;
 mod development;
 mod ec;
-mod hosts;
+pub(super) mod hosts;
 mod jks;
 mod keys;
 mod keystore;

@@ -107,10 +107,6 @@ impl Canonical {
         });
         Self(parts.collect())
     }
-
-    pub(super) fn starts_with(&self, base: &Self) -> bool {
-        self.0.starts_with(&base.0)
-    }
 }
 
 #[cfg(test)]

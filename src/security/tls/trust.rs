@@ -1,53 +1,38 @@
-//! Trust decisions by the rules of Java's `PKIXValidator`.
+//! Trust decisions. webpki builds and validates certificate paths; this module adds what Java does differently.
 //!
-//! The verifier of rustls decides differently in both directions: it lets any trusted certificate issue others and
-//! ignores key usages, and it rejects version 1 certificates and end entities with `CA:TRUE`, which common `openssl`
-//! commands produce. The integration test `trust` compares these rules with a JVM's, and lists the intended differences.
+//! - Only CAs in the truststore vouch for others, and each certificate in it is trusted as itself.
+//! - Issuers need the key usage `keyCertSign`. Extended key usages count only in the end entity.
+//! - webpki cannot validate version 1 certificates and end entities with `CA:TRUE`, which common `openssl` commands
+//!   produce. They are accepted if a trusted CA without name constraints signed them directly.
+//!
+//! The integration test `trust` compares the decisions with a JVM's, and lists the intended differences.
 
+use std::cell::Cell;
 use std::sync::LazyLock;
+use std::time::Duration;
 
-use rustls::pki_types::{CertificateDer, TrustAnchor};
+use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use rustls::{CertificateError, DistinguishedName};
-use x509_parser::prelude::FromDer as _;
-use x509_parser::x509::X509Name;
+use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter, VerifiedPath};
 
-use super::algorithms::PublicKey;
+use super::algorithms::{self, PublicKey};
 use super::certificate::{Certificate, Purpose};
-use super::names::Canonical;
 use super::{constraints, der, rejected};
 
 /// Maximum number of certificates that a peer may present (`jdk.tls.maxCertificateChainLength`).
 const CHAIN_MAX: usize = 10;
-/// Limit of the certificates tried and signatures verified for one chain, which an unauthenticated peer chooses.
-const STEPS_MAX: u32 = 64;
 
-/// CA whose signatures are trusted.
-struct Anchor {
-    subject: Canonical,
-    key: Vec<u8>,
-    name_constraints: Option<Vec<u8>>,
+/// `None` for a certificate that is trusted only as itself.
+fn anchor(certificate: &Certificate<'_>) -> Option<TrustAnchor<'static>> {
+    let is_old_root = certificate.lacks_extensions() && certificate.is_self_issued();
+    let bytes = CertificateDer::from(certificate.x509.as_raw());
+    let anchor = webpki::anchor_from_trusted_cert(&bytes).ok()?;
+    (is_old_root || certificate.may_issue()).then(|| anchor.to_owned())
 }
 
-impl Anchor {
-    /// `None` for a certificate that is trusted only as itself.
-    fn of(certificate: &Certificate<'_>) -> Option<Self> {
-        let is_old_root = certificate.lacks_extensions() && certificate.is_self_issued();
-        (is_old_root || certificate.path_length().is_some()).then(|| Self {
-            subject: certificate.subject.clone(),
-            key: certificate.x509.public_key().raw.to_vec(),
-            name_constraints: certificate.name_constraints().map(<[u8]>::to_vec),
-        })
-    }
-
-    fn bundled(root: &TrustAnchor<'_>) -> Option<Self> {
-        let sequence = |content: &[u8]| der::field(der::SEQUENCE, &[content]);
-        let subject = sequence(&root.subject);
-        Some(Self {
-            subject: Canonical::of(&X509Name::from_der(&subject).ok()?.1),
-            key: sequence(&root.subject_public_key_info),
-            name_constraints: root.name_constraints.as_deref().map(sequence),
-        })
-    }
+/// Restores the sequence around a field of an anchor.
+fn sequence(content: &[u8]) -> Vec<u8> {
+    der::field(der::SEQUENCE, &[content])
 }
 
 /// Content of a truststore. The default trusts nobody.
@@ -56,7 +41,7 @@ pub(super) struct Trust {
     pub(super) certificates: Vec<Vec<u8>>,
     /// Subjects of the certificates, by which clients choose their own.
     pub(super) subjects: Vec<DistinguishedName>,
-    anchors: Vec<Anchor>,
+    anchors: Vec<TrustAnchor<'static>>,
 }
 
 impl Trust {
@@ -65,7 +50,7 @@ impl Trust {
         let mut trust = Self::default();
         for bytes in certificates {
             let Ok(certificate) = Certificate::parse(&bytes) else { continue };
-            trust.anchors.extend(Anchor::of(&certificate));
+            trust.anchors.extend(anchor(&certificate));
             trust.subjects.push(certificate.x509.subject().as_raw().to_vec().into());
             trust.certificates.push(bytes);
         }
@@ -92,10 +77,7 @@ impl Trust {
 
     /// Mozilla's CAs, for a system that has none.
     fn bundled() -> Self {
-        Self {
-            anchors: webpki_roots::TLS_SERVER_ROOTS.iter().filter_map(Anchor::bundled).collect(),
-            ..Self::default()
-        }
+        Self { anchors: webpki_roots::TLS_SERVER_ROOTS.to_vec(), ..Self::default() }
     }
 
     /// Decides whether a certificate is trusted. `others` are the rest of its chain, in any order.
@@ -112,103 +94,113 @@ impl Trust {
         if self.certificates.iter().any(|trusted| trusted == end_entity.x509.as_raw()) {
             return end_entity.check_validity(now_seconds);
         }
-        let others: Vec<_> =
-            others.iter().map(|bytes| Certificate::parse(bytes)).collect::<Result<_, _>>()?;
-        let error = CertificateError::UnknownIssuer;
-        let mut search =
-            Search { anchors: &self.anchors, others: &others, purpose, now_seconds, steps: 0, error };
-        if search.completes(&mut vec![end_entity]) {
-            end_entity.check_purpose(purpose)
+        if end_entity.lacks_extensions() || end_entity.is_marked_as_ca() {
+            self.verify_direct_issuer(end_entity, now_seconds)?;
         } else {
-            Err(search.error)
+            self.verify_path(end_entity, others, purpose, now_seconds)?;
         }
+        end_entity.check_purpose(purpose)
+    }
+
+    fn verify_path(
+        &self,
+        end_entity: &Certificate<'_>,
+        others: &[CertificateDer<'_>],
+        purpose: Purpose,
+        now_seconds: i64,
+    ) -> Result<(), CertificateError> {
+        let bytes = CertificateDer::from(end_entity.x509.as_raw());
+        let now = UnixTime::since_unix_epoch(Duration::from_secs(u64::try_from(now_seconds).unwrap_or(0)));
+        // The callback can return only errors of webpki.
+        let reason = Cell::new(None);
+        let check = |path: &VerifiedPath<'_>| {
+            check_issuers(path, end_entity, purpose).map_err(|error| {
+                reason.set(Some(error));
+                webpki::Error::UnknownIssuer
+            })
+        };
+        let verified = EndEntityCert::try_from(&bytes).and_then(|first| {
+            first
+                .verify_for_usage(&algorithms::ALL, &self.anchors, others, now, AnyUsage, None, Some(&check))
+                .map(drop)
+        });
+        verified.map_err(|error| reason.take().unwrap_or_else(|| translate(error)))
+    }
+
+    fn verify_direct_issuer(
+        &self,
+        end_entity: &Certificate<'_>,
+        now_seconds: i64,
+    ) -> Result<(), CertificateError> {
+        let is_issuer = |anchor: &&TrustAnchor<'_>| {
+            anchor.name_constraints.is_none()
+                && sequence(&anchor.subject) == end_entity.x509.issuer().as_raw()
+        };
+        let mut verified = Err(rejected(
+            "the truststore does not contain the issuer of the certificate, as it must for one with version 1 or CA:TRUE",
+        ));
+        for anchor in self.anchors.iter().filter(is_issuer) {
+            let key = sequence(&anchor.subject_public_key_info);
+            verified = verified.or_else(|_| end_entity.check_signature(PublicKey::parse(&key)?));
+        }
+        verified?;
+        end_entity.check_validity(now_seconds)?;
+        end_entity.check_extensions()
     }
 }
 
-/// Depth-first search for a valid path from an end entity to an anchor.
-struct Search<'a> {
-    anchors: &'a [Anchor],
-    others: &'a [Certificate<'a>],
+/// Leaves extended key usages to [`Certificate::check_purpose`].
+struct AnyUsage;
+
+impl ExtendedKeyUsageValidator for AnyUsage {
+    fn validate(&self, mut usages: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
+        usages.try_for_each(|usage| usage.map(drop))
+    }
+}
+
+/// Applies Java's further rules to a path that webpki has validated.
+fn check_issuers(
+    path: &VerifiedPath<'_>,
+    end_entity: &Certificate<'_>,
     purpose: Purpose,
-    now_seconds: i64,
-    steps: u32,
-    /// The most telling reason so far.
-    error: CertificateError,
+) -> Result<(), CertificateError> {
+    for issuer in path.intermediate_certificates() {
+        let bytes = issuer.der();
+        let issuer = Certificate::parse(&bytes)?;
+        if !issuer.may_issue() {
+            return Err(rejected(NOT_A_CA));
+        }
+        issuer.check_extensions()?;
+        issuer
+            .name_constraints()
+            .map_or(Ok(()), |limits| constraints::check_common_name(limits, end_entity))?;
+    }
+    // Java ignores the constraints of an anchor, so a common name counts only where it can serve as a host name.
+    let limits = path.anchor().name_constraints.as_deref().filter(|_| purpose == Purpose::Server);
+    limits.map_or(Ok(()), |limits| constraints::check_common_name(&sequence(limits), end_entity))
 }
 
-impl<'a> Search<'a> {
-    fn completes(&mut self, path: &mut Vec<&'a Certificate<'a>>) -> bool {
-        let Some(&last) = path.last() else { return false };
-        for anchor in self.anchors.iter().filter(|anchor| anchor.subject == last.issuer) {
-            match self.validate(anchor, path) {
-                Ok(()) => return true,
-                Err(error) => {
-                    // A bad signature usually means another CA of the same name.
-                    if matches!(self.error, CertificateError::UnknownIssuer | CertificateError::BadSignature)
-                    {
-                        self.error = error;
-                    }
-                }
-            }
-        }
-        for issuer in self.others.iter().filter(|other| other.subject == last.issuer) {
-            if path.iter().any(|used| used.x509.as_raw() == issuer.x509.as_raw()) || self.step().is_err() {
-                continue;
-            }
-            path.push(issuer);
-            if self.completes(path) {
-                return true;
-            }
-            path.pop();
-        }
-        false
-    }
+const NOT_A_CA: &str = "an issuer in the chain is not a CA: it needs CA:TRUE and the key usage keyCertSign";
 
-    fn step(&mut self) -> Result<(), CertificateError> {
-        self.steps += 1;
-        (self.steps <= STEPS_MAX)
-            .then_some(())
-            .ok_or_else(|| rejected("the chain has too many possible paths"))
-    }
-
-    /// Validates a path (RFC 5280, 6.1). It starts at the anchor, so that no unverified key or extension is used.
-    fn validate(&mut self, anchor: &Anchor, path: &[&Certificate<'_>]) -> Result<(), CertificateError> {
-        let mut issuer = PublicKey::parse(&anchor.key)?;
-        let mut remaining_cas = u32::MAX;
-        let mut name_constraints = Vec::new();
-        for (depth, certificate) in path.iter().enumerate().rev() {
-            self.step()?;
-            certificate.check_signature(issuer)?;
-            certificate.check_validity(self.now_seconds)?;
-            certificate.check_extensions()?;
-            let is_end_entity = depth == 0;
-            if is_end_entity || !certificate.is_self_issued() {
-                if let Some(limits) = &anchor.name_constraints {
-                    // Java ignores these, so a common name counts only where it can serve as a host name.
-                    constraints::check(
-                        limits,
-                        certificate,
-                        is_end_entity && self.purpose == Purpose::Server,
-                    )?;
-                }
-                name_constraints
-                    .iter()
-                    .try_for_each(|limits: &&[u8]| constraints::check(limits, certificate, true))?;
-            }
-            if is_end_entity {
-                break;
-            }
-            let allowed = certificate.path_length().ok_or_else(|| {
-                rejected("an issuer in the chain is not a CA: it needs CA:TRUE and the key usage keyCertSign")
-            })?;
-            remaining_cas = remaining_cas
-                .checked_sub(u32::from(!certificate.is_self_issued()))
-                .ok_or_else(|| rejected("the chain is longer than the path length of a CA allows"))?
-                .min(allowed);
-            name_constraints.extend(certificate.name_constraints());
-            issuer = certificate.key;
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other errors are reported by their names")]
+fn translate(error: webpki::Error) -> CertificateError {
+    use webpki::Error;
+    match error {
+        Error::UnknownIssuer => CertificateError::UnknownIssuer,
+        Error::CertExpired { .. } => CertificateError::Expired,
+        Error::CertNotValidYet { .. } => CertificateError::NotValidYet,
+        Error::InvalidSignatureForPublicKey => CertificateError::BadSignature,
+        Error::UnsupportedCriticalExtension => CertificateError::UnhandledCriticalExtension,
+        Error::EndEntityUsedAsCa | Error::UnsupportedCertVersion => rejected(NOT_A_CA),
+        Error::PathLenConstraintViolated => {
+            rejected("the chain is longer than the path length of a CA allows")
         }
-        Ok(())
+        Error::NameConstraintViolation => {
+            rejected("a name of the certificate violates the name constraints of a CA")
+        }
+        Error::UnsupportedSignatureAlgorithmContext(_)
+        | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => rejected(algorithms::UNSUPPORTED),
+        other => CertificateError::Other(rustls::OtherError(std::sync::Arc::new(other))),
     }
 }
 
@@ -240,16 +232,18 @@ mod tests {
             params.name_constraints =
                 Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
         });
-        let chain = [der(&issuer.issue("leaf")), der(&issuer)];
-        assert_eq!(verify(&root, &chain), Ok(()));
+        assert_no_damage_is_accepted(&root, &[der(&issuer.issue("leaf")), der(&issuer)]);
+        // A CA as end entity does not go through webpki.
+        assert_no_damage_is_accepted(&root, &[der(&issuer)]);
+    }
+
+    fn assert_no_damage_is_accepted(root: &Identity, chain: &[Vec<u8>]) {
+        assert_eq!(verify(root, chain), Ok(()));
         for (position, bytes) in chain.iter().enumerate() {
             for (index, mask) in (0..bytes.len()).flat_map(|index| [(index, 0x01), (index, 0x80)]) {
-                let mut damaged = chain.clone();
+                let mut damaged = chain.to_vec();
                 damaged[position][index] ^= mask;
-                assert!(
-                    verify(&root, &damaged).is_err(),
-                    "certificate {position}, byte {index}, mask {mask}"
-                );
+                assert!(verify(root, &damaged).is_err(), "certificate {position}, byte {index}, mask {mask}");
             }
         }
     }
@@ -260,18 +254,6 @@ mod tests {
         // Each of them could be the issuer of each other one.
         let chain: Vec<_> = (0..=CHAIN_MAX).map(|_| der(&Identity::ca("ca"))).collect();
         assert!(verify(&root, &chain).is_err_and(|reason| reason.contains("more than 10")));
-        assert!(verify(&root, &chain[1..]).is_err_and(|reason| reason.contains("too many possible paths")));
-    }
-
-    #[test]
-    fn all_bundled_roots_are_usable() {
-        let trust = Trust::bundled();
-        assert_eq!(trust.anchors.len(), webpki_roots::TLS_SERVER_ROOTS.len());
-        for anchor in &trust.anchors {
-            assert!(PublicKey::parse(&anchor.key).is_ok());
-            assert!(
-                anchor.name_constraints.as_deref().is_none_or(|limits| constraints::parse(limits).is_ok())
-            );
-        }
+        assert!(verify(&root, &chain[1..]).is_err());
     }
 }
