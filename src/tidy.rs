@@ -207,6 +207,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "logging",
             "metadata",
             "process",
+            "protocol",
+            "quorum",
             "storage",
             // The lab is a client of its clusters.
             "tools",
