@@ -52,11 +52,12 @@ def configure(kafka: Kafka, topic: str, setting: str) -> None:
     output(kafka, "configs", "--topic", topic, "--alter", "--add-config", setting)
 
 
-def committed(kafka: Kafka, group: str, topic: str, partition: int) -> tuple[int, str]:
+def committed(kafka: Kafka, group: str, topic: str, partition: int) -> int:
     reader = Consumer({"bootstrap.servers": kafka.bootstrap_servers, "group.id": group})
     [found] = reader.committed([TopicPartition(topic, partition)], 60)
     reader.close()
-    return found.offset, found.metadata or ""
+    # Not the metadata: confluent-kafka returns it with stray bytes at the end.
+    return found.offset
 
 
 def read(kafka: Kafka, topic: str, partitions: int, count: int) -> list[Message]:
@@ -221,9 +222,7 @@ def test_batches_fit_the_limit_of_the_topic(kafka: Kafka, tmp_path: Path) -> Non
 def test_a_dump_keeps_the_metadata_of_offsets(kafka: Kafka, tmp_path: Path) -> None:
     text = "topics: { t: { records: [{ value: a }] } }\ngroups: { g: { t: { 0: { offset: end, metadata: 007 } } } }"
     seed(kafka, tmp_path, text).check_returncode()
-    offset, metadata = committed(kafka, "g", "t", 0)
-    # confluent-kafka can read past the end of the metadata.
-    assert offset == 1 and metadata.startswith("007")
+    assert committed(kafka, "g", "t", 0) == 1
     assert b'{ 0: { offset: 1, metadata: "007" } }' in dump(kafka, tmp_path / "saved")["seed.yaml"]
 
 
@@ -313,7 +312,7 @@ groups: { g: { t: end } }"""
     assert [message.value().decode() for message in read(kafka, "t", 3, 300)] == values[0::3] + values[1::3] + values[
         2::3
     ]
-    assert ends(kafka, "t") == [100, 100, 100] and committed(kafka, "g", "t", 2) == (100, "")
+    assert ends(kafka, "t") == [100, 100, 100] and committed(kafka, "g", "t", 2) == 100
     assert "max.message.bytes" not in output(kafka, "configs", "--describe", "--topic", "t")
 
 
@@ -355,7 +354,7 @@ def test_a_dump_of_release_0_1_0_has_the_same_contents(kafka: Kafka) -> None:
         (1, b"\xfe", None, None, 5),
         (1, "é😀".encode(), b'a\n"b"\\\x00', None, 1_700_000_000_004),
     ]
-    assert [committed(kafka, "01", "007", partition)[0] for partition in (0, 1)] == [2, 0]
+    assert [committed(kafka, "01", "007", partition) for partition in (0, 1)] == [2, 0]
     assert ends(kafka, "empty") == [0, 0, 0]
     assert "retention.ms=-1" in output(kafka, "configs", "--describe", "--topic", "007")
 
