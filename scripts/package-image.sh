@@ -27,7 +27,7 @@ build() {
   install -D -m 644 LICENSE "$root/usr/share/doc/klamm/copyright"
   mkdir -p "$root"/{opt/kafka/{bin,config},etc/kafka/secrets,mnt/shared/config,var/lib/kafka/data}
   ln -s data "$root/var/lib/kafka/klamm"
-  for tool in $("$PROGRAM" tools | sed -n 's/^  \([a-z-]*\) .*/\1/p'); do
+  for tool in $("$PROGRAM" tools | sed -n 's/^  \([a-z0-9-]*\) .*/\1/p'); do
     # packages/image/root has its own kafka-storage.
     [ -e "$root/usr/bin/kafka-$tool" ] || ln -s klamm "$root/usr/bin/kafka-$tool"
   done
