@@ -29,7 +29,7 @@ impl Scalar {
 }
 
 /// Declares the fields: words with a value, and words without one.
-macro_rules! fields {
+macro_rules! rule_fields {
     ($($value:ident)*; $($flag:ident)*) => {
         #[derive(Deserialize)]
         #[serde(deny_unknown_fields)]
@@ -52,7 +52,7 @@ macro_rules! fields {
     };
 }
 
-fields! {
+rule_fields! {
     topic partition group txn client user node skip times r#for share error delay throttle hold event;
     always after cut hang corrupt observe
 }

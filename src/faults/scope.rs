@@ -1,4 +1,4 @@
-//! Which filters can match the requests of each API. A rule that can match no request is refused.
+//! Filters that the requests of each API can match. A rule that can match no request is refused.
 
 /// Filters on the content of a request. `client`, `user` and `node` apply to every API.
 const FILTERS: [&str; 4] = ["topic", "partition", "group", "txn"];

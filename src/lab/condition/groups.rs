@@ -148,7 +148,9 @@ impl Group {
                         topic: topic.topic_name.as_str().into(),
                         partition: found.partition_index,
                     };
-                    positions.insert(partition, found.start_offset);
+                    // The stored start offset stays behind the last acknowledgements, but the lag includes them.
+                    positions
+                        .insert(partition, if found.lag == 0 { Offset::MAX } else { found.start_offset });
                 }
             }
             Ok(positions)
