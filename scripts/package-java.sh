@@ -29,13 +29,9 @@ test_package() {
   }
   maven install:install-file -Dfile="dist/klamm-$VERSION.jar" -DgroupId=dev.klamm -DartifactId=klamm -Dversion="$version" -Dpackaging=jar
   cp -r packages/java/test/pom.xml packages/java/test/src "$WORK"
-  # The example in the manual, with the imports that an IDE adds.
-  {
-    printf 'import %s;\n' 'static org.junit.jupiter.api.Assertions.*' 'dev.klamm.junit.*' 'java.util.*' 'org.apache.kafka.clients.producer.*' \
-      'org.apache.kafka.common.errors.*' 'org.apache.kafka.common.serialization.*' 'org.junit.jupiter.api.*'
-    awk '/^```$/ && inside { exit } inside; /^```java$/ { inside = 1 } END { exit !inside }' docs/lab.md
-  } >"$WORK/src/test/java/ManualTest.java"
   mvn --batch-mode --no-transfer-progress -f "$WORK" -Dklamm.version="$version" test 2>/dev/null | grep -E 'Tests run|ERROR|FAIL|BUILD'
+  python3 -B integration/lab/examples.py java "$WORK/src/test/java/ExampleTest.java" \
+    mvn --batch-mode --no-transfer-progress -f "$WORK" -Dklamm.version="$version" -Dtest='ExampleTest,PaymentsTest' test
 }
 
 main "$@"

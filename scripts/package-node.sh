@@ -25,13 +25,12 @@ test_package() {
   client="$(node -p 'require("./packages/node/package-lock.json").packages["node_modules/kafkajs"].version')"
   packages=("$PWD/dist/klamm-$VERSION.tgz" "$PWD/dist/klamm-$platform-$VERSION.tgz")
   cp -r packages/node/test "$WORK"
-  # The example in the manual, as it stands there.
-  awk '/^```$/ && inside { exit } inside; /^```js$/ { inside = 1 } END { exit !inside }' docs/lab.md >"$WORK/test/manual.test.js"
   cd "$WORK"
   echo '{ "private": true, "type": "module" }' >package.json
   npm install --ignore-scripts --no-audit --no-fund --loglevel=error "${packages[@]}" "kafkajs@$client"
   npx klamm --version
   node --test test/
+  python3 -B "$OLDPWD/integration/lab/examples.py" js example.js node example.js
 }
 
 main "$@"

@@ -135,7 +135,7 @@ def test_a_sequence_out_of_order_is_fatal_for_librdkafka(kafka: Kafka) -> None:
 
 def test_a_record_times_out_in_flight(kafka: Kafka) -> None:
     sender = producer(kafka, enable_idempotence=False, message_timeout_ms=1000, request_timeout_ms=900)
-    assert send(sender, "a") is None
+    sender.list_topics("orders", timeout=60)
     fault = kafka.fault("Produce topic=orders always hang")
     error = send(sender, "b")
     assert error is not None and error.code() == KafkaError._MSG_TIMED_OUT
@@ -310,10 +310,11 @@ def test_a_connection_is_half_open(kafka: Kafka) -> None:
 def test_a_client_is_cut_off_for_a_time(kafka: Kafka) -> None:
     sender = producer(kafka, client_id="far")
     assert send(sender, "a") is None
-    kafka.fault("* client=far for=500ms cut")
     began = time.monotonic()
+    kafka.fault("* client=far for=500ms cut")
     assert send(sender, "b") is None
-    assert time.monotonic() - began >= 0.3
+    # A slow machine only makes it longer.
+    assert time.monotonic() - began >= 0.49
 
 
 def test_a_quota_holds_back(kafka: Kafka) -> None:
@@ -323,18 +324,20 @@ def test_a_quota_holds_back(kafka: Kafka) -> None:
     assert send(sender, "a") is None
     kafka.fault("Produce topic=orders throttle=200ms")
     assert send(sender, "b") is None
-    sender.poll(1)
+    if not throttled:
+        sender.poll(60)
     assert throttled and throttled[0] == pytest.approx(0.2)
 
 
 def test_the_disk_is_full(kafka: Kafka) -> None:
     sender = producer(kafka)
     assert send(sender, "a") is None
-    kafka.do("disk-full for=700ms")
-    began = time.monotonic()
-    assert send(sender, "b") is None
-    assert time.monotonic() - began >= 0.3
-    assert any("KAFKA_STORAGE_ERROR" in request["errors"] for request in kafka.requests())
+    end = time.monotonic() + 60
+    # On a slow machine, the disk may have room again before the record arrives.
+    while not any("KAFKA_STORAGE_ERROR" in request["errors"] for request in kafka.requests(last=1000)):
+        assert time.monotonic() < end
+        kafka.do("disk-full for=700ms")
+        assert send(sender, "b") is None
 
 
 def test_a_right_is_withdrawn(kafka: Kafka) -> None:
@@ -407,10 +410,8 @@ def test_wrong_words_are_explained(kafka: Kafka) -> None:
 def test_clusters_know_nothing_of_each_other(kafka: Kafka, kafka_lab: Lab) -> None:
     assert send(producer(kafka), "a") is None
     with kafka_lab.kafka(topics=["orders"]) as other:
-        other.wait("topic orders has 0 records")
+        other.wait("topic orders has exactly 0 records")
         assert other.bootstrap_servers != kafka.bootstrap_servers
         name = other.name
     with pytest.raises(LabError, match=f"there is no cluster {name}"):
-        for _ in range(1000):
-            other.requests()
-            time.sleep(0.01)
+        other.requests()

@@ -4,7 +4,7 @@
 //		kafka := klamm.New(t, klamm.Topics("orders:3"))
 //		kafka.Fault("Produce topic=orders after cut")
 //		bill(kafka.BootstrapServers)
-//		kafka.Wait("topic orders has 1 record")
+//		kafka.Wait("topic orders has exactly 1 record")
 //	}
 package klamm
 
@@ -151,6 +151,10 @@ func New(test testing.TB, options ...Option) *Cluster {
 		if test.Failed() {
 			test.Logf("last requests to %s:\n%s", cluster.BootstrapServers, cluster.requests())
 		}
+		if !keep {
+			// The cluster or its broker may be gone already.
+			_ = send(http.DefaultClient, "DELETE", cluster.path(""), nil, nil)
+		}
 		connection.CloseIdleConnections()
 	})
 	if plan.seed != "" {
@@ -254,7 +258,7 @@ func (cluster *Cluster) Fault(rule string) *Fault {
 	return &Fault{cluster: cluster, id: added.ID}
 }
 
-// Hits waits until the rule has changed so many requests, and returns their number.
+// Hits waits until the rule has changed so many requests, and returns their number. It fails the test if an event of the rule has failed.
 func (fault *Fault) Hits(atLeast int) int {
 	fault.cluster.test.Helper()
 	var answer struct {
@@ -285,6 +289,12 @@ func (cluster *Cluster) Do(event string) {
 
 // Wait waits half a minute at most until something is true, such as "group billing has no lag".
 func (cluster *Cluster) Wait(condition string) {
+	cluster.test.Helper()
+	cluster.WaitWithin(timeout, condition)
+}
+
+// WaitWithin is Wait with another timeout.
+func (cluster *Cluster) WaitWithin(timeout time.Duration, condition string) {
 	cluster.test.Helper()
 	cluster.ask("POST", fmt.Sprintf("/wait?timeout=%dms", timeout.Milliseconds()), condition, nil)
 }

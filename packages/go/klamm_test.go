@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"reflect"
 	"regexp"
 	"runtime"
 	"slices"
@@ -22,7 +23,7 @@ func TestEachTestHasAClusterOfItsOwn(t *testing.T) {
 	if one.BootstrapServers == other.BootstrapServers {
 		t.Fatal("two clusters have one address")
 	}
-	one.Wait("topic orders has 0 records")
+	one.Wait("topic orders has exactly 0 records")
 	fault := one.Fault("ApiVersions cut")
 	if hits := fault.Hits(0); hits != 0 {
 		t.Fatalf("%d hits without a client", hits)
@@ -57,7 +58,7 @@ func TestTheGarbageCollectorLeavesTheProcess(t *testing.T) {
 
 func TestAClusterBeginsWithTheContentsOfAFile(t *testing.T) {
 	cluster := New(t, Seed("testdata/orders.yaml"))
-	cluster.Wait("topic orders has 2 records")
+	cluster.Wait("topic orders has exactly 2 records")
 	if err := cluster.seed("testdata/missing.yaml"); err == nil || !strings.HasPrefix(err.Error(), "cannot read testdata/missing.yaml") {
 		t.Fatalf("unexpected answer: %v", err)
 	}
@@ -67,12 +68,12 @@ func TestAClusterIsPutBackAndForked(t *testing.T) {
 	cluster := New(t, Seed("testdata/orders.yaml"))
 	cluster.Snapshot("base")
 	cluster.Do("recreate-topic topic=orders")
-	cluster.Wait("topic orders has 0 records")
+	cluster.Wait("topic orders has exactly 0 records")
 	cluster.Reset("base")
-	cluster.Wait("topic orders has 2 records")
+	cluster.Wait("topic orders has exactly 2 records")
 	cluster.ResetLikeARestore("base")
-	cluster.Wait("topic orders has 2 records")
-	New(t, From("base")).Wait("topic orders has 2 records")
+	cluster.Wait("topic orders has exactly 2 records")
+	New(t, From("base")).Wait("topic orders has exactly 2 records")
 }
 
 func TestAWeekPassesAtOnce(t *testing.T) {
@@ -115,5 +116,22 @@ func TestErrorsSayWhatToWrite(t *testing.T) {
 	err := send(http.DefaultClient, "POST", cluster.path("/events"), "explode", nil)
 	if err == nil || !strings.HasPrefix(err.Error(), "there is no event explode") {
 		t.Fatalf("unexpected answer: %v", err)
+	}
+}
+
+func TestRecordsComeBackAsTheyWereWritten(t *testing.T) {
+	t.Parallel()
+	kafka := New(t, Topics("orders:2", "prices:1:compact"))
+	partition, when := int32(1), time.UnixMilli(1700000000000)
+	headers := []Header{{"a", []byte("ü\n")}, {"a", nil}}
+	kafka.Produce("orders", NewRecord{Key: []byte{0xff}, Value: []byte{}, Headers: headers, Partition: &partition, Time: when})
+	expected := []Record{{Partition: 1, Time: when, Key: []byte{0xff}, Value: []byte{}, Headers: headers}}
+	if found := kafka.Records("orders"); !reflect.DeepEqual(found, expected) {
+		t.Fatalf("%#v", found)
+	}
+	kafka.Produce("prices", NewRecord{Key: []byte("a"), Value: []byte("1")}, NewRecord{Key: []byte("a")})
+	kafka.Do("compact topic=prices")
+	if found := kafka.Records("prices"); len(found) != 1 || found[0].Offset != 1 || found[0].Value != nil {
+		t.Fatalf("%#v", found)
 	}
 }

@@ -1,6 +1,9 @@
 import { execFile } from 'node:child_process'
 import { Agent, request } from 'node:http'
 import { binary, startKafka } from './index.js'
+import { fromLine, toLine, type Line, type NewRecord, type StoredRecord } from './records.js'
+
+export type { Data, NewRecord, StoredRecord } from './records.js'
 
 export interface ClusterOptions {
   /** Topics to create: `orders`, `orders:3`, `orders:3:compact`. */
@@ -28,7 +31,7 @@ export interface SeenRequest {
 
 /** Rule about requests. */
 export interface Fault {
-  /** Waits until the rule has changed so many requests, and returns their number. */
+  /** Waits until the rule has changed so many requests, and returns their number. Rejects if an event of the rule has failed. */
   hits(atLeast?: number, timeoutMs?: number): Promise<number>
   /** Removes the rule. Requests that it holds go on. */
   remove(): Promise<void>
@@ -65,6 +68,10 @@ export interface TestCluster extends AsyncDisposable {
   readonly clock: Clock
   /** Fills the cluster with the topics, records, offsets and ACLs of a YAML file. */
   seed(file: string): Promise<void>
+  /** Appends records to a topic that exists, and returns when they are acknowledged. */
+  produce(topic: string, ...records: NewRecord[]): Promise<void>
+  /** The records that a read_committed consumer gets, by partition and offset. */
+  records(topic: string): Promise<StoredRecord[]>
   /** Keeps the state of the cluster under a name, by default its own, and returns that. */
   snapshot(name?: string): Promise<string>
   /** Puts the cluster back into the state of a snapshot, by default that of its own name. Clients go on. */
@@ -148,10 +155,12 @@ export async function kafka({ seed, ...wishes }: ClusterOptions = {}): Promise<T
   if (KEEP) console.error(`klamm keeps cluster ${made.name} at ${made.bootstrap_servers}`)
   const ask = (method: string, path: string, body?: unknown) =>
     send(false, method, `/lab/clusters/${encodeURIComponent(made.name)}${path}`, body)
-  const close = () => {
+  const close = async () => {
+    // The cluster or its broker may be gone already.
+    if (!KEEP) await ask('DELETE', '').catch(() => undefined)
     connection.destroy()
-    return Promise.resolve()
   }
+  const recordsOf = (topic: string) => `/topics/${encodeURIComponent(topic)}/records`
   const change = async (text: string) => ((await ask('POST', '/clock', text)) as { happened: string[] }).happened
   if (seed !== undefined) {
     try {
@@ -172,6 +181,8 @@ export async function kafka({ seed, ...wishes }: ClusterOptions = {}): Promise<T
       to: (time) => change(`to ${time}`),
     },
     seed: (file) => fill(made.bootstrap_servers, file),
+    async produce(topic, ...records) { await ask('POST', recordsOf(topic), { records: records.map(toLine) }) },
+    async records(topic) { return ((await ask('GET', recordsOf(topic))) as Line[]).map(fromLine) },
     async snapshot(name) { return ((await ask('POST', '/snapshots', { name })) as { name: string }).name },
     async reset(snapshot, { likeARestore = false } = {}) {
       await ask('POST', '/reset', { snapshot, like_a_restore: likeARestore })

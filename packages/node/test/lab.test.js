@@ -1,5 +1,6 @@
 // A cluster for each test, with a real client.
 import assert from 'node:assert/strict'
+import { Buffer } from 'node:buffer'
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { connect } from 'node:net'
@@ -20,7 +21,7 @@ test('a record is doubled when its answer is lost', async (t) => {
   await producer.send({ topic: 'orders', messages: [{ value: 'a' }] })
   await producer.disconnect()
   assert.equal(await fault.hits(1), 1)
-  await cluster.wait('topic orders has 2 records')
+  await cluster.wait('topic orders has exactly 2 records')
   assert((await cluster.requests()).some((request) => request.api === 'Produce'))
 })
 
@@ -35,7 +36,7 @@ test('clusters know nothing of each other, and errors say what to write', async 
 test('a cluster begins with the contents of a file', async (t) => {
   const cluster = await kafka({ seed: 'test/orders.yaml' })
   t.after(() => cluster.close())
-  await cluster.wait('topic orders has 2 records')
+  await cluster.wait('topic orders has exactly 2 records')
   await assert.rejects(cluster.seed('missing.yaml'), /^Error: cannot read missing.yaml/)
   await assert.rejects(kafka({ seed: 'missing.yaml' }), /^Error: cannot read missing.yaml/)
 })
@@ -46,14 +47,14 @@ test('a cluster is put back and forked', async (t) => {
   assert.equal(await cluster.snapshot('base'), 'base')
   assert.match(await cluster.snapshot(), /^c\d+$/)
   await cluster.do('recreate-topic topic=orders')
-  await cluster.wait('topic orders has 0 records')
+  await cluster.wait('topic orders has exactly 0 records')
   await cluster.reset()
-  await cluster.wait('topic orders has 2 records')
+  await cluster.wait('topic orders has exactly 2 records')
   await cluster.reset('base', { likeARestore: true })
-  await cluster.wait('topic orders has 2 records')
+  await cluster.wait('topic orders has exactly 2 records')
   const fork = await kafka({ from: 'base' })
   t.after(() => fork.close())
-  await fork.wait('topic orders has 2 records')
+  await fork.wait('topic orders has exactly 2 records')
 })
 
 test('a week passes at once', async (t) => {
@@ -80,4 +81,20 @@ test('clusters stay for a look at them', async () => {
   await once(connection, 'connect').finally(() => process.kill(Number(pid)))
   connection.resume()
   await closed
+})
+
+test('records come back as they were written', async (t) => {
+  const cluster = await kafka({ topics: ['orders:2', 'prices:1:compact'] })
+  t.after(() => cluster.close())
+  const [key, timestamp] = [Buffer.from([0xff]), 1700000000000]
+  await cluster.produce('orders', { key, value: { text: 'ü' }, headers: { a: null }, partition: 1, time: new Date(timestamp) })
+  assert.deepEqual(await cluster.records('orders'), [
+    { partition: 1, offset: 0, timestamp, key, value: Buffer.from('{"text":"ü"}'), headers: [['a', null]] },
+  ])
+  await assert.rejects(cluster.produce('orders', { vaule: 'a' }), /a record has no vaule/)
+  await cluster.produce('prices', { key: 'a', value: '1' }, { key: 'a', value: '2' })
+  await cluster.do('compact topic=prices')
+  assert.deepEqual((await cluster.records('prices')).map((record) => String(record.value)), ['2'])
+  await cluster.close()
+  await assert.rejects(cluster.requests(), /there is no cluster/)
 })

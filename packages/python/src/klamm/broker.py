@@ -39,7 +39,7 @@ class Broker:
         self._arguments += [] if keep else ["--end-with-stdin"]
         self._arguments += ["--ephemeral"] if data_dir is None else ["--data-dir", str(data_dir)]
         self._arguments += ["--lab"] if lab else []
-        for topic in topics:
+        for topic in [topics] if isinstance(topics, str) else topics:
             self._arguments += ["--topic", topic]
         for key, value in (config or {}).items():
             text = str(value).lower() if isinstance(value, bool) else str(value)

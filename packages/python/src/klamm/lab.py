@@ -8,6 +8,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from datetime import datetime, timezone
 from pathlib import Path
 from types import TracebackType
@@ -16,11 +17,14 @@ from urllib.parse import quote, urlencode, urlsplit
 
 from klamm.binary import binary
 from klamm.broker import Broker
+from klamm.records import Record, encode, parse
 
 # Seconds for an answer beyond those for which the broker waits.
 GRACE_SECONDS = 30.0
 # Begin of the lines about what KLAMM_KEEP=1 leaves behind.
 KEPT = "klamm keeps "
+# Clusters that were not closed. The garbage collector would end those of which a test keeps only the address.
+_OPEN: set[Kafka] = set()
 
 
 class LabError(RuntimeError):
@@ -39,7 +43,10 @@ class Fault:
         self._path = f"/faults/{number}"
 
     def hits(self, at_least: int = 0, timeout: float = 30.0) -> int:
-        """Waits until the rule has changed so many requests, and returns their number."""
+        """Waits until the rule has changed so many requests, and returns their number.
+
+        Raises LabError if an event of the rule has failed.
+        """
         query = urlencode({"atleast": at_least, "timeout": _seconds(timeout)})
         return int(self._kafka._ask("GET", f"{self._path}/hits?{query}", timeout=timeout)["hits"])
 
@@ -87,11 +94,18 @@ class Kafka:
 
     def __init__(self, url: str, wishes: Mapping[str, object]) -> None:
         address = urlsplit(url)
+        self._url = url
+        self._is_kept = bool(wishes.get("keep"))
         self._host = address.hostname or "localhost"
         self._port = address.port or 80
         # The cluster ends when this connection closes, however that comes.
         self._connection = self._connect(GRACE_SECONDS)
-        cluster = self._send(self._connection, "POST", "/lab/clusters", dict(wishes))
+        try:
+            cluster = self._send(self._connection, "POST", "/lab/clusters", dict(wishes))
+        except BaseException:
+            self._connection.close()
+            raise
+        _OPEN.add(self)
         self.name: str = cluster["name"]
         self.bootstrap_servers: str = cluster["bootstrap_servers"]
         self.clock = Clock(self)
@@ -109,6 +123,35 @@ class Kafka:
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
             raise LabError(done.stderr.strip())
+
+    def produce(
+        self,
+        topic: str,
+        value: object,
+        *,
+        key: object = None,
+        headers: Mapping[str, object] | Iterable[tuple[str, object]] = (),
+        partition: int | None = None,
+        time: int | str | datetime | None = None,
+    ) -> None:
+        """Appends a record to a topic that exists, and returns when it is acknowledged.
+
+        A str is written as UTF-8, and anything else but bytes and None as JSON. The time is a datetime, milliseconds
+        since 1970, or a distance from the cluster's time such as `-2h`.
+        """
+        pairs = headers.items() if isinstance(headers, Mapping) else headers
+        record = {
+            "key": encode(key),
+            "value": encode(value),
+            "headers": [[name, encode(data)] for name, data in pairs],
+            "partition": partition,
+            "time": round(time.timestamp() * 1000) if isinstance(time, datetime) else time,
+        }
+        self._ask("POST", f"/topics/{quote(topic, safe='')}/records", {"records": [record]})
+
+    def records(self, topic: str) -> list[Record]:
+        """The records that a read_committed consumer gets, by partition and offset."""
+        return [parse(line) for line in self._ask("GET", f"/topics/{quote(topic, safe='')}/records")]
 
     def snapshot(self, name: str | None = None) -> str:
         """Keeps the state of the cluster under a name, by default its own, and returns that."""
@@ -141,7 +184,15 @@ class Kafka:
         return found
 
     def close(self) -> None:
-        """Deletes the cluster with its data."""
+        """Deletes the cluster with its data, unless it is to be kept, and returns when its name is free."""
+        if self in _OPEN and not self._is_kept:
+            # The cluster or its broker may be gone already.
+            with suppress(LabError, OSError, http.client.HTTPException):
+                self._ask("DELETE", "")
+        self._disconnect()
+
+    def _disconnect(self) -> None:
+        _OPEN.discard(self)
         self._connection.close()
 
     def __enter__(self) -> Kafka:
@@ -167,7 +218,7 @@ class Kafka:
 
     @staticmethod
     def _send(connection: http.client.HTTPConnection, method: str, path: str, body: object) -> Any:
-        connection.request(method, path, None if body is None else json.dumps(body))
+        connection.request(method, path, None if body is None else json.dumps(body, ensure_ascii=False).encode())
         response = connection.getresponse()
         text = response.read().decode()
         answer = json.loads(text) if text.startswith(("{", "[")) else {}
@@ -208,9 +259,9 @@ class Lab:
         keep: bool = False,
         from_snapshot: str | None = None,
     ) -> Kafka:
-        """Makes a cluster with topics such as `orders:3`. It ends with the returned object, unless `keep` is true."""
+        """Makes a cluster with topics such as `orders:3`. It ends when closed or with this process, unless kept."""
         wishes: dict[str, object] = {
-            "topics": list(topics),
+            "topics": [topics] if isinstance(topics, str) else list(topics),
             "config": dict(config or {}),
             "nodes": nodes,
             "name": name,
@@ -226,6 +277,8 @@ class Lab:
         """Stops the broker if this object has started it."""
         if self._broker is not None and not self._keep:
             self._broker.stop()
+            for cluster in [cluster for cluster in _OPEN.copy() if cluster._url == self._url]:
+                cluster._disconnect()
             self._broker, self._url = None, ""
 
     def __enter__(self) -> Lab:

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import http.client
+import json
+import socket
+import socketserver
+import threading
 from collections.abc import Generator, Iterator
 from typing import Any
 
 import pytest
 
-from klamm.lab import KEPT, Kafka, Lab
+from klamm.lab import KEPT, Kafka, Lab, LabError
 
 # Options that `@pytest.mark.kafka(…)` takes.
 MARKER = "kafka(topics, config, nodes, seed, from_snapshot): what the cluster of the fixture kafka is like"
@@ -22,17 +27,42 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 class _Controller:
-    """Hooks of pytest-xdist: its main process has the lab for all workers."""
+    """Hooks of pytest-xdist: its main process has the lab for all workers, and starts it when the first one asks."""
 
     def __init__(self) -> None:
-        self.lab = Lab()
+        self.lab = lab = Lab()
+
+        class Answer(socketserver.StreamRequestHandler):
+            def handle(self) -> None:
+                try:
+                    answer = {"url": lab.url}
+                except Exception as error:  # The worker raises it in the test that wants a cluster.
+                    answer = {"error": str(error)}
+                self.wfile.write(json.dumps(answer).encode())
+
+        self.server = socketserver.TCPServer(("127.0.0.1", 0), Answer)
+        threading.Thread(target=self.server.serve_forever, args=(0.05,), daemon=True).start()
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_configure_node(self, node: Any) -> None:
-        node.workerinput[ADDRESS] = self.lab.url
+        node.workerinput[ADDRESS] = self.server.server_address
 
     def pytest_unconfigure(self) -> None:
+        self.server.shutdown()
+        self.server.server_close()
         self.lab.close()
+
+
+def _shared_lab(config: pytest.Config) -> str | None:
+    """Address of the main process's lab, if this is a worker of pytest-xdist."""
+    address = getattr(config, "workerinput", {}).get(ADDRESS)
+    if address is None:
+        return None
+    with socket.create_connection(address) as connection, connection.makefile("rb") as stream:
+        answer: dict[str, str] = json.load(stream)
+    if "error" in answer:
+        raise LabError(answer["error"])
+    return answer["url"]
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
@@ -44,12 +74,14 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 @pytest.fixture(scope="session")
 def kafka_lab(request: pytest.FixtureRequest) -> Iterator[Lab]:
     """The lab, for tests that need clusters of their own making."""
-    with Lab(getattr(request.config, "workerinput", {}).get(ADDRESS)) as lab:
+    with Lab(_shared_lab(request.config)) as lab:
         yield lab
 
 
 def _wishes(request: pytest.FixtureRequest) -> dict[str, Any]:
     marker = request.node.get_closest_marker("kafka")
+    if marker and marker.args:
+        raise TypeError('the marker kafka takes only named arguments, as in @pytest.mark.kafka(topics=["orders"])')
     return dict(marker.kwargs) if marker else {}
 
 
@@ -90,8 +122,8 @@ def pytest_runtest_makereport(
         if report.when == "call" and report.failed and isinstance(cluster, Kafka):
             try:
                 lines = "\n".join(_line(request) for request in cluster.requests())
-            except OSError as error:
-                lines = f"the broker does not answer: {error}"
+            except (LabError, OSError, http.client.HTTPException) as error:
+                lines = f"not available: {error}"
             report.sections.append((f"last requests to {name} ({cluster.bootstrap_servers})", lines))
     return report
 

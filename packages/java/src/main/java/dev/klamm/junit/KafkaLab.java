@@ -8,13 +8,15 @@ import java.io.UncheckedIOException;
 import java.net.Socket;
 import java.net.URI;
 import java.net.URL;
+import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
-import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
@@ -24,29 +26,33 @@ public final class KafkaLab implements AutoCloseable {
     private static final Duration TIMEOUT = Duration.ofSeconds(30);
     private static final Pattern STATUS = Pattern.compile("HTTP/1.1 (\\d+)");
     private static final Pattern LENGTH = Pattern.compile("(?i)content-length: *(\\d+)");
-    /** A text of a JSON list, with the comma behind it. */
-    private static final Pattern TEXT = Pattern.compile("\"((?:[^\"\\\\]|\\\\.)*)\",?");
 
     private final URI lab;
     /** The cluster ends when this connection closes, however that comes. */
     private final Socket connection;
     private final String name;
     private final String bootstrapServers;
+    private final boolean isKept;
     private boolean hasBase;
 
     KafkaLab(String url, KlammTest wishes, boolean isKept) {
         lab = URI.create(url.contains("://") ? url : "http://" + url);
-        String topics = Arrays.stream(wishes.topics()).map(KafkaLab::quoted).collect(Collectors.joining(","));
-        String config = Arrays.stream(wishes.config()).map(pair -> {
+        this.isKept = isKept;
+        Map<String, String> config = new LinkedHashMap<>();
+        for (String pair : wishes.config()) {
             String[] parts = pair.split("=", 2);
-            return quoted(parts[0]) + ":" + quoted(parts.length > 1 ? parts[1] : "");
-        }).collect(Collectors.joining(","));
+            config.put(parts[0], parts.length > 1 ? parts[1] : "");
+        }
+        Map<String, Object> plan = new LinkedHashMap<>(Map.of("topics", List.of(wishes.topics()), "config", config, "keep", isKept));
+        if (wishes.nodes() != 0) {
+            plan.put("nodes", wishes.nodes());
+        }
+        if (!wishes.from().isEmpty()) {
+            plan.put("from", wishes.from());
+        }
         try {
             connection = connect();
-            String made = send(connection, "POST", "/lab/clusters",
-                "{\"topics\":[" + topics + "],\"config\":{" + config + "},\"keep\":" + isKept
-                    + (wishes.nodes() == 0 ? "" : ",\"nodes\":" + wishes.nodes())
-                    + (wishes.from().isEmpty() ? "" : ",\"from\":" + quoted(wishes.from())) + "}");
+            String made = send(connection, "POST", "/lab/clusters", Json.write(plan));
             name = field(made, "name");
             bootstrapServers = field(made, "bootstrap_servers");
         } catch (IOException error) {
@@ -82,6 +88,23 @@ public final class KafkaLab implements AutoCloseable {
         Klamm.seed(bootstrapServers, isFile ? Path.of(URI.create(resource.toString())) : Path.of(file));
     }
 
+    /** Appends a record with a text and no key to a topic that exists, and returns when it is acknowledged. */
+    public void produce(String topic, String value) {
+        produce(topic, new NewRecord().value(value));
+    }
+
+    /** Appends records to a topic that exists, and returns when they are acknowledged. */
+    public void produce(String topic, NewRecord... records) {
+        List<Object> lines = Arrays.stream(records).map(NewRecord::fields).collect(Collectors.toList());
+        ask("POST", recordsOf(topic), Json.write(Map.of("records", lines)));
+    }
+
+    /** Returns the records that a read_committed consumer gets, by partition and offset. */
+    public List<StoredRecord> records(String topic) {
+        List<?> lines = (List<?>) Json.parse(ask("GET", recordsOf(topic), null));
+        return lines.stream().map(line -> new StoredRecord((Map<?, ?>) line)).collect(Collectors.toList());
+    }
+
     /** Keeps the state of the cluster under a name. */
     public void snapshot(String name) {
         ask("POST", "/snapshots", name);
@@ -94,7 +117,7 @@ public final class KafkaLab implements AutoCloseable {
 
     /** Does the same as the restore of a backup, after which clients meet ids and epochs that they do not expect. */
     public void resetLikeARestore(String snapshot) {
-        ask("POST", "/reset", "{\"snapshot\":" + quoted(snapshot) + ",\"like_a_restore\":true}");
+        ask("POST", "/reset", Json.write(Map.of("snapshot", snapshot, "like_a_restore", true)));
     }
 
     /** Returns the clock of the cluster. */
@@ -136,6 +159,13 @@ public final class KafkaLab implements AutoCloseable {
     @Override
     public void close() {
         try {
+            if (!isKept && !connection.isClosed()) {
+                ask("DELETE", "", null);
+            }
+        } catch (IllegalStateException | UncheckedIOException gone) {
+            // The cluster or its broker has ended already.
+        }
+        try {
             connection.close();
         } catch (IOException error) {
             throw new UncheckedIOException(error);
@@ -150,7 +180,7 @@ public final class KafkaLab implements AutoCloseable {
             this.id = id;
         }
 
-        /** Waits until the rule has changed so many requests, and returns their number. */
+        /** Waits until the rule has changed so many requests, and returns their number. Throws if an event of the rule has failed. */
         public long hits(long atLeast) {
             String query = "/hits?atleast=" + atLeast + "&timeout=" + TIMEOUT.toMillis() + "ms";
             return Long.parseLong(field(ask("GET", "/faults/" + id + query, null), "hits"));
@@ -232,42 +262,17 @@ public final class KafkaLab implements AutoCloseable {
         return answer;
     }
 
-    /** Returns a text or number of a JSON object without others in it. */
+    private static String recordsOf(String topic) {
+        return "/topics/" + URLEncoder.encode(topic, StandardCharsets.UTF_8) + "/records";
+    }
+
+    /** Returns a text or number of a JSON object. */
     private static String field(String json, String name) {
-        Matcher matcher = Pattern.compile("\"" + name + "\":(?:\"((?:[^\"\\\\]|\\\\.)*)\"|(\\d+))").matcher(json);
-        if (!matcher.find()) {
-            throw new IllegalStateException("the lab's answer lacks " + name + ": " + json);
-        }
-        return matcher.group(1) == null ? matcher.group(2) : unquoted(matcher.group(1));
+        return Json.field(json, name).toString();
     }
 
     /** Returns what a change of the clock removed or expired. */
     private static List<String> happened(String json) {
-        String list = "\"happened\":[";
-        List<String> sentences = new ArrayList<>();
-        Matcher matcher = TEXT.matcher(json).region(json.indexOf(list) + list.length(), json.length());
-        while (matcher.lookingAt()) {
-            sentences.add(unquoted(matcher.group(1)));
-            matcher.region(matcher.end(), json.length());
-        }
-        return sentences;
-    }
-
-    private static String unquoted(String text) {
-        return text.replace("\\\"", "\"").replace("\\\\", "\\");
-    }
-
-    private static String quoted(String text) {
-        StringBuilder quoted = new StringBuilder("\"");
-        for (char character : text.toCharArray()) {
-            if (character == '"' || character == '\\') {
-                quoted.append('\\').append(character);
-            } else if (character < ' ') {
-                quoted.append(String.format("\\u%04x", (int) character));
-            } else {
-                quoted.append(character);
-            }
-        }
-        return quoted.append('"').toString();
+        return ((List<?>) Json.field(json, "happened")).stream().map(Object::toString).collect(Collectors.toList());
     }
 }

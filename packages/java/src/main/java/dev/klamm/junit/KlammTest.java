@@ -21,7 +21,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
  *     @Test void survivesALostAnswer(KafkaLab kafka) {
  *         kafka.fault("Produce topic=orders after cut");
  *         bill(kafka.bootstrapServers());
- *         kafka.await("topic orders has 1 record");
+ *         kafka.await("topic orders has exactly 1 record");
  *     }
  * }
  * }</pre>

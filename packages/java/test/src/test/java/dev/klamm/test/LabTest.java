@@ -1,12 +1,17 @@
 package dev.klamm.test;
 
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.klamm.junit.KafkaLab;
 import dev.klamm.junit.KlammTest;
+import dev.klamm.junit.NewRecord;
+import dev.klamm.junit.StoredRecord;
 import java.time.Duration;
+import java.time.Instant;
+import java.util.List;
 import java.util.Map;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -24,14 +29,14 @@ class LabTest {
             assertEquals(1, producer.send(new ProducerRecord<>("orders", "b")).get().offset());
         }
         assertEquals(1, fault.hits(1));
-        kafka.await("topic orders has 2 records");
+        kafka.await("topic orders has exactly 2 records");
         assertTrue(kafka.requests().contains("\"Produce\""));
     }
 
     @Test
     @KlammTest(seed = "orders.yaml")
     void aClusterBeginsWithTheContentsOfAFile(KafkaLab kafka) {
-        kafka.await("topic orders has 2 records");
+        kafka.await("topic orders has exactly 2 records");
         var missing = assertThrows(IllegalStateException.class, () -> kafka.seed("missing.yaml"));
         assertTrue(missing.getMessage().startsWith("cannot read missing.yaml"), missing.getMessage());
     }
@@ -48,6 +53,22 @@ class LabTest {
         clock.to(later.toString());
         assertEquals(later, clock.now());
         clock.go();
+    }
+
+    @Test
+    @KlammTest(topics = {"orders:2", "prices:1:compact"})
+    void recordsComeBackAsTheyWereWritten(KafkaLab kafka) {
+        var time = Instant.ofEpochMilli(1_700_000_000_000L);
+        var text = "{\"a\": [\\, \n, \u0001, \u00fc]}";
+        kafka.produce("orders", new NewRecord().key(new byte[] {-1}).value(text).header("a", "b").partition(1).time(time));
+        var found = kafka.records("orders").get(0);
+        assertEquals(List.of(1, 0L, time, text), List.of(found.partition(), found.offset(), found.time(), found.value()));
+        assertArrayEquals(new byte[] {-1}, found.keyBytes());
+        assertArrayEquals(new byte[] {'b'}, found.headers().get(0).getValue());
+        kafka.produce("prices", new NewRecord().key("a").value("1"), new NewRecord().key("a").value("2"));
+        kafka.run("compact topic=prices");
+        assertEquals(List.of("2"), kafka.records("prices").stream().map(StoredRecord::value).toList());
+        assertThrows(IllegalStateException.class, () -> kafka.produce("missing", "a"));
     }
 
     @Test
