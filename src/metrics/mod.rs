@@ -115,6 +115,13 @@ impl Metrics {
     }
 }
 
+impl Drop for Metrics {
+    /// The recorder frees recorded times only when it folds them, not when it is dropped.
+    fn drop(&mut self) {
+        self.recorder.handle().run_upkeep();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
