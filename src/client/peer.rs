@@ -164,6 +164,10 @@ async fn run(address: Address, options: PeerOptions, mut calls: mpsc::Receiver<C
     let mut not_before_ms = i64::MIN;
     while let Some(call) = calls.recv().await {
         options.clock.sleep_until(not_before_ms).await;
+        // Its caller has given up, and may be a node that has stopped since.
+        if call.answer.is_closed() {
+            continue;
+        }
         let error = match connect(&address, &options).await {
             Err(error) => ClientError::unreachable(&address, &error),
             Ok((stream, renewal_ms)) => {

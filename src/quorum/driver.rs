@@ -9,6 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tracing::{debug, error, info};
 
 use super::core::catch_up::epoch_request;
@@ -54,6 +55,8 @@ pub(super) struct Executor {
     generation: u64,
     /// Epoch and leader in the last log line about them.
     logged: Option<(LeaderEpoch, Option<NodeId>)>,
+    /// Requests to other nodes. They end with the executor, so that a stopped node sends nothing.
+    requests: JoinSet<()>,
 }
 
 /// Input of the executor.
@@ -83,6 +86,7 @@ impl Executor {
             appends: VecDeque::new(),
             generation,
             logged: None,
+            requests: JoinSet::new(),
         }
     }
 
@@ -251,7 +255,8 @@ impl Executor {
             (self.peer(&host, port, waits), Arc::clone(&self.shared), self.generation);
         let call = self.call(self.config.timing.request_timeout_ms);
         let node = to.id;
-        tokio::spawn(async move {
+        while self.requests.try_join_next().is_some() {}
+        self.requests.spawn(async move {
             let response = call.send(&peer, request).await;
             shared.contact.lock().record(node, &response, shared.clock.steady_ms());
             shared.step_in(generation, Event::Response(correlation, response));
