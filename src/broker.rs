@@ -431,6 +431,7 @@ impl Broker {
 
     /// Ends at once, with all other brokers of the cluster and its data.
     pub(crate) async fn end(self) {
+        self.handles.metadata.quorum().skip_hand_over();
         self.stop(false).await;
     }
 

@@ -2,11 +2,41 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Callable
+from contextlib import closing
 from datetime import timedelta
 
 import pytest
+from confluent_kafka import Consumer, Producer, ShareConsumer, TopicPartition
 
-from klamm import Kafka, LabError
+from klamm import Kafka, Lab, LabError
+
+
+def until(is_done: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 60
+    while not is_done():
+        assert time.monotonic() < deadline
+
+
+def write(kafka: Kafka, *timestamps: int) -> None:
+    """Writes one batch to `orders`. For 0, the producer takes the time of its own clock."""
+    producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "linger.ms": 1000})
+    errors: list[object] = []
+    for timestamp in timestamps:
+        producer.produce("orders", "a", timestamp=timestamp, on_delivery=lambda error, _: errors.append(error))
+    producer.flush(60)
+    assert errors == [None] * len(timestamps)
+
+
+def timestamps(kafka: Kafka, count: int) -> list[int]:
+    with closing(Consumer({"bootstrap.servers": kafka.bootstrap_servers, "group.id": "reader"})) as reader:
+        reader.assign([TopicPartition("orders", 0, 0)])
+        return [record.timestamp()[1] for record in reader.consume(count, 60)]
+
+
+def now_ms(kafka: Kafka) -> int:
+    return round(kafka.clock.now().timestamp() * 1000)
 
 
 @pytest.mark.kafka(seed="orders.yaml")
@@ -28,3 +58,85 @@ def test_a_week_passes_at_once(kafka: Kafka) -> None:
         kafka.clock.to("2000-01-01T00:00:00Z")
     with pytest.raises(LabError, match="does nothing to a clock"):
         kafka.clock.forward("")
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_a_jump_has_the_same_result_each_time(kafka_lab: Lab, nodes: int) -> None:
+    for _ in range(3):
+        with kafka_lab.kafka(nodes=nodes, topics=["orders"]) as kafka:
+            write(kafka, 0, 0)
+            producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "transactional.id": "payments"})
+            producer.init_transactions(60)
+            producer.begin_transaction()
+            producer.produce("orders", "b")
+            assert producer.flush(60) == 0
+            # The fourth offset is the marker of the transaction.
+            assert kafka.clock.forward("8d") == ["4 records removed from topic orders", "transaction payments aborted"]
+
+
+@pytest.mark.kafka(topics=["orders:1:retention.ms=3600000"])
+def test_retention_does_not_depend_on_the_last_periodic_check(kafka: Kafka) -> None:
+    kafka.clock.stop()
+    write(kafka, 0)
+    assert kafka.clock.forward("1h") == []
+    assert kafka.clock.forward("1ms") == ["1 record removed from topic orders"]
+
+
+@pytest.mark.kafka(topics=["orders"])
+def test_copied_and_explicit_timestamps_are_not_moved(kafka: Kafka) -> None:
+    kafka.clock.forward("2h")
+    began = now_ms(kafka)
+    write(kafka, 0)
+    [first] = timestamps(kafka, 1)
+    # The two clocks are read one after the other.
+    assert began - 1000 <= first <= now_ms(kafka) + 1000
+    kafka.clock.stop()
+    write(kafka, first, 0, 1_700_000_000_000, now_ms(kafka))
+    assert timestamps(kafka, 5) == [first, first, now_ms(kafka), 1_700_000_000_000, now_ms(kafka)]
+
+
+@pytest.mark.kafka(topics=["orders:2"])
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize("topic", ["orders", "^ord.*"])
+def test_consumers_share_partitions_while_the_clock_stands(kafka: Kafka, protocol: str, topic: str) -> None:
+    kafka.clock.stop()
+    settings = {"bootstrap.servers": kafka.bootstrap_servers, "group.id": "billing", "group.protocol": protocol}
+    if protocol == "classic":
+        settings["heartbeat.interval.ms"] = "100"
+    with closing(Consumer(settings)) as first, closing(Consumer(settings)) as second:
+
+        def assigned() -> list[int]:
+            assert first.poll(0.01) is None and second.poll(0.01) is None
+            return [len(first.assignment()), len(second.assignment())]
+
+        first.subscribe([topic])
+        until(lambda: assigned() == [2, 0])
+        second.subscribe([topic])
+        until(lambda: assigned() == [1, 1])
+        assert kafka.clock.forward("1d") == []
+
+
+@pytest.mark.kafka(topics=["orders"])
+def test_a_second_member_of_a_share_group_gets_records_while_the_clock_stands(kafka: Kafka) -> None:
+    kafka.clock.stop()
+    settings = {"bootstrap.servers": kafka.bootstrap_servers, "group.id": "workers"}
+    for _ in range(2):
+        with closing(ShareConsumer(settings)) as member:
+            member.subscribe(["orders"])
+
+            def receives(member: ShareConsumer = member) -> bool:
+                write(kafka, 0)
+                return len(member.poll(0.2)) > 0
+
+            until(receives)
+
+
+def test_a_clock_that_stands_in_a_snapshot_stands_after_a_reset_and_in_a_fork(kafka: Kafka, kafka_lab: Lab) -> None:
+    kafka.clock.stop()
+    stopped_at = kafka.clock.now()
+    kafka.snapshot()
+    kafka.clock.go()
+    kafka.clock.forward("1d")
+    kafka.reset()
+    with kafka_lab.kafka(from_snapshot=kafka.name) as fork:
+        assert [kafka.clock.now(), fork.clock.now()] == [stopped_at, stopped_at]

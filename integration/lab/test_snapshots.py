@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import socket
 import subprocess
+import time
+from contextlib import closing
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -97,6 +99,48 @@ def test_a_transaction_that_a_reset_interrupts_is_lost_as_a_whole(kafka: Kafka) 
     kafka.reset()
     send(kafka, "b")
     assert contents(kafka) == ["b"]
+
+
+def read_until(reader: Consumer, last: str, timeout: float = 60) -> set[str]:
+    values: set[str] = set()
+    deadline = time.monotonic() + timeout
+    while last not in values and time.monotonic() < deadline:
+        if (message := reader.poll(0.05)) is not None and message.error() is None:
+            values.add((message.value() or b"").decode())
+    return values
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize("seeded", [[], ["seeded"]])
+def test_a_consumer_without_offsets_gets_the_first_record_after_a_reset(
+    kafka: Kafka, protocol: str, seeded: list[str]
+) -> None:
+    producer = send(kafka, *seeded)
+    kafka.snapshot()
+    settings = {"bootstrap.servers": kafka.bootstrap_servers, "group.id": "billing", "group.protocol": protocol}
+    with closing(Consumer(settings)) as reader:
+        reader.subscribe(["orders"])
+        # It starts at the latest offset, at a moment that only a record shows.
+        for _ in range(300):
+            write(producer, "probe")
+            if read_until(reader, "probe", timeout=0.2):
+                break
+        # The consumer is not back between these.
+        kafka.reset()
+        kafka.reset()
+        write(producer, "first")
+        assert read_until(reader, "first") - {"probe"} == {"first"}
+
+
+def test_a_reset_does_not_skip_the_snapshot_for_a_group_that_starts_at_the_earliest_offset(kafka: Kafka) -> None:
+    send(kafka, "seeded")
+    kafka.snapshot()
+    settings = {"bootstrap.servers": kafka.bootstrap_servers, "group.id": "reader", "enable.auto.commit": False}
+    with closing(Consumer({**settings, "auto.offset.reset": "earliest"})) as reader:
+        reader.subscribe(["orders"])
+        assert read_until(reader, "seeded") == {"seeded"}
+        kafka.reset()
+    assert contents(kafka) == ["seeded"]
 
 
 def test_three_nodes_are_put_back_and_forked(kafka_lab: Lab) -> None:

@@ -98,6 +98,10 @@ fn find(
     let resolve = if access.any_replica { resolve::replica } else { resolve::partition };
     let partition = resolve(&context.broker, topic, requested.partition_index)?;
     partition.check_leader_epoch(requested.current_leader_epoch)?;
+    if context.broker.faults.is_some() && matches!(query, OffsetQuery::Earliest | OffsetQuery::Latest(_)) {
+        let is_earliest = matches!(query, OffsetQuery::Earliest);
+        context.broker.logs.note_start_query(context.client_id(), partition.topic(), is_earliest);
+    }
     let not_available = if version >= NOT_AVAILABLE_FROM {
         ErrorCode::OffsetNotAvailable
     } else {

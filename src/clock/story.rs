@@ -5,41 +5,60 @@
 //!
 //! A jump goes from deadline to deadline, in their order: the clock shows the time of the next one, its task works and comes back to wait,
 //! then the next one is due. So a week passes in milliseconds and each time in the same way.
+//!
+//! Each task that sleeps has a clone of the clock for itself. The task counts as working from the end of one sleep, whatever ended it, until
+//! the next one begins or the clone is dropped. A jump moves on only while no task works, so that it knows all deadlines.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::task;
 
 use super::Clock;
 use crate::types::TimestampMs;
 
 /// Number of times that periodic work is done in a jump. Each time finds what all the times before it would have found.
 const ROUNDS: i64 = 100;
-/// Time that a jump waits for the work at one deadline, before it goes on.
-const WORK_MAX: Duration = Duration::from_secs(1);
+/// Time that a jump waits for the work at one deadline, before it goes on without it.
+const WORK_MAX: Duration = Duration::from_secs(30);
 
 /// Clock with two readings, like [`Clock`], and timers. Clones show the same time.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct StoryClock {
     pace: Clock,
     /// `None` if nobody can move it.
     moved: Option<Arc<Moved>>,
+    /// Identifies this clone.
+    id: u64,
+}
+
+impl Clone for StoryClock {
+    fn clone(&self) -> Self {
+        let id = self.moved.as_ref().map_or(0, |moved| moved.clones.fetch_add(1, Ordering::Relaxed) + 1);
+        Self { pace: self.pace.clone(), moved: self.moved.clone(), id }
+    }
+}
+
+impl Drop for StoryClock {
+    fn drop(&mut self) {
+        self.rest();
+    }
 }
 
 impl From<Clock> for StoryClock {
     /// A clock that nobody moves.
     fn from(pace: Clock) -> Self {
-        Self { pace, moved: None }
+        Self { pace, moved: None, id: 0 }
     }
 }
 
 #[derive(Debug)]
 struct Moved {
     state: Mutex<State>,
+    clones: AtomicU64,
     /// Notified when a task comes back to wait.
     rests: Notify,
     /// Held during a jump.
@@ -58,8 +77,8 @@ struct State {
     /// Waiting tasks by number.
     sleepers: BTreeMap<u64, Sleeper>,
     last_number: u64,
-    /// Tasks that work at the present deadline.
-    busy: HashSet<task::Id>,
+    /// Clones that tasks sleep on: true while the task works.
+    workers: BTreeMap<u64, bool>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -71,7 +90,7 @@ struct Jump {
 
 #[derive(Debug)]
 struct Sleeper {
-    task: Option<task::Id>,
+    worker: u64,
     deadline_ms: i64,
     /// Time of work that a jump does less often.
     round_ms: i64,
@@ -85,13 +104,22 @@ impl Jump {
         let step_ms = ((self.to_ms - self.from_ms) / ROUNDS).max(1);
         let passed_ms = sleeper.round_ms.clamp(self.from_ms, self.to_ms.saturating_add(1)) - self.from_ms;
         let steps = (passed_ms + step_ms - 1) / step_ms;
-        sleeper.deadline_ms.min(self.from_ms.saturating_add(steps.saturating_mul(step_ms)))
+        let round_ms = self.from_ms.saturating_add(steps.saturating_mul(step_ms));
+        sleeper.deadline_ms.min(if sleeper.round_ms <= self.to_ms {
+            round_ms.min(self.to_ms)
+        } else {
+            i64::MAX
+        })
     }
 }
 
 impl State {
     fn steady_ms(&self, pace: &Clock) -> i64 {
         self.stands_at.unwrap_or_else(|| pace.steady_ms() + self.ahead_ms)
+    }
+
+    fn wake_all(&self) {
+        self.sleepers.values().for_each(|sleeper| sleeper.woken.notify_one());
     }
 
     /// Wakes the next sleeper of a jump, at its time. Returns false if there is none.
@@ -102,7 +130,7 @@ impl State {
         self.stands_at = self.stands_at.max(Some(due_ms));
         if let Some(sleeper) = self.sleepers.get_mut(&number) {
             sleeper.is_due = true;
-            self.busy.extend(sleeper.task);
+            self.workers.entry(sleeper.worker).and_modify(|works| *works = true);
             sleeper.woken.notify_one();
         }
         true
@@ -119,11 +147,24 @@ impl StoryClock {
             jump: None,
             sleepers: BTreeMap::new(),
             last_number: 0,
-            busy: HashSet::new(),
+            workers: BTreeMap::new(),
         };
-        let moved =
-            Moved { state: Mutex::new(state), rests: Notify::new(), jumping: tokio::sync::Mutex::default() };
-        Self { pace, moved: Some(Arc::new(moved)) }
+        let moved = Moved {
+            state: Mutex::new(state),
+            clones: AtomicU64::new(0),
+            rests: Notify::new(),
+            jumping: tokio::sync::Mutex::default(),
+        };
+        Self { pace, moved: Some(Arc::new(moved)), id: 0 }
+    }
+
+    /// Returns a clone whose task counts as working already, so that no jump passes a task that has yet to start.
+    pub(crate) fn worker(&self) -> Self {
+        let worker = self.clone();
+        if let Some(moved) = &self.moved {
+            moved.state.lock().workers.insert(worker.id, true);
+        }
+        worker
     }
 
     /// The clock that nobody moves.
@@ -175,28 +216,24 @@ impl StoryClock {
         round_ms: i64,
     ) -> impl Future<Output = ()> + Send + use<> {
         // At once, as `select!` never polls the future of a branch without a deadline.
-        self.rest();
-        let this = self.clone();
+        let sleeping =
+            self.moved.as_ref().map(|moved| Sleeping::begin(moved, self.id, deadline_ms, round_ms));
+        let pace = self.pace.clone();
         async move {
-            let Some(moved) = &this.moved else {
-                return this.pace.sleep_until(deadline_ms.min(round_ms)).await;
-            };
-            let woken = Arc::new(Notify::new());
-            let sleeping = Sleeping::begin(moved, deadline_ms, round_ms, Arc::clone(&woken));
-            while let Some(until_ms) = sleeping.wakes_at(&this.pace) {
+            let Some(sleeping) = sleeping else { return pace.sleep_until(deadline_ms.min(round_ms)).await };
+            while let Some(until_ms) = sleeping.wakes_at(&pace) {
                 tokio::select! {
-                    () = this.pace.sleep_until(until_ms) => {}
-                    () = woken.notified() => {}
+                    () = pace.sleep_until(until_ms) => {}
+                    () = sleeping.woken.notified() => {}
                 }
             }
         }
     }
 
-    /// Tells a jump that the work of this task at the present deadline is done. [`Self::sleep_until`] tells it, too.
+    /// Tells jumps that the task of this clone has no work and no deadline. Dropping the clone tells it, too.
     pub fn rest(&self) {
         if let Some(moved) = &self.moved
-            && let Some(id) = task::try_id()
-            && moved.state.lock().busy.remove(&id)
+            && moved.state.lock().workers.remove(&self.id) == Some(true)
         {
             moved.rests.notify_one();
         }
@@ -215,7 +252,15 @@ impl StoryClock {
         let now_ms = state.steady_ms(&self.pace);
         state.stands_at = (!runs).then_some(now_ms);
         state.ahead_ms = now_ms - self.pace.steady_ms();
-        state.sleepers.values().for_each(|sleeper| sleeper.woken.notify_one());
+        state.wake_all();
+    }
+
+    /// Stops the clock at a time of the wall clock, also an earlier one. Nothing may depend on it at that time.
+    pub(crate) fn stop_at(&self, at_ms: TimestampMs) {
+        if let Some(moved) = &self.moved {
+            let mut state = moved.state.lock();
+            state.stands_at = Some(at_ms.saturating_sub(state.epoch_ms));
+        }
     }
 
     /// Sets the distance from the clock of clients, also back, and lets the clock go on. Nothing may depend on it at that time.
@@ -233,8 +278,24 @@ impl StoryClock {
 
     /// Sets the clock forward. Returns when everything that was due on the way is done.
     pub async fn forward(&self, by_ms: i64, keeps_sessions: bool) {
-        let Some(moved) = &self.moved else { return };
+        if let Err(reason) = self.jump(by_ms, keeps_sessions, || async { Ok(()) }).await {
+            tracing::warn!(reason, "jump of the clock is incomplete");
+        }
+    }
+
+    /// Like [`Self::forward`], and awaits `settle` after each deadline, for work that goes on in tasks that never sleep.
+    ///
+    /// # Errors
+    /// If some work did not end. The clock shows the new time all the same.
+    pub(crate) async fn jump<F: Future<Output = Result<(), String>>>(
+        &self,
+        by_ms: i64,
+        keeps_sessions: bool,
+        settle: impl Fn() -> F,
+    ) -> Result<(), String> {
+        let Some(moved) = &self.moved else { return Ok(()) };
         let _jumping = moved.jumping.lock().await;
+        self.rest();
         let (runs, jump) = {
             let mut state = moved.state.lock();
             let from_ms = state.steady_ms(&self.pace);
@@ -244,18 +305,35 @@ impl StoryClock {
             (runs, jump)
         };
         // Also ends the jump if the caller goes away.
-        let end = EndOfJump { clock: self, jump, runs };
-        while moved.state.lock().wake_next(jump) {
-            let rested = async {
-                while !moved.state.lock().busy.is_empty() {
-                    moved.rests.notified().await;
-                }
-            };
-            if tokio::time::timeout(WORK_MAX, rested).await.is_err() {
-                moved.state.lock().busy.clear();
+        let _end = EndOfJump { clock: self, jump, runs };
+        loop {
+            moved.when_idle(|_| ()).await?;
+            settle().await?;
+            if !moved.when_idle(|state| state.wake_next(jump)).await? {
+                return Ok(());
             }
         }
-        drop(end);
+    }
+}
+
+impl Moved {
+    /// Runs `step` at a moment when no task works.
+    async fn when_idle<T>(&self, step: impl FnOnce(&mut State) -> T) -> Result<T, String> {
+        let idle = async {
+            loop {
+                {
+                    let mut state = self.state.lock();
+                    if !state.workers.values().any(|works| *works) {
+                        return step(&mut state);
+                    }
+                }
+                self.rests.notified().await;
+            }
+        };
+        tokio::time::timeout(WORK_MAX, idle).await.map_err(|_| {
+            self.state.lock().workers.retain(|_, works| !*works);
+            format!("work that was due has not ended within {} s", WORK_MAX.as_secs())
+        })
     }
 }
 
@@ -270,26 +348,29 @@ impl Drop for EndOfJump<'_> {
         if let Some(moved) = &self.clock.moved {
             let mut state = moved.state.lock();
             (state.stands_at, state.jump) = (Some(self.jump.to_ms), None);
-            state.busy.clear();
         }
         self.clock.set_running(self.runs);
     }
 }
 
 /// Entry of a waiting task, removed with it.
-struct Sleeping<'a> {
-    moved: &'a Moved,
+struct Sleeping {
+    moved: Arc<Moved>,
     number: u64,
+    woken: Arc<Notify>,
 }
 
-impl<'a> Sleeping<'a> {
-    fn begin(moved: &'a Moved, deadline_ms: i64, round_ms: i64, woken: Arc<Notify>) -> Self {
+impl Sleeping {
+    fn begin(moved: &Arc<Moved>, worker: u64, deadline_ms: i64, round_ms: i64) -> Self {
+        let woken = Arc::new(Notify::new());
         let mut state = moved.state.lock();
         state.last_number += 1;
         let number = state.last_number;
-        let sleeper = Sleeper { task: task::try_id(), deadline_ms, round_ms, is_due: false, woken };
+        let sleeper = Sleeper { worker, deadline_ms, round_ms, is_due: false, woken: Arc::clone(&woken) };
         state.sleepers.insert(number, sleeper);
-        Self { moved, number }
+        state.workers.insert(worker, false);
+        moved.rests.notify_one();
+        Self { moved: Arc::clone(moved), number, woken }
     }
 
     /// Time on the other clock at which this one may reach the deadline; `None` if the task is due.
@@ -305,9 +386,12 @@ impl<'a> Sleeping<'a> {
     }
 }
 
-impl Drop for Sleeping<'_> {
+impl Drop for Sleeping {
     fn drop(&mut self) {
-        self.moved.state.lock().sleepers.remove(&self.number);
+        let mut state = self.moved.state.lock();
+        if let Some(sleeper) = state.sleepers.remove(&self.number) {
+            state.workers.entry(sleeper.worker).and_modify(|works| *works = true);
+        }
     }
 }
 
@@ -345,6 +429,41 @@ mod tests {
         clock.forward(6 * HOUR_MS, false).await;
         assert_eq!(*notes.lock(), [("a", 2), ("b", 3), ("a", 4), ("b", 6), ("a", 6)]);
         assert_eq!((clock.now_ms(), clock.ahead_ms(), clock.pace().now_ms()), (6 * HOUR_MS, 6 * HOUR_MS, 0));
+    }
+
+    #[tokio::test]
+    async fn a_jump_waits_for_a_task_between_two_sleeps() {
+        let clock = StoryClock::movable(Clock::virtual_at(0));
+        let (own, woken_at) = (clock.worker(), Arc::new(Mutex::new(Vec::new())));
+        let noted = Arc::clone(&woken_at);
+        tokio::spawn(async move {
+            // A request ends the first sleep.
+            drop(own.sleep_until(HOUR_MS));
+            tokio::task::yield_now().await;
+            for hours in 1..=2 {
+                let sleep = own.sleep_until(hours * HOUR_MS);
+                tokio::task::yield_now().await;
+                sleep.await;
+                noted.lock().push(own.steady_ms() / HOUR_MS);
+            }
+        });
+        clock.forward(3 * HOUR_MS, false).await;
+        assert_eq!(*woken_at.lock(), [1, 2]);
+    }
+
+    #[test]
+    fn a_round_just_before_the_end_is_part_of_the_jump() {
+        let jump = Jump { from_ms: 0, to_ms: 1_005, keeps_sessions: false };
+        let due_ms = |round_ms| {
+            jump.due_ms(&Sleeper {
+                worker: 0,
+                deadline_ms: i64::MAX,
+                round_ms,
+                is_due: false,
+                woken: Arc::default(),
+            })
+        };
+        assert_eq!([991, 1_003, 1_006].map(due_ms), [1_000, 1_005, i64::MAX]);
     }
 
     #[tokio::test]

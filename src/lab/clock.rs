@@ -1,12 +1,20 @@
 //! The clock of a cluster: it stands still, goes on or is set forward, and says what happened on the way.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use super::cluster::VirtualCluster;
+use super::poll;
 use crate::coordinator::group::any_group::GroupFilter;
 use crate::coordinator::transaction::core::TransactionFilter;
-use crate::types::TimestampMs;
 use crate::types::datetime::{format_iso, parse_date_time, parse_duration_ms};
+use crate::types::{TimestampMs, is_internal_topic};
+
+/// Time that a jump, a snapshot or a reset waits for followers. They may never come, if the test has stopped them.
+pub(super) const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// States of a transaction whose markers are being written.
+const ENDING: [&str; 2] = ["PrepareCommit", "PrepareAbort"];
 
 /// Change of a clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +40,7 @@ struct Facts {
     /// Members of groups.
     groups: BTreeMap<String, usize>,
     /// Open transactions.
-    transactions: Vec<String>,
+    transactions: BTreeSet<String>,
 }
 
 impl ClockChange {
@@ -72,37 +80,92 @@ impl VirtualCluster {
 
     /// Changes the clock, and returns what happened by that.
     pub(super) async fn change_clock(&self, change: ClockChange) -> Result<Vec<String>, String> {
-        let (by_ms, sessions_expire) = match change {
+        let _one_at_a_time = self.known.lock().await;
+        let sessions_expire = match change {
             ClockChange::Stop | ClockChange::Go => {
                 self.clock.set_running(change == ClockChange::Go);
                 return Ok(Vec::new());
             }
-            ClockChange::Forward { by_ms, sessions_expire } => (by_ms, sessions_expire),
-            ClockChange::To { at_ms, sessions_expire } => (at_ms - self.clock.now_ms(), sessions_expire),
+            ClockChange::Forward { sessions_expire, .. } | ClockChange::To { sessions_expire, .. } => {
+                sessions_expire
+            }
+        };
+        self.transactions_ended().await?;
+        self.replicated().await;
+        let before = poll(|| self.facts()).await?;
+        let by_ms = match change {
+            ClockChange::Forward { by_ms, .. } => by_ms,
+            ClockChange::To { at_ms, .. } => at_ms.saturating_sub(self.clock.now_ms()),
+            ClockChange::Stop | ClockChange::Go => 0,
         };
         if by_ms < 0 {
             return Err(format!("it is {} already, and a clock does not go back: use reset", self.now().0));
         }
-        let before = self.facts().await;
-        self.clock.forward(by_ms, !sessions_expire).await;
-        Ok(before.changes(&self.facts().await))
+        // The marker of an aborted transaction has to get the time of the timeout, as retention depends on it.
+        let has_transactions = !before.transactions.is_empty();
+        let settle =
+            || async move { if has_transactions { self.transactions_ended().await } else { Ok(()) } };
+        let jumped = self.clock.jump(by_ms, !sessions_expire, settle).await;
+        jumped.map_err(|reason| format!("the clock was set forward, but {reason}"))?;
+        // Otherwise the result would depend on when the periodic check ran last.
+        for broker in self.running().await {
+            let (logs, now_ms) = (Arc::clone(&broker.logs), self.clock.now_ms());
+            let applied = tokio::task::spawn_blocking(move || logs.apply_retention_at(now_ms));
+            applied.await.map_err(|error| error.to_string())?;
+        }
+        Ok(before.changes(&poll(|| self.facts()).await?))
     }
 
-    async fn facts(&self) -> Facts {
-        let mut facts = Facts::default();
+    /// Waits until the records that were written so far are committed, as retention deletes no others.
+    async fn replicated(&self) {
+        let logs = self.running().await.into_iter().flat_map(|broker| broker.logs.all());
+        let ends: Vec<_> = logs.map(|log| (log.offsets().log_end, log)).collect();
+        let committed = poll(|| async {
+            let lags = ends.iter().any(|(end, log)| {
+                log.is_leader() && log.may_append_in_sync().is_ok() && log.offsets().high_watermark < *end
+            });
+            if lags { Err(String::new()) } else { Ok(()) }
+        });
+        let _ = tokio::time::timeout(REPLICATION_TIMEOUT, committed).await;
+    }
+
+    /// Waits until no transaction is about to end.
+    pub(super) async fn transactions_ended(&self) -> Result<(), String> {
+        poll(|| async {
+            let ending = self.transactions_in(&ENDING).await?;
+            ending.first().map_or(Ok(()), |id| Err(format!("transaction {id} does not end")))
+        })
+        .await
+    }
+
+    /// Ids of the transactions in these states.
+    pub(super) async fn transactions_in(&self, states: &[&str]) -> Result<BTreeSet<String>, String> {
+        let states = states.iter().map(|state| (*state).to_owned()).collect();
+        let filter = TransactionFilter { states, ..TransactionFilter::default() };
+        let mut ids = BTreeSet::new();
         for broker in self.running().await {
-            for partition in broker.logs.all().iter().filter(|partition| partition.is_leader()) {
-                *facts.starts.entry(partition.topic().to_string()).or_default() +=
-                    partition.offsets().log_start;
-            }
-            let groups = broker.groups.list(GroupFilter::default()).await.unwrap_or_default();
-            facts.groups.extend(groups.into_iter().map(|group| (group.group_id.to_string(), group.members)));
-            let open =
-                TransactionFilter { states: vec!["Ongoing".to_owned()], ..TransactionFilter::default() };
-            let open = broker.transactions.list(open).await.unwrap_or_default();
-            facts.transactions.extend(open.into_iter().map(|open| open.transactional_id.to_string()));
+            let listed = broker.transactions.list(filter.clone()).await;
+            let listed =
+                listed.map_err(|code| format!("cannot list transactions: {}", crate::error::name(code)))?;
+            ids.extend(listed.into_iter().map(|listed| listed.transactional_id.to_string()));
         }
-        facts
+        Ok(ids)
+    }
+
+    async fn facts(&self) -> Result<Facts, String> {
+        let mut facts = Facts { transactions: self.transactions_in(&["Ongoing"]).await?, ..Facts::default() };
+        for broker in self.running().await {
+            for log in
+                broker.logs.all().iter().filter(|log| log.is_leader() && !is_internal_topic(log.topic()))
+            {
+                *facts.starts.entry(log.topic().to_string()).or_default() += log.offsets().log_start;
+            }
+            let groups = broker.groups.list(GroupFilter::default()).await;
+            let groups =
+                groups.map_err(|code| format!("cannot list groups: {}", crate::error::name(code)))?;
+            facts.groups.extend(groups.into_iter().map(|group| (group.group_id.to_string(), group.members)));
+        }
+        Ok(facts)
     }
 }
 
@@ -124,7 +187,7 @@ impl Facts {
             }
             Some(_) => None,
         });
-        let ended = self.transactions.iter().filter(|id| !after.transactions.contains(id));
+        let ended = self.transactions.difference(&after.transactions);
         removed.chain(left).chain(ended.map(|id| format!("transaction {id} aborted"))).collect()
     }
 }
@@ -132,6 +195,49 @@ impl Facts {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lab::Lab;
+    use crate::lab::cluster::Plan;
+    use crate::metadata::command::NewTopic;
+    use crate::protocol::messages::streams_group_heartbeat::{
+        StreamsGroupHeartbeatRequest, Subtopology, Topology,
+    };
+    use crate::tools::cluster::Coordinator;
+    use crate::tools::failure::check;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_streams_group_assigns_tasks_while_the_clock_stands() {
+        let lab = Lab::new(crate::logging::LogLevels::default()).expect("a lab");
+        let topics = vec![NewTopic { partitions: 2, ..NewTopic::with_defaults("in".to_owned()) }];
+        let cluster =
+            lab.create(None, Plan { nodes: 1, topics, ..Plan::default() }).await.expect("a cluster");
+        cluster.change_clock(ClockChange::Stop).await.expect("a stopped clock");
+        let client = cluster.client().await.expect("a client");
+        let subtopology = Subtopology {
+            subtopology_id: "0".to_owned(),
+            source_topics: vec!["in".to_owned()],
+            ..Subtopology::default()
+        };
+        // A member that joins owns no task, so the second one takes one from the first, which joins again.
+        for (member, tasks) in [("a", 2), ("b", 0), ("a", 1), ("b", 1)] {
+            let request = StreamsGroupHeartbeatRequest {
+                group_id: "app".to_owned(),
+                member_id: member.to_owned(),
+                rebalance_timeout_ms: 60_000,
+                topology: Some(Topology { subtopologies: vec![subtopology.clone()], ..Topology::default() }),
+                active_tasks: Some(Vec::new()),
+                standby_tasks: Some(Vec::new()),
+                warmup_tasks: Some(Vec::new()),
+                process_id: Some(member.to_owned()),
+                ..StreamsGroupHeartbeatRequest::default()
+            };
+            let joined = client.ask_coordinator(Coordinator::Group, "app", request, |response| {
+                check(response.error_code, response.error_message.as_deref()).map(|()| response.active_tasks)
+            });
+            let active = joined.await.expect("a member").unwrap_or_default();
+            assert_eq!(active.iter().map(|ids| ids.partitions.len()).sum::<usize>(), tasks, "{member}");
+        }
+        assert!(lab.delete(&cluster.name).await);
+    }
 
     #[test]
     fn changes_are_read_or_explained() {

@@ -1,14 +1,20 @@
 //! Brokers of one cluster, in this process and with their data in memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use tokio::net::TcpSocket;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OnceCell};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
 
-use super::snapshots::ClusterSnapshot;
+use super::readers::Readers;
+use super::snapshots::{ClusterSnapshot, STOPPED_AT};
+use super::voters;
 use crate::api::BrokerHandles;
 use crate::broker::{AdminListen, Broker, DataDirectory, Extension, Settings, StartError};
 use crate::clock::{Clock, StoryClock};
@@ -24,7 +30,8 @@ use crate::tools::client_config::ClientConfig;
 use crate::tools::cluster::{Bootstrap, Cluster};
 use crate::types::{NodeId, kafka_id, random_kafka_id};
 
-const HOST: &str = "127.0.0.1";
+pub(super) const HOST: &str = "127.0.0.1";
+pub(super) const LISTENER: &str = "PLAINTEXT";
 /// Maximum number of nodes.
 pub const NODES_MAX: i32 = 5;
 /// Attempts to get the port of a stopped node back, and the pause between them.
@@ -58,7 +65,9 @@ pub struct VirtualCluster {
     /// Configuration that the test asked for.
     pub(super) config: BTreeMap<String, String>,
     /// Facts that clients may have learnt before the cluster was put back.
+    /// Held during a snapshot, a reset or a change of the clock, so that there is one at a time.
     pub(super) known: Mutex<Known>,
+    pub(super) readers: Mutex<Readers>,
 }
 
 pub(super) struct Node {
@@ -66,6 +75,38 @@ pub(super) struct Node {
     pub(super) home: Option<Home>,
     pub(super) broker: Option<Broker>,
     pub(super) handles: Weak<BrokerHandles>,
+    /// Start that waits for a majority of the voters.
+    starting: Option<Starting>,
+}
+
+struct Starting {
+    task: JoinHandle<Result<Broker, String>>,
+    cancel: CancellationToken,
+}
+
+impl Starting {
+    async fn finish(self) -> Result<Broker, String> {
+        self.task.await.map_err(|error| error.to_string())?
+    }
+}
+
+impl Node {
+    pub(super) fn new(home: Home, broker: Option<Broker>) -> Self {
+        let handles = broker.as_ref().map(Broker::handles).unwrap_or_default();
+        Self { home: Some(home), broker, handles, starting: None }
+    }
+
+    /// Takes the broker, and cancels a start that is under way.
+    async fn take_broker(&mut self) -> Option<Broker> {
+        self.handles = Weak::new();
+        let Some(starting) = self.starting.take() else { return self.broker.take() };
+        starting.cancel.cancel();
+        starting.finish().await.ok()
+    }
+
+    fn is_started(&self) -> bool {
+        self.broker.is_some() || self.starting.is_some()
+    }
 }
 
 /// Settings of a node and the place of its data.
@@ -74,6 +115,17 @@ pub(super) struct Home {
     pub(super) settings: Settings,
     pub(super) directory: PathBuf,
     pub(super) memory: Memory,
+    /// See [`reserve_port`].
+    _port: Option<Arc<TcpSocket>>,
+}
+
+/// Binds a socket that never listens. On Linux the node can listen on its port all the same, and while the node is stopped, the system
+/// gives the port to nobody else.
+fn reserve_port() -> Option<(u16, Arc<TcpSocket>)> {
+    let socket = TcpSocket::new_v4().ok().filter(|_| cfg!(target_os = "linux"))?;
+    socket.set_reuseaddr(true).ok()?;
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into()).ok()?;
+    Some((socket.local_addr().ok()?.port(), Arc::new(socket)))
 }
 
 impl Home {
@@ -83,6 +135,7 @@ impl Home {
         faults: &Arc<Faults>,
         clock: &StoryClock,
         is_rewound: bool,
+        cancel: CancellationToken,
     ) -> Result<Broker, String> {
         let extension = Extension {
             faults: Some(Arc::clone(faults)),
@@ -97,7 +150,7 @@ impl Home {
         let broker = loop {
             let (settings, extension) = (settings.clone(), extension.clone());
             let (runtime, pace) = (Handle::current(), clock.pace().clone());
-            let broker = Broker::start_with(std::future::pending(), settings, extension, pace);
+            let broker = Broker::start_with(cancel.clone().cancelled_owned(), settings, extension, pace);
             let started = tokio::task::spawn_blocking(move || runtime.block_on(broker)).await;
             attempts += 1;
             match started.map_err(|error| error.to_string())? {
@@ -138,6 +191,11 @@ fn config(plan: &Plan, node_id: NodeId) -> Result<BrokerConfig, String> {
         ("group.share.heartbeat.interval.ms", "300"),
         ("group.streams.min.heartbeat.interval.ms", "100"),
         ("group.streams.heartbeat.interval.ms", "300"),
+        // With a stopped clock, these would never pass.
+        ("group.consumer.assignment.interval.ms", "0"),
+        ("group.share.assignment.interval.ms", "0"),
+        ("group.streams.assignment.interval.ms", "0"),
+        ("group.streams.initial.rebalance.delay.ms", "0"),
         ("offsets.topic.num.partitions", "1"),
         ("transaction.state.log.num.partitions", "1"),
         ("share.coordinator.state.topic.num.partitions", "1"),
@@ -170,7 +228,7 @@ fn config(plan: &Plan, node_id: NodeId) -> Result<BrokerConfig, String> {
 impl VirtualCluster {
     /// The broker of this process.
     pub(super) fn of_broker(name: &str, broker: &Broker, faults: Arc<Faults>) -> Arc<Self> {
-        let node = Node { home: None, broker: None, handles: broker.handles() };
+        let node = Node { home: None, broker: None, handles: broker.handles(), starting: None };
         let cluster = Arc::new(Self {
             name: name.to_owned(),
             faults,
@@ -179,6 +237,7 @@ impl VirtualCluster {
             client: OnceCell::new(),
             clock: broker.story(),
             config: BTreeMap::new(),
+            readers: Mutex::default(),
             known: Mutex::default(),
         });
         cluster.faults.set_events(Some(Arc::new(Arc::downgrade(&cluster))));
@@ -188,17 +247,24 @@ impl VirtualCluster {
     /// Starts the nodes one after the other: the first one creates the cluster, and the others join it.
     pub(super) async fn start(
         name: &str,
-        plan: Plan,
+        mut plan: Plan,
         directory: &Path,
         levels: &LogLevels,
     ) -> Result<Arc<Self>, String> {
         if !(1..=NODES_MAX).contains(&plan.nodes) {
             return Err(format!("nodes: {} is not between 1 and {NODES_MAX}", plan.nodes));
         }
+        let mut names = BTreeSet::new();
+        if let Some(topic) = plan.topics.iter().find(|topic| !names.insert(&topic.name)) {
+            return Err(format!("topics has {} twice: name each topic once", topic.name));
+        }
         let faults = Arc::new(Faults::new(plan.seed));
         let cluster_id = kafka_id(random_kafka_id(&mut rand::rng()));
         let clock = StoryClock::movable(Clock::system());
-        clock.set_ahead(plan.from.as_ref().map_or(0, |snapshot| snapshot.ahead_ms));
+        if let Some(snapshot) = &plan.from {
+            snapshot.set_clock(&clock);
+            plan.config.remove(STOPPED_AT);
+        }
         let place = Place { directory, levels, cluster_id, clock };
         let mut nodes = BTreeMap::new();
         let mut addresses: Vec<(String, u16)> = Vec::new();
@@ -219,6 +285,10 @@ impl VirtualCluster {
                 .extend(node.broker.as_ref().map(|broker| (HOST.to_owned(), broker.kafka_addr().port())));
             nodes.insert(node_id, node);
         }
+        if let Err(error) = voters::expand(&nodes).await {
+            stop(nodes).await;
+            return Err(error);
+        }
         let bootstrap: Vec<_> = addresses.iter().map(|(host, port)| format!("{host}:{port}")).collect();
         let cluster = Arc::new(Self {
             name: name.to_owned(),
@@ -228,6 +298,7 @@ impl VirtualCluster {
             client: OnceCell::new(),
             clock: place.clock,
             config: plan.config,
+            readers: Mutex::default(),
             known: Mutex::default(),
         });
         cluster.faults.set_events(Some(Arc::new(Arc::downgrade(&cluster))));
@@ -257,12 +328,13 @@ impl VirtualCluster {
             None => Memory::new(DATA_BYTES_MAX)?,
         };
         let is_last = addresses.len() + 1 == usize::try_from(plan.nodes).unwrap_or(0);
+        let (port, reserved) = reserve_port().unzip();
         let listener = Listener {
             kind: ListenerKind::Both,
-            name: "PLAINTEXT".to_owned(),
+            name: LISTENER.to_owned(),
             protocol: SecurityProtocol::Plaintext,
             host: HOST.to_owned(),
-            port: 0,
+            port: port.unwrap_or(0),
             advertised: None,
         };
         let settings = Settings {
@@ -280,9 +352,9 @@ impl VirtualCluster {
             admin: AdminListen::Off,
             levels: place.levels.clone(),
         };
-        let mut home = Home { settings, directory, memory };
-        let broker = home.start(faults, &place.clock, from.is_some()).await?;
-        Ok(Node { handles: broker.handles(), home: Some(home), broker: Some(broker) })
+        let mut home = Home { settings, directory, memory, _port: reserved };
+        let broker = home.start(faults, &place.clock, from.is_some(), CancellationToken::new()).await?;
+        Ok(Node::new(home, Some(broker)))
     }
 
     /// Connections of the lab to the cluster.
@@ -301,29 +373,49 @@ impl VirtualCluster {
 
     /// Stops a node in order. Its data stays.
     pub(super) async fn stop_node(&self, id: NodeId) -> Result<(), String> {
-        let broker =
-            self.node(id, |node| node.broker.take().ok_or_else(|| format!("node {id} does not run"))).await?;
-        broker.shutdown().await;
+        let mut nodes = self.nodes.lock().await;
+        let node = own_node(&mut nodes, id)?;
+        if !node.is_started() {
+            return Err(format!("node {id} does not run"));
+        }
+        let broker = node.take_broker().await;
+        // The shutdown waits for requests, whose events may need the nodes.
+        drop(nodes);
+        if let Some(broker) = broker {
+            broker.shutdown().await;
+        }
         Ok(())
     }
 
-    /// Starts a stopped node again.
+    /// Starts a stopped node again. Without a majority of the voters it cannot serve, so its start is completed by that of a later node.
     pub(super) async fn start_node(&self, id: NodeId) -> Result<(), String> {
-        let found = self.node(id, |node| {
-            node.home.clone().filter(|_| node.broker.is_none()).ok_or_else(|| format!("node {id} runs"))
-        });
-        let broker = found.await?.start(&self.faults, &self.clock, false).await?;
-        self.node(id, |node| {
-            node.handles = broker.handles();
-            node.broker = Some(broker);
-            Ok(())
-        })
-        .await
+        let mut nodes = self.nodes.lock().await;
+        let node = own_node(&mut nodes, id)?;
+        let mut home =
+            node.home.clone().filter(|_| !node.is_started()).ok_or_else(|| format!("node {id} runs"))?;
+        let (faults, clock, cancel) =
+            (Arc::clone(&self.faults), self.clock.clone(), CancellationToken::new());
+        let cancelled = cancel.clone();
+        let task = tokio::spawn(async move { home.start(&faults, &clock, false, cancelled).await });
+        node.starting = Some(Starting { task, cancel });
+        let voters = voters::ids(&nodes);
+        if voters.iter().filter(|id| nodes.get(id).is_some_and(Node::is_started)).count() * 2 < voters.len() {
+            return Ok(());
+        }
+        for (id, node) in nodes.iter_mut() {
+            if let Some(starting) = node.starting.take() {
+                let broker = starting.finish().await.map_err(|error| format!("node {id}: {error}"))?;
+                node.handles = broker.handles();
+                node.broker = Some(broker);
+            }
+        }
+        Ok(())
     }
 
     /// Makes the disks of all nodes, or of one, look full or not.
     pub(super) async fn set_full(&self, id: Option<NodeId>, is_full: bool) -> Result<(), String> {
         let nodes = self.nodes.lock().await;
+        id.map_or(Ok(()), |id| check_node(&nodes, id))?;
         for (node_id, node) in nodes.iter().filter(|(node_id, _)| id.is_none_or(|id| id == **node_id)) {
             let home = node
                 .home
@@ -335,23 +427,6 @@ impl VirtualCluster {
         Ok(())
     }
 
-    async fn node<T>(
-        &self,
-        id: NodeId,
-        change: impl FnOnce(&mut Node) -> Result<T, String>,
-    ) -> Result<T, String> {
-        let mut nodes = self.nodes.lock().await;
-        let known: Vec<_> = nodes.keys().map(ToString::to_string).collect();
-        let node =
-            nodes.get_mut(&id).ok_or_else(|| format!("there is no node {id}, but {}", known.join(", ")))?;
-        if node.home.is_none() {
-            return Err(
-                "this is the broker of the process: make a cluster in the lab to stop nodes".to_owned()
-            );
-        }
-        change(node)
-    }
-
     /// Stops all nodes. Their data goes with them.
     pub(super) async fn shutdown(&self) {
         self.faults.remove(None);
@@ -361,13 +436,36 @@ impl VirtualCluster {
     }
 }
 
+fn check_node(nodes: &BTreeMap<NodeId, Node>, id: NodeId) -> Result<(), String> {
+    if nodes.contains_key(&id) {
+        return Ok(());
+    }
+    let known: Vec<_> = nodes.keys().map(ToString::to_string).collect();
+    Err(format!("there is no node {id}, but {}", known.join(", ")))
+}
+
+/// Finds a node that the lab may stop and start.
+fn own_node(nodes: &mut BTreeMap<NodeId, Node>, id: NodeId) -> Result<&mut Node, String> {
+    check_node(nodes, id)?;
+    let node = nodes.get_mut(&id).filter(|node| node.home.is_some());
+    node.ok_or_else(|| {
+        "this is the broker of the process: make a cluster in the lab to stop nodes".to_owned()
+    })
+}
+
 /// Stops nodes for good, all at once: nobody needs the leaderships any more.
-pub(super) async fn stop(nodes: BTreeMap<NodeId, Node>) {
-    let (brokers, homes): (Vec<_>, Vec<_>) = nodes.into_values().map(|node| (node.broker, node.home)).unzip();
-    futures_util::future::join_all(brokers.into_iter().flatten().map(Broker::end)).await;
-    for home in homes.iter().flatten() {
+pub(super) async fn stop(mut nodes: BTreeMap<NodeId, Node>) {
+    let ended = nodes.values_mut().map(|node| async {
+        if let Some(broker) = node.take_broker().await {
+            broker.end().await;
+        }
+    });
+    futures_util::future::join_all(ended).await;
+    for home in nodes.values().filter_map(|node| node.home.as_ref()) {
         home.memory.remove(&home.directory);
         // The few files beside the store. What cannot be removed ends with the process.
         let _ = std::fs::remove_dir_all(&home.directory);
+        // Fails until it is that of the last node.
+        let _ = home.directory.parent().map(std::fs::remove_dir);
     }
 }

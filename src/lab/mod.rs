@@ -1,8 +1,8 @@
 //! The lab: clusters for tests in one process, each with an address, topics and groups of its own, which tests can break and question.
 //!
-//! - [`Lab`] makes clusters and removes them; [`cluster`]: their brokers, with data in memory;
+//! - [`Lab`] makes clusters and removes them; [`cluster`]: their brokers, with data in memory; [`voters`]: their quorum;
 //! - [`clock`]: their time, which tests can move;
-//! - [`snapshots`]: their states, to go back to;
+//! - [`snapshots`]: their states, to go back to; [`readers`]: where consumers go on then;
 //! - [`events`]: what can happen to a cluster; [`condition`]: what a test can wait for;
 //! - [`http`]: the interface, `/lab/…` at the admin port.
 //!
@@ -13,13 +13,16 @@ pub mod cluster;
 mod condition;
 mod events;
 mod http;
+mod readers;
 mod snapshots;
+mod voters;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -35,6 +38,9 @@ use snapshots::ClusterSnapshot;
 pub const MAIN: &str = "main";
 /// Maximum number of clusters, and of snapshots. Each takes some open files, threads and megabytes.
 const CLUSTERS_MAX: usize = 1_000;
+/// Time that the lab waits for a step of a cluster, and the pause between two looks.
+const POLL_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// All clusters of this process.
 pub struct Lab {
@@ -107,21 +113,23 @@ impl Lab {
         let number = self.created.fetch_add(1, Ordering::Relaxed) + 1;
         let name = name.unwrap_or_else(|| format!("c{number}"));
         check_name(&name)?;
-        self.check(&name)?;
+        Self::check(&self.clusters.lock(), &name)?;
         let directory = self.directory.path().join(number.to_string());
         let cluster =
             VirtualCluster::start(&name, plan, &directory, &self.levels).await.map_err(LabError::Invalid)?;
-        // Another one may have got the name meanwhile.
-        if let Err(error) = self.check(&name) {
+        let added = {
+            // Another one may have got the name meanwhile.
+            let mut clusters = self.clusters.lock();
+            Self::check(&clusters, &name).map(|()| clusters.insert(name, Arc::clone(&cluster)))
+        };
+        if let Err(error) = added {
             cluster.shutdown().await;
             return Err(error);
         }
-        self.clusters.lock().insert(name, Arc::clone(&cluster));
         Ok(cluster)
     }
 
-    fn check(&self, name: &str) -> Result<(), LabError> {
-        let clusters = self.clusters.lock();
+    fn check(clusters: &BTreeMap<String, Arc<VirtualCluster>>, name: &str) -> Result<(), LabError> {
         if clusters.contains_key(name) {
             return Err(LabError::Exists(format!(
                 "there is a cluster {name}: delete it, or use another name"
@@ -135,10 +143,22 @@ impl Lab {
 
     /// Removes a cluster with its data, and the snapshot of its name. Returns false if there is none, or it is that of the process.
     pub async fn delete(&self, name: &str) -> bool {
-        let found = if name == MAIN { None } else { self.clusters.lock().remove(name) };
-        let Some(cluster) = found else { return false };
+        let Some(cluster) = self.get(name).filter(|_| name != MAIN) else { return false };
+        self.remove(&cluster).await
+    }
+
+    /// Removes this cluster, and never a later one of its name.
+    async fn remove(&self, cluster: &Arc<VirtualCluster>) -> bool {
+        let snapshot = {
+            let mut clusters = self.clusters.lock();
+            if !clusters.get(&cluster.name).is_some_and(|found| Arc::ptr_eq(found, cluster)) {
+                return false;
+            }
+            clusters.remove(&cluster.name);
+            self.snapshots.lock().remove(&cluster.name)
+        };
         cluster.shutdown().await;
-        self.snapshots.lock().remove(name);
+        drop(snapshot);
         true
     }
 
@@ -192,13 +212,25 @@ impl Lab {
 
     /// Removes a cluster when the connection ends.
     fn delete_with(self: &Arc<Self>, lease: &Lease, name: &str) {
-        let (ended, lab, name) = (lease.hold(), Arc::downgrade(self), name.to_owned());
+        let Some(cluster) = self.get(name).as_ref().map(Arc::downgrade) else { return };
+        let (ended, lab) = (lease.hold(), Arc::downgrade(self));
         tokio::spawn(async move {
             ended.await;
-            if let Some(lab) = Weak::upgrade(&lab) {
-                lab.delete(&name).await;
+            if let Some((lab, cluster)) = Weak::upgrade(&lab).zip(cluster.upgrade()) {
+                lab.remove(&cluster).await;
             }
         });
+    }
+}
+
+/// Repeats an attempt until it succeeds. Returns its last error after the timeout.
+async fn poll<T, F: Future<Output = Result<T, String>>>(attempt: impl Fn() -> F) -> Result<T, String> {
+    let began = Instant::now();
+    loop {
+        match attempt().await {
+            Err(_) if began.elapsed() < POLL_TIMEOUT => tokio::time::sleep(POLL_INTERVAL).await,
+            result => return result,
+        }
     }
 }
 

@@ -9,10 +9,12 @@ use futures_util::future::join_all;
 use kafka_protocol::messages::{DescribeTransactionsRequest, TransactionalId};
 use kafka_protocol::protocol::StrBytes;
 use serde_json::json;
+use tokio_util::sync::CancellationToken;
 
+use super::clock::REPLICATION_TIMEOUT;
 use super::cluster::{DATA_BYTES_MAX, NODES_MAX, Node, VirtualCluster, stop};
-use crate::broker::Broker;
-use crate::coordinator::transaction::core::TransactionFilter;
+use super::{poll, voters};
+use crate::clock::StoryClock;
 use crate::coordinator::transaction::state::Transaction;
 use crate::error::{ErrorCode, StorageError};
 use crate::faults::{Faults, Gate};
@@ -26,12 +28,17 @@ use crate::types::NodeId;
 const MAGIC: &str = "klamm snapshot 1";
 /// Longest line before the data of the nodes.
 const HEADER_BYTES_MAX: u64 = 1 << 20;
+/// Key in the configuration of a snapshot whose clock stood still, with the time that it showed. No broker gets it.
+pub(super) const STOPPED_AT: &str = "lab.clock.stopped.at.ms";
 /// Speed counts more than size here.
 const COMPRESSION_LEVEL: i32 = 1;
 
 impl VirtualCluster {
     /// Keeps the present state. `directory` is a name for its data, which is not used yet.
     pub(super) async fn snapshot(&self, directory: &Path) -> Result<ClusterSnapshot, String> {
+        let _one_at_a_time = self.known.lock().await;
+        self.settle().await;
+        self.note_readers(&mut *self.readers.lock().await).await;
         let nodes = self.nodes.lock().await;
         let running = |(id, node): (&NodeId, &Node)| {
             let handles =
@@ -39,9 +46,12 @@ impl VirtualCluster {
             Ok((*id, handles.logs.store().clone()))
         };
         let stores = nodes.iter().map(running).collect::<Result<Vec<_>, String>>()?;
-        let (config, ahead_ms) = (self.config.clone(), self.clock.ahead_ms());
+        let (mut config, ahead_ms) = (self.config.clone(), self.clock.ahead_ms());
+        if !self.clock.runs() {
+            config.insert(STOPPED_AT.to_owned(), self.clock.now_ms().to_string());
+        }
         let directory = directory.to_owned();
-        blocking(move || {
+        let take = blocking(move || {
             // A node writes nothing that follows from a later write of another one, as none of them writes.
             let paused: Vec<_> =
                 stores.iter().filter(|_| stores.len() > 1).map(|(_, store)| store.group_commit()).collect();
@@ -51,8 +61,14 @@ impl VirtualCluster {
             let nodes = taken.collect::<Result<_, StorageError>>().map_err(|error| error.to_string())?;
             drop(paused);
             Ok(ClusterSnapshot { config, ahead_ms, nodes })
-        })
-        .await
+        });
+        let taken = async {
+            voters::shrink(&nodes).await?;
+            take.await
+        }
+        .await;
+        voters::expand(&nodes).await?;
+        taken
     }
 
     /// Puts the cluster back at the same addresses. Its clients go on, unless ids and epochs go back like after the restore of a backup.
@@ -64,6 +80,9 @@ impl VirtualCluster {
     ) -> Result<(), String> {
         // Held until the end, so that there is one reset at a time.
         let mut known = self.known.lock().await;
+        let mut readers = self.readers.lock().await;
+        self.settle().await;
+        self.note_readers(&mut readers).await;
         let mut nodes = self.nodes.lock().await;
         if !nodes.keys().eq(snapshot.nodes.keys()) {
             let (has, wants) = (nodes.len(), snapshot.nodes.len());
@@ -85,9 +104,9 @@ impl VirtualCluster {
             homes.insert(*id, home);
         }
         // Everything that may fail comes before the present state is gone.
-        let (directory, ahead_ms) = (directory.to_owned(), snapshot.ahead_ms);
+        let (directory, source) = (directory.to_owned(), Arc::clone(&snapshot));
         let homes = blocking(move || {
-            for (id, node) in &snapshot.nodes {
+            for (id, node) in &source.nodes {
                 let Some(home) = homes.get_mut(id) else { continue };
                 home.directory = directory.join(id.to_string());
                 let restored = node.restore(&home.directory, cluster_id.clone(), DATA_BYTES_MAX);
@@ -105,22 +124,22 @@ impl VirtualCluster {
         let opening = Opening(&self.faults);
         stop(std::mem::take(&mut *nodes)).await;
         self.faults.set_gate(Gate::Closed);
-        self.clock.set_ahead(ahead_ms);
-        // Together, as none of them is a majority.
+        snapshot.set_clock(&self.clock);
         let started = homes.into_iter().map(async |(id, mut home)| {
-            let broker = home.start(&self.faults, &self.clock, !like_a_restore).await;
+            let broker =
+                home.start(&self.faults, &self.clock, !like_a_restore, CancellationToken::new()).await;
             (id, home, broker)
         });
         let mut failure = None;
         for (id, home, broker) in join_all(started).await {
             let broker = broker.map_err(|error| failure = Some(error)).ok();
-            let handles = broker.as_ref().map(Broker::handles).unwrap_or_default();
-            nodes.insert(id, Node { home: Some(home), broker, handles });
+            nodes.insert(id, Node::new(home, broker));
         }
-        drop(nodes);
         if let Some(error) = failure {
             return Err(error);
         }
+        voters::expand(&nodes).await?;
+        drop(nodes);
         if like_a_restore {
             *known = Known::default();
             return Ok(());
@@ -132,10 +151,17 @@ impl VirtualCluster {
         for (id, producer) in producers {
             self.give_back(&id, producer).await?;
         }
+        self.position_readers(&readers).await?;
         // The transactions that have ended just now kept the numbers of their producers.
         self.running().await.iter().for_each(|broker| broker.logs.rewind());
         drop(opening);
         Ok(())
+    }
+
+    /// Waits for the markers of transactions that their producers have seen end, so that these do not count as open.
+    async fn settle(&self) {
+        // One that cannot end is treated as open.
+        let _ = tokio::time::timeout(REPLICATION_TIMEOUT, self.transactions_ended()).await;
     }
 
     /// Gives a transactional id back to the producer that lives on.
@@ -164,14 +190,8 @@ impl VirtualCluster {
 
     /// Ends the transactions that were open or ending in a snapshot, as their producers are elsewhere.
     pub(super) async fn end_transactions(&self) -> Result<(), String> {
-        let states = ["Ongoing", "PrepareCommit", "PrepareAbort"];
-        let states = states.map(str::to_owned).to_vec();
-        let open = TransactionFilter { states, ..TransactionFilter::default() };
-        for broker in self.running().await {
-            let listed = broker.transactions.list(open.clone()).await;
-            for transaction in listed.map_err(|code| crate::error::name(code).to_owned())? {
-                self.fence(&transaction.transactional_id).await?;
-            }
+        for id in poll(|| self.transactions_in(&["Ongoing", "PrepareCommit", "PrepareAbort"])).await? {
+            self.fence(&id).await?;
         }
         Ok(())
     }
@@ -203,6 +223,14 @@ pub struct ClusterSnapshot {
 }
 
 impl ClusterSnapshot {
+    /// Sets a clock as it was in the snapshot.
+    pub(super) fn set_clock(&self, clock: &StoryClock) {
+        clock.set_ahead(self.ahead_ms);
+        if let Some(at_ms) = self.config.get(STOPPED_AT).and_then(|text| text.parse().ok()) {
+            clock.stop_at(at_ms);
+        }
+    }
+
     /// Writes the snapshot to a file. Blocks.
     ///
     /// # Errors

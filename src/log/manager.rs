@@ -59,6 +59,8 @@ pub struct LogManager {
     producer_id_expiration_ms: AtomicI64,
     /// See [`Self::rewind`].
     is_rewound: AtomicBool,
+    /// See [`Self::note_start_query`].
+    start_queries: Mutex<BTreeMap<(String, String), bool>>,
 }
 
 /// Partitions to delete from the store.
@@ -72,6 +74,9 @@ struct Topic {
     config: Arc<TopicConfig>,
     partitions: BTreeMap<i32, Arc<Partition>>,
 }
+
+/// Maximum number of pairs of client id and topic that [`LogManager::note_start_query`] keeps.
+const START_QUERIES_MAX: usize = 10_000;
 
 /// Smallest forward jump of the clock that delays retention.
 const CLOCK_JUMP_MS: i64 = 60_000;
@@ -115,6 +120,7 @@ impl LogManager {
             failed_deletions: Mutex::default(),
             producer_id_expiration_ms: AtomicI64::new(settings.producer_id_expiration_ms),
             is_rewound: AtomicBool::new(false),
+            start_queries: Mutex::default(),
         });
         let recovery: Weak<dyn Recovery> = Arc::downgrade(&(Arc::clone(&manager) as Arc<dyn Recovery>));
         store.on_recovery(recovery);
@@ -355,6 +361,20 @@ impl LogManager {
 
     pub(crate) fn is_rewound(&self) -> bool {
         self.is_rewound.load(Ordering::Relaxed)
+    }
+
+    /// Notes that a client asked for the earliest or the latest offset of a topic. Nothing else tells the lab the
+    /// `auto.offset.reset` of a consumer.
+    pub(crate) fn note_start_query(&self, client_id: &str, topic: &str, is_earliest: bool) {
+        let (mut queries, key) = (self.start_queries.lock(), (client_id.to_owned(), topic.to_owned()));
+        if queries.len() < START_QUERIES_MAX || queries.contains_key(&key) {
+            *queries.entry(key).or_default() |= is_earliest;
+        }
+    }
+
+    /// Takes the notes by client id and topic: true if one of the queries was for the earliest offset.
+    pub(crate) fn take_start_queries(&self) -> BTreeMap<(String, String), bool> {
+        std::mem::take(&mut self.start_queries.lock())
     }
 
     /// Syncs the store when the `flush.ms` of a topic requires it. One sync serves all partitions. Never

@@ -21,6 +21,7 @@
 pub mod batch;
 mod compaction;
 pub mod compression;
+mod dating;
 mod epochs;
 mod follow;
 mod in_place;

@@ -13,6 +13,7 @@ use tokio::sync::{Notify, oneshot};
 use uuid::Uuid;
 
 use super::batch::{BatchView, LEADER_EPOCH_AT};
+use super::dating::{Present, dated};
 use super::epochs::{EpochChanges, Epochs};
 use super::leadership::{Brokers, LeaderContext};
 use super::producers::{Producers, Verdict};
@@ -21,7 +22,7 @@ use super::settings::LogConfig;
 use super::state::{PartitionState, Segment};
 use super::tail::{Tail, Tails};
 use super::types::{Acks, ActiveProducer, AppendError, Appended, Offsets, Origin};
-use super::validate::{ValidBatch, dated, into_mut, validate};
+use super::validate::{ValidBatch, into_mut, validate};
 use super::verification::Verification;
 use super::waiters::Waiters;
 use super::watch::{Change, Watch, Watchers};
@@ -291,8 +292,13 @@ impl Partition {
         let config = self.config.load();
         let now_ms = self.shared.clock.now_ms();
         let unreadable = || AppendError::with(ErrorCode::CorruptMessage, "The records are invalid");
-        let ahead_ms = self.shared.clock.ahead_ms();
-        let batch = if ahead_ms != 0 && origin == Origin::Client { dated(batch, ahead_ms) } else { batch };
+        let (ahead_ms, is_stopped) = (self.shared.clock.ahead_ms(), !self.shared.clock.runs());
+        let batch = if (ahead_ms != 0 || is_stopped) && origin == Origin::Client {
+            let real_ms = self.shared.clock.pace().now_ms();
+            dated(batch, Present { real_ms, moved_ms: now_ms, is_stopped })
+        } else {
+            batch
+        };
         let valid = contain(|| validate(batch, origin, &config.1, &self.name, now_ms));
         let valid = valid.ok_or_else(unreadable).flatten().map_err(with_start)?;
         let check =

@@ -8,8 +8,8 @@
 use bytes::{Bytes, BytesMut};
 
 use super::batch::{
-    ATTRIBUTES_AT, BASE_TIMESTAMP_AT, BatchView, HEADER_BYTES, LENGTH_PREFIX_BYTES, LOG_APPEND_TIME,
-    MAGIC_AT, MAX_TIMESTAMP_AT, set_crc,
+    ATTRIBUTES_AT, BatchView, HEADER_BYTES, LENGTH_PREFIX_BYTES, LOG_APPEND_TIME, MAGIC_AT, MAX_TIMESTAMP_AT,
+    set_crc,
 };
 use super::compression::{Compression, MAX_INFLATED_BYTES, decompress};
 use super::scan::{Summary, scan};
@@ -52,23 +52,6 @@ pub(super) fn validate(
     let seen = validation.records(&batch)?;
     let batch = validation.rewrite(batch, &seen)?;
     Ok(validation.stamp(batch, seen.max_timestamp))
-}
-
-/// Moves the times of a client's batch to those of the broker's clock, which a test has moved.
-pub(super) fn dated(bytes: Bytes, ahead_ms: i64) -> Bytes {
-    let is_valid =
-        BatchView::first(&bytes).is_ok_and(|batch| batch.crc_matches() && batch.max_timestamp() >= 0);
-    if !is_valid {
-        return bytes;
-    }
-    let mut moved = BytesMut::from(&*bytes);
-    for at in [BASE_TIMESTAMP_AT, MAX_TIMESTAMP_AT] {
-        let field = &mut moved[at..at + size_of::<TimestampMs>()];
-        let time = <[u8; 8]>::try_from(&*field).map_or(0, i64::from_be_bytes);
-        field.copy_from_slice(&time.saturating_add(ahead_ms).to_be_bytes());
-    }
-    set_crc(&mut moved);
-    moved.freeze()
 }
 
 /// Returns the size of the first batch; `None` if it is incomplete, which is ignored.

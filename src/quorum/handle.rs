@@ -469,6 +469,11 @@ impl Quorum {
         self.handed_over.get_or_init(|| hand_over_leadership).await;
     }
 
+    /// Makes the shutdown wait for no other leader, as all voters stop.
+    pub(crate) fn skip_hand_over(&self) {
+        let _ = self.handed_over.set(());
+    }
+
     /// Stops the quorum. A leader hands over first, and all appends are written.
     pub async fn shutdown(&self) {
         let Some(stopped) = self.stopped.lock().take() else { return };

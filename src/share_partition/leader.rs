@@ -17,6 +17,7 @@ use super::in_flight::{
 };
 use super::persister::Persister;
 use crate::clock::Clock;
+use crate::clock::StoryClock;
 use crate::coordinator::share_state::types::{
     PartitionState, SharePartition, StateBatch, UNINITIALIZED_START_OFFSET,
 };
@@ -650,7 +651,8 @@ impl SharePartitionLeader {
             None => {
                 inner.timer_at_ms = Some(at_ms);
                 let (leader, shared) = (Arc::downgrade(self), Arc::clone(&self.shared));
-                tokio::spawn(async move { shared.stopping.run_until_cancelled(run_timer(leader)).await });
+                let timer = run_timer(leader, self.log.clock().worker());
+                tokio::spawn(async move { shared.stopping.run_until_cancelled(timer).await });
             }
         }
     }
@@ -698,14 +700,13 @@ fn take_dead_letters(
 }
 
 /// Expires acquisition locks until there are none.
-async fn run_timer(leader: Weak<SharePartitionLeader>) {
+async fn run_timer(leader: Weak<SharePartitionLeader>, clock: StoryClock) {
     while let Some(this) = leader.upgrade() {
-        let clock = this.log.clock().clone();
-        let Some(at_ms) = this.inner.lock().timer_at_ms else { return clock.rest() };
+        let Some(at_ms) = this.inner.lock().timer_at_ms else { return };
         tokio::select! {
             () = clock.sleep_until(at_ms) => {
                 if this.time_out().is_none() {
-                    return clock.rest();
+                    return;
                 }
             }
             () = this.timer_changed.notified() => {}

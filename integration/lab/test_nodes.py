@@ -1,0 +1,72 @@
+"""Clusters of several nodes, and the names of clusters and their topics."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+import pytest
+from confluent_kafka import Consumer, Producer
+
+from klamm import Kafka, Lab, LabError
+
+
+def assert_serves(kafka: Kafka, value: str) -> None:
+    """A producer id and a new group both need the controller."""
+    producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "enable.idempotence": True})
+    producer.produce("orders", value)
+    assert producer.flush(60) == 0
+    settings = {"bootstrap.servers": kafka.bootstrap_servers, "group.id": value, "auto.offset.reset": "earliest"}
+    with closing(Consumer(settings)) as reader:
+        reader.subscribe(["orders"])
+        while (record := reader.poll(60)) is not None and record.value() != value.encode():
+            pass
+        assert record is not None
+
+
+@pytest.mark.parametrize("node", [1, 2, 3])
+def test_any_one_of_three_nodes_may_stop(kafka_lab: Lab, node: int) -> None:
+    with kafka_lab.kafka(nodes=3, topics=["orders"]) as kafka:
+        kafka.do(f"stop-node node={node}")
+        assert_serves(kafka, "a")
+
+
+def test_the_first_node_may_stop_after_a_snapshot_a_reset_and_in_a_fork(kafka_lab: Lab) -> None:
+    with kafka_lab.kafka(nodes=3, topics=["orders"]) as kafka:
+        # Another node leads the controllers from here on.
+        kafka.do("stop-node node=1")
+        kafka.do("start-node node=1")
+        kafka.snapshot()
+        kafka.do("stop-node node=1")
+        assert_serves(kafka, "a")
+        kafka.reset()
+        kafka.do("stop-node node=1")
+        assert_serves(kafka, "b")
+        with kafka_lab.kafka(from_snapshot=kafka.name) as fork:
+            fork.do("stop-node node=1")
+            assert_serves(fork, "c")
+
+
+def test_all_nodes_stop_and_start_one_after_the_other(kafka_lab: Lab) -> None:
+    with kafka_lab.kafka(nodes=3, topics=["orders"]) as kafka:
+        for event in ("stop-node", "start-node"):
+            for node in (1, 2, 3):
+                kafka.do(f"{event} node={node}")
+        assert_serves(kafka, "a")
+
+
+@pytest.mark.parametrize("event", ["stop-node", "start-node", "disk-full for=1s"])
+def test_an_unknown_node_is_rejected(kafka: Kafka, event: str) -> None:
+    with pytest.raises(LabError, match="there is no node 9"):
+        kafka.do(f"{event} node=9")
+
+
+def test_a_duplicate_topic_is_named(kafka_lab: Lab) -> None:
+    with pytest.raises(LabError, match="topics has orders twice"):
+        kafka_lab.kafka(topics=["orders", "orders:3"])
+
+
+def test_the_name_of_a_closed_cluster_is_free_at_once(kafka: Kafka, kafka_lab: Lab) -> None:
+    for _ in range(20):
+        with kafka_lab.kafka(name=f"{kafka.name}-shop") as shop:
+            shop.snapshot()
+            shop.reset()
