@@ -72,6 +72,23 @@ fn with_stored(fixed: &BrokerConfig, values: &ConfigValues) -> BrokerConfig {
     fixed.with_stored(&BTreeMap::new(), values).0
 }
 
+/// Settings for stored values that conflict with the file. The stored decision on whom to trust still holds: the file's
+/// could admit clients without a certificate, or a withdrawn CA.
+fn trust_settings(
+    fixed: &BrokerConfig,
+    values: &ConfigValues,
+    listener: &str,
+    has_sasl: bool,
+) -> Result<TlsSettings, ConfigError> {
+    let with = |parts: &[&str]| {
+        let mut values = values.clone();
+        values.retain(|name, _| parts.iter().any(|part| name.contains(part)));
+        settings(&with_stored(fixed, &values), listener, has_sasl)
+    };
+    with(&["ssl.client.auth", "ssl.truststore."])
+        .or_else(|_| with(&["ssl.client.auth"]).map(TlsSettings::trusting_nobody))
+}
+
 impl Certificates {
     /// Reads the stores, with the dynamic values that this node had when it stopped. Uses without TLS are skipped.
     ///
@@ -100,9 +117,9 @@ impl Certificates {
             };
             // A node that does not start cannot be corrected. The reload before the listeners open reports the error.
             let source = open(&config).or_else(|error| open(fixed).map_err(|_| error))?;
-            if let Ok(settings) = settings(&config, name, has_sasl)
-                && settings != source.settings()
-            {
+            let settings = settings(&config, name, has_sasl)
+                .or_else(|_| trust_settings(fixed, &stored.values, name, has_sasl))?;
+            if settings != source.settings() {
                 source.reload(settings, now_seconds);
             }
             listeners.push(Entry { name: name.to_owned(), has_sasl, source, failures: AtomicI64::new(0) });
@@ -128,8 +145,11 @@ impl Certificates {
         for Entry { name, has_sasl, source, failures } in &self.listeners {
             let mut errors = Vec::new();
             let settings = settings(&state.config, name, *has_sasl).unwrap_or_else(|error| {
-                errors.push(format!("{error}; the stored TLS configuration is not applied"));
-                source.settings()
+                errors.push(format!(
+                    "{error}; of the stored TLS keys only ssl.client.auth and ssl.truststore.* apply"
+                ));
+                trust_settings(&self.fixed, &state.stored.values, name, *has_sasl)
+                    .unwrap_or_else(|_| source.settings().trusting_nobody())
             });
             let reload = source.reload(settings, now_seconds);
             errors.extend(reload.errors);
@@ -295,6 +315,28 @@ pub(super) async fn check_change(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::security::tls::ClientAuth;
+
+    #[test]
+    fn stored_trust_outlasts_a_conflict_with_the_file() {
+        let values = |lines: &str| -> ConfigValues {
+            let pairs = lines.split(' ').filter_map(|line| line.split_once('='));
+            pairs.map(|(key, value)| (format!("listener.name.mtls.ssl.{key}"), value.to_owned())).collect()
+        };
+        let in_force = |file: &str, stored: &str| {
+            let (fixed, stored) = (BrokerConfig::from_static(values(file)).expect("a file"), values(stored));
+            assert!(settings(&with_stored(&fixed, &stored), "MTLS", false).is_err());
+            trust_settings(&fixed, &stored, "MTLS", false).expect("settings")
+        };
+        let stored = "client.auth=required truststore.location=new";
+        let suites = format!("{stored} cipher.suites=TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384");
+        let kept = in_force("truststore.location=old enabled.protocols=TLSv1.3", &suites);
+        assert_eq!(kept.client_auth, ClientAuth::Required);
+        assert_eq!(kept.truststore.location(), Some(Path::new("new")));
+        let closed = in_force("truststore.certificates=old", stored);
+        assert_eq!(closed.client_auth, ClientAuth::Required);
+        assert_eq!(closed, closed.clone().trusting_nobody());
+    }
 
     #[test]
     fn certificates_are_reported_late_in_their_life() {

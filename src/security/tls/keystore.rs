@@ -2,6 +2,8 @@
 //!
 //! Java needs the type of a store in the configuration. Here the content decides, so that a wrong type does no harm.
 
+use std::borrow::Cow;
+
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use x509_parser::asn1_rs::{Any, FromDer as _};
@@ -49,7 +51,7 @@ impl Contents {
             return jks::read(bytes, password, key_password);
         }
         match pem_text(bytes) {
-            Some(text) => read_pem(text, key_password.or(password)),
+            Some(text) => read_pem(&text, key_password.or(password)),
             None => read_pkcs12(bytes, password.unwrap_or_default()),
         }
     }
@@ -61,7 +63,7 @@ pub(super) fn trusted(bytes: &[u8], password: Option<&str>) -> Result<Vec<Vec<u8
     let contents = if jks::is_jks(bytes) {
         jks::read_protected(bytes, password)?
     } else if let Some(text) = pem_text(bytes) {
-        let sections = pem::sections(text).ok_or(StoreError::Damaged)?.into_iter();
+        let sections = pem::sections(&text).ok_or(StoreError::Damaged)?.into_iter();
         return Ok(sections.filter_map(|section| certificate(&section)).collect());
     } else {
         read_pkcs12(bytes, password.unwrap_or_default())?
@@ -70,8 +72,9 @@ pub(super) fn trusted(bytes: &[u8], password: Option<&str>) -> Result<Vec<Vec<u8
     Ok(contents.certificates.into_iter().chain(own).collect())
 }
 
-fn pem_text(bytes: &[u8]) -> Option<&str> {
-    std::str::from_utf8(bytes).ok().filter(|text| text.contains("-----BEGIN "))
+/// Comments around the sections may be in any encoding.
+fn pem_text(bytes: &[u8]) -> Option<Cow<'_, str>> {
+    Some(String::from_utf8_lossy(bytes)).filter(|text| text.contains("-----BEGIN "))
 }
 
 fn certificate(section: &pem::Section<'_>) -> Option<Vec<u8>> {

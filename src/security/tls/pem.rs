@@ -20,9 +20,9 @@ pub fn sections(text: &str) -> Option<Vec<Section<'_>>> {
     while let Some((_, after)) = rest.split_once("-----BEGIN ") {
         let (label, after) = after.split_once("-----")?;
         let (body, after) = after.split_once("-----END ")?;
-        // A blank line ends headers.
+        // A blank line ends headers, if there are any.
         let split = body.split_once("\n\n").or_else(|| body.split_once("\r\n\r\n"));
-        let (headers, body) = split.unwrap_or(("", body));
+        let (headers, body) = split.filter(|(headers, _)| headers.contains(':')).unwrap_or(("", body));
         let body: String = body.chars().filter(|character| !character.is_whitespace()).collect();
         found.push(Section {
             label,
@@ -40,7 +40,7 @@ mod tests {
 
     #[test]
     fn sections_are_found_in_any_text() {
-        let text = "Bag Attributes\n-----BEGIN A B-----\nAQ\nID\n-----END A B-----\nx-----BEGIN C----- BA== -----END C-----";
+        let text = "Bag Attributes\n-----BEGIN A B-----\nAQ\n\nID\n\n-----END A B-----\nx-----BEGIN C----- BA== -----END C-----";
         let found = sections(text).expect("two sections");
         let found: Vec<_> = found.iter().map(|section| (section.label, &*section.der)).collect();
         assert_eq!(found, [("A B", &[1, 2, 3][..]), ("C", &[4])]);

@@ -205,6 +205,11 @@ impl TlsSettings {
         Ok(entry.and_then(|entry| entry.chain.into_iter().next()))
     }
 
+    /// Replaces the truststore by an empty one. Without any, servers would be verified with the system's CAs.
+    pub(crate) fn trusting_nobody(self) -> Self {
+        Self { truststore: StoreSettings { text: Some(String::new()), ..StoreSettings::default() }, ..self }
+    }
+
     /// Cryptography with the enabled cipher suites.
     pub(super) fn provider(&self) -> Arc<CryptoProvider> {
         Arc::new(CryptoProvider { cipher_suites: self.suites.clone(), ..provider() })

@@ -287,3 +287,27 @@ fn validities_list_each_use_and_subject_once() {
     ];
     assert_eq!(node.source.validities(), expected);
 }
+
+#[test]
+fn a_truststore_may_have_more_subjects_than_fit_in_a_handshake() {
+    let ca = Identity::ca("ca");
+    let others: String = (0..70).map(|number| ca.issue(&format!("{number:01000}")).certificate).collect();
+    let node = open(&ca.issue("node").pem(), &(others + &ca.certificate)).expect("valid stores");
+    assert_eq!(Node::new(&ca.issue("peer"), &ca).call(&node).as_deref(), Ok("CN=peer"));
+}
+
+#[test]
+fn comments_in_pem_need_not_be_utf8() {
+    let text = [b"# Z\xfcrich\n", Identity::ca("ca").pem().as_bytes()].concat();
+    assert_eq!(keystore::trusted(&text, None).map(|found| found.len()), Ok(1));
+    assert_eq!(Contents::read(&text, None, None).map(|found| found.keys.len()), Ok(1));
+}
+
+#[test]
+fn an_empty_truststore_refuses_peers_in_both_directions() {
+    let ca = Identity::ca("ca");
+    let (node, peer) = (Node::new(&ca.issue("node"), &ca), Node::new(&ca.issue("peer"), &ca));
+    node.source.reload(node.source.settings().trusting_nobody(), NOW_SECONDS);
+    assert_refused(peer.call(&node), "server: the truststore does not contain the issuer");
+    assert_refused(node.call(&peer), "client: the truststore does not contain the issuer");
+}

@@ -22,6 +22,10 @@ use super::{constraints, der, rejected};
 /// Maximum number of certificates that a peer may present (`jdk.tls.maxCertificateChainLength`).
 const CHAIN_MAX: usize = 10;
 
+/// Maximum size of the subjects in a request for a certificate. Java accepts handshake messages of up to 32 KiB
+/// (`jdk.tls.maxHandshakeMessageSize`), and TLS cannot encode more than 64 KiB.
+const SUBJECTS_BYTES_MAX: usize = 30 * 1024;
+
 /// `None` for a certificate that is trusted only as itself.
 fn anchor(certificate: &Certificate<'_>) -> Option<TrustAnchor<'static>> {
     let is_old_root = certificate.lacks_extensions() && certificate.is_self_issued();
@@ -39,7 +43,7 @@ fn sequence(content: &[u8]) -> Vec<u8> {
 #[derive(Default)]
 pub(super) struct Trust {
     pub(super) certificates: Vec<Vec<u8>>,
-    /// Subjects of the certificates, by which clients choose their own.
+    /// Subjects of the certificates, by which clients choose their own. Empty, which means any, if they are too many.
     pub(super) subjects: Vec<DistinguishedName>,
     anchors: Vec<TrustAnchor<'static>>,
 }
@@ -53,6 +57,10 @@ impl Trust {
             trust.anchors.extend(anchor(&certificate));
             trust.subjects.push(certificate.x509.subject().as_raw().to_vec().into());
             trust.certificates.push(bytes);
+        }
+        // Each has a length of two bytes.
+        if trust.subjects.iter().map(|name| name.as_ref().len() + 2).sum::<usize>() > SUBJECTS_BYTES_MAX {
+            trust.subjects = Vec::new();
         }
         trust
     }
