@@ -31,7 +31,10 @@
 {{- end }}
 {{- if $tls.secretName }}
 {{- $_ := set $config "ssl.truststore.location" (printf "/etc/klamm-tls/%s" $tls.caKey) }}
+{{- /* The default must not override ssl.client.auth of `config`. */}}
+{{- if ne $tls.clientAuth "none" }}
 {{- $_ := set $config (printf "listener.name.%s.ssl.client.auth" (lower $listener)) $tls.clientAuth }}
+{{- end }}
 {{- if not .Values.users.secretName }}
 {{- $_ := set $config "listener.name.controller.ssl.client.auth" "required" }}
 {{- end }}
