@@ -38,6 +38,8 @@ use crate::types::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 const TIMEOUT_MS: i32 = 30_000;
 /// Time for the compaction of one replica.
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(20);
+/// Attempts to create a deleted topic before a client does.
+const RECREATE_ATTEMPTS: usize = 50;
 /// Member epoch of a heartbeat that leaves the group.
 const LEAVE_EPOCH: i32 = -1;
 
@@ -279,21 +281,28 @@ impl VirtualCluster {
         });
         let cluster = self.client().await?;
         let topic = DeleteTopicState::default().with_name(Some(TopicName(text(name))));
-        let request = DeleteTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
-        let deleted = cluster.ask_controller(request).await.map_err(told)?;
-        deleted.responses.iter().try_for_each(|topic| check(topic.error_code, None)).map_err(told)?;
+        let delete = DeleteTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
         let topic = CreatableTopic::default()
             .with_name(TopicName(text(name)))
             .with_num_partitions(partitions)
             .with_replication_factor(-1)
             .with_configs(configs.collect());
-        let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
-        let created = cluster.ask_controller(request).await.map_err(told)?;
-        created
-            .topics
-            .iter()
-            .try_for_each(|topic| check(topic.error_code, topic.error_message.as_deref()))
-            .map_err(told)
+        let create = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
+        for _ in 0..RECREATE_ATTEMPTS {
+            let deleted = cluster.ask_controller(delete.clone()).await.map_err(told)?;
+            deleted.responses.iter().try_for_each(|topic| check(topic.error_code, None)).map_err(told)?;
+            let created = cluster.ask_controller(create.clone()).await.map_err(told)?;
+            match created
+                .topics
+                .iter()
+                .try_for_each(|topic| check(topic.error_code, topic.error_message.as_deref()))
+            {
+                // A client has created it in between, with the default partitions and configuration.
+                Err(failure) if failure.code() == Some(ErrorCode::TopicAlreadyExists) => {}
+                result => return result.map_err(told),
+            }
+        }
+        Err(format!("clients keep creating topic {name}: set auto.create.topics.enable=false"))
     }
 
     /// Makes another node the coordinator of a group or of a transactional id.
