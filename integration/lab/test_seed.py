@@ -8,6 +8,7 @@ import re
 import shlex
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -330,6 +331,73 @@ def test_a_topic_that_differs_from_the_file_is_reported(kafka: Kafka, tmp_path: 
     kafka.do("delete-records topic=t before=1")
     assert seed(kafka, tmp_path, "topics: { t: { records: [{ value: a }, { value: b }] } }").stderr == ""
     assert ends(kafka, "t") == [2]
+
+
+THREE = "topics: { t: { records: [{ value: a }, { value: b }, { value: c }] } }"
+
+
+def test_new_partitions_do_not_look_like_an_interrupted_seed(kafka: Kafka, tmp_path: Path) -> None:
+    seed(kafka, tmp_path, THREE).check_returncode()
+    output(kafka, "topics", "--alter", "--topic", "t", "--partitions", 3)
+    assert "has records that differ" in seed(kafka, tmp_path, THREE).stderr
+    assert ends(kafka, "t") == [3, 0, 0]
+
+
+def test_a_topic_whose_records_were_deleted_is_reported(kafka: Kafka, tmp_path: Path) -> None:
+    seed(kafka, tmp_path, THREE).check_returncode()
+    kafka.do("delete-records topic=t before=3")
+    assert "begins with deleted or uncommitted records" in seed(kafka, tmp_path, THREE).stderr
+    assert ends(kafka, "t") == [3]
+
+
+@pytest.mark.parametrize(
+    ("held_at", "other", "code", "message", "end"),
+    [
+        ("InitProducerId", "seed", 0, "another client is writing to topic t", 3),
+        ("Produce", "seed", 1, "some are duplicated", 6),
+        ("Produce", "producer", 0, "another client wrote to topic t during the seed", 4),
+    ],
+)
+def test_a_seed_notices_another_writer(
+    kafka: Kafka, tmp_path: Path, held_at: str, other: str, code: int, message: str, end: int
+) -> None:
+    rule = kafka.fault(f"{held_at} hold=first")
+    with ThreadPoolExecutor() as pool:
+        first = pool.submit(seed, kafka, tmp_path, THREE)
+        rule.hits(at_least=1)
+        if other == "seed":
+            assert "new records: 3" in output(kafka, "seed", tmp_path / "seed.yaml")
+        else:
+            kafka.produce("t", "x")
+        kafka.release("first")
+    assert first.result().returncode == code and message in first.result().stderr
+    assert ends(kafka, "t") == [end]
+
+
+def test_a_second_run_keeps_a_setting_that_load_config_has_too(kafka: Kafka, tmp_path: Path) -> None:
+    text = "topics: { t: { load_config: { retention.ms: -1 }, records: [{ value: a }] } }"
+    seed(kafka, tmp_path, text).check_returncode()
+    configure(kafka, "t", "retention.ms=-1")
+    assert "has the settings of load_config" in seed(kafka, tmp_path, text).stderr
+    assert "retention.ms=-1" in output(kafka, "configs", "--describe", "--topic", "t")
+
+
+def test_times_count_from_the_clock_of_the_cluster(kafka: Kafka, tmp_path: Path) -> None:
+    kafka.clock.stop()
+    kafka.clock.forward("30d")
+    now_ms = round(kafka.clock.now().timestamp() * 1000)
+    (tmp_path / "seed.yaml").write_text(
+        f"topics: {{ t: {{ records: [{{ time: -2h }}, {{ time: {now_ms} }}, {{}}] }} }}"
+    )
+    kafka.seed(tmp_path / "seed.yaml")
+    assert [message.timestamp()[1] for message in read(kafka, "t", 1, 3)] == [now_ms - 7_200_000, now_ms, now_ms]
+
+
+def test_the_lab_shows_the_warnings_of_a_seed(kafka: Kafka, tmp_path: Path) -> None:
+    seed(kafka, tmp_path, THREE).check_returncode()
+    (tmp_path / "other.yaml").write_text("topics: { t: { records: [{ value: x }] } }")
+    with pytest.warns(UserWarning, match="has records that differ"):
+        kafka.seed(tmp_path / "other.yaml")
 
 
 @pytest.mark.parametrize(("ours", "theirs"), [("crc32", "consistent_random"), ("murmur2", "murmur2_random")])

@@ -172,10 +172,18 @@ func (cluster *Cluster) Seed(file string) {
 }
 
 func (cluster *Cluster) seed(file string) error {
-	_, err := exec.Command(program(), "seed", file, "--bootstrap-server", cluster.BootstrapServers).Output()
+	now := cluster.Clock().Now().Format(time.RFC3339Nano)
+	command := exec.Command(program(), "seed", file, "--bootstrap-server", cluster.BootstrapServers, "--now", now)
+	var stderr strings.Builder
+	command.Stderr = &stderr
+	err := command.Run()
+	message := strings.TrimSpace(stderr.String())
 	var refusal *exec.ExitError
 	if errors.As(err, &refusal) {
-		return errors.New(strings.TrimSpace(string(refusal.Stderr)))
+		return errors.New(message)
+	}
+	if message != "" {
+		cluster.test.Logf("klamm seed: %s", message)
 	}
 	return err
 }

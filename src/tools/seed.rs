@@ -31,6 +31,8 @@ use super::groups::{self, Committer};
 use super::options::Connect;
 use super::{Output, Tool};
 use crate::clock::Clock;
+use crate::types::TimestampMs;
+use crate::types::datetime::parse_date_time;
 use document::Contents;
 use plan::TopicPlan;
 use yaml::Tree;
@@ -44,8 +46,15 @@ use yaml::Tree;
 pub(super) struct Seed {
     #[command(flatten)]
     connect: Connect,
+    /// Time of the cluster, from which times such as -2h count [default: that of this machine]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    now: Option<TimestampMs>,
     /// YAML file with topics, groups, users and acls
     file: PathBuf,
+}
+
+fn time(text: &str) -> Result<TimestampMs, &'static str> {
+    parse_date_time(text).ok_or("write a time such as 2026-01-31T12:00:00Z")
 }
 
 impl Tool for Seed {
@@ -54,9 +63,10 @@ impl Tool for Seed {
         let contents = contents(&tree, &self.file)?;
         let cluster = self.connect.open().await?;
         let mut warnings = Vec::new();
-        let summary = apply(&cluster, &contents, &mut warnings).await?;
+        let now_ms = self.now.unwrap_or_else(|| Clock::system().now_ms());
+        let summary = apply(&cluster, &contents, now_ms, &mut warnings).await;
         warnings.iter().for_each(|warning| warn(warning));
-        writeln!(output, "{summary}")?;
+        writeln!(output, "{}", summary?)?;
         Ok(())
     }
 }
@@ -77,11 +87,11 @@ pub async fn fill_from(file: &Path, broker: &str) -> Result<String, Box<dyn std:
     let config = ClientConfig::new(&BTreeMap::new(), "klamm-seed")?;
     let cluster = Cluster::connect(&Bootstrap::Brokers(broker.to_owned()), config).await?;
     let mut warnings = Vec::new();
-    let summary = apply(&cluster, &contents, &mut warnings).await?;
+    let summary = apply(&cluster, &contents, Clock::system().now_ms(), &mut warnings).await;
     for warning in warnings {
         tracing::warn!(%warning, "seed not applied as written");
     }
-    Ok(summary)
+    Ok(summary?)
 }
 
 fn contents<'a>(tree: &'a Tree, file: &Path) -> Result<Contents<'a>, Failure> {
@@ -92,9 +102,9 @@ fn contents<'a>(tree: &'a Tree, file: &Path) -> Result<Contents<'a>, Failure> {
 async fn apply(
     cluster: &Arc<Cluster>,
     contents: &Contents<'_>,
+    now_ms: TimestampMs,
     warnings: &mut Vec<String>,
 ) -> Result<String, Failure> {
-    let now_ms = Clock::system().now_ms();
     let users = access::plan(cluster, contents).await?;
     let mut plans = Vec::new();
     for (seed, found) in contents.topics.iter().zip(topics::describe_all(cluster, &contents.topics).await?) {
@@ -115,7 +125,7 @@ async fn apply(
             topics::wait_for(cluster, name).await.map_err(of_topic)?;
         }
         if !plan.is_new || created.contains(name) {
-            written += plan.write(cluster).await.map_err(of_topic)?;
+            written += plan.write(cluster, warnings).await.map_err(of_topic)?;
         } else if plan.writes_records() {
             warnings.push(format!(
                 "another client has just created topic {name}, so no records were written to it"

@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use jiff::civil::DateTime;
 use jiff::fmt::strtime::BrokenDownTime;
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
@@ -12,6 +13,7 @@ use super::TimestampMs;
 /// Formats of a date and time, the longest first.
 const DATE_TIMES: [&str; 4] =
     ["%Y-%m-%dT%H:%M:%S%.f", "%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%dT%H:%M", "%Y-%m-%d %H:%M"];
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 /// Formats of an offset from UTC: `+02:00`, `+0200` and `+02`.
 const OFFSETS: [&str; 3] = ["%:z", "%z", "%:::z"];
 
@@ -36,10 +38,15 @@ pub(crate) fn parse_date_time(text: &str) -> Option<TimestampMs> {
         Some((time, length)) => (time, utc_offset(text.get(length..)?.trim_start())?),
         None => (BrokenDownTime::parse("%Y-%m-%d", text).ok()?, Offset::UTC),
     };
-    Some(offset.to_timestamp(time.to_datetime().ok()?).ok()?.as_millisecond())
+    // jiff's `Timestamp` ends before 9999-12-31, which is a common way to write "never".
+    let local_ms = i64::try_from(time.to_datetime().ok()?.duration_since(EPOCH).as_millis()).ok()?;
+    Some(local_ms - i64::from(offset.seconds()) * 1_000)
 }
 
 fn utc_offset(text: &str) -> Option<Offset> {
+    // Java prints the zone after the offset, as in `+01:00[Europe/Paris]`. The offset decides.
+    let with_zone = text.strip_suffix(']').and_then(|text| text.split_once('['));
+    let text = with_zone.map(|(offset, _)| offset).filter(|offset| !offset.is_empty()).unwrap_or(text);
     if matches!(text, "" | "Z") {
         return Some(Offset::UTC);
     }
@@ -63,10 +70,10 @@ pub(crate) fn format_iso(at_ms: TimestampMs) -> String {
 /// The text is no duration, or is negative, too long or not a whole number of milliseconds.
 pub(crate) fn parse_duration_ms(text: &str) -> Result<i64, String> {
     let invalid = || format!("{text} is no duration: write 250ms, 1.5s, 5m, 1h30m or 7d");
-    // A clock time such as 01:30:00 is no duration here.
-    let has_unit = text.ends_with(|last: char| last.is_ascii_alphabetic());
+    // jiff would read the clock time 01:30:00 as a duration, and 1,000s as one second.
+    let is_plain = text.ends_with(|last: char| last.is_ascii_alphabetic()) && !text.contains(',');
     let duration =
-        any_duration(text).filter(|duration| has_unit && !duration.is_negative()).ok_or_else(invalid)?;
+        any_duration(text).filter(|duration| is_plain && !duration.is_negative()).ok_or_else(invalid)?;
     if duration.subsec_nanos() % 1_000_000 != 0 {
         return Err(format!("{text} is not a whole number of milliseconds"));
     }
@@ -110,6 +117,9 @@ mod tests {
             ("2026-12-23T10:04:56.000-0230", 1_798_029_296_000),
             ("2024-2-29T0:0:0", 1_709_164_800_000),
             ("2024-02-29", 1_709_164_800_000),
+            ("2026-12-23T12:34:56Z[UTC]", 1_798_029_296_000),
+            ("2026-12-23T13:34:56+01:00[Europe/Paris]", 1_798_029_296_000),
+            ("9999-12-31T23:59:59.999Z", 253_402_300_799_999),
         ] {
             assert_eq!(parse_date_time(text), Some(ms), "{text}");
         }
@@ -128,6 +138,7 @@ mod tests {
             "2026-12-23T12:34:60",
             "2026-12-23T12:34:99",
             "2026-12-23T12",
+            "2026-12-23T12:34:56[Europe/Paris]",
             "2026-12-23+02",
             "01-02-03",
             "yesterday",
@@ -156,6 +167,7 @@ mod tests {
         {
             assert!(parse_duration_ms(text).is_err(), "{text}");
         }
+        assert!(parse_duration_ms("1,000s").is_err());
     }
 
     #[test]

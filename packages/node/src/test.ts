@@ -110,11 +110,12 @@ async function start(): Promise<string> {
   return adminUrl
 }
 
-function fill(bootstrapServers: string, file: string): Promise<void> {
+function fill(bootstrapServers: string, file: string, now: string): Promise<void> {
   return new Promise((resolve, reject) => {
-    execFile(binary(), ['seed', file, '--bootstrap-server', bootstrapServers], (error, _, reason) => {
-      if (error) reject(new Error(reason.trim() || error.message))
-      else resolve()
+    execFile(binary(), ['seed', file, '--bootstrap-server', bootstrapServers, '--now', now], (error, _, stderr) => {
+      if (error) return reject(new Error(stderr.trim() || error.message))
+      if (stderr) console.warn(`klamm seed: ${stderr.trim()}`)
+      resolve()
     })
   })
 }
@@ -162,9 +163,10 @@ export async function kafka({ seed, ...wishes }: ClusterOptions = {}): Promise<T
   }
   const recordsOf = (topic: string) => `/topics/${encodeURIComponent(topic)}/records`
   const change = async (text: string) => ((await ask('POST', '/clock', text)) as { happened: string[] }).happened
+  const now = async () => ((await ask('GET', '/clock')) as { now: string }).now
   if (seed !== undefined) {
     try {
-      await fill(made.bootstrap_servers, seed)
+      await fill(made.bootstrap_servers, seed, await now())
     } catch (error) {
       await close()
       throw error
@@ -174,13 +176,13 @@ export async function kafka({ seed, ...wishes }: ClusterOptions = {}): Promise<T
     bootstrapServers: made.bootstrap_servers,
     brokers: made.bootstrap_servers.split(','),
     clock: {
-      async now() { return new Date(((await ask('GET', '/clock')) as { now: string }).now) },
+      async now() { return new Date(await now()) },
       async stop() { await change('stop') },
       async go() { await change('go') },
       forward: (by) => change(`forward ${by}`),
       to: (time) => change(`to ${time}`),
     },
-    seed: (file) => fill(made.bootstrap_servers, file),
+    seed: async (file) => fill(made.bootstrap_servers, file, await now()),
     async produce(topic, ...records) { await ask('POST', recordsOf(topic), { records: records.map(toLine) }) },
     async records(topic) { return ((await ask('GET', recordsOf(topic))) as Line[]).map(fromLine) },
     async snapshot(name) { return ((await ask('POST', '/snapshots', { name })) as { name: string }).name },

@@ -74,8 +74,15 @@ impl<'a> TopicPlan<'a> {
                 warnings.push(format!(
                     "topic {name} {reason}, so none were written: to load them, delete the topic"
                 ));
-                plan.is_loading = false;
             }
+        }
+        // Someone may have chosen these settings after an earlier seed.
+        if is_loading && !plan.is_new && plan.written.is_none() {
+            plan.is_loading = false;
+            warnings.push(seed.node.at(format!(
+                "topic {name} has the settings of load_config, and keeps them: if a seed was interrupted, change them with \
+                 klamm configs"
+            )));
         }
         if let Some(difference) = difference(seed, &found, &wanted) {
             let text = seed.node.at(format!(
@@ -147,7 +154,13 @@ impl<'a> TopicPlan<'a> {
             }
         };
         self.written = (progress == Progress::Partial).then_some(ends);
-        Ok((progress == Progress::Different).then_some("has records that differ from those of the file"))
+        Ok(match progress {
+            Progress::Complete | Progress::Partial => None,
+            Progress::Different => Some("has records that differ from those of the file"),
+            Progress::Unknown => {
+                Some("begins with deleted or uncommitted records, which may be those of the file")
+            }
+        })
     }
 
     /// The records of the file, each with the index of its partition.
@@ -170,10 +183,23 @@ impl<'a> TopicPlan<'a> {
     }
 
     /// Writes the missing records and sets the final configuration. Returns the number of records.
-    pub(super) async fn write(&self, cluster: &Arc<Cluster>) -> Result<u64, Failure> {
-        let mut count = 0;
-        if let (Some(source), Some(mut skipped)) = (&self.seed.source, self.written.clone()) {
-            let mut writer = Writer::open(cluster, self.seed.name, &self.limits).await?;
+    pub(super) async fn write(
+        &self,
+        cluster: &Arc<Cluster>,
+        warnings: &mut Vec<String>,
+    ) -> Result<u64, Failure> {
+        let (name, mut count) = (self.seed.name, 0);
+        if let (Some(source), Some(written)) = (&self.seed.source, &self.written) {
+            let mut writer = Writer::open(cluster, name, &self.limits).await?;
+            // A seed that is still running looks like one that was interrupted, except that the topic grows.
+            let mut skipped: Vec<_> = extents(cluster, name).await?.iter().map(|extent| extent.end).collect();
+            if skipped.iter().sum::<Offset>() != written.iter().sum::<Offset>() {
+                warnings.push(format!(
+                    "another client is writing to topic {name}, so no records were written to it"
+                ));
+                return Ok(0);
+            }
+            writer.expect_offsets(&skipped);
             for record in self.placed(source)? {
                 let (partition, record) = record?;
                 match skipped.get_mut(partition).filter(|left| **left > 0) {
@@ -185,6 +211,11 @@ impl<'a> TopicPlan<'a> {
                 }
             }
             writer.flush().await?;
+            if writer.is_interleaved() {
+                warnings.push(format!(
+                    "another client wrote to topic {name} during the seed, so its offsets differ from those of the file"
+                ));
+            }
         }
         if self.is_loading {
             topics::finish_loading(cluster, self.seed).await?;

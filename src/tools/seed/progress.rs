@@ -22,6 +22,8 @@ pub(super) enum Progress {
     Partial,
     /// The topic has other records.
     Different,
+    /// The topic was written to, but nothing is left to compare: its records were deleted, or are not committed.
+    Unknown,
 }
 
 /// The records of a partition in the cluster and in the file, at the offsets that both have.
@@ -85,10 +87,15 @@ pub(super) async fn compare(
         }
     }
     let is_equal = comparisons.iter().all(|one| one.in_cluster.finish() == one.in_file.finish());
+    let overlaps = comparisons.iter().zip(extents).any(|(one, extent)| one.next > 0 && extent.end > 0);
+    if overlaps && comparisons.iter().all(|one| one.count == 0) {
+        return Ok(Progress::Unknown);
+    }
     let short: Vec<_> =
         comparisons.iter().zip(extents).filter(|(one, extent)| extent.end < one.next).collect();
-    // Appending needs proof that the file wrote what is there.
-    let is_prefix = comparisons.iter().any(|one| one.count > 0)
+    // Appending needs proof that the file wrote what is there. A surplus in one partition may be the records that another seems
+    // to lack, as after partitions were added.
+    let is_prefix = comparisons.iter().zip(extents).all(|(one, extent)| extent.end <= one.next)
         && short.iter().all(|(one, extent)| one.count == extent.end);
     Ok(match (is_equal, short.is_empty(), is_prefix) {
         (true, true, _) => Progress::Complete,

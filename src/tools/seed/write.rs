@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::limits::{Limits, size_bound};
+use super::read::{Extent, Reader};
 use super::record::Record;
 use super::topics::describe;
 use crate::clock::Clock;
@@ -13,6 +14,7 @@ use crate::log::batch::HEADER_BYTES;
 use crate::tools::cluster::Cluster;
 use crate::tools::failure::Failure;
 use crate::tools::producer::{self, Delivery, Producer, ProducerConfig, partition_for_key};
+use crate::types::{Offset, TopicPartition};
 
 /// Maximum size of the records between two flushes.
 const WINDOW_BYTES: usize = 16 << 20;
@@ -67,6 +69,11 @@ impl Placer {
 /// Writer of one topic. Each partition has at most one batch in flight, because the producer would continue after a failed batch
 /// and leave a gap.
 pub(super) struct Writer {
+    cluster: Arc<Cluster>,
+    topic: String,
+    /// Offset that the next batch of each partition gets if nobody else writes; empty if that does not matter.
+    expected: HashMap<i32, Offset>,
+    is_interleaved: bool,
     producer: Producer,
     deliveries: UnboundedReceiver<Delivery>,
     batch_bytes: usize,
@@ -96,6 +103,10 @@ impl Writer {
         let (producer, deliveries) =
             Producer::open(cluster, topic, ProducerConfig::new(&properties)?).await?;
         Ok(Self {
+            cluster: Arc::clone(cluster),
+            topic: topic.to_owned(),
+            expected: HashMap::new(),
+            is_interleaved: false,
             producer,
             deliveries,
             batch_bytes,
@@ -103,6 +114,39 @@ impl Writer {
             window_bytes: 0,
             unacknowledged: 0,
         })
+    }
+
+    /// Watches for other writers, given the end offset of each partition.
+    pub(super) fn expect_offsets(&mut self, ends: &[Offset]) {
+        self.expected = (0..).zip(ends.iter().copied()).collect();
+    }
+
+    /// True if another client's records came before some of this writer's.
+    pub(super) fn is_interleaved(&self) -> bool {
+        self.is_interleaved
+    }
+
+    /// Fails if another client has written the first record of a batch at the offset that it was to get.
+    async fn check_offset(&mut self, delivery: &Delivery, offset: Offset) -> Result<(), Failure> {
+        let Some(next) = self.expected.get_mut(&delivery.partition) else { return Ok(()) };
+        let expected = *next;
+        // The offset of a batch that was sent twice can be -1.
+        *next = offset.max(expected) + Offset::try_from(delivery.records.len()).unwrap_or(0);
+        if offset <= expected || self.is_interleaved {
+            return Ok(());
+        }
+        self.is_interleaved = true;
+        let partition = TopicPartition { topic: self.topic.as_str().into(), partition: delivery.partition };
+        let extent = Extent { partition, start: expected, stable: offset, end: offset };
+        let theirs = Reader::open(&self.cluster, &extent).await?.next().await;
+        // A user who may not read the topic gets only the warning.
+        match theirs.ok().flatten().zip(delivery.records.first()) {
+            Some((theirs, ours)) if theirs.key == ours.key && theirs.value == ours.value => Err(Failure::Failed(
+                "another seed has written the same records at the same time, so some are duplicated: delete the topic"
+                    .to_owned(),
+            )),
+            _ => Ok(()),
+        }
     }
 
     pub(super) async fn send(&mut self, partition: i32, record: Record) -> Result<(), Failure> {
@@ -126,7 +170,7 @@ impl Writer {
         self.batches.clear();
         self.window_bytes = 0;
         while let Ok(delivery) = self.deliveries.try_recv() {
-            delivery.result?;
+            self.check_offset(&delivery, delivery.result.clone()?).await?;
             self.unacknowledged -= delivery.records.len();
         }
         match self.unacknowledged {

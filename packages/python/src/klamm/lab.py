@@ -7,6 +7,7 @@ import json
 import os
 import subprocess
 import sys
+import warnings
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime, timezone
@@ -119,10 +120,13 @@ class Kafka:
 
     def seed(self, file: str | Path) -> None:
         """Fills the cluster with the topics, records, offsets and ACLs of a YAML file."""
-        command = [str(binary()), "seed", str(file), "--bootstrap-server", self.bootstrap_servers]
+        now = self._ask("GET", "/clock")["now"]
+        command = [str(binary()), "seed", str(file), "--bootstrap-server", self.bootstrap_servers, "--now", now]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
             raise LabError(done.stderr.strip())
+        if done.stderr:
+            warnings.warn(f"klamm seed: {done.stderr.strip()}", stacklevel=2)
 
     def produce(
         self,

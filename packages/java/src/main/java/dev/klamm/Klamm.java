@@ -5,6 +5,7 @@ import java.io.InputStream;
 import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -57,11 +58,24 @@ public final class Klamm implements AutoCloseable {
      * @throws IllegalStateException with the reason, if the file is wrong or the cluster does not take it
      */
     public static void seed(String bootstrapServers, Path file) {
-        Process seeding = run(List.of(Program.path().toString(), "seed", file.toString(), "--bootstrap-server", bootstrapServers));
+        seed(bootstrapServers, file, Instant.now());
+    }
+
+    /**
+     * Fills a cluster whose clock shows this time, from which times such as {@code -2h} count.
+     *
+     * @throws IllegalStateException with the reason, if the file is wrong or the cluster does not take it
+     */
+    public static void seed(String bootstrapServers, Path file, Instant now) {
+        Process seeding = run(List.of(
+            Program.path().toString(), "seed", file.toString(), "--bootstrap-server", bootstrapServers, "--now", now.toString()));
         try (InputStream errors = seeding.getErrorStream()) {
             String reason = new String(errors.readAllBytes(), StandardCharsets.UTF_8);
             if (seeding.onExit().join().exitValue() != 0) {
                 throw new IllegalStateException(reason.trim());
+            }
+            if (!reason.isEmpty()) {
+                System.err.println("klamm seed: " + reason.trim());
             }
         } catch (IOException error) {
             throw new UncheckedIOException(error);

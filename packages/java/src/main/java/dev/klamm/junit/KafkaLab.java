@@ -85,7 +85,7 @@ public final class KafkaLab implements AutoCloseable {
     public void seed(String file) {
         URL resource = Thread.currentThread().getContextClassLoader().getResource(file);
         boolean isFile = resource != null && resource.getProtocol().equals("file");
-        Klamm.seed(bootstrapServers, isFile ? Path.of(URI.create(resource.toString())) : Path.of(file));
+        Klamm.seed(bootstrapServers, isFile ? Path.of(URI.create(resource.toString())) : Path.of(file), clock().now());
     }
 
     /** Appends a record with a text and no key to a topic that exists, and returns when it is acknowledged. */
