@@ -95,19 +95,23 @@ impl Grants {
         changes
     }
 
-    /// Ledger after the changes: the earlier entries that still exist, and what was missing `before`.
-    fn ledger(&self, earlier: &Ledger, before: &Image, after: &Image) -> Ledger {
+    /// Ledger after the changes: the earlier entries that still exist, and what this node wrote.
+    fn ledger(&self, earlier: &Ledger, changes: &Changes, before: &Image, after: &Image) -> Ledger {
         let (before, after, given) = (&before.security, &after.security, self.acl_list());
         let mut ledger = Ledger::default();
         for (user, _) in &self.users {
             for mechanism in HASHES.map(Hash::code) {
                 let key = (user.clone(), mechanism);
-                let is_own =
-                    before.credential(mechanism, user).is_none() || earlier.credentials.contains_key(&key);
-                if let Some(credential) = after.credential(mechanism, user).filter(|_| is_own) {
+                if let Some(credential) = after.credential(mechanism, user)
+                    && earlier.credentials.contains_key(&key)
+                {
                     ledger.credentials.insert(key, credential.salt.clone());
                 }
             }
+        }
+        // Nodes that start together each write their own salt. The last one stays, and only its writer knows it.
+        for CredentialChange { user, mechanism, new } in &changes.credentials {
+            ledger.credentials.extend(new.iter().map(|new| ((user.clone(), *mechanism), new.salt.clone())));
         }
         let is_new = |acl: &Acl| given.contains(acl) && !before.acls().contains(acl);
         let own = after.acls_with_ids().filter(|(id, acl)| earlier.acls.contains(id) || is_new(acl));
@@ -218,7 +222,7 @@ pub(super) async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(),
     }
     changes.log_removals();
     let after = handles.metadata.image();
-    let ledger = grants.ledger(&earlier, &before, &after);
+    let ledger = grants.ledger(&earlier, &changes, &before, &after);
     if ledger != earlier {
         ledger.write(&handles.data_dir)?;
     }

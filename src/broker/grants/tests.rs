@@ -26,9 +26,9 @@ async fn start(directory: &Path, users: &[&str], rule: &str, more: &[(&str, &str
 }
 
 /// Sets a password as `kafka-configs` does.
-async fn set_password(broker: &Broker, user: &str) -> Result<(), ApiError> {
-    let new =
-        NewCredential { iterations: 4096, salt: vec![1; 16].into(), salted_password: vec![2; 32].into() };
+async fn set_password(broker: &Broker, user: &str, password: &str) -> Result<(), ApiError> {
+    let salted_password = Hash::Sha256.salt(password, &[1; 16], ITERATIONS).into();
+    let new = NewCredential { iterations: 4096, salt: vec![1; 16].into(), salted_password };
     let change = CredentialChange { user: user.to_owned(), mechanism: Hash::Sha256.code(), new: Some(new) };
     requests::alter_credentials(&broker.handles, vec![change], 0).await
 }
@@ -48,8 +48,8 @@ async fn removes_what_the_options_stored_and_nothing_else() {
     let path = directory.path();
     let broker =
         start(path, &["kept", "dropped", "reset"], "a: read kept, read dropped, read again", &[]).await;
-    set_password(&broker, "reset").await.unwrap();
-    set_password(&broker, "tool").await.unwrap();
+    set_password(&broker, "reset", "other").await.unwrap();
+    set_password(&broker, "tool", "secret").await.unwrap();
     requests::delete_acls(&broker.handles, &[acls("a: read again").remove(0).into()], 0).await.unwrap();
     requests::create_acls(&broker.handles, &acls("a: read again, read tool"), 0).await.unwrap();
     broker.shutdown().await;
@@ -57,6 +57,16 @@ async fn removes_what_the_options_stored_and_nothing_else() {
     start(path, &["kept", "tool"], "a: read kept, read tool", &[]).await.shutdown().await;
     let (users, resources) = stored(start(path, &["kept"], "a: read kept", &[]).await).await;
     assert_eq!((users.as_str(), resources.as_str()), ("kept reset tool", "again kept tool"));
+}
+
+#[tokio::test]
+async fn removes_a_password_with_which_it_replaced_that_of_another_node() {
+    let directory = tempfile::tempdir().unwrap();
+    let broker = start(directory.path(), &["a"], "a: read x", &[]).await;
+    set_password(&broker, "b", "former").await.unwrap();
+    broker.shutdown().await;
+    start(directory.path(), &["a", "b"], "a: read x", &[]).await.shutdown().await;
+    assert_eq!(stored(start(directory.path(), &["a"], "a: read x", &[]).await).await.0, "a");
 }
 
 #[tokio::test]
@@ -81,6 +91,9 @@ async fn keeps_an_acl_whose_removal_would_open_its_resource() {
 async fn no_scram_user_can_take_the_name_of_the_nodes() {
     let directory = tempfile::tempdir().unwrap();
     let broker = start(directory.path(), &[], "a: read x", &[]).await;
-    assert_eq!(set_password(&broker, NODE_USER).await.unwrap_err().code, ErrorCode::UnacceptableCredential);
+    assert_eq!(
+        set_password(&broker, NODE_USER, "secret").await.unwrap_err().code,
+        ErrorCode::UnacceptableCredential
+    );
     broker.shutdown().await;
 }
