@@ -320,15 +320,15 @@ impl Options {
             let advertised = listener::advertise_value(&self.advertise, &open)?;
             values.insert("advertised.listeners".to_owned(), advertised);
         }
-        let protocols = self.protect_listeners(&mut values, environment)?;
+        let raised = self.protect_listeners(&mut values, environment)?;
         warnings::refuse(&values)?;
         warnings.extend(warnings::collect(&values));
         let data_dir = self.data_dir(&values, environment, &mut warnings)?;
         if !self.ephemeral {
             values.insert("log.dirs".to_owned(), data_dir.display().to_string());
         }
-        let mut draft = Draft::new(values, &environment.texts())?;
-        let mut secured = self.secure(&mut draft.values, &protocols, environment, &data_dir)?;
+        let mut draft = Draft::new(values, &environment.texts(), self.has_users(environment))?;
+        let mut secured = self.secure(&mut draft.values, &raised, environment, &data_dir)?;
         let Draft { values, warnings: unused, users, .. } = draft.finish()?;
         warnings.extend(secured.warnings.into_iter().chain(unused));
         for (name, password) in users {

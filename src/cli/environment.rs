@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use clap::ValueEnum as _;
 
-use super::{LogFormat, Options};
+use super::{Command, LogFormat, Options};
 use crate::config::file;
 use crate::config::key::ConfigError;
 
@@ -115,6 +115,12 @@ impl Options {
         options.tls = options.tls || environment.flag("KLAMM_TLS")?;
         if options.users.is_empty() {
             options.users = environment.list("KLAMM_USERS")?;
+        }
+        let serves = matches!(options.command, None | Some(Command::Cluster(_)));
+        // The option is --user, so this name is an easy mistake, which would leave the broker open.
+        let is_misspelt = environment.text("KLAMM_USER")?.is_some_and(|text| text.contains(':'));
+        if serves && is_misspelt && !options.has_users(environment) {
+            return Err(ConfigError("KLAMM_USER would have no effect: write KLAMM_USERS".to_owned()));
         }
         if options.allow.is_empty() {
             let text = environment.text("KLAMM_ALLOW")?.unwrap_or_default();

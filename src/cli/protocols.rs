@@ -7,16 +7,36 @@ use crate::config::key::ConfigError;
 use crate::config::listener::{SecurityProtocol, protocol_map};
 
 const MAP: &str = "listener.security.protocol.map";
+const CLIENT_AUTH: &str = "ssl.client.auth";
 const CONTROLLER_NAMES: &str = "controller.listener.names";
 
 /// Protocols by listener name, including controller listeners that only other nodes have.
 pub(super) type Protocols = BTreeMap<String, SecurityProtocol>;
 
+/// Listeners after [`raise`].
+#[derive(Default)]
+pub(super) struct Raised {
+    pub(super) protocols: Protocols,
+    /// TLS listeners that have SASL only because of the options.
+    gained_sasl: Vec<String>,
+}
+
+impl Raised {
+    /// Keeps `ssl.client.auth` in force: with SASL, only the listener's own key asks for client certificates. The
+    /// variables of images may set that key, so this has to run after them.
+    pub(super) fn keep_client_auth(&self, values: &mut BTreeMap<String, String>) {
+        let Some(general) = values.get(CLIENT_AUTH).cloned() else { return };
+        for name in &self.gained_sasl {
+            values.entry(listener_key(name, CLIENT_AUTH)).or_insert_with(|| general.clone());
+        }
+    }
+}
+
 /// Adds TLS and SASL, where `wanted` has them, to each listener. Nothing is taken away.
 pub(super) fn raise(
     values: &mut BTreeMap<String, String>,
     wanted: SecurityProtocol,
-) -> Result<Protocols, ConfigError> {
+) -> Result<Raised, ConfigError> {
     let config = BrokerConfig::from_static(values.clone())?;
     let map = protocol_map(&config.listener_security_protocol_map)?;
     let own: Vec<String> = config.listeners.iter().map(|item| name_of(item)).collect();
@@ -32,7 +52,7 @@ pub(super) fn raise(
     } else if !config.roles().broker {
         values.insert(CONTROLLER_NAMES.to_owned(), own.join(","));
     }
-    let mut protocols = Protocols::new();
+    let (mut protocols, mut gained_sasl) = (Protocols::new(), Vec::new());
     for name in &names {
         // A name such as PLAINTEXT_HOST would mislead. PLAINTEXT2 and so on are further listeners without a name.
         let renamed = name.strip_prefix("PLAINTEXT").map(|rest| format!("{}{rest}", wanted.name()));
@@ -56,19 +76,15 @@ pub(super) fn raise(
             rename(values, name, renamed);
         }
         let name = renamed.unwrap_or_else(|| name.clone());
-        // With SASL, only the listener's own key asks for client certificates.
-        if protocol == SecurityProtocol::SaslSsl
-            && !configured.has_sasl()
-            && let Some(general) = values.get("ssl.client.auth").cloned()
-        {
-            values.entry(listener_key(&name, "ssl.client.auth")).or_insert(general);
+        if protocol == SecurityProtocol::SaslSsl && !configured.has_sasl() {
+            gained_sasl.push(name.clone());
         }
         protocols.insert(name, protocol);
     }
     let pairs: Vec<String> =
         protocols.iter().map(|(name, protocol)| format!("{name}:{}", protocol.name())).collect();
     values.insert(MAP.to_owned(), pairs.join(","));
-    Ok(protocols)
+    Ok(Raised { protocols, gained_sasl })
 }
 
 /// Name of a key that applies to one listener.

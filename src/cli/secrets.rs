@@ -25,7 +25,8 @@ const SHARED_VOLUME_WAIT: Duration = Duration::from_secs(5);
 /// Secrets directory of a node.
 pub(super) struct Secrets {
     directory: PathBuf,
-    data_dir: PathBuf,
+    /// Data directory, if it contains `directory`.
+    data_dir: Option<PathBuf>,
     /// False on a node that has to use the files of a node on another machine.
     may_create: bool,
 }
@@ -43,11 +44,20 @@ pub(super) fn directory(environment: &Environment) -> Result<PathBuf, ConfigErro
 impl Secrets {
     pub(super) fn new(
         environment: &Environment,
-        data_dir: &Path,
+        data_dir: Option<&Path>,
         may_create: bool,
     ) -> Result<Self, ConfigError> {
-        let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
-        Ok(Self { directory: directory(environment)?, data_dir, may_create })
+        let mut directory = directory(environment)?;
+        let data_dir = data_dir.and_then(|path| std::path::absolute(path).ok());
+        let data_dir = data_dir.filter(|data_dir| directory.starts_with(data_dir));
+        // The home directory of a service is often its data directory, which may contain only this name when new.
+        if let Some(data_dir) = &data_dir
+            && environment.path(SECRETS_DIR).is_none()
+            && !directory.exists()
+        {
+            directory = data_dir.join(SECRETS_DIRECTORY);
+        }
+        Ok(Self { directory, data_dir, may_create })
     }
 
     /// Reads the node secret, which the first node creates.
@@ -119,8 +129,12 @@ impl Secrets {
 
     /// Creates the directory with the usual mode: clients read `ca.pem`, and the other files are private.
     fn create_directory(&self) -> io::Result<()> {
-        if self.directory.starts_with(&self.data_dir) {
-            private::create_directory(&self.data_dir)?;
+        if let Some(data_dir) = &self.data_dir {
+            if !self.directory.starts_with(data_dir.join(SECRETS_DIRECTORY)) && !self.directory.exists() {
+                let problem = format!("inside the data directory, its directory must be {SECRETS_DIRECTORY}");
+                return Err(io::Error::other(problem));
+            }
+            private::create_directory(data_dir)?;
         }
         fs::create_dir_all(&self.directory)
     }

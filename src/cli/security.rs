@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::clients::ClientSettings;
 use super::invocation::USERS_FILE;
-use super::protocols::{self, Protocols, listener_key};
+use super::protocols::{self, Protocols, Raised, listener_key};
 use super::secrets::Secrets;
 use super::users::{self, User};
 use super::{Environment, Options, logins};
@@ -41,7 +41,8 @@ struct Node<'a> {
     listeners: Vec<Listener>,
     controllers: Controllers,
     environment: &'a Environment,
-    data_dir: &'a Path,
+    /// `None` for a temporary one.
+    data_dir: Option<&'a Path>,
 }
 
 impl Options {
@@ -56,6 +57,11 @@ impl Options {
             }
         }
         Ok(all)
+    }
+
+    /// True with `--user` or `--users-file`.
+    pub(super) fn has_users(&self, environment: &Environment) -> bool {
+        !self.users.is_empty() || environment.path(USERS_FILE).is_some()
     }
 
     /// Reads `--allow`.
@@ -74,10 +80,9 @@ impl Options {
         &self,
         values: &mut Values,
         environment: &Environment,
-    ) -> Result<Protocols, ConfigError> {
-        let has_users = !self.users.is_empty() || environment.path(USERS_FILE).is_some();
-        match SecurityProtocol::of(self.tls, has_users) {
-            SecurityProtocol::Plaintext => Ok(Protocols::new()),
+    ) -> Result<Raised, ConfigError> {
+        match SecurityProtocol::of(self.tls, self.has_users(environment)) {
+            SecurityProtocol::Plaintext => Ok(Raised::default()),
             wanted
             @ (SecurityProtocol::Ssl | SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl) => {
                 protocols::raise(values, wanted)
@@ -90,10 +95,12 @@ impl Options {
     pub(super) fn secure(
         &self,
         values: &mut Values,
-        protocols: &Protocols,
+        raised: &Raised,
         environment: &Environment,
         data_dir: &Path,
     ) -> Result<Secured, ConfigError> {
+        raised.keep_client_auth(values);
+        let (protocols, data_dir) = (&raised.protocols, Some(data_dir).filter(|_| !self.ephemeral));
         if self.command.is_some() || protocols.is_empty() && self.allow.is_empty() {
             return Ok(Secured::default());
         }

@@ -69,6 +69,8 @@ pub(crate) struct Draft {
     pub(super) channels: Vec<Channel>,
     /// True if the configuration names no other node.
     pub(super) is_alone: bool,
+    /// True if options are going to enable PLAIN and SCRAM, where no key chooses the mechanisms.
+    pub(super) has_users: bool,
     /// Keys that the user asked for, as opposed to derived ones and defaults.
     pub(super) written: BTreeSet<String>,
     pub(super) options: JavaOptions,
@@ -79,7 +81,7 @@ impl Draft {
     ///
     /// # Errors
     /// Invalid listeners, or an unusable source.
-    pub(crate) fn new(values: Values, environment: &Values) -> Result<Self, ConfigError> {
+    pub(crate) fn new(values: Values, environment: &Values, has_users: bool) -> Result<Self, ConfigError> {
         let config = BrokerConfig::from_static(values.clone())?;
         let listeners = listener::listeners(&config)?;
         let channels = channels(&config, &listeners)?;
@@ -90,8 +92,16 @@ impl Draft {
         };
         let written = values.keys().cloned().collect();
         let options = JavaOptions::read(|name| environment.get(name).cloned());
-        let mut draft =
-            Self { values, warnings: Vec::new(), users: Vec::new(), channels, is_alone, written, options };
+        let mut draft = Self {
+            values,
+            warnings: Vec::new(),
+            users: Vec::new(),
+            channels,
+            is_alone,
+            has_users,
+            written,
+            options,
+        };
         images::apply(&mut draft, environment)?;
         java_security::apply_login_config(&mut draft)?;
         Ok(draft)
@@ -168,12 +178,28 @@ impl Draft {
     /// Mechanisms that a listener accepts or authenticates with.
     pub(super) fn mechanisms(&self, channel: &Channel) -> Vec<Mechanism> {
         let accepts = channel.is_open && channel.protocol.has_sasl();
-        let enabled = if accepts { self.get_for(channel, MECHANISMS).unwrap_or("GSSAPI") } else { "" };
+        let default = if self.has_users { "GSSAPI,PLAIN,SCRAM-SHA-256,SCRAM-SHA-512" } else { "GSSAPI" };
+        let enabled = if accepts { self.get_for(channel, MECHANISMS).unwrap_or(default) } else { "" };
+        let is_unchosen =
+            channel.peers.mechanism_key().is_some_and(|key| self.get_for(channel, key).is_none());
         let is_used = |mechanism: &Mechanism| {
             enabled.split(',').any(|name| name.trim() == mechanism.name())
                 || self.outgoing(channel) == Some(*mechanism)
+                || self.has_users && is_unchosen && *mechanism == Mechanism::Plain
         };
         Mechanism::ALL.into_iter().filter(is_used).collect()
+    }
+
+    /// True if one of [`Self::mechanisms`] is of no use without a login module.
+    pub(super) fn needs_module(&self, channel: &Channel, mechanism: Mechanism) -> bool {
+        match mechanism {
+            Mechanism::Scram(_) => false,
+            Mechanism::Plain => !self.has_users,
+            Mechanism::Gssapi if self.has_users => {
+                self.get_for(channel, MECHANISMS).is_some_and(|list| list.contains(mechanism.name()))
+            }
+            Mechanism::Gssapi | Mechanism::OAuthBearer => true,
+        }
     }
 }
 
@@ -217,7 +243,7 @@ impl Draft {
         let variables = environment.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         let mut values = super::properties::parse(lines).expect("valid properties");
         values.extend(super::file::from_environment(environment.iter().copied()).expect("valid variables"));
-        Self::new(values, &variables.collect()).and_then(Self::finish).map_err(|error| error.0)
+        Self::new(values, &variables.collect(), false).and_then(Self::finish).map_err(|error| error.0)
     }
 
     /// Options of a login module, as `name=value` with spaces between them.

@@ -72,6 +72,15 @@ pub(super) fn apply_login_config(draft: &mut Draft) -> Result<(), ConfigError> {
 /// Applies the default truststore, and warns about the properties without effect.
 pub(super) fn apply_defaults(draft: &mut Draft) {
     let truststore = truststore(&draft.options);
+    let [location, _] = TRUSTSTORE;
+    if !truststore.is_empty()
+        && !draft.written.contains(location)
+        && let Some(derived) = draft.get(location)
+    {
+        let warning =
+            format!("-D{TRUST_STORE} has no effect on listeners, which trust {derived}: set {location}");
+        draft.warnings.push(warning);
+    }
     for channel in draft.without_store(TRUSTSTORE) {
         draft.values.extend(truststore.iter().map(|(key, value)| (channel.key(key), value.clone())));
     }
@@ -191,7 +200,7 @@ pub(super) fn apply_file(draft: &mut Draft, path: &Path, source: &str) -> Result
         used.extend(section.map(|(name, _)| (name.as_str(), mechanism.login_class())));
         if let Some(module) = section.and_then(|(_, modules)| module_for(modules, mechanism)) {
             draft.values.insert(BrokerConfig::login_key(&channel.name, mechanism), module.text());
-        } else if !matches!(mechanism, Mechanism::Scram(_)) {
+        } else if draft.needs_module(channel, mechanism) {
             let (name, class) =
                 (section.map_or(SERVER_SECTION, |(name, _)| name.as_str()), mechanism.login_class());
             problems.insert(format!(

@@ -35,8 +35,17 @@ impl Home {
     }
 
     fn settings(&self, line: &str, keys: &[&str]) -> Result<Settings, String> {
-        let Invocation { mut options, environment, .. } =
-            invocation(line, &[("XDG_DATA_HOME", self.0.path().to_str().unwrap())])?;
+        self.settings_with(line, keys, &[])
+    }
+
+    fn settings_with(
+        &self,
+        line: &str,
+        keys: &[&str],
+        variables: &[(&str, &str)],
+    ) -> Result<Settings, String> {
+        let home = [("XDG_DATA_HOME", self.0.path().to_str().unwrap())];
+        let Invocation { mut options, environment, .. } = invocation(line, &[&home, variables].concat())?;
         options.overrides.extend(keys.iter().map(|key| (*key).to_owned()));
         options.settings(&environment).map_err(|error| error.0)
     }
@@ -144,6 +153,55 @@ fn the_security_of_the_configuration_stays() {
     assert!(error.contains("nodes authenticate with PLAIN"), "{error}");
     let error = Home::new().settings(BOTH, &["sasl.enabled.mechanisms=OAUTHBEARER"]).unwrap_err();
     assert!(error.contains("no listener accepts passwords"), "{error}");
+}
+
+#[test]
+fn client_certificates_that_a_variable_requires_stay_required() {
+    let keys = ["listeners=SSL://:1", "ssl.keystore.location=/own.p12"];
+    let variables = [("KAFKA_TLS_CLIENT_AUTH", "required")];
+    let settings = Home::new().settings_with("--user a:b", &keys, &variables).unwrap();
+    let tls = settings.broker.security_of("SSL").unwrap().tls("SSL", true).unwrap();
+    assert_eq!((tls.client_auth, settings.warnings), (ClientAuth::Required, Vec::new()));
+}
+
+#[test]
+fn a_jaas_file_applies_to_the_mechanisms_that_the_options_enable() {
+    let home = Home::new();
+    let (file, class) = (home.0.path().join("jaas"), Mechanism::Plain.login_class());
+    fs::write(&file, format!("KafkaServer {{ {class} required username=n password=p user_n=p; }};")).unwrap();
+    let option = format!("-Djava.security.auth.login.config={}", file.display());
+    let keys = ["process.roles=broker", "controller.listener.names=CONTROLLER"];
+    let settings =
+        home.settings_with("--user a:b --join localhost:9", &keys, &[("KAFKA_OPTS", &option)]).unwrap();
+    assert_eq!(plain_options(&settings, "SASL_PLAINTEXT")["user_n"], "p");
+    assert_eq!(plain_options(&settings, "CONTROLLER")["username"], "n");
+    assert!(!settings.warnings.concat().contains("JAAS"), "{:?}", settings.warnings);
+}
+
+#[test]
+fn settings_that_the_options_do_not_apply_are_named() {
+    let home = Home::new();
+    let option = format!("-Djavax.net.ssl.trustStore={}", home.0.path().display());
+    let warnings = home.settings_with("--tls", &[], &[("KAFKA_OPTS", &option)]).unwrap().warnings.concat();
+    assert!(warnings.contains("trustStore has no effect on listeners"), "{warnings}");
+    let Invocation { options, environment, .. } = invocation("", &[("KLAMM_USER", "a:b")]).unwrap();
+    assert!(options.with_environment(&environment).unwrap_err().0.ends_with("write KLAMM_USERS"));
+}
+
+#[test]
+fn secrets_leave_a_new_data_directory_usable() {
+    let home = Home::new();
+    let path = home.0.path().to_str().unwrap();
+    let settings = |line: &str| {
+        let Invocation { options, environment, .. } =
+            invocation(&format!("{BOTH} --data-dir {path} {line}"), &[("HOME", path)]).unwrap();
+        options.settings(&environment)
+    };
+    let error = settings(&format!("--secrets-dir {path}/other")).unwrap_err().0;
+    assert!(error.contains("must be klamm-tls"), "{error}");
+    settings("").unwrap();
+    let entries: Vec<_> = fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()).collect();
+    assert_eq!(entries, [home.secrets()]);
 }
 
 #[test]
