@@ -6,6 +6,7 @@ use std::num::NonZeroU32;
 use crate::security::grants::Grant;
 use crate::security::jaas::{self, LoginModule};
 use crate::security::jwt::{KeySet, TokenRules};
+use crate::security::kerberos::encoding::with_client;
 use crate::security::kerberos::name::UserNames;
 use crate::security::kerberos::{acceptor, keytab};
 use crate::security::principal::Principal;
@@ -38,7 +39,7 @@ impl Credentials for Users {
 }
 
 /// Number of parsers.
-pub const PARSERS: u8 = 15;
+pub const PARSERS: u8 = 16;
 
 /// Feeds the bytes to one of the parsers.
 pub fn read(parser: u8, bytes: &[u8]) {
@@ -65,6 +66,7 @@ pub fn read(parser: u8, bytes: &[u8]) {
         11 => drop(acceptor::request(bytes)),
         13 => drop(jaas::file::parse(&text, &|name| (name.len() < 5).then(|| name.to_owned()))),
         14 => check_names(bytes),
+        15 => drop(with_client::<picky_krb::data_types::Authenticator>(bytes.to_vec())),
         _ => Mechanism::ALL.into_iter().for_each(|mechanism| log_in(mechanism, bytes)),
     }
 }
