@@ -4,7 +4,7 @@
 //! - No list of topics means all committed offsets (since version 2).
 //! - Without a committed offset the result is -1 and no error; a missing group has no committed offsets.
 //! - Version 1 has no error for the whole response: each partition has it.
-//! - Since version 10 topics have ids; offsets of a deleted topic with the same name are omitted.
+//! - Since version 10 topics have ids. In all versions, offsets of a deleted topic with the same name are omitted.
 //! - With `require_stable` (since version 7) an offset that an open transaction may change is
 //!   UNSTABLE_OFFSET_COMMIT.
 
@@ -81,8 +81,11 @@ async fn fetch(
     context.check_group(Operation::Describe, group_id)?;
     let fetch = FetchOffsets { group_id: text::shared(group_id), member, topics, require_stable };
     let (groups, all) = (&context.broker.groups, fetch.topics.is_none());
-    let mut fetched: Vec<FetchedTopic> =
-        groups.ask(group_id, |core, _| Decision::answer(core.fetch_offsets(fetch))).await?;
+    let image = context.broker.metadata.image();
+    let id_of = move |name: &str| image.topics.get(name).map(|topic| topic.id);
+    let mut fetched: Vec<FetchedTopic> = groups
+        .ask(group_id, move |core, _| Decision::answer(core.fetch_current_offsets(fetch, &id_of)))
+        .await?;
     if all {
         fetched.retain(|topic| context.may_see(Operation::Describe, ResourceType::Topic, &topic.topic));
     }

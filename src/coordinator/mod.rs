@@ -437,6 +437,18 @@ impl<C: Persistent> Coordinator<C> {
         answers.await.into_iter().filter(|answer| !matches!(answer, Err(ErrorCode::NotCoordinator))).collect()
     }
 
+    /// Passes a metadata change to the core of every partition that has state, and waits for those that load.
+    async fn update_all(&self, decide: impl Fn(&C, TimestampMs) -> Decision<C> + Clone + Send + 'static) {
+        let runtimes = self.runtimes();
+        let updates: Vec<_> =
+            runtimes.iter().map(|runtime| runtime.update(&self.clock, decide.clone())).collect();
+        for code in join_all(updates).await.into_iter().filter_map(Result::err) {
+            if code != ErrorCode::NotCoordinator {
+                tracing::warn!(%code, "cannot apply a metadata change to a coordinator");
+            }
+        }
+    }
+
     fn runtimes(&self) -> Vec<Runtime<C>> {
         self.state.lock().partitions.values().filter_map(|leading| leading.runtime.clone()).collect()
     }

@@ -23,7 +23,7 @@ use super::timers::Timers;
 use super::{
     Core, Decision, Journal, Loaded, PendingAppend, RecentTimes, RequestId, TimerChange, TimerKind, Token,
 };
-use crate::clock::StoryClock;
+use crate::clock::{Clock, StoryClock};
 use crate::error::ErrorCode;
 use crate::types::TimestampMs;
 
@@ -41,6 +41,8 @@ const LOAD_WAIT_MS: i64 = 500;
 const AFTER_JUMP_MS: i64 = 45_000;
 /// Delay after which a timer is retried whose records were refused.
 const REFUSED_TIMER_DELAY_MS: i64 = 1_000;
+/// Delay after which a refused update is repeated.
+const UPDATE_DELAY_MS: i64 = 250;
 
 /// Request, from the queue to its answer.
 pub(super) trait Request<C: Core>: Send {
@@ -169,6 +171,27 @@ impl<C: Core> Runtime<C> {
         let (request, answered) = request(decide);
         self.queue.send(request).await.map_err(|_| ErrorCode::NotCoordinator)?;
         answered.await.unwrap_or_else(|_| Err(ErrorCode::NotCoordinator.into()))
+    }
+
+    /// Runs an idempotent closure that no client would repeat: again and again while the state loads or commits stall.
+    ///
+    /// # Errors
+    /// The other errors of [`Self::ask`].
+    pub(super) async fn update(
+        &self,
+        clock: &Clock,
+        decide: impl Fn(&C, TimestampMs) -> Decision<C> + Clone + Send + 'static,
+    ) -> Result<(), ErrorCode> {
+        let temporary = [Err(ErrorCode::CoordinatorLoadInProgress), Err(ErrorCode::CoordinatorNotAvailable)];
+        loop {
+            let decide = decide.clone();
+            let result: Result<(), ErrorCode> =
+                self.ask(move |core, now_ms, _| decide(core, now_ms).with_answer(Some(Ok(())))).await;
+            if !temporary.contains(&result) {
+                return result;
+            }
+            clock.sleep_until(clock.steady_ms() + UPDATE_DELAY_MS).await;
+        }
     }
 }
 

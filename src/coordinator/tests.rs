@@ -280,3 +280,17 @@ async fn stopping_the_runtime_answers_waiting_requests_with_not_coordinator() {
     assert_eq!(call(&runtime, Ask::Get).await, Err(ErrorCode::NotCoordinator));
     assert!(runtime.is_closed());
 }
+
+#[tokio::test]
+async fn an_update_is_repeated_until_the_state_is_loaded() {
+    let (journal, clock) = (Arc::new(Memory::default()), Clock::virtual_at(0));
+    journal.loads.lock().push(Err(StorageError::Read("no".to_owned())));
+    let runtime = start(&journal, &clock);
+    let (updated, update_clock) = (runtime.clone(), clock.clone());
+    let update = tokio::spawn(async move { updated.update(&update_clock, |_, _| Decision::default()).await });
+    assert_eq!(call(&runtime, Ask::Get).await, Err(ErrorCode::CoordinatorLoadInProgress));
+    yield_to_runtime().await;
+    assert!(!update.is_finished());
+    clock.advance(1_000);
+    assert_eq!(update.await.unwrap(), Ok(()));
+}

@@ -43,12 +43,12 @@ impl Coordinator<GroupCore> {
     /// Passes the current view of the cluster to all running cores.
     pub async fn cluster_changed(&self) {
         let cluster = self.cluster();
-        self.ask_all(move |core, _| core.cluster_changed(cluster.clone())).await;
+        self.update_all(move |core, _| core.cluster_changed(cluster.clone())).await;
     }
 
     /// Deletes the committed offsets of deleted topics in all groups.
     pub async fn topics_deleted(&self, topics: Vec<DeletedTopic>) {
-        self.ask_all(move |core, now_ms| core.topics_deleted(now_ms, &topics)).await;
+        self.update_all(move |core, now_ms| core.topics_deleted(now_ms, &topics)).await;
     }
 
     /// ListGroups over all partitions.

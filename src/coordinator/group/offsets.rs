@@ -148,6 +148,9 @@ impl CommittedOffset {
     }
 }
 
+/// Returns the id that the topic with a name has now.
+pub(crate) type TopicIds<'a> = &'a dyn Fn(&str) -> Option<Uuid>;
+
 type ByPartition = BTreeMap<i32, CommittedOffset>;
 type ByTopic = BTreeMap<Arc<str>, ByPartition>;
 
@@ -200,13 +203,15 @@ impl Offsets {
     }
 
     /// Answers OffsetFetch. The offset is -1 if none is committed, or only one for an older topic with that name.
-    pub(super) fn fetch(&self, request: FetchOffsets) -> Vec<FetchedTopic> {
+    pub(super) fn fetch(&self, request: FetchOffsets, id_of: TopicIds<'_>) -> Vec<FetchedTopic> {
         let committed = self.by_group.get(&request.group_id);
         match request.topics {
-            Some(topics) => topics.into_iter().map(|topic| fetch_topic(committed, topic)).collect(),
-            None => {
-                committed.into_iter().flatten().map(|(topic, offsets)| fetch_all(topic, offsets)).collect()
-            }
+            Some(topics) => topics.into_iter().map(|topic| fetch_topic(committed, topic, id_of)).collect(),
+            None => committed
+                .into_iter()
+                .flatten()
+                .filter_map(|(topic, offsets)| fetch_all(topic, offsets, id_of))
+                .collect(),
         }
     }
 
@@ -348,23 +353,31 @@ impl GroupCore {
     }
 }
 
-fn fetch_topic(committed: Option<&ByTopic>, asked: FetchTopic) -> FetchedTopic {
+/// True unless the offset belongs to another topic with the same name.
+fn is_of_topic(offset: &CommittedOffset, topic_id: Option<Uuid>) -> bool {
+    offset.topic_id.is_nil() || topic_id.is_none_or(|id| id == offset.topic_id)
+}
+
+fn fetch_topic(committed: Option<&ByTopic>, asked: FetchTopic, id_of: TopicIds<'_>) -> FetchedTopic {
     let offsets = committed.and_then(|topics| topics.get(&asked.topic));
-    let same = |found: Uuid| found.is_nil() || asked.topic_id.is_nil() || found == asked.topic_id;
+    let topic_id = if asked.topic_id.is_nil() { id_of(&asked.topic) } else { Some(asked.topic_id) };
     let fetch = |partition: i32| {
-        let offset =
-            offsets.and_then(|offsets| offsets.get(&partition)).filter(|offset| same(offset.topic_id));
+        let offset = offsets
+            .and_then(|offsets| offsets.get(&partition))
+            .filter(|offset| is_of_topic(offset, topic_id));
         offset.map_or_else(|| not_committed(partition), |offset| committed_partition(partition, offset))
     };
     let partitions = asked.partitions.into_iter().map(fetch).collect();
     FetchedTopic { topic: asked.topic, topic_id: asked.topic_id, partitions }
 }
 
-fn fetch_all(topic: &Arc<str>, offsets: &ByPartition) -> FetchedTopic {
-    let topic_id = offsets.values().map(|offset| offset.topic_id).find(|id| !id.is_nil()).unwrap_or_default();
-    let partitions =
-        offsets.iter().map(|(partition, offset)| committed_partition(*partition, offset)).collect();
-    FetchedTopic { topic: topic.clone(), topic_id, partitions }
+fn fetch_all(topic: &Arc<str>, offsets: &ByPartition, id_of: TopicIds<'_>) -> Option<FetchedTopic> {
+    let current_id = id_of(topic);
+    let current = || offsets.iter().filter(|(_, offset)| is_of_topic(offset, current_id));
+    let topic_id = current().map(|(_, offset)| offset.topic_id).find(|id| !id.is_nil()).unwrap_or_default();
+    let partitions: Vec<_> =
+        current().map(|(partition, offset)| committed_partition(*partition, offset)).collect();
+    (!partitions.is_empty()).then(|| FetchedTopic { topic: topic.clone(), topic_id, partitions })
 }
 
 fn committed_partition(partition: i32, offset: &CommittedOffset) -> FetchedPartition {
@@ -446,11 +459,21 @@ impl GroupCore {
     /// # Errors
     /// Kafka's codes, if they concern all partitions.
     pub fn fetch_offsets(&self, request: FetchOffsets) -> Result<Vec<FetchedTopic>, ErrorCode> {
+        self.fetch_current_offsets(request, &|_| None)
+    }
+
+    /// OffsetFetch without the offsets of topics that were deleted and created again. A group still has them if it had
+    /// no coordinator at the deletion.
+    pub(crate) fn fetch_current_offsets(
+        &self,
+        request: FetchOffsets,
+        id_of: TopicIds<'_>,
+    ) -> Result<Vec<FetchedTopic>, ErrorCode> {
         if let Some(group) = self.groups.get(&request.group_id) {
             group.validate_fetch(request.member.as_ref())?;
         }
         let (group_id, require_stable) = (Arc::clone(&request.group_id), request.require_stable);
-        let mut topics = self.offsets.fetch(request);
+        let mut topics = self.offsets.fetch(request, id_of);
         if require_stable {
             self.transactional.mark_unstable(&group_id, &mut topics);
         }

@@ -155,11 +155,7 @@ impl Coordinator<ShareStateCore> {
 
     /// Deletes the state of deleted topics.
     pub async fn topics_deleted(&self, topic_ids: Vec<Uuid>) {
-        for answer in self.ask_all(move |core, _| core.topics_deleted(&topic_ids)).await {
-            if let Err(code) = answer {
-                warn!(%code, "cannot delete share state of deleted topics");
-            }
-        }
+        self.update_all(move |core, _| core.topics_deleted(&topic_ids)).await;
     }
 
     /// Deletes the records that no share partition needs. Called when all later records are committed.

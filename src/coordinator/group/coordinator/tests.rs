@@ -424,3 +424,20 @@ async fn added_partitions_do_not_move_groups() {
     world.groups().lead(&all_led(TOPIC_ID, PARTITIONS + 10));
     assert_eq!(places(), before);
 }
+
+#[tokio::test]
+async fn offsets_of_a_former_topic_with_the_same_name_are_not_returned() {
+    let world = World::new();
+    world.commit(commit_request("g", "t", 5)).await.unwrap();
+    let fetch = async |current_id: u128, by_name: bool| -> Vec<i64> {
+        let topic = FetchTopic { topic: "t".into(), topic_id: Uuid::nil(), partitions: vec![0] };
+        let topics = by_name.then(|| vec![topic]);
+        let request = FetchOffsets { group_id: "g".into(), topics, ..FetchOffsets::default() };
+        let fetched = world.groups().ask("g", move |core, _| {
+            Decision::answer(core.fetch_current_offsets(request, &|_| Some(Uuid::from_u128(current_id))))
+        });
+        fetched.await.unwrap().iter().map(|topic| topic.partitions[0].offset).collect()
+    };
+    assert_eq!([fetch(7, true).await, fetch(7, false).await], [vec![5], vec![5]]);
+    assert_eq!([fetch(8, true).await, fetch(8, false).await], [vec![-1], vec![]]);
+}
