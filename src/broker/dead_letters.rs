@@ -168,7 +168,8 @@ impl DeadLetterQueues for DeadLetterTopics {
 fn group_config(broker: &BrokerHandles, group_id: &str) -> Result<GroupConfig, ApiError> {
     let image = broker.metadata.image();
     let values = image.config(&ConfigResource::group(group_id)).cloned().unwrap_or_default();
-    let config = GroupConfig::resolve(&values, &broker.metadata.broker_config());
+    let of_broker = broker.metadata.broker_config();
+    let config = GroupConfig::resolve(&GroupConfig::adapt(&values, &of_broker).0, &of_broker);
     config.map_err(|error| ApiError::with(ErrorCode::InvalidConfig, error.to_string()))
 }
 

@@ -175,12 +175,12 @@ fn set_group_timeouts(
     values: Option<&BTreeMap<String, String>>,
     config: &BrokerConfig,
 ) {
-    let resolved = values.and_then(|values| match GroupConfig::resolve(values, config) {
-        Ok(resolved) => Some(resolved),
-        Err(error) => {
-            tracing::warn!(group = &**group_id, %error, "ignoring invalid group configuration");
-            None
+    let resolved = values.and_then(|values| {
+        let (values, problems) = GroupConfig::adapt(values, config);
+        for error in problems {
+            tracing::warn!(group = &**group_id, %error, "invalid group configuration");
         }
+        GroupConfig::resolve(&values, config).ok()
     });
     let consumer = resolved.as_ref().map(|resolved| GroupTimes {
         session_timeout_ms: resolved.consumer_session_timeout_ms,
@@ -240,10 +240,12 @@ impl ImageListener for GroupMetadataListener {
         if changed || !deleted.is_empty() {
             let groups = Arc::clone(&self.groups);
             tokio::spawn(async move {
-                groups.cluster_changed().await;
-                if !deleted.is_empty() {
-                    groups.topics_deleted(deleted).await;
-                }
+                // A partition that loads must not delay the deletion in the others.
+                tokio::join!(groups.cluster_changed(), async {
+                    if !deleted.is_empty() {
+                        groups.topics_deleted(deleted).await;
+                    }
+                });
             });
         }
     }

@@ -190,7 +190,6 @@ impl ShareGroupConfigs for GroupConfigs {
         {
             return supported(&image, *settings);
         }
-        // Values that are invalid on this broker are ignored.
         let settings = resolve(values, &self.config).unwrap_or(self.unset);
         let mut resolved = self.resolved.lock();
         if resolved.len() == resolved.capacity() {
@@ -209,9 +208,9 @@ fn supported(image: &Image, mut settings: ShareGroupSettings) -> ShareGroupSetti
     settings
 }
 
-/// Resolves the values that are set for a group; `None` if they are invalid on this broker.
+/// Resolves the values that are set for a group. The group coordinator logs those that have to be adapted.
 fn resolve(values: &ConfigValues, config: &BrokerConfig) -> Option<ShareGroupSettings> {
-    let resolved = GroupConfig::resolve(values, config).ok()?;
+    let resolved = GroupConfig::resolve(&GroupConfig::adapt(values, config).0, config).ok()?;
     Some(ShareGroupSettings {
         limits: Limits {
             lock_duration_ms: resolved.share_record_lock_duration_ms.into(),

@@ -120,6 +120,39 @@ impl GroupConfig {
         Ok(config)
     }
 
+    /// Adapts stored overrides to this broker, whose limits may have changed since they were set: a number outside them
+    /// becomes the nearest allowed one (`GroupConfig.evaluate`), and another invalid value is dropped. Also returns what
+    /// was changed.
+    pub(crate) fn adapt(
+        stored: &BTreeMap<String, String>,
+        broker: &BrokerConfig,
+    ) -> (BTreeMap<String, String>, Vec<ConfigError>) {
+        let (mut values, mut problems) = (stored.clone(), Vec::new());
+        if Self::resolve(&values, broker).is_ok() {
+            return (values, problems);
+        }
+        for (name, text) in &mut values {
+            if let Some(allowed) = nearest_allowed(name, text, broker) {
+                problems.push(ConfigError(format!(
+                    "{name}={text} is outside the broker's limits; using {allowed}"
+                )));
+                *text = allowed.to_string();
+            }
+        }
+        if Self::resolve(&values, broker).is_ok() {
+            return (values, problems);
+        }
+        let mut kept = BTreeMap::new();
+        for (name, text) in values {
+            kept.insert(name.clone(), text);
+            if let Err(error) = Self::resolve(&kept, broker) {
+                kept.remove(&name);
+                problems.push(ConfigError(format!("{name} is ignored: {error}")));
+            }
+        }
+        (kept, problems)
+    }
+
     /// Checks Kafka's limits: for instance, `x.heartbeat.interval.ms` is between `group.x.min.…` and `group.x.max.…`, and less
     /// than `x.session.timeout.ms`.
     fn check_bounds(&self, broker: &BrokerConfig) -> Result<(), ConfigError> {
@@ -176,6 +209,15 @@ impl GroupConfig {
         }
         Ok(())
     }
+}
+
+/// Returns the broker's limit that the value of a group key exceeds, if any.
+fn nearest_allowed(name: &str, text: &str, broker: &BrokerConfig) -> Option<i64> {
+    let value: i64 = text.trim().parse().ok()?;
+    let (kind, rest) = name.split_once('.')?;
+    let rest = rest.strip_prefix("num.").unwrap_or(rest);
+    let bound = |bound| broker.number(&format!("group.{kind}.{bound}.{rest}"));
+    bound("min").filter(|least| value < *least).or_else(|| bound("max").filter(|most| value > *most))
 }
 
 /// Client attributes that subscriptions can select by.

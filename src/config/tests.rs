@@ -296,6 +296,26 @@ fn rejects_group_values_outside_the_brokers_limits() {
 }
 
 #[test]
+fn a_stored_group_value_that_became_invalid_does_not_affect_the_others() {
+    let config = broker(&[("group.share.max.record.lock.duration.ms", "45000")]);
+    let adapted = |stored: &[(&str, &str)]| {
+        let (values, problems) = GroupConfig::adapt(&map(stored), &config);
+        assert!(GroupConfig::resolve(&values, &config).is_ok());
+        (values, problems.len())
+    };
+    let committed = ("share.isolation.level", "read_committed");
+    assert_eq!(adapted(&[committed]), (map(&[committed]), 0));
+    for (name, stored, used) in [
+        ("share.record.lock.duration.ms", "60000", "45000"),
+        ("share.session.timeout.ms", "6000", "45000"),
+        ("streams.num.standby.replicas", "9", "2"),
+    ] {
+        assert_eq!(adapted(&[committed, (name, stored)]), (map(&[committed, (name, used)]), 1));
+    }
+    assert_eq!(adapted(&[committed, ("share.auto.offset.reset", "never")]), (map(&[committed]), 1));
+}
+
+#[test]
 fn rejects_unsupported_protection_unless_it_has_its_default() {
     let builder = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
     let cases = [
