@@ -10,7 +10,7 @@ use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceRespon
 use super::certificates::{self, is_of_one_broker};
 use super::context::{Context, Disconnect};
 use super::forward::{self, Sender};
-use super::incremental_alter_configs::{alterable, refuse_duplicates};
+use super::incremental_alter_configs::{CORDONED, alterable, check_cordoned_paths, refuse_duplicates};
 use super::outcome::{code_and_message, in_order};
 use crate::config::{BrokerConfig, dynamic};
 use crate::error::{ApiError, ErrorCode};
@@ -31,8 +31,15 @@ pub(super) async fn handle(
     request.resources.retain(|resource| {
         let (kind, name) = (resource.resource_type, &resource.resource_name);
         let allowed = context.check_config(Operation::AlterConfigs, kind, name);
-        refused.extend(allowed.err().map(|code| answer(resource.clone(), &Err(code.into()))));
-        allowed.is_ok()
+        let cordon = resource.configs.iter().find(|config| config.name.as_str() == CORDONED);
+        let paths = cordon.and_then(|config| config.value.as_deref());
+        let paths =
+            paths.filter(|value| is_of_one_broker(kind, name) && BrokerConfig::cordons_by_path(value));
+        let checked = allowed
+            .map_err(ApiError::from)
+            .and_then(|()| paths.map_or(Ok(()), |paths| check_cordoned_paths(context, name, paths)));
+        refused.extend(checked.is_err().then(|| answer(resource.clone(), &checked)));
+        checked.is_ok()
     });
     for (index, error) in check_tls(context, &request.resources).await.into_iter().rev() {
         refused.push(answer(request.resources.remove(index), &Err(error)));
@@ -51,7 +58,7 @@ pub(super) async fn handle(
     Ok(AlterConfigsResponse::default().with_responses(responses))
 }
 
-/// True if a request that would be forwarded may change TLS keys, which the broker itself has to try.
+/// True if a request that would be forwarded may change TLS keys or cordon a path, which the broker itself has to check.
 pub(super) fn is_for_this_broker(version: i16, body: &Bytes) -> bool {
     // An invalid request is forwarded, and rejected by the controller.
     AlterConfigsRequest::decode(&mut body.clone(), version).is_ok_and(|request| {

@@ -24,6 +24,7 @@ use crate::protocol::messages::{Body as _, IncrementalAlterConfigsRequest, Incre
 use crate::security::acl::Operation;
 
 pub(super) const KEY: i16 = 44;
+pub(super) const CORDONED: &str = "cordoned.log.dirs";
 
 pub(super) async fn handle(
     context: &Context,
@@ -35,8 +36,11 @@ pub(super) async fn handle(
     request.resources.retain(|resource| {
         let (kind, name) = (resource.resource_type, &resource.resource_name);
         let allowed = context.check_config(Operation::AlterConfigs, kind, name);
-        refused.extend(allowed.err().map(|code| answer(resource.clone(), &Err(code.into()))));
-        allowed.is_ok()
+        let checked = allowed.map_err(ApiError::from).and_then(|()| {
+            cordoned_paths(resource).map_or(Ok(()), |paths| check_cordoned_paths(context, name, paths))
+        });
+        refused.extend(checked.is_err().then(|| answer(resource.clone(), &checked)));
+        checked.is_ok()
     });
     for (index, error) in check_tls(context, &request.resources).await.into_iter().rev() {
         refused.push(answer(request.resources.remove(index), &Err(error)));
@@ -65,8 +69,36 @@ pub(super) async fn handle(
 /// True if a request that would be forwarded contains changes for this broker itself.
 pub(super) fn is_for_this_broker(version: i16, body: &Bytes) -> bool {
     // An invalid request is forwarded, and rejected by the controller.
+    let is_local =
+        |one: &AlterConfigsResource| is_logger(one) || changes_tls(one) || cordoned_paths(one).is_some();
     IncrementalAlterConfigsRequest::decode(&mut body.clone(), version)
-        .is_ok_and(|request| request.resources.iter().any(|one| is_logger(one) || changes_tls(one)))
+        .is_ok_and(|request| request.resources.iter().any(is_local))
+}
+
+/// Returns the paths that a change adds to `cordoned.log.dirs` of one broker.
+fn cordoned_paths(resource: &AlterConfigsResource) -> Option<&str> {
+    const SET: i8 = 0;
+    const APPEND: i8 = 2;
+    let mut adding = resource.configs.iter().filter(|config| matches!(config.config_operation, SET | APPEND));
+    let value = adding.find(|config| config.name.as_str() == CORDONED)?.value.as_deref()?;
+    let is_of_broker = is_of_one_broker(resource.resource_type, &resource.resource_name);
+    (is_of_broker && BrokerConfig::cordons_by_path(value)).then_some(value)
+}
+
+/// Checks paths in `cordoned.log.dirs`, which only their broker knows.
+///
+/// # Errors
+/// INVALID_REQUEST for another directory, and for another broker.
+pub(super) fn check_cordoned_paths(context: &Context, broker_id: &str, paths: &str) -> Result<(), ApiError> {
+    let own = context.broker.node_id;
+    let checked = if broker_id.parse() == Ok(own) {
+        context.broker.metadata.broker_config().check_cordon(paths).map_err(|error| error.0)
+    } else if context.forwarded {
+        Ok(())
+    } else {
+        Err(format!("Unexpected broker id, expected {own}, but received {broker_id}"))
+    };
+    checked.map_err(|why| ApiError::with(ErrorCode::InvalidRequest, why))
 }
 
 fn changes_tls(resource: &AlterConfigsResource) -> bool {

@@ -193,7 +193,11 @@ impl BrokerConfig {
             check_local("log.local.retention.bytes", local, "log.retention.bytes", whole)?;
         }
         if changes(&["cordoned.log.dirs"]) {
-            new.check_cordoned()?;
+            // A controller validates for another broker with its own file, which has other directories.
+            let text = new.layers.get("cordoned.log.dirs").unwrap_or_default();
+            if self.node_id == new.node_id || !Self::cordons_by_path(text) {
+                new.check_cordoned()?;
+            }
         }
         if changes(&["metric.reporters"]) { new.check_reporters() } else { Ok(()) }
     }
@@ -216,8 +220,20 @@ impl BrokerConfig {
 
     /// Checks that cordoned directories exist.
     pub(super) fn check_cordoned(&self) -> Result<(), ConfigError> {
+        self.layers.get("cordoned.log.dirs").map_or(Ok(()), |text| self.check_cordon(text))
+    }
+
+    /// True if a value of `cordoned.log.dirs` is a list of paths, which only their broker can check.
+    pub(crate) fn cordons_by_path(text: &str) -> bool {
+        !text.trim().is_empty() && text.split(',').all(|directory| directory.trim() != "*")
+    }
+
+    /// Checks a value of `cordoned.log.dirs` against the directories of this broker.
+    ///
+    /// # Errors
+    /// Another directory, or `*` beside a directory.
+    pub(crate) fn check_cordon(&self, text: &str) -> Result<(), ConfigError> {
         let key = "cordoned.log.dirs";
-        let Some(text) = self.layers.get(key) else { return Ok(()) };
         let Value::List(cordoned) = parse_type(key, ConfigType::List, text)? else { return Ok(()) };
         if cordoned.iter().any(|directory| directory == "*") {
             let text = format!("When {key} is set to *, it must not contain other values");
@@ -269,5 +285,21 @@ mod tests {
             BrokerConfig::from_static(values.into()).ok().map(|config| config.is_cordoned())
         };
         assert_eq!(["", "*", "/data", "/other"].map(cordoned), [Some(false), Some(true), Some(true), None]);
+    }
+
+    #[test]
+    fn a_controller_leaves_the_paths_of_another_broker_to_it() {
+        use crate::config::dynamic::{ConfigResource, validate};
+
+        let one = |key: &str, value: &str| [(key.to_owned(), value.to_owned())].into();
+        let own = BrokerConfig::from_static(one("log.dirs", "/data")).unwrap_or_default();
+        let is_valid = |node_id, value| {
+            let config = BrokerConfig { node_id, ..own.clone() };
+            validate(&ConfigResource::Broker(Some(node_id)), &one("cordoned.log.dirs", value), &config)
+                .is_ok()
+        };
+        let values = ["/data", "/other", "*", "*,/other"];
+        assert_eq!(values.map(|value| is_valid(own.node_id, value)), [true, false, true, false]);
+        assert_eq!(values.map(|value| is_valid(own.node_id + 1, value)), [true, true, true, false]);
     }
 }
