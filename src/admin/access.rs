@@ -205,6 +205,19 @@ pub(super) struct Guard {
 }
 
 impl Guard {
+    /// Authenticates in a task of its own. A request is dropped when its client disconnects, and a wrong password has to
+    /// be counted and logged all the same.
+    async fn authenticate(
+        &self,
+        client: &Client,
+        headers: &HeaderMap,
+    ) -> Result<Principal, (StatusCode, String)> {
+        let (shared, client, headers) = (Arc::clone(&self.shared), client.clone(), headers.clone());
+        let login =
+            async move { shared.admin.users.authenticate(&shared.admin.broker, &client, &headers).await };
+        tokio::spawn(login).await.map_err(|error| (StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?
+    }
+
     async fn admit(&self, client: Option<&Client>, headers: &HeaderMap) -> Result<(), (StatusCode, String)> {
         let (broker, users) = (&self.shared.admin.broker, &self.shared.admin.users);
         let client = client.ok_or_else(|| (StatusCode::FORBIDDEN, "unknown client".to_owned()))?;
@@ -217,8 +230,14 @@ impl Guard {
                 return Err((StatusCode::FORBIDDEN, message.to_owned()));
             }
             Check::Anonymous(operation) => (Principal::anonymous(), operation),
-            Check::Login(operation) => (users.authenticate(broker, client, headers).await?, operation),
+            Check::Login(operation) => (self.authenticate(client, headers).await?, operation),
         };
+        if !broker.can_authorize(&principal) {
+            return Err((
+                StatusCode::SERVICE_UNAVAILABLE,
+                "the ACLs are not loaded yet: try again".to_owned(),
+            ));
+        }
         if broker.may_on_cluster(&principal, client.address.ip(), operation, self.path) {
             return Ok(());
         }

@@ -78,7 +78,11 @@ impl Access {
     }
 
     /// Counts a denial, and logs it within the rate limit.
-    fn record(&self, action: &Action, rule: &Rule, at: Circumstances<'_>) {
+    fn record(&self, broker: &BrokerHandles, action: &Action, rule: &Rule, at: Circumstances<'_>) {
+        // A dry run serves requests before the ACLs are loaded. Nothing is known about those.
+        if !self.can_decide(broker, &action.principal) {
+            return;
+        }
         self.denied.fetch_add(1, Ordering::Relaxed);
         let mut denials = self.denials.lock();
         let Some(count) = denials.add(action, rule, at) else { return };
@@ -102,6 +106,11 @@ impl Access {
 }
 
 impl BrokerHandles {
+    /// False while the ACLs that decide about the principal are not loaded.
+    pub(crate) fn can_authorize(&self, principal: &Principal) -> bool {
+        self.access.as_ref().is_none_or(|access| access.is_dry_run || access.can_decide(self, principal))
+    }
+
     /// True if an HTTP client may perform the operation on the cluster. A dry run never grants ALL.
     pub(crate) fn may_on_cluster(
         &self,
@@ -120,7 +129,7 @@ impl BrokerHandles {
         let Some(rule) = rules.find(|rule| !rule.allows()) else { return true };
         let host = &requester.host.to_string();
         let at = Circumstances { host, client_id: "", api: route, now_ms: self.clock.now_ms() };
-        access.record(&Action::new(principal, operation, resource), &rule, at);
+        access.record(self, &Action::new(principal, operation, resource), &rule, at);
         access.is_dry_run && operation != Operation::All
     }
 }
@@ -166,8 +175,7 @@ impl Context {
 
     /// False while the ACLs that decide about the client are not loaded.
     pub(super) fn can_be_authorized(&self) -> bool {
-        let principal = self.connection.principal();
-        self.access().is_none_or(|access| access.is_dry_run || access.can_decide(&self.broker, principal))
+        self.connection.is_internal() || self.broker.can_authorize(self.connection.principal())
     }
 
     fn waive_checks(&self) {
@@ -208,7 +216,7 @@ impl Context {
         let Requester { principal, host } = self.requester();
         let (host, now_ms) = (&host.to_string(), self.broker.clock.now_ms());
         let at = Circumstances { host, client_id: self.client_id(), api: self.api, now_ms };
-        access.record(&Action::new(principal, operation, (kind, name)), &rule, at);
+        access.record(&self.broker, &Action::new(principal, operation, (kind, name)), &rule, at);
         self.waive_checks();
         access.is_dry_run
     }
@@ -320,10 +328,14 @@ impl Context {
         granting.any(|granted| self.holds_on_any(*granted, kind))
     }
 
-    /// Operations that the client may perform on the resource, one bit each.
+    /// Operations that the client may perform on the resource, one bit each. As in Kafka, those on the cluster are
+    /// shown only with DESCRIBE on it.
     pub(crate) fn operations(&self, kind: ResourceType, name: &str) -> i32 {
         let may =
             |operation| self.denial(operation, (kind, name)).is_none_or(|(access, _)| access.is_dry_run);
+        if kind == ResourceType::Cluster && !may(Operation::Describe) {
+            return 0;
+        }
         let allowed = kind.operations().iter().filter(|operation| may(**operation));
         allowed.fold(0, |bits, operation| bits | 1 << operation.code())
     }

@@ -1,11 +1,13 @@
 //! Automatic creation of topics on first use.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
 use super::context::{BrokerHandles, Context};
+use super::failure_log::FailureKind;
 use super::forward::{self, Sender};
 use super::outcome::text;
 use super::throttle;
@@ -68,6 +70,7 @@ async fn create_named(
     // Fenced brokers count too: replicas stay on a broker during maintenance.
     let usable = image.brokers.values().filter(|broker| broker.takes_replicas()).count();
     let topics: Vec<NewTopic> = names.iter().map(|name| topic(&config, usable, name)).collect();
+    let address = creator.client.as_ref().map_or(Ipv4Addr::UNSPECIFIED.into(), |client| client.address);
     let created = create_by(broker, topics, creator).await;
     let mut failed = BTreeMap::new();
     for (name, created) in names.iter().zip(created) {
@@ -76,7 +79,11 @@ async fn create_named(
             // Another client created it at the same time.
             Err(error) if error.code == ErrorCode::TopicAlreadyExists => {}
             Err(error) => {
-                tracing::warn!(topic = %name, %error, "cannot create topic on first use");
+                let now_ms = broker.clock.steady_ms();
+                if let Some(more) = broker.logins.failures.count(FailureKind::TopicCreation, address, now_ms)
+                {
+                    tracing::warn!(topic = %name, %error, more, "cannot create topic on first use");
+                }
                 failed.insert((*name).to_owned(), error);
             }
         }

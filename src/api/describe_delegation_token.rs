@@ -28,6 +28,11 @@ pub(super) async fn handle(
     })
 }
 
+/// True if the principal owns, has requested or may renew the token (`TokenInformation.ownerOrRenewer`).
+fn is_party(token: &Token, principal: &str) -> bool {
+    [&token.owner, &token.requester].into_iter().chain(&token.renewers).any(|party| party == principal)
+}
+
 fn describe(
     context: &Context,
     request: &DescribeDelegationTokenRequest,
@@ -42,14 +47,14 @@ fn describe(
     });
     let client = context.connection.principal().as_str();
     let may_see = |id: &str, token: &Token| {
-        token.owner == client
-            || token.renewers.iter().any(|renewer| renewer == client)
+        is_party(token, client)
             || context.may_see(Operation::Describe, ResourceType::DelegationToken, id)
             || context.may_see(Operation::DescribeTokens, ResourceType::User, &token.owner)
     };
     let image = context.broker.metadata.image();
     let selected = image.security.tokens().filter(|(id, token)| {
-        owners.as_ref().is_none_or(|owners| owners.contains(&token.owner)) && may_see(id, token)
+        owners.as_ref().is_none_or(|owners| owners.iter().any(|owner| is_party(token, owner)))
+            && may_see(id, token)
     });
     let describe = |(id, token): (&str, &std::sync::Arc<Token>)| {
         let parts = |principal: &str| {

@@ -20,6 +20,8 @@ pub(crate) enum FailureKind {
     /// Connection that was closed for a request after the login.
     Request,
     ConnectionLimit,
+    /// Topic that could not be created on first use.
+    TopicCreation,
 }
 
 /// Time of the last line, and the number of failures since then.

@@ -54,7 +54,7 @@ pub(super) fn start(context: Context, header: RequestHeader, body: Bytes) -> Run
 pub(super) struct Sender {
     pub(super) client_id: String,
     principal: Principal,
-    address: IpAddr,
+    pub(super) address: IpAddr,
 }
 
 impl Sender {

@@ -14,7 +14,7 @@ use crate::coordinator::transaction::core::TransactionFilter;
 use crate::coordinator::transaction::state::TransactionState;
 use crate::error::ErrorCode;
 use crate::protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
-use crate::security::acl::Operation;
+use crate::security::acl::{Operation, ResourceType};
 
 pub(super) async fn handle(
     context: &Context,
@@ -36,7 +36,7 @@ pub(super) async fn handle(
         Ok(transactions) => {
             let matching = |id: &str| {
                 pattern.as_ref().is_none_or(|pattern| pattern.matches(id))
-                    && context.check_transactional_id(Operation::Describe, id).is_ok()
+                    && context.may_see(Operation::Describe, ResourceType::TransactionalId, id)
             };
             let matching =
                 transactions.into_iter().filter(|transaction| matching(&transaction.transactional_id));

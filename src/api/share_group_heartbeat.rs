@@ -30,9 +30,12 @@ pub(super) async fn handle(
     request: ShareGroupHeartbeatRequest,
     _version: i16,
 ) -> Result<ShareGroupHeartbeatResponse, Disconnect> {
-    let answer = match check_enabled(context).and_then(|()| check_member_id(&request)) {
+    let admitted = check_enabled(context)
+        .and_then(|()| context.check_group(Operation::Read, &request.group_id).map_err(ApiError::from))
+        .and_then(|()| check_member_id(&request));
+    let answer = match admitted {
         Ok(()) => heartbeat(context, request).await,
-        // Kafka has no message for this error.
+        // Kafka has no message for these errors.
         Err(error) => {
             return Ok(ShareGroupHeartbeatResponse::default().with_error_code(error.code.code()));
         }
@@ -50,7 +53,6 @@ async fn heartbeat(
     context: &Context,
     request: ShareGroupHeartbeatRequest,
 ) -> Result<HeartbeatAnswer, ApiError> {
-    context.check_group(Operation::Read, &request.group_id)?;
     check(&request)?;
     let names = request.subscribed_topic_names.iter().flatten();
     context.check_subscription(names.map(|name| name.as_str()))?;

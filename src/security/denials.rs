@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use super::acl::{Acl, Operation, ResourceType};
+use super::acl::{Acl, Operation, ResourceType, WILDCARD};
 use super::authorizer::Rule;
 use super::principal::Principal;
 use crate::process::shell;
@@ -55,8 +55,13 @@ impl Action {
     /// Sentence for the administrator, in the words of `kafka-acls`.
     #[must_use]
     pub fn cure(&self, by: Option<&Acl>) -> String {
+        // `kafka-acls` trims its arguments as Java does.
+        let is_wildcard = |name: &str| name.trim_matches(|character: char| character <= ' ') == WILDCARD;
         match by {
             Some(acl) => format!("denied by {}", acl.to_string().escape_debug()),
+            None if is_wildcard(&self.resource) || is_wildcard(self.principal.name()) => {
+                "no command: an ACL for the name * would apply to all names".to_owned()
+            }
             None => {
                 let name = match self.resource_type {
                     ResourceType::Topic => "--topic",
@@ -245,6 +250,15 @@ mod tests {
             |name: &str| Action::new(&Principal::user("a"), Operation::Read, (ResourceType::Group, name));
         assert_eq!(*new(&"ä".repeat(1_000)).resource, format!("{}…", "ä".repeat(127)));
         assert!(new("a\n\x1b[0m'").cure(None).ends_with(r"--group $'a\x0a\x1b[0m\''"));
+    }
+
+    #[test]
+    fn a_client_cannot_make_the_command_a_wildcard() {
+        let of_star = Action { principal: Principal::user("*"), ..action("orders") };
+        for action in [action("*"), action(" *\n"), of_star] {
+            assert!(action.cure(None).starts_with("no command"), "{action}");
+        }
+        assert!(action("orders*").cure(None).ends_with("--topic 'orders*'"));
     }
 
     #[test]

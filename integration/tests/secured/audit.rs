@@ -7,7 +7,8 @@ use integration::{Klamm, http, until};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    CreateTopicsRequest, DeleteTopicsRequest, InitProducerIdRequest, MetadataRequest, TopicName,
+    CreateTopicsRequest, DeleteTopicsRequest, DescribeClusterRequest, FindCoordinatorRequest,
+    InitProducerIdRequest, ListTransactionsRequest, MetadataRequest, ShareGroupHeartbeatRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -59,6 +60,45 @@ fn a_dry_run_serves_and_lists_what_it_would_deny() {
     assert!(page(&broker, "/metrics").contains("\nkafka_server_authorizer_dry_run 1\n"));
     let log = log_with(&broker, "dry_run=true");
     assert!(log.contains("ACLs are not enforced") && !log.contains("unknown key"), "{log}");
+}
+
+#[test]
+fn a_dry_run_does_not_list_what_a_listing_would_hide() {
+    let (broker, mut client) = start(&["klamm.acl.dry.run=true"]);
+    let find = FindCoordinatorRequest::default().with_key_type(1).with_key(name("hidden").0);
+    let init = InitProducerIdRequest::default()
+        .with_transactional_id(Some(name("hidden").0.into()))
+        .with_transaction_timeout_ms(60_000);
+    until("a listed transaction", Duration::from_secs(60), || {
+        client.call(3, &find).expect("a response");
+        client.call(4, &init).expect("a response");
+        client.call(0, &ListTransactionsRequest::default()).expect("a response").transaction_states.pop()
+    });
+    let denied = page(&broker, "/denied");
+    assert!(denied.contains("FindCoordinator") && !denied.contains("ListTransactions"), "{denied}");
+}
+
+#[test]
+fn a_share_heartbeat_is_authorized_before_its_member_id_is_checked() {
+    let (_broker, mut client) = start(&[]);
+    assert_eq!(client.call(1, &ShareGroupHeartbeatRequest::default()).expect("a response").error_code, 30);
+}
+
+#[test]
+fn operations_on_the_cluster_are_hidden_without_describe() {
+    let broker = Klamm::spawn(&["--allow", "ANONYMOUS: create cluster"]);
+    let mut client = Connection::open(broker.bootstrap()).expect("a connection");
+    let request = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
+    assert_eq!(client.call(0, &request).expect("a response").cluster_authorized_operations, 0);
+}
+
+#[test]
+fn failed_automatic_creations_cannot_flood_the_log() {
+    let mut broker = Klamm::spawn(&["--override", "default.replication.factor=3"]);
+    let mut client = Connection::open(broker.bootstrap()).expect("a connection");
+    client.call(12, &metadata((0..200).map(|number| format!("topic-{number}")))).expect("a response");
+    assert!(broker.terminate().success());
+    assert_eq!(broker.stderr().matches("cannot create topic on first use").count(), 1);
 }
 
 #[test]

@@ -10,7 +10,12 @@ use std::time::Duration;
 
 use integration::wire::Connection;
 use integration::{Klamm, binary, until};
-use kafka_protocol::messages::{ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
+use kafka_protocol::messages::create_delegation_token_request::CreatableRenewers;
+use kafka_protocol::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;
+use kafka_protocol::messages::{
+    ApiVersionsRequest, CreateDelegationTokenRequest, DescribeDelegationTokenRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest,
+};
 use kafka_protocol::protocol::StrBytes;
 use klamm::security::tls::DevelopmentCertificates;
 use tempfile::TempDir;
@@ -201,6 +206,30 @@ fn probes_and_garbage_do_not_hide_a_wrong_password() {
 }
 
 #[test]
+fn a_wrong_password_counts_if_its_http_client_does_not_wait() {
+    const GUESSES: u64 = 32;
+    let broker = Klamm::spawn(&["--user", "bob:secret"]);
+    let guess = |_| {
+        let mut stream =
+            TcpStream::connect(broker.admin_url().trim_start_matches("http://")).expect("a connection");
+        // The credentials are bob:wrong.
+        let request =
+            b"GET /denied HTTP/1.1\r\nHost: broker.example\r\nAuthorization: Basic Ym9iOndyb25n\r\n\r\n";
+        stream.write_all(request).expect("a request");
+        stream
+    };
+    let counted = |at_least: u64| {
+        let failures = || counter(&broker, "failed_authentication_total", "http");
+        until("the failed logins", PATIENCE, || (failures() >= at_least).then_some(()));
+    };
+    let waiting: Vec<_> = (0..GUESSES).map(guess).collect();
+    counted(1);
+    drop(waiting);
+    // A request that the server had not read yet is never checked.
+    counted(GUESSES / 2);
+}
+
+#[test]
 fn reauthentications_and_expired_sessions_are_counted() {
     let broker = Klamm::spawn(&["--user", "bob:secret", "--override", "connections.max.reauth.ms=1"]);
     let connect = || {
@@ -228,14 +257,16 @@ fn reauthentications_and_expired_sessions_are_counted() {
 fn a_controller_without_metadata_closes_instead_of_refusing_stored_users() {
     let scratch = TempDir::new().expect("a temporary directory");
     // The other voter never answers, so no leader is elected.
-    let [own, other] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
-    let [address, silent] = [&own, &other].map(|socket| socket.local_addr().expect("an address").to_string());
+    let [own, other, http] = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let [address, silent, admin] =
+        [&own, &other, &http].map(|socket| socket.local_addr().expect("an address").to_string());
     let properties = format!(
         "process.roles=controller\nnode.id=1\nlisteners=CONTROLLER://{address}\ncontroller.listener.names=CONTROLLER\n\
          listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT\ncontroller.quorum.voters=1@{address},2@{silent}\n\
          sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\nlog.dirs={}\n\
          listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
-         username=\"node\" password=\"secret\" user_node=\"secret\";\n",
+         username=\"node\" password=\"secret\" user_node=\"secret\" user_guest=\"secret\";\n\
+         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n",
         scratch.path().join("data").display()
     );
     let file = scratch.path().join("server.properties");
@@ -243,9 +274,9 @@ fn a_controller_without_metadata_closes_instead_of_refusing_stored_users() {
     let format = ["format", "--cluster-id", "LWSKXqe3TU6WcJKB_8YRug", "--config"];
     let formatted = Command::new(binary()).args(format).arg(&file).output().expect("klamm starts");
     assert!(formatted.status.success(), "{formatted:?}");
-    drop(own);
+    drop((own, http));
     let mut node = Command::new(binary());
-    node.args(["--admin-listen", "127.0.0.1:0", "--end-with-stdin", "--config"]).arg(&file);
+    node.args(["--admin-listen", admin.as_str(), "--end-with-stdin", "--config"]).arg(&file);
     let mut node =
         node.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("klamm starts");
     let result = |user, password| {
@@ -255,6 +286,36 @@ fn a_controller_without_metadata_closes_instead_of_refusing_stored_users() {
     assert_eq!(result("node", "secret"), Ok(0));
     assert_eq!(result("node", "wrong"), Ok(58));
     assert_eq!(result("stored", "secret"), Err(ErrorKind::UnexpectedEof));
+    until("the HTTP port", PATIENCE, || TcpStream::connect(&admin).ok());
+    let denied = format!("http://{admin}/denied");
+    assert_eq!(curl(&denied, &[&FOREIGN_HOST, &["-u", "guest:secret"]]).0, 503);
+    assert_eq!(curl(&denied, &[]).1, "No request was refused since the start.\n");
     drop(node.stdin.take());
     node.wait().expect("klamm ends");
+}
+
+#[test]
+fn a_token_is_found_by_its_owner_requester_and_renewer() {
+    let broker =
+        Klamm::spawn(&["--user", "admin:secret", "--override", "delegation.token.secret.key=secret"]);
+    let mut connection = Connection::open(broker.bootstrap()).expect("a connection");
+    assert_eq!(log_in(&mut connection, "admin", "secret").expect("a response"), 0);
+    let text = StrBytes::from_static_str;
+    let renewer =
+        CreatableRenewers::default().with_principal_type(text("User")).with_principal_name(text("bob"));
+    let create = CreateDelegationTokenRequest::default()
+        .with_owner_principal_type(Some(text("User")))
+        .with_owner_principal_name(Some(text("alice")))
+        .with_renewers(vec![renewer])
+        .with_max_lifetime_ms(-1);
+    assert_eq!(connection.call(3, &create).expect("a response").error_code, 0);
+    let mut found = |name| {
+        let owner = DescribeDelegationTokenOwner::default()
+            .with_principal_type(text("User"))
+            .with_principal_name(text(name));
+        let request = DescribeDelegationTokenRequest::default().with_owners(Some(vec![owner]));
+        connection.call(3, &request).expect("a response").tokens.len()
+    };
+    until("the token", PATIENCE, || (found("alice") == 1).then_some(()));
+    assert_eq!(["admin", "bob", "carol"].map(found), [1, 1, 0]);
 }
