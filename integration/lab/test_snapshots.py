@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import socket
+import struct
 import subprocess
 import time
 from contextlib import closing
@@ -141,6 +142,28 @@ def test_a_reset_does_not_skip_the_snapshot_for_a_group_that_starts_at_the_earli
         assert read_until(reader, "seeded") == {"seeded"}
         kafka.reset()
     assert contents(kafka) == ["seeded"]
+
+
+def fetch_error(kafka: Kafka, client_id: bytes) -> int:
+    """The error code of a Fetch of version 4, which has no leader epoch, for the only partition of `orders`."""
+    header = struct.pack(">hhih", 1, 4, 0, len(client_id)) + client_id
+    request = header + struct.pack(">iiiibih6siiqi", -1, 0, 0, 1000, 0, 1, 6, b"orders", 1, 0, 0, 1000)
+    host, port = kafka.bootstrap_servers.split(":")
+    with socket.create_connection((host, int(port)), timeout=60) as connection, connection.makefile("rb") as response:
+        connection.sendall(struct.pack(">i", len(request)) + request)
+        return int(struct.unpack(">32xh", response.read(34))[0])
+
+
+def test_a_member_that_sends_no_leader_epoch_is_told_of_a_reset_once(kafka: Kafka) -> None:
+    send(kafka, "a")
+    settings = {"bootstrap.servers": kafka.bootstrap_servers, "group.id": "billing", "client.id": "member"}
+    with closing(Consumer({**settings, "auto.offset.reset": "earliest"})) as reader:
+        reader.subscribe(["orders"])
+        assert read_until(reader, "a") == {"a"}
+        kafka.snapshot()
+    kafka.reset()
+    not_leader = 6
+    assert [fetch_error(kafka, client) for client in (b"other", b"member", b"member")] == [0, not_leader, 0]
 
 
 def test_three_nodes_are_put_back_and_forked(kafka_lab: Lab) -> None:

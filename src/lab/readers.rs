@@ -74,6 +74,13 @@ impl VirtualCluster {
         if readers.groups.is_empty() {
             return Ok(());
         }
+        // kafkajs sends no leader epoch. It would go on at its old position, and for good if the reset has interrupted its join.
+        for broker in self.running().await {
+            for log in broker.logs.all() {
+                let clients = readers.groups.values().filter_map(|topics| topics.get(&**log.topic()));
+                clients.flatten().for_each(|id| broker.logs.add_stale_position(id, &log));
+            }
+        }
         let mut logs: Vec<_> = self.running().await.iter().flat_map(|broker| broker.logs.all()).collect();
         // The offsets of a leader replace those of its followers.
         logs.sort_by_key(|log| log.is_leader());

@@ -61,6 +61,8 @@ pub struct LogManager {
     is_rewound: AtomicBool,
     /// See [`Self::note_start_query`].
     start_queries: Mutex<BTreeMap<(String, String), bool>>,
+    /// See [`Self::add_stale_position`].
+    stale_positions: Mutex<HashMap<(String, PartitionId), usize>>,
 }
 
 /// Partitions to delete from the store.
@@ -121,6 +123,7 @@ impl LogManager {
             producer_id_expiration_ms: AtomicI64::new(settings.producer_id_expiration_ms),
             is_rewound: AtomicBool::new(false),
             start_queries: Mutex::default(),
+            stale_positions: Mutex::default(),
         });
         let recovery: Weak<dyn Recovery> = Arc::downgrade(&(Arc::clone(&manager) as Arc<dyn Recovery>));
         store.on_recovery(recovery);
@@ -375,6 +378,18 @@ impl LogManager {
     /// Takes the notes by client id and topic: true if one of the queries was for the earliest offset.
     pub(crate) fn take_start_queries(&self) -> BTreeMap<(String, String), bool> {
         std::mem::take(&mut self.start_queries.lock())
+    }
+
+    /// Notes that a consumer with this client id has a position in the partition from before [`Self::rewind`].
+    pub(crate) fn add_stale_position(&self, client_id: &str, partition: &Partition) {
+        *self.stale_positions.lock().entry((client_id.to_owned(), partition.id())).or_default() += 1;
+    }
+
+    /// Removes one such note. Returns false if there is none.
+    pub(crate) fn take_stale_position(&self, client_id: &str, partition: &Partition) -> bool {
+        let mut positions = self.stale_positions.lock();
+        let count = positions.get_mut(&(client_id.to_owned(), partition.id()));
+        count.filter(|count| **count > 0).map(|count| *count -= 1).is_some()
     }
 
     /// Syncs the store when the `flush.ms` of a topic requires it. One sync serves all partitions. Never

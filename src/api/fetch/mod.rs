@@ -291,7 +291,20 @@ fn begin(
     let resolver = Resolver { image_offset: image.offset, resolve: &resolve };
     let mut fetch = context.broker.fetch_sessions.begin(request, &resolver, context.broker.clock.now_ms())?;
     replica::prepare(context, &image, &mut fetch, (limits.reader, rack));
+    if context.broker.logs.is_rewound() {
+        refuse_stale_positions(context, &mut fetch);
+    }
     Ok(fetch)
+}
+
+/// Tells consumers that send no leader epoch of a reset of the lab, once for each partition. Others learn of it from the epoch.
+fn refuse_stale_positions(context: &Context, fetch: &mut FetchContext) {
+    for target in fetch.targets.iter_mut().filter(|target| target.requested.current_leader_epoch < 0) {
+        let (logs, client_id) = (&context.broker.logs, context.client_id());
+        if target.partition.as_ref().is_ok_and(|log| logs.take_stale_position(client_id, log)) {
+            target.partition = Err(ErrorCode::NotLeaderOrFollower);
+        }
+    }
 }
 
 /// Parameters of the request that apply to all partitions.
