@@ -262,9 +262,10 @@ fn command<T: Tool>(entry: &Entry) -> Command {
         .mut_subcommands(|command| command.mut_args(accept_hyphens))
 }
 
-/// Lets an option take the next argument whatever it looks like, such as `--time -1`.
+/// Lets an option take the next argument whatever it looks like, such as `--time -1`. A list of values ends at
+/// the next option.
 fn accept_hyphens(argument: clap::Arg) -> clap::Arg {
-    let needs_value = argument.get_num_args().is_none_or(|range| range.min_values() > 0);
+    let needs_value = argument.get_num_args().is_none_or(|range| range == clap::builder::ValueRange::SINGLE);
     let takes_value = argument.get_action().takes_values() && needs_value;
     if takes_value { argument.allow_hyphen_values(true) } else { argument }
 }

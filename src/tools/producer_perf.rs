@@ -200,14 +200,17 @@ impl Options {
         let mut steady: Option<Stats> = None;
         let mut random = SmallRng::seed_from_u64(0);
         let start = Instant::now();
+        let mut sent = Ok(());
         for number in 0..self.num_records {
             if number == self.warmup_records && self.warmup_records > 0 {
                 steady = Some(Stats::new(interval, true));
                 stats.is_silent = true;
             }
-            producer
-                .send(Record { value: Some(payloads.get(number, &mut random)), ..Record::default() })
-                .await?;
+            let record = Record { value: Some(payloads.get(number, &mut random)), ..Record::default() };
+            sent = producer.send(record).await;
+            if sent.is_err() {
+                break;
+            }
             collect(&mut deliveries, &mut stats, steady.as_mut(), output)?;
             if stopping.run_until_cancelled(throttle(start, number + 1, self.throughput)).await.is_none() {
                 break;
@@ -217,7 +220,7 @@ impl Options {
         collect(&mut deliveries, &mut stats, steady.as_mut(), output)?;
         stats.print_total(output)?;
         steady.map_or(Ok(()), |steady| steady.print_total(output))?;
-        Ok(())
+        sent
     }
 }
 

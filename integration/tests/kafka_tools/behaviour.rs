@@ -107,6 +107,96 @@ fn the_producer_writes_what_it_has_read_on_every_exit() {
     }
 }
 
+/// The records of a topic with one partition, as the console consumer prints them with these options.
+fn stored(bootstrap: &str, topic: &str, options: &str) -> String {
+    let count = ends(bootstrap, topic)[0];
+    let line = format!("console-consumer --topic {topic} --partition 0 --offset 0 --max-messages {count}");
+    printed(bootstrap, &format!("{line} {options}"), "")
+}
+
+#[test]
+fn a_retry_neither_loses_nor_repeats_records() {
+    let klamm = Klamm::spawn(&["--lab"]);
+    let lab = |words: &[&str]| {
+        let output =
+            Command::new(binary()).arg("lab").args(words).env("KLAMM_LAB", klamm.admin_url()).output();
+        let output = output.expect("klamm can be started");
+        assert!(output.status.success(), "{output:?}");
+    };
+    let input: String = (0..20).map(|number| format!("{number}\n")).collect();
+    for (topic, rule) in [
+        ("stored", "skip=1 after error=REQUEST_TIMED_OUT"),
+        ("first", "error=NOT_ENOUGH_REPLICAS"),
+        ("forgotten", "skip=19 error=OUT_OF_ORDER_SEQUENCE_NUMBER"),
+    ] {
+        printed(klamm.bootstrap(), &format!("topics --create --topic {topic} --partitions 1"), "");
+        lab(&["fault", "main", &format!("Produce topic={topic} {rule}")]);
+        let line = format!("console-producer --topic {topic} --batch-size 0 --request-timeout-ms 60000");
+        printed(klamm.bootstrap(), &line, &input);
+        assert_eq!(stored(klamm.bootstrap(), topic, ""), input, "{rule}");
+    }
+}
+
+#[test]
+fn batches_are_split_to_the_limit_of_the_topic() {
+    let klamm = Klamm::spawn(&[]);
+    let bootstrap = klamm.bootstrap();
+    printed(bootstrap, "topics --create --topic t --partitions 1 --config max.message.bytes=500", "");
+    let mut lines: Vec<_> = (0..600).map(|number| format!("h:{number}\tk{number}\tv{number}\n")).collect();
+    let expected = lines.concat();
+    lines.insert(300, format!("h:large\tk\t{}\n", "x".repeat(600)));
+    let line = "console-producer --topic t --batch-size 2000 --request-timeout-ms 60000 \
+                --reader-property parse.key=true --reader-property parse.headers=true";
+    let output = run(bootstrap, line, &lines.concat());
+    assert_eq!(String::from_utf8_lossy(&output.stderr).lines().count(), 1, "{output:?}");
+    let options = "--formatter-property print.key=true --formatter-property print.headers=true";
+    assert_eq!(stored(bootstrap, "t", options), expected);
+}
+
+#[test]
+fn the_producer_follows_a_topic_that_is_created_again() {
+    let klamm = Klamm::spawn(&["--topic", "t:1"]);
+    let bootstrap = klamm.bootstrap();
+    let mut producer = spawn(bootstrap, "console-producer --topic t --timeout 0", Stdio::null());
+    feed(&mut producer, "a\n");
+    until("the first record", PATIENCE, || (ends(bootstrap, "t") == [1]).then_some(()));
+    printed(bootstrap, "topics --delete --topic t", "");
+    printed(bootstrap, "topics --create --topic t --partitions 1", "");
+    feed(&mut producer, "b\nc\n");
+    assert!(producer.wait().expect("the producer ends").success());
+    assert_eq!(stored(bootstrap, "t", ""), "b\nc\n");
+}
+
+#[test]
+fn the_producer_outlasts_a_leader_that_hangs() {
+    let mut cluster = Cluster::start(Layout::three(Kind::under_test(), Voters::Initial).quick());
+    let controller = cluster.controller();
+    let others: Vec<_> = (1..=3).filter(|id| *id != controller).collect();
+    let bootstrap = cluster.node(controller).address();
+    let replicas = format!("{}:{}:{controller}", others[0], others[1]);
+    printed(&bootstrap, &format!("topics --create --topic t --replica-assignment {replicas}"), "");
+    cluster.await_in_sync("t");
+    let line = "console-producer --topic t --timeout 0 --request-timeout-ms 300";
+    let mut producer = spawn(&bootstrap, line, Stdio::null());
+    feed(&mut producer, "a\n");
+    until("the first record", PATIENCE, || (ends(&bootstrap, "t") == [1]).then_some(()));
+    cluster.freeze(others[0]);
+    feed(&mut producer, "b\n");
+    assert!(producer.wait().expect("the producer ends").success());
+    cluster.thaw(others[0]);
+    until("the second record", PATIENCE, || (ends(&bootstrap, "t") == [2]).then_some(()));
+}
+
+#[test]
+fn the_performance_test_reads_options_after_its_properties() {
+    let klamm = Klamm::spawn(&["--topic", "t:1"]);
+    let line = "producer-perf-test --producer-props acks=1 linger.ms=600000 max.request.size=81 \
+                --topic t --num-records 11 --payload-monotonic --throughput -1";
+    // The first number with two digits is too large; those before it are flushed.
+    assert!(error(klamm.bootstrap(), line, "").contains("10 records sent"));
+    assert_eq!(ends(klamm.bootstrap(), "t"), [10]);
+}
+
 #[test]
 fn consumers_acknowledge_only_what_reached_their_output() {
     let klamm = Klamm::spawn(&["--topic", "t:1"]);

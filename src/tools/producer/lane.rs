@@ -14,10 +14,11 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::{sleep, sleep_until};
 
 use super::{Delivery, Identity, ProducerConfig, Record, Sent, Topic, identity};
-use crate::client::{ClientError, Peer};
+use crate::client::{ClientError, Peer, versions_request};
 use crate::clock::Clock;
 use crate::error::ErrorCode;
-use crate::log::batch::{BatchBuilder, add_sequence};
+use crate::log::batch::{BatchBuilder, BatchView, RecordView, add_sequence};
+use crate::log::compression::Compression;
 use crate::tools::cluster::Cluster;
 use crate::tools::failure::{Failure, check};
 use crate::tools::options::text;
@@ -48,6 +49,40 @@ struct Batch {
     attempts: u32,
 }
 
+impl Batch {
+    /// Moves the later half of the records, with their sequence numbers, into a new batch. One record cannot be split.
+    fn split_off(&mut self, config: &ProducerConfig) -> Option<Self> {
+        let middle = self.records.len() / 2;
+        if middle == 0 {
+            return None;
+        }
+        let whole = BatchView::first(&self.builder.clone().compression(Compression::None).build()).ok()?;
+        let records = whole.records().ok()?.collect::<Result<Vec<_>, _>>().ok()?;
+        let (first, second) = records.split_at_checked(middle)?;
+        self.builder = first.iter().fold(empty_builder(config), append);
+        self.attempts = 0;
+        Some(Self {
+            builder: second.iter().fold(empty_builder(config), append),
+            records: self.records.split_off(middle),
+            memory: self.memory.take(),
+            began: self.began,
+            sequence: self.sequence.map(|sequence| add_sequence(sequence, self.builder.record_count())),
+            attempts: 0,
+        })
+    }
+}
+
+fn empty_builder(config: &ProducerConfig) -> BatchBuilder {
+    BatchBuilder::new().compression(config.compression).compression_level(config.compression_level)
+}
+
+fn append(builder: BatchBuilder, record: &RecordView) -> BatchBuilder {
+    let owned: Vec<_> =
+        record.headers().map(|(name, value)| (String::from_utf8_lossy(&name).into_owned(), value)).collect();
+    let headers: Vec<_> = owned.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
+    builder.record_with_headers(record.timestamp, record.key.as_deref(), record.value.as_deref(), &headers)
+}
+
 type Answered = (Batch, Result<Offset, Failure>);
 
 pub(super) struct Lane {
@@ -59,6 +94,11 @@ pub(super) struct Lane {
     /// True after a batch was given up: the broker takes the next ones from a new producer id only.
     is_identity_lost: bool,
     next_sequence: i32,
+    /// True once the leader has a batch of this producer id. Until then it may accept any sequence number, so that a
+    /// second batch could overtake a first one that fails.
+    is_known: bool,
+    /// Size of the smallest batch that was split because the broker found it too large.
+    refused_bytes: usize,
     leader: Option<Arc<Peer>>,
     deliveries: mpsc::UnboundedSender<Delivery>,
     open: Option<Batch>,
@@ -87,6 +127,8 @@ impl Lane {
             identity,
             is_identity_lost: false,
             next_sequence: 0,
+            is_known: false,
+            refused_bytes: usize::MAX,
             leader: None,
             deliveries,
             open: None,
@@ -149,9 +191,7 @@ impl Lane {
         }
         let now = Instant::now();
         let batch = self.open.get_or_insert_with(|| Batch {
-            builder: BatchBuilder::new()
-                .compression(self.config.compression)
-                .compression_level(self.config.compression_level),
+            builder: empty_builder(&self.config),
             records: Vec::new(),
             memory: None,
             began: now,
@@ -202,34 +242,66 @@ impl Lane {
                 }
             }
             self.is_identity_lost = false;
-            self.next_sequence = 0;
-            self.ready.iter_mut().for_each(|batch| batch.sequence = None);
+            self.restart_sequences();
         }
-        while self.in_flight.len() < self.config.in_flight_max
-            && let Some(mut batch) = self.ready.pop_front()
+        while self.has_room()
+            && let Some(is_retry) = self.ready.front().map(|batch| batch.attempts > 0)
         {
-            let leader = match self.find_leader().await {
+            let leader = self.find_leader(is_retry).await;
+            let Some(mut batch) = self.ready.pop_front() else { return };
+            let leader = match leader {
                 Ok(leader) => leader,
                 Err(failure) => {
                     self.settle((batch, Err(failure)));
                     return;
                 }
             };
-            batch.attempts += 1;
-            let sequence = *batch.sequence.get_or_insert(self.next_sequence);
-            if self.identity.0 >= 0 {
-                self.next_sequence = add_sequence(sequence, batch.builder.record_count());
+            while batch.sequence.is_none()
+                && batch.builder.size_bytes() >= self.refused_bytes
+                && let Some(second) = batch.split_off(&self.config)
+            {
+                self.ready.push_front(second);
             }
+            batch.attempts += 1;
+            // A retry must not move the next number: later batches may have been stored already.
+            let sequence = *batch.sequence.get_or_insert_with(|| {
+                let next = add_sequence(self.next_sequence, batch.builder.record_count());
+                mem::replace(&mut self.next_sequence, next)
+            });
             self.in_flight.push_back(self.request(leader, batch, sequence));
         }
     }
 
-    async fn find_leader(&mut self) -> Result<Arc<Peer>, Failure> {
+    fn is_idempotent(&self) -> bool {
+        self.identity.0 >= 0
+    }
+
+    fn has_room(&self) -> bool {
+        let max = if self.is_idempotent() && !self.is_known { 1 } else { self.config.in_flight_max };
+        self.in_flight.len() < max
+    }
+
+    fn restart_sequences(&mut self) {
+        self.next_sequence = 0;
+        self.is_known = false;
+        self.ready.iter_mut().for_each(|batch| batch.sequence = None);
+    }
+
+    async fn find_leader(&mut self, is_retry: bool) -> Result<Arc<Peer>, Failure> {
         if let Some(leader) = &self.leader {
             return Ok(Arc::clone(leader));
         }
         let partition = TopicPartition { topic: self.topic.name.as_str().into(), partition: self.partition };
-        let leader = self.cluster.elected_peer(self.cluster.leader(&partition).await?)?;
+        let (leader, topic_id) = self.cluster.leader_and_topic_id(&partition).await?;
+        // The topic was deleted and created again.
+        if mem::replace(&mut self.topic.id, topic_id) != topic_id {
+            self.restart_sequences();
+        }
+        let leader = self.cluster.elected_peer(leader)?;
+        if is_retry {
+            // Like Kafka's producer, this spends no retry on a leader that hangs and is about to be replaced.
+            self.cluster.call_in(&leader, versions_request(), 0..=0).await?;
+        }
         self.leader = Some(Arc::clone(&leader));
         Ok(leader)
     }
@@ -269,21 +341,39 @@ impl Lane {
             Err(failure) if failure.code() == Some(ErrorCode::DuplicateSequenceNumber) => Ok(-1),
             result => result,
         };
+        self.is_known |= result.is_ok();
         if let Err(failure) = &result {
-            // As in Kafka's producer, a batch that never left waits for a leader without using up its retries.
-            if matches!(failure, Failure::Client(ClientError::Unreachable { .. })) {
-                batch.attempts = batch.attempts.saturating_sub(1);
+            let bytes = batch.builder.size_bytes();
+            if failure.code() == Some(ErrorCode::MessageTooLarge)
+                && let Some(second) = batch.split_off(&self.config)
+            {
+                self.refused_bytes = self.refused_bytes.min(bytes);
+                self.failed.extend([batch, second]);
+                return;
             }
+            let is_out_of_sequence = self.is_idempotent()
+                && matches!(
+                    failure.code(),
+                    Some(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId)
+                );
             // Batches behind a failed one come too early.
             let is_behind = !self.failed.is_empty() || self.is_identity_lost;
-            let is_early = is_behind && failure.code() == Some(ErrorCode::OutOfOrderSequenceNumber);
+            let is_behind_split =
+                self.is_idempotent() && self.failed.first().is_some_and(|first| first.attempts == 0);
+            // As in Kafka's producer, a batch that never left waits for a leader without using up its retries.
+            let is_unsent = matches!(failure, Failure::Client(ClientError::Unreachable { .. }));
+            if is_unsent || is_behind_split || is_behind && is_out_of_sequence {
+                batch.attempts = batch.attempts.saturating_sub(1);
+            }
+            // The leader has lost the batches before this one.
+            self.is_identity_lost |= is_out_of_sequence && !is_behind;
             let has_time = batch.began.elapsed() < self.config.delivery_timeout;
-            let is_retried = is_early || failure.is_retriable();
+            let is_retried = is_out_of_sequence || failure.is_retriable();
             if is_retried && has_time && batch.attempts <= self.config.retries {
                 self.failed.push(batch);
                 return;
             }
-            self.is_identity_lost = self.identity.0 >= 0;
+            self.is_identity_lost = self.is_idempotent();
         }
         let Batch { records, memory, .. } = batch;
         drop(memory);
