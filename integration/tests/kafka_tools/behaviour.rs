@@ -169,14 +169,16 @@ fn the_producer_follows_a_topic_that_is_created_again() {
 
 #[test]
 fn the_producer_outlasts_a_leader_that_hangs() {
-    let mut cluster = Cluster::start(Layout::three(Kind::under_test(), Voters::Initial).quick());
+    // The failover takes longer than all retries would.
+    let layout = Layout::three(Kind::under_test(), Voters::Initial).quick();
+    let mut cluster = Cluster::start(layout.with("broker.session.timeout.ms", "9000"));
     let controller = cluster.controller();
     let others: Vec<_> = (1..=3).filter(|id| *id != controller).collect();
     let bootstrap = cluster.node(controller).address();
     let replicas = format!("{}:{}:{controller}", others[0], others[1]);
     printed(&bootstrap, &format!("topics --create --topic t --replica-assignment {replicas}"), "");
     cluster.await_in_sync("t");
-    let line = "console-producer --topic t --timeout 0 --request-timeout-ms 300";
+    let line = "console-producer --topic t --timeout 0 --request-timeout-ms 1000";
     let mut producer = spawn(&bootstrap, line, Stdio::null());
     feed(&mut producer, "a\n");
     until("the first record", PATIENCE, || (ends(&bootstrap, "t") == [1]).then_some(()));
