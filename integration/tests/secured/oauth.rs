@@ -200,7 +200,7 @@ fn a_broker_does_not_start_without_keys_or_its_own_token() {
         ("OAuthBearerLoginCallbackHandler", "Custom", "klamm cannot run Java classes"),
         ("listener.name.plaintext.oauthbearer.sasl.server", "#", "unsigned tokens would be accepted"),
     ] {
-        let exit = broker(&scratch, &properties(&provider).replace(old, new)).err().expect(reason);
+        let exit = broker(&scratch, &properties(&provider).replace(old, new)).expect_err(reason);
         assert!(exit.stderr.contains(reason), "{}", exit.stderr);
     }
 }

@@ -85,7 +85,10 @@ fn escaped(value: &str) -> String {
 /// Name in the form in which Java compares names: case, repeated spaces and the choice between `PrintableString` and
 /// `UTF8String` do not matter.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Canonical(Vec<Vec<(Vec<u8>, u32, Vec<u8>)>>);
+pub(super) struct Canonical(Vec<Vec<Attribute>>);
+
+/// Type, tag and value.
+type Attribute = (Vec<u8>, u32, Vec<u8>);
 
 impl Canonical {
     pub(super) fn of(name: &X509Name<'_>) -> Self {
