@@ -185,7 +185,8 @@ fn the_producer_outlasts_a_leader_that_hangs() {
     cluster.freeze(others[0]);
     feed(&mut producer, "b\n");
     assert!(producer.wait().expect("the producer ends").success());
-    cluster.thaw(others[0]);
+    // If it woke up, it could still store the request that timed out.
+    cluster.kill9(others[0]);
     until("the second record", PATIENCE, || (ends(&bootstrap, "t") == [2]).then_some(()));
 }
 
