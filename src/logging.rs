@@ -26,7 +26,7 @@ const DEFAULT_FILTER: &str = "warn,klamm=info";
 const ROOT: &str = "root";
 
 /// Modules of klamm, each of which is a logger.
-const MODULES: [&str; 27] = [
+const MODULES: [&str; 28] = [
     "admin",
     "api",
     "broker",
@@ -37,6 +37,7 @@ const MODULES: [&str; 27] = [
     "coordinator",
     "error",
     "faults",
+    "http_client",
     "lab",
     "log",
     "logging",

@@ -180,7 +180,12 @@ async fn deleting_a_topic_frees_its_space() {
     drop(partition);
     assert!(blob_bytes(&world) > 20_000_000);
     world.logs().delete_topic(TOPIC_ID).unwrap();
-    assert_eq!(blob_bytes(&world), 0);
+    // RocksDB keeps an obsolete file as long as a background thread still reads the version that has it.
+    let end = std::time::Instant::now() + crate::testing::PATIENCE;
+    while blob_bytes(&world) > 0 {
+        assert!(std::time::Instant::now() < end, "the space is not freed");
+        tokio::task::yield_now().await;
+    }
     assert_eq!(count(&world, &KeyPrefix::PartitionStates), 0);
     assert!(world.logs().store().get(&Key::NextPartitionId).unwrap().is_some());
 }
