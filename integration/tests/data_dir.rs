@@ -255,17 +255,21 @@ fn a_damaged_write_ahead_log_is_read_up_to_the_damage() {
     let log = logs.iter().max_by_key(|path| path.metadata().map_or(0, |metadata| metadata.len()));
     let log = log.expect("a write-ahead log");
     let mut bytes = fs::read(log).expect("the write-ahead log");
-    let wanted = b"count=50 ";
-    let at = bytes.windows(wanted.len()).position(|window| window == wanted).expect("the record");
+    let find = |count: u8| {
+        let wanted = format!("count={count} ");
+        Some((count, bytes.windows(wanted.len()).position(|window| window == wanted.as_bytes())?))
+    };
+    // The header of a WAL block can split one of the two texts.
+    let (damaged, at) = find(50).or_else(|| find(51)).expect("the record");
     bytes[at] ^= 0x55;
     fs::write(log, bytes).expect("the damaged log");
     broker.restart();
     let found = read_all(broker.bootstrap());
-    assert_eq!(found.len(), 50);
+    assert_eq!(found.len(), usize::from(damaged));
     assert!(found.iter().zip(0..).all(|(identity, count)| identity.count == count), "{found:?}");
     let mut connection = Connection::open(broker.bootstrap()).expect("the broker serves");
     let next = Identity { producer: 0, count: 100 };
-    assert_eq!(produce(&mut connection, &shape(1, 10), 0, next).expect("an answer"), (0, 50));
+    assert_eq!(produce(&mut connection, &shape(1, 10), 0, next).expect("an answer"), (0, i64::from(damaged)));
 }
 
 #[test]
