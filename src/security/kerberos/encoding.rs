@@ -112,9 +112,7 @@ pub(super) fn plaintext<'a>(
 /// Decodes a ticket's secret part or an authenticator, whose only strings are the client's realm and name.
 ///
 /// KDCs write names in UTF-8, while the decoder insists on the ASCII of RFC 4120. So they are taken out before.
-pub(in crate::security) fn with_client<T: serde::de::DeserializeOwned>(
-    mut part: Vec<u8>,
-) -> Option<(T, Name)> {
+pub(crate) fn with_client<T: serde::de::DeserializeOwned>(mut part: Vec<u8>) -> Option<(T, Name)> {
     let mut strings = Vec::new();
     take_strings(&mut part, &mut strings, 0)?;
     let mut strings = strings.into_iter();

@@ -9,7 +9,7 @@
 //! SASL wraps two more messages with the key that both sides then have: see [`Session`].
 
 pub mod acceptor;
-pub(super) mod encoding;
+pub(crate) mod encoding;
 mod encryption;
 pub mod initiator;
 pub mod keytab;

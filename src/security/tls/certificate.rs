@@ -17,7 +17,7 @@ pub(super) enum Purpose {
     Server,
 }
 
-pub(in crate::security) struct Certificate<'a> {
+pub(crate) struct Certificate<'a> {
     pub(super) x509: X509Certificate<'a>,
     pub(super) subject: Canonical,
     issuer: Canonical,
@@ -27,7 +27,7 @@ pub(in crate::security) struct Certificate<'a> {
 }
 
 impl<'a> Certificate<'a> {
-    pub(in crate::security) fn parse(bytes: &'a [u8]) -> Result<Self, CertificateError> {
+    pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, CertificateError> {
         let (_, x509) = x509_parser::parse_x509_certificate(bytes).map_err(|_| BadEncoding)?;
         let Some(&[_, signature_algorithm, [0, signature @ ..]]) = der::fields(bytes).as_deref() else {
             return Err(BadEncoding);

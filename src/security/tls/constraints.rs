@@ -8,7 +8,7 @@ use super::certificate::Certificate;
 use super::{der, hosts, rejected};
 
 /// Checks the common name against the DNS constraints in the extension of a CA, unless the certificate has a DNS name.
-pub(in crate::security) fn check_common_name(
+pub(crate) fn check_common_name(
     extension: &[u8],
     certificate: &Certificate<'_>,
 ) -> Result<(), CertificateError> {

@@ -10,10 +10,7 @@ use super::certificate::Certificate;
 
 /// Checks that a certificate names the server. The common name counts for a host name if there is no other DNS name,
 /// and never for an IP address.
-pub(in crate::security) fn check(
-    certificate: &Certificate<'_>,
-    server: &ServerName<'_>,
-) -> Result<(), CertificateError> {
+pub(crate) fn check(certificate: &Certificate<'_>, server: &ServerName<'_>) -> Result<(), CertificateError> {
     let (mut patterns, mut addresses) = (Vec::new(), Vec::new());
     for name in certificate.alternative_names()? {
         if let GeneralName::DNSName(pattern) = name {

@@ -4,12 +4,12 @@
 //! while the node runs. [`trust`] and [`hosts`] decide about the certificates of peers.
 
 mod algorithms;
-pub(super) mod certificate;
-pub(super) mod constraints;
+pub(crate) mod certificate;
+pub(crate) mod constraints;
 mod der;
 mod development;
 mod ec;
-pub(super) mod hosts;
+pub(crate) mod hosts;
 mod jks;
 mod keys;
 mod keystore;
