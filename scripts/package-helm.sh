@@ -67,11 +67,14 @@ test_package() {
       "${KUBECTL[@]}" apply --namespace kafka --dry-run=server --validate=strict --warnings-as-errors -f -
   done
   for settings in replicas=2 tls.clientAuth=required authorizer.enabled=true 'authorizer.allow={a: all}' \
+    'tls.secretName=t,tls.clientAuth=requested,config.ssl\.client\.auth=required' \
+    'tls.secretName=t,tls.clientAuth=required,config.listener\.name\.ssl\.ssl\.client\.auth=none' \
+    'users.secretName=u,authorizer.enabled=true,config.authorizer\.class\.name=' \
     users.secretName=u,serviceMonitor.enabled=true 'tls.secretName=t,config.listener\.security\.protocol\.map=SSL:SSL\,CONTROLLER:PLAINTEXT'; do
     if helm template kafka "$chart" --set "$settings" >/dev/null 2>&1; then fail "$settings was accepted"; fi
   done
-  helm template kafka "$chart" --set 'tls.secretName=t,config.ssl\.client\.auth=required' >"$WORK/mutual"
-  if grep -qF client.auth=none "$WORK/mutual"; then fail "the chart overrides ssl.client.auth"; fi
+  helm template kafka "$chart" --set 'tls.secretName=t,users.secretName=u,config.ssl\.client\.auth=required' >"$WORK/mutual"
+  grep -qF sasl_ssl.ssl.client.auth=required "$WORK/mutual" || fail "the chart drops ssl.client.auth"
   helm template kafka "$chart" --values packages/helm/secured.yaml >"$WORK/secured"
   for settings in 'protocol.map=SASL_SSL:SASL_SSL,CONTROLLER:SASL_SSL' 'value: "SASL_SSL://' 'scheme: https' 'kind: NetworkPolicy'; do
     grep -qF "$settings" "$WORK/secured" || fail "the secured chart has no $settings"

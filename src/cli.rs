@@ -312,7 +312,12 @@ impl Options {
         warnings.extend(providers::resolve(&mut values, &environment.texts())?);
         let given = |items: &[String]| items.iter().any(|item| !item.trim().is_empty());
         if given(&self.listen) {
-            values.insert("listeners".to_owned(), listener::listen_value(&self.listen)?);
+            let listeners = listener::listen_value(&self.listen)?;
+            if self.command.is_none() {
+                let added = SecurityProtocol::of(self.tls, self.has_users(environment));
+                protocols::check_replacement(&values, &self.listen, added)?;
+            }
+            values.insert("listeners".to_owned(), listeners);
         }
         self.join(&mut values)?;
         if given(&self.advertise) {

@@ -41,6 +41,17 @@ struct Keys {
     set: Arc<KeySet>,
     /// Number of misses before the last completed refresh began.
     misses: u64,
+    /// True if the last set that was read has no usable key.
+    is_unusable: bool,
+}
+
+impl Keys {
+    /// Takes a new set. Returns true if it is the first in a row without a usable key, as files are read every second.
+    fn replace(&mut self, set: KeySet) -> bool {
+        let was_unusable = std::mem::replace(&mut self.is_unusable, !set.is_usable());
+        self.set = Arc::new(set);
+        self.is_unusable && !was_unusable
+    }
 }
 
 struct KeySource {
@@ -149,8 +160,14 @@ impl BearerTokens {
         let outcome = source.read().await;
         self.keys.send_modify(|keys| {
             keys.misses = misses;
-            if let Ok(set) = &outcome {
-                keys.set = Arc::new(set.clone());
+            if let Ok(set) = &outcome
+                && keys.replace(set.clone())
+            {
+                tracing::warn!(
+                    location = %source.location,
+                    "the key set has no usable key, so all tokens are refused: it needs a signing key of the \
+                     type RSA (2048 to 8192 bits), P-256, P-384, P-521 or Ed25519"
+                );
             }
         });
         outcome.map(drop)

@@ -89,6 +89,28 @@ fn trust_settings(
         .or_else(|_| with(&["ssl.client.auth"]).map(TlsSettings::trusting_nobody))
 }
 
+fn prefix(listener: &str) -> String {
+    format!("listener.name.{}.", listener.to_lowercase())
+}
+
+/// Reason why a dynamic TLS key reaches none of the TLS listeners, which are names with whether they have SASL.
+fn idle_reason(key: &str, listeners: &[(&str, bool)], config: &BrokerConfig) -> Option<String> {
+    let prefixes: Vec<String> = listeners.iter().map(|(name, _)| prefix(name)).collect();
+    let shown = prefixes.join(", ");
+    let has_listener = prefixes.iter().any(|prefix| key.starts_with(prefix));
+    if listeners.is_empty() || key.starts_with("listener.name.") && !has_listener {
+        return Some(format!("{key} matches no TLS listener of this node, which has [{shown}]"));
+    }
+    let inherits = |(name, has_sasl): &(&str, bool)| {
+        !has_sasl && config.layers.get(&format!("{}{key}", prefix(name))).is_none()
+    };
+    let asks_for_certificates =
+        key == "ssl.client.auth" && config.layers.get(key).is_some_and(|value| value.trim() != "none");
+    (asks_for_certificates && !listeners.iter().any(inherits)).then(|| {
+        format!("{key} applies to no listener, as each has SASL or its own key: add a prefix of [{shown}]")
+    })
+}
+
 impl Certificates {
     /// Reads the stores, with the dynamic values that this node had when it stopped. Uses without TLS are skipped.
     ///
@@ -130,6 +152,10 @@ impl Certificates {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.listeners.is_empty()
+    }
+
+    fn names(&self) -> Vec<(&str, bool)> {
+        self.listeners.iter().map(|entry| (entry.name.as_str(), entry.has_sasl)).collect()
     }
 
     /// Material of a listener name; `None` if it has no TLS.
@@ -200,6 +226,14 @@ impl Certificates {
             state.stored = StoredTls { offset: image.offset, values };
             state.is_saved = false;
         }
+        // A listener may have got another name or protocol since, also from `--user`.
+        let (names, keys) = (self.names(), state.stored.values.keys());
+        let idle: Vec<_> = keys.filter_map(|key| idle_reason(key, &names, &state.config)).collect();
+        for reason in idle {
+            if state.is_news(format!("idle {reason}"), now_seconds) {
+                tracing::warn!(?reason, "stored TLS key has no effect");
+            }
+        }
         if let Some(directory) = self.directory.as_ref().filter(|_| !state.is_saved) {
             match state.stored.write(directory) {
                 Ok(()) => state.is_saved = true,
@@ -214,21 +248,17 @@ impl Certificates {
 
     /// Tries the stores that these dynamic values name. `named` are the keys of the request. Blocks on the disk.
     fn check(&self, values: &ConfigValues, named: &BTreeSet<String>, now_seconds: i64) -> Result<(), String> {
-        let prefix = |entry: &Entry| format!("listener.name.{}.", entry.name.to_lowercase());
-        let has_listener = |name: &str| self.listeners.iter().any(|entry| name.starts_with(&prefix(entry)));
-        let is_idle =
-            |name: &&String| self.is_empty() || name.starts_with("listener.name.") && !has_listener(name);
-        if let Some(name) = named.iter().filter(|name| values.contains_key(*name)).find(is_idle) {
-            let prefixes = self.listeners.iter().map(prefix).collect::<Vec<_>>().join(", ");
-            return Err(format!("{name} matches no TLS listener of this node, which has [{prefixes}]"));
+        let (config, names) = (with_stored(&self.fixed, values), self.names());
+        let mut set = named.iter().filter(|key| values.contains_key(*key));
+        if let Some(reason) = set.find_map(|key| idle_reason(key, &names, &config)) {
+            return Err(reason);
         }
-        let config = with_stored(&self.fixed, values);
         for entry in &self.listeners {
             let own = config.security_of(&entry.name).map_err(|error| error.0)?;
             let settings = own.tls(&entry.name, entry.has_sasl).map_err(|error| error.0)?;
             // Setting a key to its present value asks for a reload.
             if settings != entry.source.settings()
-                || named.iter().any(|name| name.starts_with(&prefix(entry)))
+                || named.iter().any(|name| name.starts_with(&prefix(&entry.name)))
             {
                 let checked =
                     entry.source.check_change(settings, own.allowed_changes(&entry.name), now_seconds);
@@ -336,6 +366,20 @@ mod tests {
         let closed = in_force("truststore.certificates=old", stored);
         assert_eq!(closed.client_auth, ClientAuth::Required);
         assert_eq!(closed, closed.clone().trusting_nobody());
+    }
+
+    #[test]
+    fn keys_that_reach_no_listener_are_found() {
+        let general = "ssl.client.auth";
+        let values = [(general, "required"), ("listener.name.own.ssl.client.auth", "none")];
+        let values = values.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let config = BrokerConfig::from_static(values.into()).expect("a configuration");
+        let is_idle = |key: &str, listeners: &[(&str, bool)]| idle_reason(key, listeners, &config).is_some();
+        assert!(is_idle(general, &[]) && is_idle(general, &[("A", true), ("OWN", false)]));
+        assert!(!is_idle(general, &[("A", true), ("B", false)]));
+        assert!(!is_idle("ssl.cipher.suites", &[("A", true)]));
+        let key = "listener.name.ssl.ssl.client.auth";
+        assert!(is_idle(key, &[("SASL_SSL", true)]) && !is_idle(key, &[("SSL", true)]));
     }
 
     #[test]

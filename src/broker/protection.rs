@@ -37,8 +37,12 @@ impl Protection {
 
 /// Logs one line for each listener, and warns of those that leave a secured broker open.
 pub(super) fn log(config: &BrokerConfig, listeners: &[(&Listener, SocketAddr)]) {
-    let is_dry_run =
-        config.layers.get("klamm.acl.dry.run").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    // The authorizer does not read stored values.
+    let is_dry_run = config
+        .layers
+        .statics
+        .get("klamm.acl.dry.run")
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
     let has_authorizer = config.security().is_ok_and(|security| security.has_authorizer());
     let acls = match (has_authorizer, is_dry_run) {
         (false, _) => "off",

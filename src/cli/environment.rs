@@ -126,6 +126,12 @@ impl Options {
             let text = environment.text("KLAMM_ALLOW")?.unwrap_or_default();
             options.allow =
                 text.split(';').map(str::trim).filter(|one| !one.is_empty()).map(str::to_owned).collect();
+            // `KLAMM_ALLOW="$A;$B"` asks for ACLs, also if both variables are missing.
+            if serves && options.allow.is_empty() && !text.is_empty() {
+                return Err(ConfigError(
+                    "KLAMM_ALLOW has no rule, so everything would be allowed: add one, or remove the variable".to_owned(),
+                ));
+            }
         }
         if options.admin_listen.is_none() {
             options.admin_listen = environment.text("KLAMM_ADMIN_LISTEN")?.map(str::to_owned);
@@ -192,6 +198,14 @@ mod tests {
         ];
         let empty = options(&[], &names.map(|name| (name, ""))).unwrap();
         assert_eq!(format!("{empty:?}"), format!("{:?}", options(&[], &[]).unwrap()));
+    }
+
+    #[test]
+    fn a_list_of_empty_rules_is_refused() {
+        let empty = [("KLAMM_ALLOW", " ; ")];
+        assert!(options(&[], &empty).unwrap_err().contains("has no rule"));
+        assert!(options(&["denied"], &empty).is_ok());
+        assert_eq!(options(&[], &[("KLAMM_ALLOW", "a: all;")]).unwrap().allow, ["a: all"]);
     }
 
     #[test]

@@ -87,6 +87,38 @@ pub(super) fn raise(
     Ok(Raised { protocols, gained_sasl })
 }
 
+/// Refuses addresses of `--listen` that name no protocol, and would replace a better protected listener of the
+/// configuration. `added` is the protection of `--tls` and `--user`.
+pub(super) fn check_replacement(
+    values: &BTreeMap<String, String>,
+    listen: &[String],
+    added: SecurityProtocol,
+) -> Result<(), ConfigError> {
+    let Some(configured) = values.get("listeners") else { return Ok(()) };
+    let map = protocol_map(values.get(MAP).map_or("", String::as_str))?;
+    let protocol_of = |name: &str| map.get(name).copied().or_else(|| SecurityProtocol::named(name));
+    for item in listen.iter().map(|item| item.trim()).filter(|item| !item.is_empty()) {
+        let (address, own) = match item.split_once("://") {
+            Some(_) if protocol_of(&name_of(item)).is_some() => continue,
+            Some((_, address)) => (address, None),
+            None => (item, protocol_of("PLAINTEXT")),
+        };
+        let has = |part: fn(SecurityProtocol) -> bool| part(added) || own.is_some_and(part);
+        let is_stronger = |old: SecurityProtocol| {
+            old.has_tls() && !has(SecurityProtocol::has_tls)
+                || old.has_sasl() && !has(SecurityProtocol::has_sasl)
+        };
+        let mut names = configured.split(',').map(name_of);
+        if let Some(name) = names.find(|name| protocol_of(name).is_some_and(is_stronger)) {
+            return Err(ConfigError(format!(
+                "--listen {item} would replace listener {name} of the configuration by one with less protection: \
+                 write --listen {name}://{address}, or remove {name} from listeners"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Name of a key that applies to one listener.
 pub(super) fn listener_key(listener: &str, key: &str) -> String {
     format!("listener.name.{}.{key}", listener.to_lowercase())

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::broker::{BrokerConfig, known};
 use super::group::{CLIENT_METRICS_KEYS, ClientMetricsConfig, GROUP_KEYS, GroupConfig, client_pattern};
 use super::key::{ConfigType, Scope, find, parse_type};
-use super::security::SECURITY_KEYS;
+use super::security::{AUTHORIZER_KEYS, SECURITY_KEYS};
 use super::topic::{TOPIC_KEYS, TopicConfig};
 use super::unsupported;
 use crate::error::{ApiError, ErrorCode};
@@ -329,13 +329,14 @@ fn in_listener(name: &str) -> &str {
     name.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')).map_or(name, |(_, key)| key)
 }
 
-/// True for a key about TLS, SASL or principals, also with the prefix of a listener and a mechanism.
+/// True for a key about TLS, SASL, principals or the authorizer, also with the prefix of a listener and a mechanism.
 pub(crate) fn is_security(name: &str) -> bool {
     let key = in_listener(name);
     let of_mechanism = key.split_once('.').filter(|_| key != name).map(|(_, key)| key);
     [key].into_iter().chain(of_mechanism).any(|key| {
         key.starts_with("ssl.")
             || key.starts_with("sasl.")
+            || AUTHORIZER_KEYS.contains(&key)
             || SECURITY_KEYS.iter().chain(unsupported::refused()).any(|known| known.name == key)
     })
 }

@@ -83,6 +83,10 @@ pub static SECURITY_KEYS: &[ConfigKey] = &{
     keys
 };
 
+/// Keys that the authorizer reads, once and from the static configuration.
+pub(super) const AUTHORIZER_KEYS: [&str; 3] =
+    ["super.users", "allow.everyone.if.no.acl.found", "klamm.acl.dry.run"];
+
 /// Class of Kafka's authorizer.
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::draft::{CLIENT_AUTH, Channel, Draft, MECHANISMS, Peers, TRUSTSTORE};
 use super::key::{self, ConfigError, ConfigKey};
 use super::listener::SecurityProtocol;
-use super::security::SECURITY_KEYS;
+use super::security::{AUTHORIZER_KEYS, SECURITY_KEYS};
 use super::spelling::{letters, nearest};
 use super::{broker, unsupported};
 use crate::security::sasl::Mechanism;
@@ -19,8 +19,6 @@ pub(super) const NO_SASL: &str =
     "no listener uses SASL_PLAINTEXT or SASL_SSL; see listener.security.protocol.map";
 
 const AUTHORIZER: &str = "authorizer.class.name";
-/// Keys that the authorizer reads.
-const AUTHORIZER_KEYS: [&str; 3] = ["super.users", "allow.everyone.if.no.acl.found", "klamm.acl.dry.run"];
 const LISTENER_LIMITS: [&str; 2] = ["max.connections", "max.connection.creation.rate"];
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const INTER_BROKER_PROTOCOL: &str = "security.inter.broker.protocol";

@@ -33,7 +33,7 @@ pub enum JaasError {
     NoModule,
     #[error("{0} is no control flag: write 'required' behind the module")]
     ControlFlag(String),
-    #[error("option {0} has no value: write {0}=\"value\"")]
+    #[error("option {0} or the next one is malformed: write each as name=\"value\", with the quotes")]
     NoValue(String),
     #[error("a quote is not closed")]
     OpenQuote,
@@ -137,7 +137,7 @@ impl LoginModule {
             Some(Token::Word(flag)) => return Err(JaasError::ControlFlag(flag)),
             _ => return Err(JaasError::ControlFlag("nothing".to_owned())),
         }
-        let mut options = BTreeMap::new();
+        let (mut options, mut previous) = (BTreeMap::new(), None);
         loop {
             match tokens.next()? {
                 Some(Token::Symbol(';')) => break,
@@ -145,8 +145,10 @@ impl LoginModule {
                     let (Some(Token::Symbol('=')), Some(Token::Word(value))) =
                         (tokens.next()?, tokens.next()?)
                     else {
-                        return Err(JaasError::NoValue(key));
+                        // After another option, this word may be the rest of its unquoted secret.
+                        return Err(JaasError::NoValue(previous.unwrap_or(key)));
                     };
+                    previous = Some(key.clone());
                     options.insert(key, value);
                 }
                 _ => return Err(JaasError::NoSemicolon),
@@ -210,6 +212,8 @@ mod tests {
             ("M username=\"a\";", JaasError::ControlFlag("username".to_owned())),
             ("M required username=\"a\"", JaasError::NoSemicolon),
             ("M required username;", JaasError::NoValue("username".to_owned())),
+            ("M required password=my secret;", JaasError::NoValue("password".to_owned())),
+            ("M required password=\"my\"secret\"\";", JaasError::NoValue("password".to_owned())),
             ("M required username=\"a", JaasError::OpenQuote),
             ("M required a=b; N required;", JaasError::MoreModules),
         ];

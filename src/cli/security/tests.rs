@@ -91,6 +91,27 @@ fn every_listener_gets_the_protection_and_none_loses_any() {
 }
 
 #[test]
+fn an_address_without_a_protocol_does_not_replace_a_secured_listener() {
+    let secured = "listeners=SASL_SSL://:1";
+    for line in ["--listen :2", "--listen HOST://:2", "--listen :2 --tls", "--listen :2 --user a:b"] {
+        let error = Home::new().settings(line, &[secured]).unwrap_err();
+        assert!(error.contains("less protection: write --listen SASL_SSL://:2"), "{line}: {error}");
+    }
+    let mapped = [
+        "listeners=IN://:1,OUT://:3",
+        "listener.security.protocol.map=IN:PLAINTEXT,OUT:SSL,PLAINTEXT:PLAINTEXT",
+    ];
+    assert!(Home::new().settings("--listen :2", &mapped).unwrap_err().contains("listener OUT"));
+    for (line, expected) in [
+        ("--listen SASL_SSL://:2", "SASL_SSL:SASL_SSL"),
+        ("--listen PLAINTEXT://:2", "PLAINTEXT:PLAINTEXT"),
+        ("--listen :2 --tls --user a:b", "SASL_SSL:SASL_SSL"),
+    ] {
+        assert_eq!(protocols(&Home::new().settings(line, &[secured]).unwrap()), expected, "{line}");
+    }
+}
+
+#[test]
 fn keys_follow_a_renamed_listener() {
     for between in ["inter.broker.listener.name=PLAINTEXT", "security.inter.broker.protocol=PLAINTEXT"] {
         let keys = [

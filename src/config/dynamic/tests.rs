@@ -167,6 +167,16 @@ fn changes_broker_values_within_their_scope() {
 }
 
 #[test]
+fn keys_of_the_authorizer_are_not_stored() {
+    for resource in [ConfigResource::Broker(Some(1)), ConfigResource::Broker(None)] {
+        for key in AUTHORIZER_KEYS {
+            let error = validate(&resource, &map(&[(key, "false")]), &BrokerConfig::default()).unwrap_err();
+            assert!(error.to_string().contains("set them in the broker's file"), "{key}: {error}");
+        }
+    }
+}
+
+#[test]
 fn security_keys_are_applied_or_refused() {
     let (one, broker) = (ConfigResource::Broker(Some(1)), BrokerConfig::default());
     let tables = SECURITY_KEYS.iter().chain(unsupported::without_effect()).chain(unsupported::refused());

@@ -127,6 +127,7 @@ impl Variables {
 pub(super) fn apply(draft: &mut Draft, environment: &Values) -> Result<(), ConfigError> {
     let mut variables = Variables::read(draft, environment)?;
     let (mut tls_reason, mut sasl_reason) = (NO_TLS, NO_SASL);
+    check_listeners_without_tls(draft, &variables)?;
     if !draft.with_tls().is_empty() {
         stores(draft, &mut variables)?;
         client_auth(draft, &mut variables)?;
@@ -140,9 +141,51 @@ pub(super) fn apply(draft: &mut Draft, environment: &Values) -> Result<(), Confi
     Ok(())
 }
 
+/// Refuses client certificates for a listener without TLS. The variable for all listeners is only a warning there:
+/// `required` is its default in the image, also in containers without TLS.
+fn check_listeners_without_tls(draft: &Draft, variables: &Variables) -> Result<(), ConfigError> {
+    for channel in draft.channels.iter().filter(|channel| channel.is_open && !channel.protocol.has_tls()) {
+        let (name, protocol) = (&channel.name, channel.protocol.name());
+        let variable = format!("KAFKA_TLS_{name}_CLIENT_AUTH");
+        if variables.peek(&variable) == Some("required") {
+            return Err(ConfigError(format!(
+                "{variable} would not be applied: listener {name} is {protocol}; give it TLS, or remove the variable"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Sets the truststore and requires client certificates next to keys that name the keystore. The image does so whenever
+/// it has the files of `certs`, unless a mounted `server.properties` replaces its configuration.
+fn default_trust(draft: &mut Draft, variables: &mut Variables) {
+    let has_keystore = |kind: &&str| variables.file(&format!("certs/kafka.keystore.{kind}")).is_some();
+    let Some(kind) = ["jks", "pem"].into_iter().find(has_keystore) else { return };
+    if Path::new(variables.mounted()).join("server.properties").exists() {
+        return;
+    }
+    if variables.peek("KAFKA_TLS_CLIENT_AUTH").is_none() {
+        draft.fill_default(CLIENT_AUTH, "required");
+    }
+    if draft.without_store(TRUSTSTORE).is_empty() {
+        return;
+    }
+    let named = variables.take("KAFKA_TLS_TRUSTSTORE_FILE").map(PathBuf::from);
+    let Some(path) = named.or_else(|| variables.file(&format!("certs/kafka.truststore.{kind}"))) else {
+        return;
+    };
+    draft.fill_default("ssl.truststore.location", &path.display().to_string());
+    if kind == "jks"
+        && let Some(password) = variables.take("KAFKA_CERTIFICATE_PASSWORD")
+    {
+        draft.fill_default("ssl.truststore.password", &password);
+    }
+}
+
 /// Sets keystore and truststore from the directory `certs`, for listeners that have none.
 fn stores(draft: &mut Draft, variables: &mut Variables) -> Result<(), ConfigError> {
     if draft.without_store(KEYSTORE).is_empty() {
+        default_trust(draft, variables);
         return Ok(());
     }
     let is_requested = !variables.unused(Subject::Tls).is_empty();

@@ -165,6 +165,36 @@ fn bitnami_stores_come_from_certs_and_require_client_certificates() {
 }
 
 #[test]
+fn keys_for_bitnamis_stores_keep_its_client_certificates() {
+    let client_auth = |names: &[&str], lines: &str, variables: &[(&str, &str)]| {
+        let files = Files::new(&names.iter().map(|name| (*name, "")).collect::<Vec<_>>());
+        let draft = files.bitnami(&format!("{TLS}ssl.keystore.location=/k\n{lines}"), variables);
+        draft.expect("valid settings").get("ssl.client.auth").map(str::to_owned)
+    };
+    let keystore = "certs/kafka.keystore.jks";
+    assert_eq!(client_auth(&[keystore], "", &[]).as_deref(), Some("required"));
+    assert_eq!(client_auth(&[keystore], "ssl.client.auth=none", &[]).as_deref(), Some("none"));
+    assert_eq!(client_auth(&[keystore], "", &[("KAFKA_TLS_CLIENT_AUTH", "none")]).as_deref(), Some("none"));
+    assert_eq!(client_auth(&[keystore, "server.properties"], "", &[]), None);
+    assert_eq!(client_auth(&[], "", &[]), None);
+    let files = Files::new(&[(keystore, ""), ("certs/kafka.truststore.jks", "")]);
+    let draft = files.bitnami(&format!("{TLS}ssl.keystore.location=/k"), &[]).expect("valid settings");
+    assert_eq!(draft.get("ssl.truststore.location"), Some(&*files.path("certs/kafka.truststore.jks")));
+}
+
+#[test]
+fn only_the_images_default_may_require_certificates_without_tls() {
+    let files = Files::new(&[]);
+    let default = files.bitnami("", &[("KAFKA_TLS_CLIENT_AUTH", "required")]).expect("valid settings");
+    assert!(default.warnings[0].starts_with("KAFKA_TLS_CLIENT_AUTH has no effect"));
+    for lines in ["", "listeners=PLAINTEXT://:1,SSL://:2\nssl.keystore.location=/k\nssl.client.auth=required"]
+    {
+        let error = error(files.bitnami(lines, &[("KAFKA_TLS_PLAINTEXT_CLIENT_AUTH", "required")]));
+        assert!(error.contains("listener PLAINTEXT is PLAINTEXT"), "{error}");
+    }
+}
+
+#[test]
 fn required_client_certificates_are_applied_or_refused() {
     let files = Files::new(&[]);
     let lines = "listeners=SSL://:1,SASL_SSL://:2\nssl.keystore.location=/k\nssl.client.auth=none";

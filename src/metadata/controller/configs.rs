@@ -223,13 +223,18 @@ fn target(resource: &ConfigResource) -> Result<dynamic::ConfigResource, ApiError
         ResourceType::Topic => Ok(dynamic::ConfigResource::Topic(name)),
         ResourceType::Broker if name.is_empty() => Ok(dynamic::ConfigResource::Broker(None)),
         ResourceType::Broker => {
-            let id = name.parse().ok().filter(|id| *id >= 0);
+            let id = name.parse::<i32>().ok().filter(|id| *id >= 0);
             let id = id.ok_or_else(|| {
                 ApiError::with(
                     ErrorCode::InvalidRequest,
                     format!("Node id must be an integer, but it is: {name}"),
                 )
             })?;
+            // Values are stored under the name, and no broker would find those of `01` or `+1`.
+            if name != id.to_string() {
+                let why = format!("Node id must be written as {id}, but it is: {name}");
+                return Err(ApiError::with(ErrorCode::InvalidRequest, why));
+            }
             Ok(dynamic::ConfigResource::Broker(Some(id)))
         }
         ResourceType::ClientMetrics => Ok(dynamic::ConfigResource::ClientMetrics(name)),

@@ -287,6 +287,8 @@ fn valid_configuration_changes_are_applied() {
         (change(broker("1"), "log.retention.ms", set("8")), None),
         (change(broker("1"), "num.partitions", set("8")), Some(InvalidRequest)),
         (change(broker("2"), "log.retention.ms", set("8")), Some(InvalidRequest)),
+        (change(broker("01"), "ssl.client.auth", set("required")), Some(InvalidRequest)),
+        (change(broker("+1"), "log.retention.ms", set("8")), Some(InvalidRequest)),
         (change(broker("one"), "log.retention.ms", set("8")), Some(InvalidRequest)),
         (change(ConfigResource::group("g"), "consumer.session.timeout.ms", set("50000")), None),
         (change(ConfigResource::group("g"), "no.such.key", set("1")), Some(InvalidConfig)),

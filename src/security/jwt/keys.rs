@@ -43,6 +43,15 @@ impl KeySet {
         self.0.iter().any(|key| key.id.as_deref() == Some(id))
     }
 
+    /// True if some key can verify signatures.
+    pub(crate) fn is_usable(&self) -> bool {
+        self.0.iter().any(|key| match &key.public {
+            // 2,048 to 8,192 bits.
+            Public::Rsa { modulus, .. } => (256..=1024).contains(&modulus.len()),
+            Public::P256(_) | Public::P384(_) | Public::P521(_) | Public::Ed25519(_) => true,
+        })
+    }
+
     /// Verifies a signature with the keys that have this id; without an id, with all keys.
     pub(super) fn verify(
         &self,

@@ -31,9 +31,18 @@
 {{- end }}
 {{- if $tls.secretName }}
 {{- $_ := set $config "ssl.truststore.location" (printf "/etc/klamm-tls/%s" $tls.caKey) }}
-{{- /* The default must not override ssl.client.auth of `config`. */}}
+{{- /* With SASL, only the listener's own key asks for certificates, so it takes over ssl.client.auth of `config`. */}}
+{{- $key := printf "listener.name.%s.ssl.client.auth" (lower $listener) }}
 {{- if ne $tls.clientAuth "none" }}
-{{- $_ := set $config (printf "listener.name.%s.ssl.client.auth" (lower $listener)) $tls.clientAuth }}
+{{- range $other := list $key "ssl.client.auth" }}
+{{- $value := get $.Values.config $other | default $tls.clientAuth }}
+{{- if and (ne $value $tls.clientAuth) (or (eq $other $key) (eq $value "required")) }}
+{{- fail (printf "tls.clientAuth and %s in config differ: remove one" $other) }}
+{{- end }}
+{{- end }}
+{{- $_ := set $config $key $tls.clientAuth }}
+{{- else if get .Values.config "ssl.client.auth" }}
+{{- $_ := set $config $key (get .Values.config "ssl.client.auth") }}
 {{- end }}
 {{- if not .Values.users.secretName }}
 {{- $_ := set $config "listener.name.controller.ssl.client.auth" "required" }}
@@ -60,6 +69,9 @@
 {{- fail "authorizer.superUsers and authorizer.allow need authorizer.enabled" }}
 {{- end }}
 {{- $config = mergeOverwrite $config .Values.config }}
+{{- if and $authorizer.enabled (not (get $config "authorizer.class.name")) }}
+{{- fail "authorizer.enabled is set, so authorizer.class.name in config must not be empty" }}
+{{- end }}
 {{- if and $tls.secretName (not $tls.keystoreKey) }}
 {{- $_ := set $config "config.providers" (list (get $config "config.providers") "tls" | compact | join ",") }}
 {{- end }}
