@@ -16,12 +16,9 @@ pub(super) fn access(
     if !security.has_authorizer() {
         return Ok(None);
     }
-    let flag =
-        |key: &str| config.layers.get(key).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
     let super_users = config.layers.get("super.users").unwrap_or_default();
-    let authorizer =
-        Authorizer::new(super_users, flag("allow.everyone.if.no.acl.found")).map_err(ConfigError)?;
-    let is_dry_run = flag("klamm.acl.dry.run");
+    let authorizer = Authorizer::new(super_users, config.allows_everyone()).map_err(ConfigError)?;
+    let is_dry_run = config.is_acl_dry_run();
     if is_dry_run {
         tracing::warn!("klamm.acl.dry.run is set: ACLs are not enforced, denials are only logged");
     }

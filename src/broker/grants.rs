@@ -198,9 +198,7 @@ pub(super) async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(),
         (handles.metadata.broker_config(), handles.metadata.image(), &handles.clock);
     // With this key, removing the last ACL of a resource would open it to everybody. Without an authorizer, ACLs have
     // no effect, and controllers refuse to change them.
-    let allows_everyone = config.layers.statics.get("allow.everyone.if.no.acl.found");
-    let removes_acls = handles.access.is_some()
-        && !allows_everyone.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    let removes_acls = handles.access.is_some() && !config.allows_everyone();
     let inputs = (grants.clone(), before.clone(), earlier.clone());
     let changes = tokio::task::spawn_blocking(move || inputs.0.changes(&inputs.1, &inputs.2, removes_acls));
     let changes = changes.await.map_err(|error| failed(&error))?;

@@ -37,14 +37,8 @@ impl Protection {
 
 /// Logs one line for each listener, and warns of those that leave a secured broker open.
 pub(super) fn log(config: &BrokerConfig, listeners: &[(&Listener, SocketAddr)]) {
-    // The authorizer does not read stored values.
-    let is_dry_run = config
-        .layers
-        .statics
-        .get("klamm.acl.dry.run")
-        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
     let has_authorizer = config.security().is_ok_and(|security| security.has_authorizer());
-    let acls = match (has_authorizer, is_dry_run) {
+    let acls = match (has_authorizer, config.is_acl_dry_run()) {
         (false, _) => "off",
         (true, true) => "dry-run",
         (true, false) => "enforced",

@@ -15,6 +15,7 @@ use crate::config::BrokerConfig;
 use crate::config::cluster::Controllers;
 use crate::config::key::ConfigError;
 use crate::config::listener::{self, Listener, SecurityProtocol};
+use crate::config::security::{ALLOW_EVERYONE, AUTHORIZER};
 use crate::net::http;
 use crate::security::acl::{AclParts, EVERYBODY};
 use crate::security::grants::Grant;
@@ -22,9 +23,6 @@ use crate::security::principal::Principal;
 use crate::security::tls::ClientAuth;
 
 type Values = BTreeMap<String, String>;
-
-const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 /// Results of the options, besides the keys that they set.
 #[derive(Default)]

@@ -84,11 +84,12 @@ pub static SECURITY_KEYS: &[ConfigKey] = &{
 };
 
 /// Keys that the authorizer reads, once and from the static configuration.
-pub(super) const AUTHORIZER_KEYS: [&str; 3] =
-    ["super.users", "allow.everyone.if.no.acl.found", "klamm.acl.dry.run"];
+pub(super) const AUTHORIZER_KEYS: [&str; 3] = ["super.users", ALLOW_EVERYONE, DRY_RUN];
+pub(crate) const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+const DRY_RUN: &str = "klamm.acl.dry.run";
 
 /// Class of Kafka's authorizer.
-const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub(crate) const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 /// Classes by which Kafka validates signed tokens, also in their place before version 4.1.
 pub(crate) const TOKEN_VALIDATORS: [&str; 2] = [
@@ -122,6 +123,21 @@ pub fn login_module(key: &str, text: &str, mechanism: Mechanism) -> Result<Login
 }
 
 impl BrokerConfig {
+    /// True if a resource without ACLs is open to everybody.
+    pub(crate) fn allows_everyone(&self) -> bool {
+        self.authorizer_flag(ALLOW_EVERYONE)
+    }
+
+    /// True if denied requests are logged and served.
+    pub(crate) fn is_acl_dry_run(&self) -> bool {
+        self.authorizer_flag(DRY_RUN)
+    }
+
+    /// The authorizer does not read stored values.
+    fn authorizer_flag(&self, key: &str) -> bool {
+        self.layers.statics.get(key).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    }
+
     /// Security settings that hold for a listener: its own keys take precedence.
     ///
     /// # Errors
