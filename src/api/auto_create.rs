@@ -25,8 +25,6 @@ const DEFAULT_REPLICAS: usize = 3;
 const DEFAULT_MIN_ISR: i32 = 2;
 /// Time that this broker waits for the metadata of a topic that another node created.
 const METADATA_TIMEOUT_MS: i64 = 5_000;
-/// Timeout for finding the controller and for its response.
-const CONTROLLER_TIMEOUT_MS: i64 = 30_000;
 
 /// Client or broker for which topics are created.
 pub(super) struct Creator {
@@ -124,11 +122,7 @@ async fn create_remotely(
         .with_timeout_ms(METADATA_TIMEOUT_MS.try_into().unwrap_or(i32::MAX));
     let called = match client {
         Some(client) => forward::call(broker, client, &request, VERSION).await,
-        None => broker
-            .controller
-            .call(request, VERSION..=VERSION, CONTROLLER_TIMEOUT_MS)
-            .await
-            .map_err(forward::api_error),
+        None => forward::call_as_broker(broker, request, VERSION).await,
     };
     let mut results: Vec<Result<(), ApiError>> = match called {
         Err(error) => return topics.iter().map(|_| Err(error.clone())).collect(),

@@ -12,7 +12,7 @@ use kafka_protocol::messages::EnvelopeRequest;
 use super::context::{BrokerHandles, Context, Disconnect};
 use super::envelope::Principal;
 use super::request::{Encoded, Request, Running};
-use crate::client::ClientError;
+use crate::client::{ClientError, ControllerAnswer};
 use crate::config::listener::ListenerKind;
 use crate::error::{ApiError, ErrorCode};
 use crate::protocol::header::{RequestHeader, decode_response_header, encode_request_header};
@@ -101,6 +101,21 @@ pub(super) async fn call<R: messages::Request>(
     R::Response::decode(&mut answer, version).map_err(|error| unreadable(error.to_string()))
 }
 
+/// Sends a request of this broker to the active controller, which authorizes the principal of the connection.
+///
+/// # Errors
+/// The same as [`call`].
+pub(super) async fn call_as_broker<R>(
+    broker: &BrokerHandles,
+    request: R,
+    version: i16,
+) -> Result<R::Response, ApiError>
+where
+    R: messages::Request<Response: ControllerAnswer> + Clone + Send + 'static,
+{
+    broker.controller.call(request, version..=version, TIMEOUT_MS).await.map_err(api_error)
+}
+
 /// Returns the response of the active controller with its header.
 async fn send(
     broker: &BrokerHandles,
@@ -123,7 +138,7 @@ async fn send(
     }
 }
 
-pub(super) fn api_error(error: ClientError) -> ApiError {
+fn api_error(error: ClientError) -> ApiError {
     let code = match &error {
         ClientError::Unsupported { .. } => ErrorCode::UnsupportedVersion,
         // Failed connections were retried until the timeout.

@@ -4,11 +4,11 @@
 //! its file it would accept a withdrawn CA until then, or present a certificate that the others no longer accept.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
 use std::path::Path;
+use std::{fs, io};
 
 use crate::config::ConfigError;
+use crate::process::private;
 use crate::types::Offset;
 
 const FILE: &str = "dynamic-tls.json";
@@ -45,11 +45,7 @@ impl StoredTls {
     /// # Errors
     /// A directory that cannot be written.
     pub(super) fn write(&self, directory: &Path) -> io::Result<()> {
-        let mut file = tempfile::Builder::new().prefix(FILE).tempfile_in(directory)?;
-        file.write_all(&serde_json::to_vec(&(self.offset, &self.values))?)?;
-        file.as_file().sync_all()?;
-        file.persist(directory.join(FILE))?;
-        File::open(directory)?.sync_all()
+        private::replace_file(&directory.join(FILE), &serde_json::to_vec(&(self.offset, &self.values))?)
     }
 }
 
