@@ -22,7 +22,7 @@ use crate::types::TimestampMs;
 
 /// Number of times that periodic work is done in a jump. Each time finds what all the times before it would have found.
 const ROUNDS: i64 = 100;
-/// Time that a jump waits for the work at one deadline, before it goes on without it.
+/// Time that a jump waits for the work at one deadline, before it continues without it.
 const WORK_MAX: Duration = Duration::from_secs(30);
 
 /// Clock with two readings, like [`Clock`], and timers. Clones show the same time.
@@ -283,7 +283,7 @@ impl StoryClock {
         }
     }
 
-    /// Like [`Self::forward`], and awaits `settle` after each deadline, for work that goes on in tasks that never sleep.
+    /// Like [`Self::forward`], and awaits `settle` after each deadline, for work that runs in tasks that never sleep.
     ///
     /// # Errors
     /// If some work did not end. The clock shows the new time all the same.

@@ -2,7 +2,7 @@
 //!
 //! - [`Lab`] makes clusters and removes them; [`cluster`]: their brokers, with data in memory; [`voters`]: their quorum;
 //! - [`clock`]: their time, which tests can move;
-//! - [`snapshots`]: their states, to go back to; [`readers`]: where consumers go on then;
+//! - [`snapshots`]: their states, to go back to; [`readers`]: where consumers resume then;
 //! - [`events`]: what can happen to a cluster; [`condition`]: what a test can wait for;
 //! - [`http`]: the interface, `/lab/…` at the admin port.
 //!

@@ -74,7 +74,7 @@ impl VirtualCluster {
         if readers.groups.is_empty() {
             return Ok(());
         }
-        // kafkajs sends no leader epoch. It would go on at its old position, and for good if the reset has interrupted its join.
+        // kafkajs sends no leader epoch. It would continue at its old position, permanently if the reset has interrupted its join.
         for broker in self.running().await {
             for log in broker.logs.all() {
                 let clients = readers.groups.values().filter_map(|topics| topics.get(&**log.topic()));

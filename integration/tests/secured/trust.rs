@@ -136,8 +136,8 @@ fn trust_decisions_and_principals_equal_those_of_java() {
             panic!("{line}")
         };
         // Java 17 reads BMPString and T61String as UTF-8. klamm follows Java 25.
-        let is_garbled = chain.starts_with("subject-") && javas.contains(char::REPLACEMENT_CHARACTER);
-        let javas = if is_garbled { "CN=Jörg" } else { javas };
+        let is_misdecoded = chain.starts_with("subject-") && javas.contains(char::REPLACEMENT_CHARACTER);
+        let javas = if is_misdecoded { "CN=Jörg" } else { javas };
         // The versions differ in the signature of the handshake, which only an accepted chain reaches.
         let versions = if javas == REFUSED { &["TLSv1.3"][..] } else { &["TLSv1.3", "TLSv1.2"] };
         for version in versions {

@@ -37,7 +37,7 @@ impl Room {
         Self { share: usize::MAX, order: (0..partitions).collect() }
     }
 
-    /// Divides `bytes` among the partitions that have records. A session gives them their turns by itself.
+    /// Divides `bytes` among the partitions that have records. A session rotates them automatically.
     pub(super) fn divide(targets: &[Target], upto: ReadUpTo, bytes: usize, has_session: bool) -> Self {
         let wanted = targets.iter().map(|target| target.requested.wanted_bytes());
         if wanted.fold(0, usize::saturating_add) <= bytes {
