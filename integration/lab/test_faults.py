@@ -207,7 +207,7 @@ def test_the_coordinator_is_loading(kafka: Kafka) -> None:
 @pytest.mark.kafka(topics=["orders"], nodes=3)
 def test_the_coordinator_moves(kafka: Kafka) -> None:
     reader = joined(kafka)
-    # A consumer that has no position yet when the coordinator moves sometimes never starts to fetch.
+    # librdkafka does not repeat an OffsetFetch that gets NOT_COORDINATOR, and then never starts to fetch.
     kafka.produce("orders", "first")
     assert read(reader, 1) == ["first"]
     # Where a commit meets the move, librdkafka marks the new coordinator dead until the session is over.
