@@ -13,6 +13,7 @@ command -v go >/dev/null || missing="$missing golang-go"
 command -v node >/dev/null || missing="$missing nodejs"
 command -v npm >/dev/null || missing="$missing npm"
 python3 -c 'import ensurepip' 2>/dev/null || missing="$missing python3-venv"
+command -v ip >/dev/null || missing="$missing iproute2"
 # For compiling clients that wrap librdkafka.
 command -v pkg-config >/dev/null || missing="$missing pkg-config"
 [ -f /usr/include/zlib.h ] || missing="$missing zlib1g-dev"
@@ -35,18 +36,6 @@ for setup in integration/frameworks/*/setup; do
   "$setup" </dev/null || fail "$setup failed; see above."
 done
 
-# Exit code 77 of a setup means that this machine cannot run the client, for example because a language is too old. Its tests are then
-# skipped. This is an error if CI is set, as it would go unnoticed there.
 for setup in integration/clients/*/setup; do
-  [ -e "$setup" ] || continue
-  code=0
-  "$setup" </dev/null || code=$?
-  case "$code" in
-    0) ;;
-    77)
-      [ -z "${CI:-}" ] || fail "$setup: this machine cannot have the client; see above."
-      echo "Not tested on this machine: $(basename "$(dirname "$setup")"); see above." >&2
-      ;;
-    *) fail "$setup failed; see above." ;;
-  esac
+  "$setup" </dev/null || fail "$setup failed; see above."
 done

@@ -31,15 +31,6 @@ const PATIENCE: Duration = Duration::from_secs(300);
 /// Time limit for `setup`, which downloads and compiles the client on first use.
 const SETUP_PATIENCE: Duration = Duration::from_secs(1200);
 
-/// Result of a scenario or `setup` that did not fail.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// It succeeded.
-    Passed,
-    /// The client library has no such feature, or cannot be installed on this machine.
-    Unsupported,
-}
-
 /// Client library under `integration/clients`.
 #[derive(Debug)]
 pub struct Client {
@@ -78,15 +69,14 @@ impl Client {
         self
     }
 
-    /// Installs the client. Exit code 77 of `setup` means that this machine cannot run it.
+    /// Installs the client.
     ///
     /// # Errors
     /// If `setup` fails, with its output.
-    pub fn set_up(&self) -> Result<Outcome, String> {
+    pub fn set_up(&self) -> Result<(), String> {
         let (code, output) = self.call("setup", &[], None, SETUP_PATIENCE)?;
         match code {
-            Some(0) => Ok(Outcome::Passed),
-            Some(77) => Ok(Outcome::Unsupported),
+            Some(0) => Ok(()),
             _ => Err(format!("{}/setup failed:\n{output}", self.folder.display())),
         }
     }
@@ -106,13 +96,10 @@ impl Client {
     /// Runs one scenario. `restart` is a shell command that restarts the broker, or does something else to it.
     ///
     /// # Errors
-    /// If the scenario fails, with its output.
-    pub fn run(&self, scenario: &str, bootstrap: &str, restart: Option<&str>) -> Result<Outcome, String> {
-        if !self.scenarios()?.iter().any(|name| name == scenario) {
-            return Ok(Outcome::Unsupported);
-        }
+    /// If the scenario fails or the client does not have it, with the output.
+    pub fn run(&self, scenario: &str, bootstrap: &str, restart: Option<&str>) -> Result<(), String> {
         match self.call("run", &[scenario, bootstrap], restart, PATIENCE)? {
-            (Some(0), _) => Ok(Outcome::Passed),
+            (Some(0), _) => Ok(()),
             (code, output) => Err(format!("{} {scenario} ended with {code:?}:\n{output}", self.name)),
         }
     }

@@ -5,6 +5,8 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+/// Panic message for a test that cannot mount its [`Disk`].
+pub const NO_MOUNT: &str = "mounting a tmpfs needs `unshare`, and root or user namespaces";
 /// klamm refuses records if less than this fraction of the file system is free: 1/20.
 const RESERVE_PART: u64 = 20;
 
@@ -20,20 +22,22 @@ impl Disk {
     /// Mounts a file system of this size; `None` if that is not permitted.
     #[must_use]
     pub fn mount(bytes: u64) -> Option<Self> {
-        let script = format!("mount -t tmpfs -o size={bytes} none /mnt && echo mounted && exec sleep 600");
+        // The holder reads new sizes from its input, and exits with the test process.
+        let script = format!(
+            "mount -t tmpfs -o size={bytes} none /mnt && echo mounted &&
+             while read -r size; do mount -t tmpfs -o remount,size=$size none /mnt || exit; echo mounted; done"
+        );
         for flags in [&["-m"][..], &["-U", "-r", "-m"]] {
             let spawned = Command::new("unshare")
                 .args(flags)
                 .args(["sh", "-c", &script])
-                .stdin(Stdio::null())
+                .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .stderr(Stdio::null())
                 .spawn();
             let Ok(mut holder) = spawned else { continue };
-            let output = holder.stdout.take().map(BufReader::new);
-            let said = output.and_then(|output| output.lines().next()?.ok());
             let path = PathBuf::from(format!("/proc/{}/root/mnt", holder.id()));
-            if said.as_deref() == Some("mounted") && fs::write(path.join("probe"), "").is_ok() {
+            if has_mounted(&mut holder) && fs::write(path.join("probe"), "").is_ok() {
                 return Some(Self { holder, path, bytes });
             }
             // The process has exited, or its file system is not writable.
@@ -41,6 +45,17 @@ impl Disk {
             let _ = holder.wait();
         }
         None
+    }
+
+    /// Changes the size of the file system.
+    ///
+    /// # Panics
+    /// If it cannot be remounted.
+    pub fn resize(&mut self, bytes: u64) {
+        let input = self.holder.stdin.as_mut().expect("the input is a pipe");
+        writeln!(input, "{bytes}").expect("the holder of the mount runs");
+        assert!(has_mounted(&mut self.holder), "cannot resize the file system");
+        self.bytes = bytes;
     }
 
     /// Path of the file system.
@@ -85,6 +100,12 @@ impl Disk {
         let free = text.lines().nth(1).and_then(|line| line.split_whitespace().nth(3)?.parse::<u64>().ok());
         free.expect("df reports no free space") * 1024
     }
+}
+
+/// Waits for the result of the holder's current `mount` command.
+fn has_mounted(holder: &mut Child) -> bool {
+    let line = holder.stdout.as_mut().and_then(|output| BufReader::new(output).lines().next()?.ok());
+    line.as_deref() == Some("mounted")
 }
 
 impl Drop for Disk {

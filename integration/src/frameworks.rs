@@ -20,16 +20,10 @@ const PATIENCE: Duration = Duration::from_secs(90);
 /// Lines of a program's output that are shown when a test fails.
 const LAST_LINES: usize = 60;
 
-/// True in `make frameworks`, which also runs scenarios that `make test` skips.
-#[must_use]
-pub fn is_long() -> bool {
-    std::env::var("KLAMM_FRAMEWORKS").is_ok_and(|value| value == "long")
-}
-
 /// Returns `short` in `make test` and `long` in `make frameworks`.
 #[must_use]
 pub fn setting<T>(short: T, long: T) -> T {
-    if is_long() { long } else { short }
+    if std::env::var("KLAMM_FRAMEWORKS").is_ok_and(|value| value == "long") { long } else { short }
 }
 
 /// Starts a cluster of one node with this configuration. Its node id is 1.
@@ -54,7 +48,11 @@ impl Framework {
     #[must_use]
     pub fn new(name: &str) -> Self {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("frameworks").join(name);
-        let done = Command::new(folder.join("setup")).stdin(Stdio::null()).output();
+        let done = Command::new(folder.join("setup"))
+            // `make setup-test` leaves out the large downloads. A test that runs needs them.
+            .env("KLAMM_FRAMEWORKS", "long")
+            .stdin(Stdio::null())
+            .output();
         let done = done.unwrap_or_else(|error| panic!("frameworks/{name}/setup: {error}"));
         assert!(
             done.status.success(),

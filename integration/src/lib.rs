@@ -21,7 +21,7 @@ pub mod words;
 
 use std::io::{self, Write as _};
 
-pub use clients::{Client, Outcome, RunningProducer, SCENARIOS};
+pub use clients::{Client, RunningProducer, SCENARIOS};
 pub use process::{Exit, Klamm, Target, binary, until};
 pub use tools::{Output, Tools};
 

@@ -1,7 +1,7 @@
 //! Real client libraries against klamm. Each combination of client and scenario is a test with its own broker.
 //!
 //! `KLAMM_TEST_BOOTSTRAP=HOST:PORT` runs the tests against a running broker, such as an Apache Kafka for comparison.
-//! `KLAMM_RESTART_CMD` is the command that restarts it. Without it the restart scenarios are skipped.
+//! `KLAMM_RESTART_CMD` is the command that restarts it. Without one, leave out those tests with `--skip broker_`.
 //!
 //! The scenario `cluster-reset` needs the lab: `lab_reset.rs` runs it.
 
@@ -10,8 +10,7 @@ use std::net::TcpListener;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
 
-use integration::report;
-use integration::{Client, Klamm, Outcome, SCENARIOS};
+use integration::{Client, Klamm, SCENARIOS};
 
 /// Way in which the broker is stopped.
 #[derive(Clone, Copy)]
@@ -44,14 +43,10 @@ fn restart_command(broker: Weak<Mutex<Klamm>>, stop: Stop) -> std::io::Result<St
 
 fn play(folder: &str, scenario: &str, stop: Stop) {
     let client = Client::new(folder);
-    if client.set_up().unwrap_or_else(|e| panic!("{e}")) == Outcome::Unsupported {
-        return report(&format!("{folder} {scenario}: skipped, this machine cannot have the client"));
-    }
+    client.set_up().unwrap_or_else(|e| panic!("{e}"));
     let outcome = if let Ok(bootstrap) = std::env::var("KLAMM_TEST_BOOTSTRAP") {
         let restart = std::env::var("KLAMM_RESTART_CMD").ok();
-        if scenario == "broker-restart" && restart.is_none() {
-            return report(&format!("{folder} {scenario}: skipped, KLAMM_RESTART_CMD is not set"));
-        }
+        assert!(scenario != "broker-restart" || restart.is_some(), "KLAMM_RESTART_CMD is not set");
         client.run(scenario, &bootstrap, restart.as_deref())
     } else {
         // Members learn of a new assignment by heartbeat. Short intervals keep the tests short.
@@ -65,39 +60,44 @@ fn play(folder: &str, scenario: &str, stop: Stop) {
             restart_command(Arc::downgrade(&broker), stop).expect("a port on the loopback interface");
         client.run(scenario, &bootstrap, Some(&restart))
     };
-    match outcome {
-        Ok(Outcome::Passed) => {}
-        Ok(Outcome::Unsupported) => {
-            report(&format!("{folder} {scenario}: skipped, the client has no such feature"))
-        }
-        Err(problem) => panic!("{problem}"),
-    }
+    outcome.unwrap_or_else(|problem| panic!("{problem}"));
 }
 
+/// Declares a test, which is ignored if the first argument is `false`.
+macro_rules! test_if {
+    (true, $test:item) => {
+        #[test]
+        $test
+    };
+    (false, $test:item) => {
+        #[test]
+        #[ignore = "not implemented for this client"]
+        $test
+    };
+}
+
+/// Scenarios that only some clients have, in the order of the columns of `clients!`.
+const OPTIONAL: [&str; 5] = ["idempotent", "consumer-protocol", "share-groups", "transactions", "admin"];
+
 macro_rules! clients {
-    ($($module:ident: $folder:literal,)*) => {
-        const CLIENTS: &[&str] = &[$($folder),*];
+    ($($module:ident: $folder:literal [$idempotent:tt, $consumer:tt, $share:tt, $transactions:tt, $admin:tt],)*) => {
+        const CLIENTS: &[(&str, [bool; 5])] = &[$(($folder, [$idempotent, $consumer, $share, $transactions, $admin])),*];
         $(mod $module {
             use super::{Stop, play};
 
             #[test]
             fn produce_consume() { play($folder, "produce-consume", Stop::Terminate); }
-            #[test]
-            fn idempotent() { play($folder, "idempotent", Stop::Terminate); }
+            test_if!($idempotent, fn idempotent() { play($folder, "idempotent", Stop::Terminate); });
             #[test]
             fn group_rebalance() { play($folder, "group-rebalance", Stop::Terminate); }
-            #[test]
-            fn consumer_protocol() { play($folder, "consumer-protocol", Stop::Terminate); }
-            #[test]
-            fn share_groups() { play($folder, "share-groups", Stop::Terminate); }
-            #[test]
-            fn transactions() { play($folder, "transactions", Stop::Terminate); }
+            test_if!($consumer, fn consumer_protocol() { play($folder, "consumer-protocol", Stop::Terminate); });
+            test_if!($share, fn share_groups() { play($folder, "share-groups", Stop::Terminate); });
+            test_if!($transactions, fn transactions() { play($folder, "transactions", Stop::Terminate); });
             #[test]
             fn commit_resume() { play($folder, "commit-resume", Stop::Terminate); }
             #[test]
             fn offsets_by_time() { play($folder, "offsets-by-time", Stop::Terminate); }
-            #[test]
-            fn admin() { play($folder, "admin", Stop::Terminate); }
+            test_if!($admin, fn admin() { play($folder, "admin", Stop::Terminate); });
             #[test]
             fn large_message() { play($folder, "large-message", Stop::Terminate); }
             #[test]
@@ -111,44 +111,38 @@ macro_rules! clients {
 }
 
 clients! {
-    kcat: "kcat",
-    java: "java",
-    confluent_kafka_python: "confluent-kafka-python",
-    kafka_python: "kafka-python",
-    aiokafka: "aiokafka",
-    franz_go: "franz-go",
-    sarama: "sarama",
-    kafka_go: "kafka-go",
-    kafkajs: "kafkajs",
-    platformatic_kafka: "platformatic-kafka",
-    confluent_kafka_javascript: "confluent-kafka-javascript",
-    rdkafka_rust: "rdkafka-rust",
+    kcat: "kcat" [true, false, false, false, false],
+    java: "java" [true, true, true, true, true],
+    confluent_kafka_python: "confluent-kafka-python" [true, true, false, true, true],
+    kafka_python: "kafka-python" [true, false, false, false, true],
+    aiokafka: "aiokafka" [true, false, false, false, true],
+    franz_go: "franz-go" [true, true, false, true, true],
+    sarama: "sarama" [true, false, false, false, true],
+    kafka_go: "kafka-go" [false, false, false, false, true],
+    kafkajs: "kafkajs" [true, false, false, false, true],
+    platformatic_kafka: "platformatic-kafka" [true, false, false, false, true],
+    confluent_kafka_javascript: "confluent-kafka-javascript" [true, false, false, false, true],
+    rdkafka_rust: "rdkafka-rust" [true, false, false, false, true],
 }
 
-/// Prints the scenarios of every client, so that missing ones are visible.
+/// A scenario that a client has must not be ignored, or lack a test.
 #[test]
 fn every_listed_scenario_is_tested() {
-    let mut table = format!("{:28}{}\n", "client", SCENARIOS.join(" "));
-    for name in CLIENTS {
-        let known = Client::new(name).scenarios().unwrap_or_else(|e| panic!("{e}"));
-        table += &format!("{name:28}");
-        for scenario in SCENARIOS {
-            let mark = if known.iter().any(|k| k == scenario) { "yes" } else { "SKIP" };
-            table += &format!("{mark:width$}", width = scenario.len() + 1);
-        }
-        table += "\n";
-        assert!(
-            known.iter().all(|k| SCENARIOS.contains(&k.as_str())),
-            "{name} lists a scenario without a test"
-        );
+    for (name, has) in CLIENTS {
+        let mut listed = Client::new(name).scenarios().unwrap_or_else(|e| panic!("{e}"));
+        let mut tested = SCENARIOS.to_vec();
+        tested
+            .retain(|scenario| OPTIONAL.iter().zip(has).all(|(optional, has)| optional != scenario || *has));
+        listed.sort_unstable();
+        tested.sort_unstable();
+        assert_eq!(listed, tested, "{name}");
     }
-    report(&format!("\n{table}"));
 }
 
 /// Every client folder must have tests, and every tested client a folder.
 #[test]
 fn every_client_folder_is_tested() {
-    let mut known = CLIENTS.to_vec();
+    let mut known: Vec<_> = CLIENTS.iter().map(|(name, _)| *name).collect();
     known.sort_unstable();
     assert_eq!(Client::names(), known);
 }

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use integration::cluster::work::{Load, Progress, under_load};
 use integration::cluster::{Cluster, Kind, Layout, Voters};
-use integration::disk::Disk;
+use integration::disk::{Disk, NO_MOUNT};
 use integration::load::{Identity, Shape, fetch, produce};
-use integration::report;
 use integration::{binary, http};
 use kafka_protocol::messages::ElectLeadersRequest;
 
@@ -122,15 +121,10 @@ fn a_cluster_survives_common_incidents() {
     // Far longer than the test waits: a follower that leaves the ISR earlier has done so by itself.
     let layout = Layout::three(Kind::Klamm, Voters::Fixed).quick().with("replica.lag.time.max.ms", "600000");
     let mut cluster = Cluster::prepare(layout);
-    let disk = Disk::mount(DISK_BYTES);
-    match &disk {
-        Some(disk) => {
-            let data = disk.path().join("data");
-            std::fs::create_dir(&data).expect("a directory on the disk");
-            symlink(data, cluster.node(LAST).data()).expect("the node keeps its data there");
-        }
-        None => report("cluster_days: no file system can be mounted here, so none fills up"),
-    }
+    let disk = Disk::mount(DISK_BYTES).expect(NO_MOUNT);
+    let data = disk.path().join("data");
+    std::fs::create_dir(&data).expect("a directory on the disk");
+    symlink(data, cluster.node(LAST).data()).expect("the node keeps its data there");
     cluster.launch_all(3);
     cluster.routes().create_topic(TOPIC, PARTITIONS, 3, &[]);
     let load = Load { shape: shape(), writers: 1, pace: Duration::from_millis(5) };
@@ -138,9 +132,7 @@ fn a_cluster_survives_common_incidents() {
         progress.await_batches(cluster, 5);
         maintenance(cluster, progress);
         replaced_disk(cluster, progress);
-        if let Some(disk) = &disk {
-            full_disk(cluster, progress, disk);
-        }
+        full_disk(cluster, progress, &disk);
     });
     assert!(summary.records > 0 && summary.commits > 0);
     lost_majority(&mut cluster);

@@ -16,7 +16,7 @@ use integration::cluster::{Cluster, Kind, Layout, Voters, network};
 use integration::faults::Errno;
 use integration::load::Shape;
 use integration::report;
-use integration::{Client, Outcome, RunningProducer};
+use integration::{Client, RunningProducer};
 
 const TOPIC: &str = "tortured";
 const PARTITIONS: i32 = 3;
@@ -331,17 +331,14 @@ fn torture(
     injected
 }
 
-/// Client libraries that this machine can run.
+/// Installs the client libraries.
 fn clients() -> Vec<(Client, u16)> {
     let set_up = |(name, number): (&str, u16)| {
         let client = Client::new(name);
-        match client.set_up() {
-            Ok(Outcome::Passed) => Some((client, number)),
-            Ok(Outcome::Unsupported) => None,
-            Err(problem) => panic!("{problem}"),
-        }
+        client.set_up().unwrap_or_else(|problem| panic!("{problem}"));
+        (client, number)
     };
-    CLIENTS.into_iter().filter_map(set_up).collect()
+    CLIENTS.into_iter().map(set_up).collect()
 }
 
 #[test]

@@ -703,9 +703,6 @@ fn cluster() {
 /// Kafka's tools can read the metadata log that klamm exports.
 #[test]
 fn exported_metadata() {
-    if std::env::var_os("KLAMM_TEST_BOOTSTRAP").is_some() {
-        return;
-    }
     let mut klamm = Klamm::spawn(&["--topic", "exported:3:retention.ms=100000000"]);
     let mut tools = Tools::start(klamm.bootstrap());
     assert!(klamm.terminate().success());

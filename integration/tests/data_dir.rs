@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use integration::disk::{Disk, NO_MOUNT};
 use integration::load::{Identity, Shape, fetch, produce};
 use integration::report;
 use integration::wire::Connection;
@@ -328,40 +329,10 @@ fn refuses_file(data: &Path, config: &str, words: &[&str]) {
     assert!(words.iter().all(|word| text.contains(word)), "{text} does not say {words:?}");
 }
 
-/// Small file system, unmounted when dropped.
-struct SmallDisk(TempDir);
-
-impl SmallDisk {
-    fn mount(megabytes: u32) -> Option<Self> {
-        let directory = TempDir::new().expect("a temporary directory");
-        let size = format!("size={megabytes}m");
-        let mounted = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &size, "tmpfs"])
-            .arg(directory.path())
-            .stderr(Stdio::null())
-            .status();
-        mounted.is_ok_and(|status| status.success()).then_some(Self(directory))
-    }
-
-    fn resize(&self, megabytes: u32) {
-        let size = format!("remount,size={megabytes}m");
-        let done = Command::new("mount").args(["-o", &size]).arg(self.0.path()).status();
-        assert!(done.is_ok_and(|status| status.success()), "cannot enlarge the file system");
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg("-l").arg(self.0.path()).status();
-    }
-}
-
 #[test]
 fn a_full_disk_loses_no_acknowledged_record() {
-    let Some(disk) = SmallDisk::mount(48) else {
-        return report("the full disk: skipped, only root can mount a small file system");
-    };
-    let directory = disk.0.path().join("data");
+    let mut disk = Disk::mount(48 << 20).expect(NO_MOUNT);
+    let directory = disk.path().join("data");
     let mut broker = Klamm::spawn_in(&directory, &["--topic", TOPIC]).expect("klamm serves");
     let mut connection = Connection::open(broker.bootstrap()).expect("the broker serves");
     let mut acknowledged = Vec::new();
@@ -386,7 +357,7 @@ fn a_full_disk_loses_no_acknowledged_record() {
     // Stored records can still be read.
     assert!(read_all(broker.bootstrap()).len() >= acknowledged.len());
     broker.kill9();
-    disk.resize(400);
+    disk.resize(400 << 20);
     broker.restart();
     let found = read_all(broker.bootstrap());
     for (offset, identity) in &acknowledged {

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use integration::cluster::Cluster;
 use integration::connect::{Worker, committed_lines, lines};
-use integration::frameworks::{Framework, is_long, node, setting};
+use integration::frameworks::{Framework, node, setting};
 use integration::report;
 use integration::until;
 use serde_json::json;
@@ -264,15 +264,25 @@ fn compacted(scene: &Scene) {
 
 #[test]
 fn workers_take_over_each_others_tasks() {
+    survive(Scene::kill_worker);
+}
+
+#[test]
+#[ignore = "runs in `make frameworks`"]
+fn tasks_survive_frozen_workers_and_broker_kills() {
+    survive(|scene| {
+        scene.kill_worker();
+        scene.freeze_worker();
+        scene.kill_broker();
+    });
+}
+
+fn survive(inject_faults: fn(&mut Scene)) {
     let mut scene = Scene::start();
     scene.await_output(200);
     let rounds = setting(1, 3);
     for _ in 0..rounds {
-        scene.kill_worker();
-        if is_long() {
-            scene.freeze_worker();
-            scene.kill_broker();
-        }
+        inject_faults(&mut scene);
     }
     let count = scene.check();
     offsets(&mut scene);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use integration::cluster::Cluster;
 use integration::committed::read_all;
-use integration::frameworks::{Framework, is_long, node};
+use integration::frameworks::{Framework, node};
 use integration::words::{Words, await_counts, produce};
 use integration::{report, until};
 use serde_json::Value;
@@ -18,10 +18,8 @@ use serde_json::Value;
 const NAMINGS: [&str; 2] = ["INCREMENTING", "POOLING"];
 
 #[test]
+#[ignore = "runs in `make frameworks`"]
 fn counts_are_exactly_once() {
-    if !is_long() {
-        return report("Flink: left out, `make frameworks` runs it");
-    }
     let framework = Framework::new("flink");
     for naming in NAMINGS {
         // Flink's transactions must stay open as long as a job may be down.
@@ -81,10 +79,8 @@ impl Orders {
 }
 
 #[test]
+#[ignore = "runs in `make frameworks`"]
 fn the_sql_job_of_the_manual_counts_each_order_once() {
-    if !is_long() {
-        return report("Flink SQL: left out, `make frameworks` runs it");
-    }
     let framework = Framework::new("flink");
     let mut cluster = node(&[]);
     for topic in ["orders", "customers", "totals"] {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use integration::cluster::{Cluster, Kind, Layout};
 use integration::committed;
-use integration::frameworks::{Framework, Program, is_long, node};
+use integration::frameworks::{Framework, Program, node};
 use integration::report;
 use integration::until;
 
@@ -286,10 +286,8 @@ fn properties(kafka: &str, klamm: &str) -> String {
 }
 
 #[test]
+#[ignore = "runs in `make frameworks`"]
 fn mirror_maker_copies_in_both_directions() {
-    if !is_long() {
-        return report("MirrorMaker: left out, `make frameworks` runs it");
-    }
     let mut scene = Scene::start();
     let _ = scene.check_records();
     for round in 1..=3 {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use integration::cluster::Cluster;
-use integration::frameworks::{Framework, Program, is_long, node};
+use integration::frameworks::{Framework, Program, node};
 use integration::http;
 use integration::ports::free_port;
 use integration::report;
@@ -66,10 +66,8 @@ impl Scene {
 }
 
 #[test]
+#[ignore = "runs in `make frameworks`"]
 fn schemas_are_stored_in_topics() {
-    if !is_long() {
-        return report("Apicurio Registry: left out, `make frameworks` runs it");
-    }
     let mut scene = Scene::start();
     let _ = scene.avro("first", "produce", "1 0 100");
     assert_eq!(scene.get("subjects"), json!(["users-value"]));

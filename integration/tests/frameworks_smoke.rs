@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use integration::cluster::Cluster;
-use integration::frameworks::{Framework, Program, is_long, node, setting};
+use integration::frameworks::{Framework, Program, node, setting};
 use integration::report;
 use integration::until;
 
@@ -175,10 +175,8 @@ fn generation(instance: &mut Program, joins: usize) -> String {
 
 /// Static members are restarted in turn. The group must keep its generation.
 #[test]
+#[ignore = "runs in `make frameworks`"]
 fn static_members() {
-    if !is_long() {
-        return report("static members of Kafka Streams: left to make frameworks");
-    }
     let framework = Framework::new("smoke");
     let cluster = node(&[]);
     cluster.routes().create_topic("source", 2, 1, &[]);

@@ -3,15 +3,13 @@
 
 use std::time::Duration;
 
-use integration::frameworks::{Framework, is_long, node};
+use integration::frameworks::{Framework, node};
 use integration::report;
 use integration::words::{Words, await_counts};
 
 #[test]
+#[ignore = "runs in `make frameworks`"]
 fn final_counts_are_right() {
-    if !is_long() {
-        return report("Spark: left out, `make frameworks` runs it");
-    }
     let framework = Framework::new("spark");
     let mut cluster = node(&[]);
     cluster.routes().create_topic("words", 2, 1, &[]);

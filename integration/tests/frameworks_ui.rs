@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use integration::frameworks::{Framework, is_long, node};
+use integration::frameworks::{Framework, node};
 use integration::http;
 use integration::ports::free_port;
 use integration::report;
@@ -15,10 +15,8 @@ use integration::until;
 const PATIENCE: Duration = Duration::from_secs(120);
 
 #[test]
+#[ignore = "runs in `make frameworks`"]
 fn a_page_shows_topics_and_records() {
-    if !is_long() {
-        return report("Kaskade in Chromium: left out, `make frameworks` runs it");
-    }
     let cluster = node(&[]);
     let framework = Framework::new("ui");
     for topic in ["fruits", "vegetables"] {

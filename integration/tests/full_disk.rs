@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use integration::disk::Disk;
+use integration::disk::{Disk, NO_MOUNT};
 use integration::journal::Journal;
 use integration::load::Shape;
 use integration::report;
@@ -20,8 +20,7 @@ fn shape() -> Shape {
 
 #[test]
 fn klamm_recovers_from_a_full_disk_without_losing_records() {
-    let disk =
-        Disk::mount(DISK_BYTES).expect("mounting a tmpfs needs `unshare`, and root or user namespaces");
+    let disk = Disk::mount(DISK_BYTES).expect(NO_MOUNT);
     let data = disk.path().join("data");
     let arguments = ["--topic", &format!("{TOPIC}:{PARTITIONS}")];
     let mut broker = Klamm::spawn_in(&data, &arguments).expect("klamm serves");

@@ -1,6 +1,6 @@
 //! Client libraries that stay connected while the lab puts their cluster back to a snapshot.
 
-use integration::{Client, Klamm, Outcome, binary, http, report};
+use integration::{Client, Klamm, binary, http};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -10,9 +10,7 @@ fn clients_go_on_when_their_cluster_is_put_back() {
     let scratch = TempDir::new().expect("a temporary directory");
     let play = |name: &str| {
         let client = Client::new(name);
-        if client.set_up()? == Outcome::Unsupported {
-            return Ok(Outcome::Unsupported);
-        }
+        client.set_up()?;
         let cluster = json!({"name": name, "keep": true});
         let created = http::call("POST", &format!("{}/lab/clusters", klamm.admin_url()), Some(&cluster));
         let cluster = created.expect("an answer of the lab").success().json();
@@ -26,12 +24,6 @@ fn clients_go_on_when_their_cluster_is_put_back() {
         );
         client.run("cluster-reset", bootstrap, Some(&command))
     };
-    let mut problems = Vec::new();
-    for name in Client::names() {
-        match play(&name) {
-            Ok(outcome) => report(&format!("{name} cluster-reset: {outcome:?}")),
-            Err(problem) => problems.push(problem),
-        }
-    }
+    let problems: Vec<String> = Client::names().iter().filter_map(|name| play(name).err()).collect();
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }

@@ -10,19 +10,22 @@ use std::process::{Child, Command, Stdio};
 /// Link address that no interface has.
 const NOWHERE: &str = "02:00:00:00:00:01";
 const BRIDGE: &str = "klamm0";
-/// Environment variable that is set in the process started by [`run_isolated`].
+/// Environment variable of the process started by [`run_isolated`]: a file that it creates when the test begins.
 const INSIDE: &str = "KLAMM_TEST_ISOLATED";
 
 /// Runs this test again in its own network and mount namespaces. Returns `true` in that second run, in which the test's
 /// body is to be executed. Interfaces and mounts vanish with the namespaces.
 ///
 /// # Panics
-/// If the second run fails.
+/// If the second run fails, or finds no test of that name.
 #[must_use]
 pub fn run_isolated(test: &str) -> bool {
-    if std::env::var_os(INSIDE).is_some() {
+    if let Some(marker) = std::env::var_os(INSIDE) {
+        std::fs::write(marker, "").expect("the marker can be written");
         return true;
     }
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let marker = directory.path().join("started");
     let itself = std::env::current_exe().expect("the test executable");
     let mut command = Command::new("unshare");
     // Root needs no user namespace, and would lose rights in one.
@@ -34,9 +37,10 @@ pub fn run_isolated(test: &str) -> bool {
         .arg("--")
         .arg(itself)
         .args([test, "--exact", "--nocapture", "--test-threads=1"])
-        .env(INSIDE, "1")
+        .env(INSIDE, &marker)
         .status();
     assert!(status.expect("unshare can be started").success(), "{test} failed in its network namespace");
+    assert!(marker.exists(), "there is no test {test}");
     false
 }
 

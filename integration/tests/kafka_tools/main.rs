@@ -166,9 +166,9 @@ fn tools_print_what_those_of_apache_kafka_print() {
     }
     if apache.is_some() {
         fs::write(&path, record).expect("the transcript can be written");
-        return;
+    } else {
+        assert!(differences.is_empty(), "{differences}");
     }
-    assert!(differences.is_empty(), "{differences}");
 }
 
 #[test]

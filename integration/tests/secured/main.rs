@@ -19,20 +19,16 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use integration::cluster::{Cluster, Kind, Layout, Voters};
-use integration::{Client, Klamm, Outcome, binary, report};
+use integration::{Client, Klamm, binary};
 use klamm::security::tls::DevelopmentCertificates;
 use tempfile::TempDir;
 
 const ALICE: &str = "alice:alice-secret";
 
-/// Runs a scenario. Returns false if this machine cannot run the client.
-fn play(client: &Client, scenario: &str, bootstrap: &str, restart: Option<&str>) -> bool {
-    if client.set_up().unwrap_or_else(|error| panic!("{error}")) == Outcome::Unsupported {
-        return false;
-    }
-    let outcome = client.run(scenario, bootstrap, restart).unwrap_or_else(|error| panic!("{error}"));
-    assert_eq!(outcome, Outcome::Passed);
-    true
+/// Installs the client and runs a scenario.
+fn play(client: &Client, scenario: &str, bootstrap: &str, restart: Option<&str>) {
+    let outcome = client.set_up().and_then(|()| client.run(scenario, bootstrap, restart));
+    outcome.unwrap_or_else(|error| panic!("{error}"));
 }
 
 /// Asserts that kcat cannot produce as this user.
@@ -78,10 +74,7 @@ fn clients_log_in_over_tls() {
     thread::scope(|scope| {
         for (name, _) in CLIENTS {
             let client = Client::new(name).secured(ALICE, &authority);
-            scope.spawn(move || {
-                let played = play(&client, "produce-consume", bootstrap, None);
-                report(&format!("{name} over SASL_SSL: {}", if played { "passed" } else { "skipped" }));
-            });
+            scope.spawn(move || play(&client, "produce-consume", bootstrap, None));
         }
     });
     refused("bob:bob-secret", &authority, bootstrap, "Topic authorization failed");
@@ -304,8 +297,7 @@ fn survive_the_loss_of_each_node(third: Kind, (name, prefix): (&str, &str)) {
     let cluster = Arc::new(Mutex::new(cluster));
     let restart = restart_command(Arc::downgrade(&cluster), login);
     let client = Client::new(name).secured(ALICE, &certificates.authority);
-    let played = play(&client, "broker-restart", &bootstrap, Some(&restart));
-    report(&format!("{name} during the loss of each node: {}", if played { "passed" } else { "skipped" }));
+    play(&client, "broker-restart", &bootstrap, Some(&restart));
 }
 
 /// Returns a shell command that ends when each node was lost and all replicas are in sync again.

@@ -178,10 +178,7 @@ async fn acks_and_transactions_are_checked() {
 
 #[tokio::test]
 async fn only_admin_clients_write_to_internal_topics() {
-    let server = Server::start().await;
-    if !server.is_klamm() {
-        return;
-    }
+    let server = Server::with(&[]).await;
     let mut client = server.connect().await;
     let topic = Topic { name: "__consumer_offsets".to_owned(), id: uuid::Uuid::nil() };
     let metadata = kafka_protocol::messages::metadata_request::MetadataRequestTopic::default()

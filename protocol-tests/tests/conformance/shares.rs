@@ -161,6 +161,18 @@ impl Member {
         answer
     }
 
+    /// Waits until the broker has received the member's next fetch, which is sent on another connection. Only then does
+    /// the session accept the epoch after it.
+    async fn await_fetch(&mut self, client: &mut Client) {
+        self.epoch += 1;
+        let request = ShareAcknowledgeRequest { topics: Vec::new(), ..self.acknowledge_request(Vec::new()) };
+        let end = Instant::now() + PATIENCE;
+        while client.call(2, &request).await.error_code != 0 {
+            assert!(Instant::now() < end, "the fetch did not arrive");
+        }
+        self.epoch += 1;
+    }
+
     /// Fetches until records are returned.
     async fn get(&mut self, client: &mut Client, partitions: &[i32]) -> ShareFetchPartitionData {
         let end = Instant::now() + PATIENCE;
@@ -339,11 +351,8 @@ async fn a_partition_above_its_share_of_the_response_satisfies_min_bytes() {
 
 #[tokio::test]
 async fn partitions_take_turns_when_every_other_request_is_an_acknowledgement() {
-    let server = Server::start().await;
-    if !server.is_klamm() {
-        // Kafka also rotates by the session epoch, which cancels the turns out.
-        return server.stop().await;
-    }
+    // Always klamm: Kafka also rotates by the session epoch, which cancels the turns out.
+    let server = Server::with(&[]).await;
     let mut client = server.connect().await;
     let group = Group::new(&mut client, 2).await;
     for partition in [0, 1].repeat(8) {
@@ -470,16 +479,16 @@ async fn new_and_released_records_complete_a_waiting_fetch() {
     // Apache Kafka checks before the release is persisted, and then only after the timeout.
     let max_wait_ms = if server.is_klamm() { 2 * PATIENCE_MS } else { WAIT_MS };
     let waiting = ShareFetchRequest { max_wait_ms, ..a.fetch(&[0]) };
-    let (answer, ()) = tokio::join!(a.call(&mut one, &waiting), async {
-        tokio::time::sleep(Duration::from_millis(100)).await;
+    let (answer, ()) = tokio::join!(one.call(2, &waiting), async {
+        a.await_fetch(&mut other).await;
         produce(&mut other, &group.topic, &["a"]).await;
     });
     assert_eq!(ranges(&answer.responses[0].partitions[0]), [(0, 0, 1)]);
     let waiting = ShareFetchRequest { max_wait_ms: 1, ..b.fetch(&[0]) };
     b.call(&mut other, &waiting).await;
     let waiting = ShareFetchRequest { max_wait_ms, ..b.fetch(&[]) };
-    let (answer, code) = tokio::join!(b.call(&mut other, &waiting), async {
-        tokio::time::sleep(Duration::from_millis(100)).await;
+    let (answer, code) = tokio::join!(other.call(2, &waiting), async {
+        b.await_fetch(&mut one).await;
         a.acknowledge(&mut one, 0, 0, &[RELEASE]).await
     });
     assert_eq!(code, 0);
@@ -681,8 +690,8 @@ async fn expired_record_locks_release_the_records() {
     let (mut a, mut b) = (group.member(), group.member());
     assert_eq!(ranges(&a.get(&mut one, &[0]).await), [(0, 1, 1)]);
     let waiting = ShareFetchRequest { max_wait_ms: 60_000, ..b.fetch(&[0]) };
-    let (answer, ()) = tokio::join!(b.call(&mut other, &waiting), async {
-        tokio::time::sleep(Duration::from_millis(50)).await;
+    let (answer, ()) = tokio::join!(other.call(2, &waiting), async {
+        b.await_fetch(&mut one).await;
         clock.advance(29_999);
         assert_eq!(a.acknowledge(&mut one, 0, 0, &[ACCEPT]).await, 0);
         clock.advance(1);
