@@ -46,6 +46,15 @@ pub(crate) fn seed() -> u64 {
     seed
 }
 
+/// Returns when all other tasks of a current-thread runtime wait and no `spawn_blocking` call runs. It does not wait for
+/// sockets or other threads.
+pub(crate) async fn settle() {
+    // A paused runtime advances its timers only when it is idle.
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    tokio::time::resume();
+}
+
 fn variable<T: FromStr>(name: &str) -> Option<T> {
     env::var(name).ok()?.parse().ok()
 }

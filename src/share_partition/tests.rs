@@ -23,11 +23,10 @@ use crate::error::{ApiError, ErrorCode};
 use crate::log::batch::BatchBuilder;
 use crate::log::{LeaderAssignment, LogManager, LogSettings, Ops, Origin, Partition};
 use crate::storage::{Store, StoreOptions};
+use crate::testing::settle;
 use crate::types::{LeaderEpoch, Offset};
 
 const TOPIC: Uuid = Uuid::from_u128(7);
-/// Time after which a fetch has either returned or waits, because nothing else takes time here.
-const SETTLED: Duration = Duration::from_millis(20);
 
 /// Write to the state store: start offset, delivery complete count, and changed states.
 type Written = (Offset, i32, Vec<(Offset, Offset, i8)>);
@@ -251,7 +250,7 @@ async fn simultaneous_acknowledgements_are_written_together() {
         )
     };
     let (outcomes, ()) = tokio::join!(all, async {
-        tokio::time::sleep(SETTLED).await;
+        settle().await;
         world.state_store.permits.add_permits(100);
     });
     assert_eq!(outcomes, (Ok(()), Ok(()), Ok(())));
@@ -265,17 +264,17 @@ async fn simultaneous_acknowledgements_are_written_together() {
 async fn waiting_fetch_gets_new_released_and_timed_out_records() {
     let world = World::new(0);
     let (got, ()) = tokio::join!(world.get("a"), async {
-        tokio::time::sleep(SETTLED).await;
+        settle().await;
         world.append(2).await;
     });
     assert_eq!(got, [(0, 1, 1)]);
     let (got, outcome) = tokio::join!(world.get("b"), async {
-        tokio::time::sleep(SETTLED).await;
+        settle().await;
         world.acknowledge("a", 0, 1, 2).await
     });
     assert_eq!((got, outcome), (vec![(0, 1, 2)], Ok(())));
     let (got, ()) = tokio::join!(world.get("c"), async {
-        tokio::time::sleep(SETTLED).await;
+        settle().await;
         world.clock.advance(30_000);
     });
     assert_eq!(got, [(0, 1, 3)]);
@@ -283,14 +282,14 @@ async fn waiting_fetch_gets_new_released_and_timed_out_records() {
     let sessions = world.shares.sessions();
     sessions.begin("User:alice", &member_of("c"), INITIAL_EPOCH, &[(TOPIC, 0)], &[], false).unwrap();
     let (got, outcome) = tokio::join!(world.get("d"), async {
-        tokio::time::sleep(SETTLED).await;
+        settle().await;
         world.shares.release_session(&member_of("c"))
     });
     assert_eq!(outcome, Ok(()));
     // After many deliveries a member gets half as many records.
     assert_eq!(got, [(0, 0, 4)]);
     let (fetched, ()) = tokio::join!(world.fetch("e", 5), async {
-        tokio::time::sleep(SETTLED).await;
+        settle().await;
         world.clock.advance(5);
     });
     assert_eq!(fetched.iter().flat_map(|one| &one.acquired).count(), 1);
@@ -300,7 +299,7 @@ async fn waiting_fetch_gets_new_released_and_timed_out_records() {
 async fn waiting_fetch_returns_after_its_wait_time() {
     let world = World::new(0);
     let (fetched, ()) = tokio::join!(world.fetch("a", 500), async {
-        tokio::time::sleep(SETTLED).await;
+        settle().await;
         world.clock.advance(500);
     });
     assert!(fetched.iter().all(|one| one.error.is_none() && one.records.is_empty()));
@@ -318,7 +317,7 @@ async fn group_starts_at_the_configured_offset() {
         world.append(2).await;
         world.configs.0.lock().reset = reset;
         let (got, ()) = tokio::join!(world.get("a"), async {
-            tokio::time::sleep(SETTLED).await;
+            settle().await;
             world.append(1).await;
         });
         let offsets: Vec<_> = got.iter().map(|(first, ..)| *first).collect();
@@ -353,10 +352,10 @@ async fn fetches_that_waited_for_the_load_get_released_records() {
     // All three wait for the load. One of them gets all records, the others get them after their release.
     let others = async { tokio::join!(world.get("b"), world.get("c")) };
     let (got, (b, c), ()) = tokio::join!(world.get("a"), others, async {
-        tokio::time::sleep(SETTLED).await;
+        settle().await;
         world.state_store.reads.add_permits(100);
         for _ in 0..3 {
-            tokio::time::sleep(SETTLED).await;
+            settle().await;
             for member in ["a", "b", "c"] {
                 // Only one of them holds the records.
                 let _ = world.acknowledge(member, 0, 1, 2).await;
@@ -396,10 +395,10 @@ async fn renewed_lock_uses_the_current_lock_duration() {
     world.configs.0.lock().limits.lock_duration_ms = 10_000;
     assert_eq!(world.acknowledge("a", 0, 1, 4).await, Ok(()));
     let (fetched, ()) = tokio::join!(world.fetch("b", 15_000), async {
-        tokio::time::sleep(SETTLED).await;
+        settle().await;
         world.clock.advance(10_000);
         // The fetch is waiting now, unless it got the records.
-        tokio::time::sleep(SETTLED).await;
+        settle().await;
         world.clock.advance(5_000);
     });
     let got: Vec<_> = fetched.iter().flat_map(|one| &one.acquired).map(|it| (it.first, it.last)).collect();
@@ -410,7 +409,7 @@ async fn renewed_lock_uses_the_current_lock_duration() {
 async fn waiting_fetch_keeps_its_share_partition_without_sessions() {
     let world = World::new(0);
     let (fetched, ()) = tokio::join!(world.fetch("a", 60_000), async {
-        tokio::time::sleep(SETTLED).await;
+        settle().await;
         world.shares.remove_unused();
         world.append(2).await;
     });

@@ -145,7 +145,9 @@ mod tests {
 
     #[test]
     fn errors_of_temporary_files_have_a_number() {
-        let Err(error) = tempfile::Builder::new().tempfile_in("/no/such") else { return };
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let missing = directory.path().join("missing");
+        let error = tempfile::Builder::new().tempfile_in(missing).expect_err("the directory is missing");
         assert_eq!(errno(&error), Some(Errno::NOENT), "{error}");
     }
 }

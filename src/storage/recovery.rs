@@ -120,7 +120,7 @@ impl Recoverer {
 
     /// Stops all writes after a failed flush or compaction. Otherwise the next write would fail, or would
     /// wait for RocksDB's own recovery, which waits for that write.
-    fn check_background_errors(&self) {
+    pub(super) fn check_background_errors(&self) {
         let Ok(rocks) = self.database.rocks() else { return };
         if let Some(damage) = rocks.damage() {
             self.status.set_damage(&damage);

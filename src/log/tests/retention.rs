@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::*;
 use crate::error::ErrorCode;
 use crate::storage::{Durability, Key, KeyPrefix};
-use crate::testing::PATIENCE;
+use crate::testing::{PATIENCE, settle};
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -227,19 +227,6 @@ async fn until(mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// Gives a background task some time for something that it must not do, and returns true if it did. The clock
-/// stands still.
-async fn happens(mut holds: impl FnMut() -> bool) -> bool {
-    for _ in 0..2_000 {
-        if holds() {
-            return true;
-        }
-        tokio::task::yield_now().await;
-        std::thread::sleep(std::time::Duration::from_micros(100));
-    }
-    false
-}
-
 #[tokio::test]
 async fn a_clock_that_jumps_forward_and_back_deletes_no_records() {
     let world = World::new();
@@ -250,17 +237,21 @@ async fn a_clock_that_jumps_forward_and_back_deletes_no_records() {
     let log_start = || partition.offsets().log_start;
     world.clock.set_wall(400 * DAY_MS);
     world.clock.advance(1_000);
-    assert!(!happens(|| log_start() > 0).await, "the jump may be a mistake");
+    settle().await;
+    assert_eq!(log_start(), 0, "the jump may be a mistake");
     world.clock.set_wall(-400 * DAY_MS);
     world.clock.advance(1_000);
-    assert!(!happens(|| log_start() > 0).await, "the clock was corrected");
+    settle().await;
+    assert_eq!(log_start(), 0, "the clock was corrected");
     append(&partition, batch_at(world.clock.now_ms(), 1)).await;
     world.clock.set_wall(-400 * DAY_MS);
     world.clock.advance(1_000);
-    assert!(!happens(|| log_start() > 0).await, "records with future timestamps are not old");
+    settle().await;
+    assert_eq!(log_start(), 0, "records with future timestamps are not old");
     world.clock.set_wall(800 * DAY_MS);
     world.clock.advance(1_000);
-    assert!(!happens(|| log_start() > 0).await);
+    settle().await;
+    assert_eq!(log_start(), 0);
     // The clock stays there, so the jump is real.
     until(|| {
         world.clock.advance(1_000);
@@ -278,7 +269,8 @@ async fn the_first_run_waits_for_its_delay_and_frees_earlier_garbage() {
     let retention = tokio::spawn(Arc::clone(world.logs()).run_retention(30_000, 300_000));
     tokio::task::yield_now().await;
     world.clock.advance(29_999);
-    assert!(!happens(|| partition.offsets().log_start > 0).await);
+    settle().await;
+    assert_eq!(partition.offsets().log_start, 0);
     world.clock.advance(1);
     until(|| partition.offsets().log_start == 1).await;
     retention.abort();
@@ -303,20 +295,26 @@ async fn records_are_synced_within_flush_ms() {
     tokio::task::yield_now().await;
     let store = world.logs().store();
     let before = store.syncs();
+    let new_syncs = async || {
+        settle().await;
+        // The store commits in order, so a sync that was requested is complete after this append.
+        append(&never, batch(1)).await;
+        store.syncs() - before
+    };
     append(&never, batch(1)).await;
     world.clock.advance(DAY_MS);
-    assert!(!happens(|| store.syncs() > before).await, "no sync is needed");
+    assert_eq!(new_syncs().await, 0, "no sync is needed");
     for _ in 0..3 {
         append(&soon, batch(1)).await;
         world.clock.advance(100);
     }
     world.clock.advance(199);
-    assert!(!happens(|| store.syncs() > before).await, "499 ms after the first record");
+    assert_eq!(new_syncs().await, 0, "499 ms after the first record");
     world.clock.advance(1);
     until(|| store.syncs() > before).await;
     assert_eq!(store.syncs(), before + 1, "one sync for all partitions");
     world.clock.advance(10_000);
-    assert!(!happens(|| store.syncs() > before + 1).await);
+    assert_eq!(new_syncs().await, 1);
     append(&always, batch(1)).await;
     assert_eq!(store.syncs(), before + 2);
     syncs.abort();

@@ -593,7 +593,8 @@ async fn a_store_with_a_damaged_table_continues_without_compactions() {
         health.wait_for(|health| !health.is_sound() && health.accepts_records()).await.unwrap().clone();
     assert!(damaged.to_string().contains("block checksum mismatch"), "{damaged}");
     store.reclaim().unwrap();
-    tokio::time::sleep(std::time::Duration::from_millis(1_500)).await;
+    store.shared.database.rocks().unwrap().wait_until_idle();
+    store.shared.recoverer.check_background_errors();
     assert!(health.borrow().accepts_records(), "{}", health.borrow().clone());
     store.commit(extent_ops(PartitionId(1), 0, 1, None), Durability::Disk).await.unwrap();
     assert_eq!(extents(&store, PartitionId(1), 0).len(), 1);
