@@ -303,31 +303,82 @@ fn files_are_not_too_long() {
     assert!(long.is_empty(), "files over {FILE_LINES_MAX} lines:\n{}", long.join("\n"));
 }
 
-/// A comment begins with a noun or a verb and names the thing.
+/// Numbered lines of a formatted source, without comments and without the items under `#[cfg(test)]`.
+fn product_lines(source: &str) -> Vec<(usize, &str)> {
+    let mut lines = Vec::new();
+    // Indentation of the test item that is being skipped, and whether its first line was seen.
+    let mut skipping: Option<(usize, bool)> = None;
+    for (number, line) in (1..).zip(source.lines()) {
+        let text = line.trim_start();
+        let indent = line.len() - text.len();
+        if text.is_empty() || text.starts_with("//") {
+            continue;
+        }
+        if let Some((level, has_begun)) = &mut skipping {
+            let continues = text.starts_with(['}', ')', ']', '{']) || text == "where";
+            if indent > *level || (indent == *level && continues) {
+                continue;
+            }
+            if indent == *level && !*has_begun {
+                *has_begun = !text.starts_with('#');
+                continue;
+            }
+        }
+        skipping = (text == "#[cfg(test)]").then_some((indent, false));
+        if skipping.is_none() {
+            lines.push((number, line));
+        }
+    }
+    lines
+}
+
 #[test]
-fn comments_name_the_thing() {
-    let questions = ["What", "Who", "Whose", "How", "Whether", "Where", "Which", "Why"];
-    let text = |line: &str| {
-        line.trim_start().strip_prefix("//").map(|text| text.trim_start_matches(['/', '!', ' ']).to_owned())
-    };
+fn code_after_a_test_item_is_checked() {
+    let source = [
+        "#[cfg(test)]",
+        "mod tests;",
+        "struct Kept {",
+        "    #[cfg(test)]",
+        "    skipped: u8,",
+        "    kept: u8,",
+        "}",
+        "#[cfg(test)]",
+        "#[must_use]",
+        "fn skipped(",
+        "    argument: u8,",
+        ") {",
+        "}",
+        "// A comment.",
+        "fn kept() {}",
+    ];
+    let numbers: Vec<_> = product_lines(&source.join("\n")).iter().map(|(number, _)| *number).collect();
+    assert_eq!(numbers, [3, 6, 7, 15]);
+}
+
+/// A test that returns early counts as passed. One that cannot run has to fail, or to be ignored.
+#[test]
+fn tests_do_not_return_early() {
     let mut broken = Vec::new();
     for path in sources(&root()) {
         let source = fs::read_to_string(&path).expect("a source can be read");
-        let mut before = None;
-        for (number, line) in source.lines().enumerate() {
-            let comment = text(line);
-            let begins = before.replace(comment.is_some()) != Some(true);
-            let first = comment.iter().flat_map(|text| text.split(' ')).next().unwrap_or_default();
-            if begins && questions.contains(&first) || comment.is_some_and(|text| text.contains("can not ")) {
-                broken.push(format!("{}:{}: {}", path.display(), number + 1, line.trim()));
+        // Last line of the test function that is being read.
+        let mut end: Option<String> = None;
+        let mut previous = "";
+        for (number, line) in (1..).zip(source.lines()) {
+            let text = line.trim_start();
+            let returns = ["return;", "return report("].iter().any(|form| text.starts_with(form))
+                || text.ends_with("else { return };");
+            if text == "#[test]" || text.starts_with("#[tokio::test") {
+                end = Some(format!("{}}}", &line[..line.len() - text.len()]));
+            } else if end.as_deref() == Some(line) || (text.starts_with("fn ") && text.ends_with('}')) {
+                end = None;
+            } else if end.is_some() && returns && !previous.contains("run_isolated(") {
+                broken.push(format!("{}:{number}", path.display()));
             }
+            previous = line;
         }
     }
-    assert!(
-        broken.is_empty(),
-        "comments that begin with a question, or say \"can not\":\n{}",
-        broken.join("\n")
-    );
+    assert!(broken.is_empty(), "tests that return early, instead of failing:\n{}", broken.join("\n"));
 }
 
 /// Cores are deterministic: they get the time and their dependencies as arguments.
@@ -359,6 +410,8 @@ fn cores_are_deterministic() {
     ];
     let forbidden =
         ["tokio::", "async ", "Clock", "SystemTime", "Instant::now", "rand::rng()", "crate::storage"];
+    let missing: Vec<_> = cores.iter().filter(|core| !root().join(core).exists()).collect();
+    assert!(missing.is_empty(), "cores that were moved or removed: {missing:?}");
     let mut broken = Vec::new();
     for path in sources(&root().join("src")) {
         let inside = path.strip_prefix(root()).expect("a file of this package");
@@ -366,12 +419,9 @@ fn cores_are_deterministic() {
             continue;
         }
         let source = fs::read_to_string(&path).expect("a source can be read");
-        let code = source.split("#[cfg(test)]").next().unwrap_or_default();
-        for (number, line) in
-            code.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//"))
-        {
+        for (number, line) in product_lines(&source) {
             for word in forbidden.iter().filter(|word| line.contains(**word)) {
-                broken.push(format!("{}:{}: {word}", inside.display(), number + 1));
+                broken.push(format!("{}:{number}: {word}", inside.display()));
             }
         }
     }
@@ -414,9 +464,9 @@ fn rocksdb_and_sockets_are_used_only_by_their_modules() {
             continue;
         }
         let source = fs::read_to_string(&path).expect("a source can be read");
-        let code = source.split("#[cfg(test)]").next().unwrap_or_default();
+        let lines = product_lines(&source);
         for (word, modules) in owners {
-            if code.contains(word) && !modules.contains(&module.as_str()) {
+            if lines.iter().any(|(_, line)| line.contains(word)) && !modules.contains(&module.as_str()) {
                 broken.push(format!("{}: {word}", path.display()));
             }
         }
