@@ -18,6 +18,8 @@ pub(super) const QUEUED_MAX: usize = 1_024;
 const PAUSE_FACTOR: u32 = 9;
 /// Longest pause. On a busy machine, the elapsed time is much more than the CPU time.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
+/// Longest delay of one hash by yielding. On a saturated machine, each yield costs a time slice.
+const YIELDED_MAX: Duration = Duration::from_millis(10);
 
 /// Work that returns false if the client has proven nothing.
 type Job = Box<dyn FnOnce() -> bool + Send>;
@@ -115,6 +117,19 @@ impl Shared {
 fn lower_priority() {
     #[cfg(target_os = "linux")]
     let _ = rustix::process::nice(5);
+}
+
+/// Function that a hash calls between its steps. Whatever the priorities, Linux may wake a request thread on the core of
+/// the hash and keep it waiting for milliseconds, although another core is idle.
+pub(super) fn yielder() -> impl FnMut() {
+    let mut yielded = Duration::ZERO;
+    move || {
+        if yielded < YIELDED_MAX {
+            let began = Instant::now();
+            thread::yield_now();
+            yielded += began.elapsed();
+        }
+    }
 }
 
 /// Address that counts as one client: with IPv6, a host can choose among all addresses of its /64 network.

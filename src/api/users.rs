@@ -11,7 +11,7 @@ use base64::prelude::BASE64_STANDARD;
 use ring::hmac;
 
 use super::login::{ListenerSecurity, token_secret};
-use super::login_pool::Claim;
+use super::login_pool::{Claim, yielder};
 use crate::metadata::image::SecurityImage;
 use crate::security::are_equal;
 use crate::security::kerberos::acceptor::Service;
@@ -74,6 +74,11 @@ impl<'a> Users<'a> {
     }
 }
 
+fn is_password(credential: &Credential, hash: Hash, password: &str) -> bool {
+    let salted = hash.salt_in_steps(password, &credential.salt, credential.iterations, &mut yielder());
+    credential.matches_salted(hash, &salted)
+}
+
 impl Credentials for Users<'_> {
     fn has_password(&self, user: &str, password: &str) -> bool {
         let stored = match self.listener.passwords.get(user) {
@@ -82,11 +87,11 @@ impl Credentials for Users<'_> {
             None => HASHES.into_iter().find_map(|hash| Some((self.scram(user, hash)?, hash))),
         };
         if let Some((credential, hash)) = stored {
-            return self.expensive(user, || credential.is_of(hash, password)) == Some(true);
+            return self.expensive(user, || is_password(&credential, hash, password)) == Some(true);
         }
         // All refusals cost a hash, so that their time does not show which users exist.
         if let Some((model, hash)) = HASHES.into_iter().find_map(|hash| Some((self.model(hash)?, hash))) {
-            self.expensive(user, || black_box(model.is_of(hash, password)));
+            self.expensive(user, || black_box(is_password(&model, hash, password)));
         }
         false
     }
@@ -107,7 +112,9 @@ impl Credentials for Users<'_> {
         let password = BASE64_STANDARD.encode(token_secret(key, id));
         let salt = hmac::sign(key, format!("salt of {id}").as_bytes()).as_ref()[..16].to_vec();
         let iterations = NonZeroU32::new(ITERATIONS_MIN)?;
-        let credential = self.expensive(id, || Credential::new(hash, &password, salt, iterations))?;
+        let salted =
+            self.expensive(id, || hash.salt_in_steps(&password, &salt, iterations, &mut yielder()))?;
+        let credential = Credential::from_salted(hash, &salted, salt, iterations);
         let principal = Principal::parse(&token.owner)?;
         Some((credential, Login { principal, by_token: true, expires_ms: Some(token.expires_ms) }))
     }

@@ -9,9 +9,12 @@ use std::num::NonZeroU32;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use ring::{digest, hmac, pbkdf2};
+use ring::{digest, hmac};
 
 pub use crate::security::are_equal;
+
+/// Iterations in one step of a password hash: about 40 µs with SHA-512.
+const STEP: u32 = 64;
 
 use super::{Credentials, Login, Refusal, Step};
 
@@ -57,13 +60,6 @@ impl Hash {
         }
     }
 
-    fn pbkdf2(self) -> pbkdf2::Algorithm {
-        match self {
-            Self::Sha256 => pbkdf2::PBKDF2_HMAC_SHA256,
-            Self::Sha512 => pbkdf2::PBKDF2_HMAC_SHA512,
-        }
-    }
-
     fn sign(self, key: &[u8], text: &[u8]) -> Vec<u8> {
         hmac::sign(&hmac::Key::new(self.hmac(), key), text).as_ref().to_vec()
     }
@@ -71,8 +67,28 @@ impl Hash {
     /// `SaltedPassword` of RFC 5802.
     #[must_use]
     pub fn salt(self, password: &str, salt: &[u8], iterations: NonZeroU32) -> Vec<u8> {
-        let mut salted = vec![0; self.digest().output_len()];
-        pbkdf2::derive(self.pbkdf2(), iterations, salt, password.as_bytes(), &mut salted);
+        self.salt_in_steps(password, salt, iterations, &mut || {})
+    }
+
+    /// `Hi` of RFC 5802, which is one block of PBKDF2. It calls `between` every [`STEP`] iterations, for which the
+    /// libraries' PBKDF2 has no hook.
+    pub(crate) fn salt_in_steps(
+        self,
+        password: &str,
+        salt: &[u8],
+        iterations: NonZeroU32,
+        between: &mut dyn FnMut(),
+    ) -> Vec<u8> {
+        let key = hmac::Key::new(self.hmac(), password.as_bytes());
+        let mut previous = hmac::sign(&key, &[salt, &1u32.to_be_bytes()].concat());
+        let mut salted = previous.as_ref().to_vec();
+        for iteration in 1..iterations.get() {
+            if iteration % STEP == 0 {
+                between();
+            }
+            previous = hmac::sign(&key, previous.as_ref());
+            salted.iter_mut().zip(previous.as_ref()).for_each(|(sum, byte)| *sum ^= byte);
+        }
         salted
     }
 }
@@ -104,8 +120,12 @@ impl Credential {
     /// True if this is the password, for PLAIN. Costs some milliseconds.
     #[must_use]
     pub fn is_of(&self, hash: Hash, password: &str) -> bool {
-        let salted = hash.salt(password, &self.salt, self.iterations);
-        let other = Self::from_salted(hash, &salted, Vec::new(), self.iterations);
+        self.matches_salted(hash, &hash.salt(password, &self.salt, self.iterations))
+    }
+
+    /// True if this is the password, hashed with the credential's salt and iterations.
+    pub(crate) fn matches_salted(&self, hash: Hash, salted_password: &[u8]) -> bool {
+        let other = Self::from_salted(hash, salted_password, Vec::new(), self.iterations);
         are_equal(&self.stored_key, &other.stored_key)
     }
 }
@@ -318,6 +338,22 @@ mod tests {
     use super::*;
 
     const ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).unwrap();
+
+    #[test]
+    fn the_salted_password_is_pbkdf2() {
+        use ring::pbkdf2::{PBKDF2_HMAC_SHA256, PBKDF2_HMAC_SHA512, derive};
+        for (hash, algorithm) in [(Hash::Sha256, PBKDF2_HMAC_SHA256), (Hash::Sha512, PBKDF2_HMAC_SHA512)] {
+            for (password, salt) in [("", &b""[..]), ("pencil", b"salt"), (&"ä".repeat(100), &[7; 200])] {
+                for count in [1, 2, STEP, STEP + 1, 4_096] {
+                    let iterations = NonZeroU32::new(count).expect("not 0");
+                    let (mut expected, mut steps) = (vec![0; hash.digest().output_len()], 1);
+                    derive(algorithm, iterations, salt, password.as_bytes(), &mut expected);
+                    assert_eq!(hash.salt_in_steps(password, salt, iterations, &mut || steps += 1), expected);
+                    assert_eq!(steps, count.div_ceil(STEP));
+                }
+            }
+        }
+    }
 
     struct Known(&'static str, &'static str, Vec<u8>);
 
