@@ -82,9 +82,23 @@ admin = AdminClient(COMMON)
 for created in admin.create_topics([NewTopic(BACKLOG, 1, 1), NewTopic(WIDE, 12, 1)]).values():
     created.result()
 produce("small-batches", BACKLOG, 1, BACKLOG_RECORDS, {"batch.size": 16_384, "acks": 1})
-produce("large-batches", WIDE, 12, WIDE_RECORDS, {"batch.size": 200_000, "compression.type": "zstd", "enable.idempotence": True})
-LARGE = {"fetch.max.bytes": 104_857_600, "max.partition.fetch.bytes": 4_194_304, "receive.message.max.bytes": 200_000_000}
-STATIC = {"partition.assignment.strategy": "cooperative-sticky", "group.instance.id": "one", "session.timeout.ms": 60_000}
+produce(
+    "large-batches",
+    WIDE,
+    12,
+    WIDE_RECORDS,
+    {"batch.size": 200_000, "compression.type": "zstd", "enable.idempotence": True},
+)
+LARGE = {
+    "fetch.max.bytes": 104_857_600,
+    "max.partition.fetch.bytes": 4_194_304,
+    "receive.message.max.bytes": 200_000_000,
+}
+STATIC = {
+    "partition.assignment.strategy": "cooperative-sticky",
+    "group.instance.id": "one",
+    "session.timeout.ms": 60_000,
+}
 SMALL = {"fetch.max.bytes": 262_144, "message.max.bytes": 262_144, "max.partition.fetch.bytes": 65_536}
 PATTERN = {"group.protocol": "consumer", "group.remote.assignor": "range", "fetch.min.bytes": 100_000}
 # Closing a consumer would wait for its last fetch, so all stay open until the exit.

@@ -113,7 +113,10 @@ async function start(): Promise<string> {
 function fill(bootstrapServers: string, file: string, now: string): Promise<void> {
   return new Promise((resolve, reject) => {
     execFile(binary(), ['seed', file, '--bootstrap-server', bootstrapServers, '--now', now], (error, _, stderr) => {
-      if (error) return reject(new Error(stderr.trim() || error.message))
+      if (error) {
+        reject(new Error(stderr.trim() || error.message))
+        return
+      }
       if (stderr) console.warn(`klamm seed: ${stderr.trim()}`)
       resolve()
     })
