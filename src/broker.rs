@@ -18,6 +18,8 @@ mod groups;
 mod join;
 mod lifecycle;
 mod listeners;
+#[cfg(test)]
+mod offset_tests;
 mod protection;
 mod quotas;
 #[cfg(test)]

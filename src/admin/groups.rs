@@ -52,23 +52,27 @@ pub(super) async fn ask(admin: &Admin, known: &EndOffsets) -> Option<Groups> {
     let all = async { tokio::join!(groups.list(GroupFilter::default()), groups.counts()) };
     let (listed, counts) = timeout_at(end, all).await.ok()?;
     let listed = listed.ok()?;
-    let committed = committed(groups, &listed, end).await;
+    let committed = committed(groups, admin.metadata.image(), &listed, end).await;
     known.update(admin, &committed).await;
     Some(Groups { listed, counts, committed })
 }
 
-/// Committed offsets of the groups whose coordinators responded in time.
+/// Committed offsets of the groups whose coordinators responded in time, without those of former topics with the same name.
 async fn committed(
     groups: &Arc<GroupCoordinator>,
+    image: Arc<Image>,
     listed: &[ListedGroup],
     end: Instant,
 ) -> Vec<(Arc<str>, Vec<FetchedTopic>)> {
     let ids: Vec<Arc<str>> = listed.iter().map(|group| Arc::clone(&group.group_id)).collect();
     let asked = stream::iter(ids).map(|group_id| {
-        let groups = Arc::clone(groups);
+        let (groups, image) = (Arc::clone(groups), Arc::clone(&image));
         async move {
             let everything = FetchOffsets { group_id: Arc::clone(&group_id), ..FetchOffsets::default() };
-            let fetch = |core: &GroupCore, _| Decision::answer(core.fetch_offsets(everything));
+            let fetch = move |core: &GroupCore, _| {
+                let id_of = |name: &str| image.topics.get(name).map(|topic| topic.id);
+                Decision::answer(core.fetch_current_offsets(everything, &id_of))
+            };
             let fetched = groups.ask(&group_id, fetch).await;
             (group_id, fetched.unwrap_or_default())
         }
@@ -117,7 +121,6 @@ impl Groups {
         let ends = ends.0.lock();
         for (group_id, topics) in &self.committed {
             for topic in topics {
-                // Offsets committed in a deleted topic do not belong to a new one of the same name.
                 let Some(known) = image.topics.get(&topic.topic) else { continue };
                 let behind = |committed: &FetchedPartition| {
                     let of = TopicIdPartition { topic_id: known.id, partition: committed.partition };

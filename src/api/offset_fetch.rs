@@ -7,14 +7,16 @@
 //! - Since version 10 topics have ids. In all versions, offsets of a deleted topic with the same name are omitted.
 //! - With `require_stable` (since version 7) an offset that an open transaction may change is
 //!   UNSTABLE_OFFSET_COMMIT.
+//! - A broker that another one has just named as the coordinator may not know that yet. It waits for its metadata,
+//!   because librdkafka does not repeat this request after NOT_COORDINATOR and never starts to fetch.
 
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use uuid::Uuid;
 
-use super::context::{Context, Disconnect};
-use super::text;
+use super::context::{BrokerHandles, Context, Disconnect};
+use super::{auto_create, text};
 use crate::coordinator::Decision;
 use crate::coordinator::group::offsets::{FetchOffsets, FetchTopic, FetchedTopic};
 use crate::error::ErrorCode;
@@ -26,6 +28,7 @@ use crate::protocol::messages::offset_fetch::{
 };
 use crate::protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use crate::security::acl::{Operation, ResourceType};
+use crate::types::CONSUMER_OFFSETS_TOPIC;
 
 /// First version with an error for the whole group, and with null for all topics.
 const GROUP_ERROR_FROM: i16 = 2;
@@ -81,15 +84,35 @@ async fn fetch(
     context.check_group(Operation::Describe, group_id)?;
     let fetch = FetchOffsets { group_id: text::shared(group_id), member, topics, require_stable };
     let (groups, all) = (&context.broker.groups, fetch.topics.is_none());
+    if !groups.is_coordinator(group_id) {
+        wait_for_election(&context.broker).await;
+    }
     let image = context.broker.metadata.image();
-    let id_of = move |name: &str| image.topics.get(name).map(|topic| topic.id);
     let mut fetched: Vec<FetchedTopic> = groups
-        .ask(group_id, move |core, _| Decision::answer(core.fetch_current_offsets(fetch, &id_of)))
-        .await?;
+        .ask(group_id, move |core, _| {
+            let id_of = |name: &str| image.topics.get(name).map(|topic| topic.id);
+            Decision::answer(core.fetch_current_offsets(fetch, &id_of))
+        })
+        .await
+        .map_err(client_error)?;
     if all {
         fetched.retain(|topic| context.may_see(Operation::Describe, ResourceType::Topic, &topic.topic));
     }
     Ok(fetched)
+}
+
+/// Waits until this broker has the offsets topic, and coordinates the partitions that its metadata assigns to it.
+async fn wait_for_election(broker: &BrokerHandles) {
+    if broker.metadata.image().topics.get(CONSUMER_OFFSETS_TOPIC).is_none() {
+        // If another broker has created the topic, this waits for its metadata.
+        auto_create::create(broker, vec![CONSUMER_OFFSETS_TOPIC]).await;
+    }
+    broker.metadata.wait_for_listeners().await;
+}
+
+/// Java's consumers before 3.9 fail on COORDINATOR_NOT_AVAILABLE in this response (`handleOffsetFetchException`).
+fn client_error(code: ErrorCode) -> ErrorCode {
+    if code == ErrorCode::CoordinatorNotAvailable { ErrorCode::NotCoordinator } else { code }
 }
 
 async fn one_group(context: &Context, mut request: OffsetFetchRequest, version: i16) -> OffsetFetchResponse {

@@ -367,6 +367,12 @@ impl<C: Persistent> Coordinator<C> {
         coordinator_partition(id, count)
     }
 
+    /// True if this broker leads the partition of this id.
+    pub(crate) fn is_coordinator(&self, id: &str) -> bool {
+        let partition = self.partition_for(id);
+        self.state.lock().partitions.contains_key(&partition)
+    }
+
     /// Load times of partitions.
     pub fn load_times(&self) -> &RecentTimes {
         &self.load_times

@@ -390,6 +390,12 @@ impl Metadata {
         let _ = self.shared.published.subscribe().wait_for(|published| *published >= offset).await;
     }
 
+    /// Waits until the listeners have handled the published image.
+    pub(crate) async fn wait_for_listeners(&self) {
+        // They also get an image that could not be applied to the logs.
+        let _ = self.shared.wait_until_applied(self.image().offset).await;
+    }
+
     /// Waits until the published image meets a condition; returns false after the timeout.
     pub async fn wait_until(&self, clock: &Clock, timeout_ms: i64, wanted: impl Fn(&Image) -> bool) -> bool {
         let mut published = self.shared.published.subscribe();
