@@ -18,6 +18,7 @@ use crate::security::acl::AclParts;
 
 mod clients;
 mod cluster;
+mod cordon;
 mod environment;
 mod format;
 mod invocation;
@@ -329,6 +330,7 @@ impl Options {
         warnings::refuse(&values)?;
         warnings.extend(warnings::collect(&values));
         let data_dir = self.data_dir(&values, environment, &mut warnings)?;
+        warnings.extend(cordon::remove_partial(&mut values, &data_dir, self.data_dir.is_some()));
         if !self.ephemeral {
             values.insert("log.dirs".to_owned(), data_dir.display().to_string());
         }

@@ -391,9 +391,7 @@ impl BrokerConfig {
             (None, Some(id)) => drop(values.insert("broker.id".to_owned(), id)),
             (None, None) | (Some(_), Some(_)) => {}
         }
-        let config = Self::from_layers(Layers { statics: Arc::new(values), ..Layers::default() })?;
-        config.check_cordoned()?;
-        Ok(config)
+        Self::from_layers(Layers { statics: Arc::new(values), ..Layers::default() })
     }
 
     /// Replaces the node id by one that was chosen automatically.

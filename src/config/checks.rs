@@ -196,7 +196,7 @@ impl BrokerConfig {
             // A controller validates for another broker with its own file, which has other directories.
             let text = new.layers.get("cordoned.log.dirs").unwrap_or_default();
             if self.node_id == new.node_id || !Self::cordons_by_path(text) {
-                new.check_cordoned()?;
+                new.check_cordon(text)?;
             }
         }
         if changes(&["metric.reporters"]) { new.check_reporters() } else { Ok(()) }
@@ -213,14 +213,12 @@ impl BrokerConfig {
         }
     }
 
-    /// True if the data directory takes no new partitions. There is only one, so every valid entry names it.
+    /// True if this broker takes no new partitions: all of its directories are cordoned.
     pub(crate) fn is_cordoned(&self) -> bool {
-        self.layers.get("cordoned.log.dirs").is_some_and(|text| !text.trim().is_empty())
-    }
-
-    /// Checks that cordoned directories exist.
-    pub(super) fn check_cordoned(&self) -> Result<(), ConfigError> {
-        self.layers.get("cordoned.log.dirs").map_or(Ok(()), |text| self.check_cordon(text))
+        let text = self.layers.get("cordoned.log.dirs").unwrap_or_default();
+        let is_listed = |directory: &str| text.split(',').any(|item| item.trim() == directory);
+        let own = self.log_dirs.as_ref().or(self.log_dir.as_ref());
+        is_listed("*") || own.is_some_and(|own| own.iter().all(|directory| is_listed(directory)))
     }
 
     /// True if a value of `cordoned.log.dirs` is a list of paths, which only their broker can check.
@@ -278,13 +276,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_can_cordon_only_the_data_directory() {
+    fn only_the_data_directory_cordons_a_broker() {
         let cordoned = |value: &str| {
             let values = [("log.dirs", "/data"), ("cordoned.log.dirs", value)];
             let values = values.map(|(key, value)| (key.to_owned(), value.to_owned()));
             BrokerConfig::from_static(values.into()).ok().map(|config| config.is_cordoned())
         };
-        assert_eq!(["", "*", "/data", "/other"].map(cordoned), [Some(false), Some(true), Some(true), None]);
+        assert_eq!(
+            ["", "*", "/data", "/other"].map(cordoned),
+            [Some(false), Some(true), Some(true), Some(false)]
+        );
     }
 
     #[test]
