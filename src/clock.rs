@@ -9,10 +9,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+pub(crate) use story::Reading;
 pub use story::StoryClock;
 use tokio::sync::watch;
 
 use crate::types::TimestampMs;
+
+/// Client id of a seed that takes its timestamps from the cluster's clock, so that a lab cluster does not move them.
+pub(crate) const DATED_CLIENT_ID: &str = "klamm-seed-dated";
 
 /// Clock with timers. Clones show the same time.
 #[derive(Clone, Debug)]

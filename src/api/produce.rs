@@ -29,8 +29,9 @@ use super::request::{Encoded, Running};
 use super::resolve::{self, CurrentLeader, TopicRef};
 use super::text;
 use super::transactional::{Deferred, FirstTry, Supports, producer_of, verify_deferred};
-use crate::clock::Clock;
+use crate::clock::{Clock, DATED_CLIENT_ID};
 use crate::error::{ApiError, ErrorCode};
+use crate::faults::OWN_CLIENT_ID;
 use crate::log::{Acks, AppendError, Appended, Origin, PendingAppend};
 use crate::metadata::{Image, TopicImage};
 use crate::metrics::Metrics;
@@ -231,6 +232,9 @@ fn append_one(
         Ok(partition) => {
             let records = compact(records, context.request_bytes);
             let (bytes, count) = (records.len(), record_count(&records));
+            let has_cluster_time =
+                matches!(header.client_id.as_deref(), Some(OWN_CLIENT_ID | DATED_CLIENT_ID));
+            let records = if has_cluster_time { records } else { partition.dated(records) };
             let transactional = producer_of(&records).filter(|(producer, _)| producer.id >= 0);
             let begun = match transactional {
                 None => {

@@ -74,11 +74,26 @@ struct State {
     /// Present time while it stands still.
     stands_at: Option<i64>,
     jump: Option<Jump>,
+    /// See [`Reading::skipped_ms`].
+    skipped_ms: i64,
+    /// See [`StoryClock::keep_timestamps_until`].
+    kept_until_ms: TimestampMs,
     /// Waiting tasks by number.
     sleepers: BTreeMap<u64, Sleeper>,
     last_number: u64,
     /// Clones that tasks sleep on: true while the task works.
     workers: BTreeMap<u64, bool>,
+}
+
+/// One moment on the wall clock and the steady clock.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reading {
+    pub(crate) wall_ms: TimestampMs,
+    pub(crate) steady_ms: i64,
+    /// Total length of the jumps that sessions do not count, including all of one in progress.
+    pub(crate) skipped_ms: i64,
+    /// End of such a jump on the steady clock, while it is in progress.
+    pub(crate) skips_until_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -145,6 +160,8 @@ impl StoryClock {
             ahead_ms: 0,
             stands_at: None,
             jump: None,
+            skipped_ms: 0,
+            kept_until_ms: -1,
             sleepers: BTreeMap::new(),
             last_number: 0,
             workers: BTreeMap::new(),
@@ -195,8 +212,37 @@ impl StoryClock {
     pub fn ahead_ms(&self) -> i64 {
         self.moved.as_ref().map_or(0, |moved| {
             let state = moved.state.lock();
-            state.steady_ms(&self.pace) - self.pace.steady_ms()
+            state.stands_at.map_or(state.ahead_ms, |at_ms| at_ms - self.pace.steady_ms())
         })
+    }
+
+    /// Reads both clocks at once, so that no jump comes between them.
+    pub(crate) fn read(&self) -> Reading {
+        let Some(moved) = &self.moved else {
+            let (wall_ms, steady_ms) = (self.pace.now_ms(), self.pace.steady_ms());
+            return Reading { wall_ms, steady_ms, skipped_ms: 0, skips_until_ms: None };
+        };
+        let state = moved.state.lock();
+        let steady_ms = state.steady_ms(&self.pace);
+        Reading {
+            wall_ms: steady_ms + state.epoch_ms,
+            steady_ms,
+            skipped_ms: state.skipped_ms,
+            skips_until_ms: state.jump.filter(|jump| jump.keeps_sessions).map(|jump| jump.to_ms),
+        }
+    }
+
+    /// Declares that a timestamp up to this one is from before a jump, even if it is near the real present.
+    pub(crate) fn keep_timestamps_until(&self, timestamp: TimestampMs) {
+        if let Some(moved) = &self.moved {
+            let mut state = moved.state.lock();
+            state.kept_until_ms = state.kept_until_ms.max(timestamp);
+        }
+    }
+
+    /// Largest value of [`Self::keep_timestamps_until`], or -1.
+    pub(crate) fn kept_until_ms(&self) -> TimestampMs {
+        self.moved.as_ref().map_or(-1, |moved| moved.state.lock().kept_until_ms)
     }
 
     /// Waits until the steady clock reaches `deadline_ms`. Safe to cancel.
@@ -241,8 +287,7 @@ impl StoryClock {
 
     /// End of a jump in which clients keep their places, as they cannot send a heartbeat during it; `None` at other times.
     pub fn sessions_stay_until_ms(&self) -> Option<i64> {
-        let jump = self.moved.as_ref()?.state.lock().jump?;
-        jump.keeps_sessions.then_some(jump.to_ms)
+        self.read().skips_until_ms
     }
 
     /// Stops the clock, or lets it go on from where it stands.
@@ -302,6 +347,9 @@ impl StoryClock {
             let jump = Jump { from_ms, to_ms: from_ms.saturating_add(by_ms.max(0)), keeps_sessions };
             let runs = state.stands_at.replace(from_ms).is_none();
             state.jump = Some(jump);
+            if keeps_sessions {
+                state.skipped_ms = state.skipped_ms.saturating_add(jump.to_ms - from_ms);
+            }
             (runs, jump)
         };
         // Also ends the jump if the caller goes away.

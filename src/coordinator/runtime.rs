@@ -23,7 +23,7 @@ use super::timers::Timers;
 use super::{
     Core, Decision, Journal, Loaded, PendingAppend, RecentTimes, RequestId, TimerChange, TimerKind, Token,
 };
-use crate::clock::{Clock, StoryClock};
+use crate::clock::{Clock, Reading, StoryClock};
 use crate::error::ErrorCode;
 use crate::types::TimestampMs;
 
@@ -37,8 +37,6 @@ const APPENDS_IN_FLIGHT_MAX: usize = 16;
 const RELOAD_DELAY_MS: i64 = 1_000;
 /// Time that requests wait for the state to load before they get an error. Most states load faster.
 const LOAD_WAIT_MS: i64 = 500;
-/// Time for clients after a jump of the clock, until they are heard again (the default of `session.timeout.ms`).
-const AFTER_JUMP_MS: i64 = 45_000;
 /// Delay after which a timer is retried whose records were refused.
 const REFUSED_TIMER_DELAY_MS: i64 = 1_000;
 /// Delay after which a refused update is repeated.
@@ -316,7 +314,7 @@ impl<C: Core> Task<C> {
 
     async fn serve(&mut self, running: &mut RunningCore<C>) -> StopReason {
         let mut batch = Vec::new();
-        let now = Now::of(&self.clock);
+        let now = self.clock.read();
         let ends_timers = self.options.ends_loaded_timers;
         if running.decide_and_append(|running| running.start(now, ends_timers), now).is_err() {
             return StopReason::StartFailed;
@@ -350,7 +348,7 @@ impl<C: Core> Task<C> {
                 () = self.clock.sleep_until_next(timer_ms, round_ms), if has_timer => {}
                 () = pace.sleep_until(answer_ms.unwrap_or(i64::MAX)), if answer_ms.is_some() => {}
             }
-            let now = Now::of(&self.clock);
+            let now = self.clock.read();
             running.time_out(pace.steady_ms());
             if !has_room {
                 finish_all(batch.drain(..), Err(ErrorCode::CoordinatorNotAvailable));
@@ -363,26 +361,15 @@ impl<C: Core> Task<C> {
     }
 }
 
-/// One moment on both clocks. Cores get the wall clock, which dates their records; timers run on the steady clock.
-#[derive(Clone, Copy)]
-struct Now {
-    wall_ms: i64,
-    steady_ms: i64,
-}
-
-impl Now {
-    fn of(clock: &StoryClock) -> Self {
-        Self { wall_ms: clock.now_ms(), steady_ms: clock.steady_ms() }
-    }
-
-    fn on_steady_clock<T>(self, change: TimerChange<T>) -> TimerChange<T> {
-        match change {
-            TimerChange::Arm { timer, deadline_ms } => {
-                let left_ms = deadline_ms.saturating_sub(self.wall_ms);
-                TimerChange::Arm { timer, deadline_ms: self.steady_ms.saturating_add(left_ms) }
-            }
-            TimerChange::Cancel { timer } => TimerChange::Cancel { timer },
+/// Cores get the wall clock, which dates their records; timers run on the steady clock.
+fn on_steady_clock<C: Core>(now: Reading, change: TimerChange<C::Timer>) -> TimerChange<C::Timer> {
+    match change {
+        TimerChange::Arm { timer, deadline_ms } => {
+            let left_ms = deadline_ms.saturating_sub(now.wall_ms);
+            let start_ms = now.skips_until_ms.filter(|_| C::kind(&timer) == TimerKind::Client);
+            TimerChange::Arm { timer, deadline_ms: start_ms.unwrap_or(now.steady_ms).saturating_add(left_ms) }
         }
+        TimerChange::Cancel { timer } => TimerChange::Cancel { timer },
     }
 }
 
@@ -408,6 +395,8 @@ struct RunningCore<C: Core> {
     journal: Arc<dyn Journal<C>>,
     clock: StoryClock,
     timers: Timers<C::Timer>,
+    /// Length of the clock's jumps by which the timers of clients were postponed.
+    skipped_ms: i64,
     /// Requests that are answered later by another request or a timer.
     waiting: HashMap<RequestId, Box<dyn Request<C>>>,
     last_id: RequestId,
@@ -433,6 +422,7 @@ impl<C: Core> RunningCore<C> {
             journal,
             clock,
             timers: Timers::default(),
+            skipped_ms: 0,
             waiting: HashMap::new(),
             last_id: 0,
             in_flight: loaded.committed.map(load).into_iter().collect(),
@@ -443,7 +433,8 @@ impl<C: Core> RunningCore<C> {
         }
     }
 
-    fn start(&mut self, now: Now, ends_timers: bool) {
+    fn start(&mut self, now: Reading, ends_timers: bool) {
+        self.skipped_ms = now.skipped_ms;
         let mut decision = self.core.start(now.wall_ms);
         if ends_timers {
             for change in &mut decision.timers {
@@ -456,15 +447,13 @@ impl<C: Core> RunningCore<C> {
     }
 
     /// Handles expired timers first, then the requests in their order.
-    fn decide(&mut self, now: Now, batch: &mut Vec<Box<dyn Request<C>>>) {
+    fn decide(&mut self, now: Reading, batch: &mut Vec<Box<dyn Request<C>>>) {
+        // No client can send a heartbeat during a jump, so each keeps the time that it had left.
+        let jumped_ms = now.skipped_ms - std::mem::replace(&mut self.skipped_ms, now.skipped_ms);
+        if jumped_ms > 0 {
+            self.timers.postpone(jumped_ms, |timer| C::kind(timer) == TimerKind::Client);
+        }
         while let Some(timer) = self.timers.pop_due(now.steady_ms) {
-            if let Some(until_ms) = self.clock.sessions_stay_until_ms()
-                && C::kind(&timer) == TimerKind::Client
-            {
-                let deadline_ms = until_ms.saturating_add(AFTER_JUMP_MS);
-                self.timers.change(TimerChange::Arm { timer, deadline_ms });
-                continue;
-            }
             let decision = self.core.expire(now.wall_ms, &timer);
             if self.journal.check(&decision.events).is_err() {
                 let deadline_ms = now.steady_ms.saturating_add(REFUSED_TIMER_DELAY_MS);
@@ -490,13 +479,13 @@ impl<C: Core> RunningCore<C> {
         }
     }
 
-    fn replay(&mut self, now: Now, decision: Decision<C>) {
+    fn replay(&mut self, now: Reading, decision: Decision<C>) {
         for event in decision.events {
             self.core.replay(&event);
             self.events.push(event);
         }
         for change in decision.timers {
-            self.timers.change(now.on_steady_clock(change));
+            self.timers.change(on_steady_clock::<C>(now, change));
         }
         for (id, answer) in decision.replies {
             if let Some(mut request) = self.waiting.remove(&id) {
@@ -507,7 +496,7 @@ impl<C: Core> RunningCore<C> {
     }
 
     /// Runs `work` and appends its events. Its requests are answered when everything so far is committed.
-    fn decide_and_append(&mut self, work: impl FnOnce(&mut Self), now: Now) -> Result<(), ()> {
+    fn decide_and_append(&mut self, work: impl FnOnce(&mut Self), now: Reading) -> Result<(), ()> {
         work(self);
         let events = std::mem::take(&mut self.events);
         let appended = self.journal.append(now.wall_ms, &events);

@@ -37,6 +37,14 @@ impl<T: Clone + Ord> Timers<T> {
         }
     }
 
+    /// Moves the deadlines of some timers.
+    pub(super) fn postpone(&mut self, by_ms: i64, is_chosen: impl Fn(&T) -> bool) {
+        let chosen: Vec<_> = self.in_order.iter().filter(|(_, timer)| is_chosen(timer)).cloned().collect();
+        for (deadline_ms, timer) in chosen {
+            self.change(TimerChange::Arm { timer, deadline_ms: deadline_ms.saturating_add(by_ms) });
+        }
+    }
+
     /// Returns the earliest deadline.
     pub(super) fn next_deadline(&self) -> Option<TimestampMs> {
         self.in_order.first().map(|(deadline_ms, _)| *deadline_ms)

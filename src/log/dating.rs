@@ -9,6 +9,7 @@ use super::batch::{
     BASE_TIMESTAMP_AT, BatchView, HEADER_BYTES, LENGTH_PREFIX_BYTES, MAX_TIMESTAMP_AT, set_crc,
 };
 use super::compression::{MAX_INFLATED_BYTES, decompress};
+use super::partition::Partition;
 use super::varint;
 use crate::types::TimestampMs;
 
@@ -19,10 +20,30 @@ const SKEW_MS: i64 = 1_000;
 
 /// One moment on the clock of producers and on that of the broker.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Present {
-    pub(super) real_ms: TimestampMs,
-    pub(super) moved_ms: TimestampMs,
-    pub(super) is_stopped: bool,
+struct Present {
+    real_ms: TimestampMs,
+    moved_ms: TimestampMs,
+    is_stopped: bool,
+    /// Timestamps up to this one were stored before a jump, so they are copies.
+    kept_until_ms: TimestampMs,
+}
+
+impl Partition {
+    /// Returns a producer's batch with the timestamps of the broker's clock. An invalid batch is left for the validation to reject.
+    pub(crate) fn dated(&self, batch: Bytes) -> Bytes {
+        let clock = self.clock();
+        let is_stopped = !clock.runs();
+        if clock.ahead_ms() == 0 && !is_stopped {
+            return batch;
+        }
+        let (real_ms, moved_ms) = (clock.pace().now_ms(), clock.now_ms());
+        dated(batch, Present { real_ms, moved_ms, is_stopped, kept_until_ms: clock.kept_until_ms() })
+    }
+
+    /// Largest timestamp that was appended; negative if there is none.
+    pub(crate) fn largest_timestamp(&self) -> TimestampMs {
+        self.inner.lock().largest_timestamp
+    }
 }
 
 impl Present {
@@ -34,7 +55,7 @@ impl Present {
         } else {
             ((self.real_ms - DELIVERY_MS).max(self.moved_ms + 1), self.real_ms + SKEW_MS)
         };
-        if timestamp < 0 || !(oldest..=newest).contains(&timestamp) {
+        if timestamp <= self.kept_until_ms || !(oldest..=newest).contains(&timestamp) {
             timestamp
         } else if self.is_stopped {
             self.moved_ms
@@ -44,8 +65,7 @@ impl Present {
     }
 }
 
-/// Returns the batch with the timestamps of the broker's clock. An invalid batch is left for the validation to reject.
-pub(super) fn dated(bytes: Bytes, present: Present) -> Bytes {
+fn dated(bytes: Bytes, present: Present) -> Bytes {
     rewritten(&bytes, present).unwrap_or(bytes)
 }
 
@@ -96,10 +116,11 @@ mod tests {
     use crate::log::compression::Compression;
 
     const REAL: TimestampMs = 1_800_000_000_000;
+    const KEPT: TimestampMs = REAL - 2_000;
     const EXPLICIT: TimestampMs = 1_700_000_000_000;
 
     fn stored(timestamps: &[TimestampMs], ahead_ms: i64, is_stopped: bool) -> Vec<TimestampMs> {
-        let present = Present { real_ms: REAL, moved_ms: REAL + ahead_ms, is_stopped };
+        let present = Present { real_ms: REAL, moved_ms: REAL + ahead_ms, is_stopped, kept_until_ms: KEPT };
         let [plain, compressed] = [Compression::None, Compression::Zstd].map(|compression| {
             let add = |builder: BatchBuilder, time: &TimestampMs| builder.record(*time, None, Some(b"value"));
             let bytes = timestamps.iter().fold(BatchBuilder::new().compression(compression), add).build();
@@ -121,6 +142,7 @@ mod tests {
             assert_eq!(stored(&[REAL - 5, REAL], ahead_ms, false), [now - 5, now]);
             assert_eq!(stored(&[now - 5, now, EXPLICIT], ahead_ms, false), [now - 5, now, EXPLICIT]);
             assert_eq!(stored(&[EXPLICIT, REAL, now], ahead_ms, false), [EXPLICIT, now, now]);
+            assert_eq!(stored(&[KEPT, KEPT + 1], ahead_ms, false), [KEPT, KEPT + 1 + ahead_ms]);
             assert_eq!(stored(&[REAL, EXPLICIT, -1], ahead_ms, false), [now, EXPLICIT, -1]);
         }
     }
@@ -136,7 +158,8 @@ mod tests {
     fn a_corrupt_batch_stays_corrupt() {
         let mut bytes = BatchBuilder::new().record(REAL, None, Some(b"value")).build().to_vec();
         *bytes.last_mut().expect("a byte") ^= 1;
-        let present = Present { real_ms: REAL, moved_ms: REAL + 10_000, is_stopped: false };
+        let present =
+            Present { real_ms: REAL, moved_ms: REAL + 10_000, is_stopped: false, kept_until_ms: KEPT };
         assert_eq!(dated(bytes.clone().into(), present), bytes);
     }
 }

@@ -13,7 +13,6 @@ use tokio::sync::{Notify, oneshot};
 use uuid::Uuid;
 
 use super::batch::{BatchView, LEADER_EPOCH_AT};
-use super::dating::{Present, dated};
 use super::epochs::{EpochChanges, Epochs};
 use super::leadership::{Brokers, LeaderContext};
 use super::producers::{Producers, Verdict};
@@ -292,13 +291,6 @@ impl Partition {
         let config = self.config.load();
         let now_ms = self.shared.clock.now_ms();
         let unreadable = || AppendError::with(ErrorCode::CorruptMessage, "The records are invalid");
-        let (ahead_ms, is_stopped) = (self.shared.clock.ahead_ms(), !self.shared.clock.runs());
-        let batch = if (ahead_ms != 0 || is_stopped) && origin == Origin::Client {
-            let real_ms = self.shared.clock.pace().now_ms();
-            dated(batch, Present { real_ms, moved_ms: now_ms, is_stopped })
-        } else {
-            batch
-        };
         let valid = contain(|| validate(batch, origin, &config.1, &self.name, now_ms));
         let valid = valid.ok_or_else(unreadable).flatten().map_err(with_start)?;
         let check =

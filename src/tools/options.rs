@@ -33,6 +33,12 @@ impl Connect {
         self.open_within(None).await
     }
 
+    /// Connects with another default for `client.id`.
+    pub(super) async fn open_as(&self, client_id: &str) -> Result<Arc<Cluster>, Failure> {
+        let config = read_config(self.command_config.as_deref(), client_id)?;
+        Cluster::connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), config).await
+    }
+
     /// Connects with a timeout that overrides `default.api.timeout.ms`.
     pub(super) async fn open_within(&self, timeout_ms: Option<u32>) -> Result<Arc<Cluster>, Failure> {
         connect(
@@ -94,13 +100,17 @@ impl ConnectAny {
     }
 }
 
+fn read_config(file: Option<&Path>, client_id: &str) -> Result<ClientConfig, Failure> {
+    let properties = file.map(client_config::read).transpose()?.unwrap_or_else(Properties::new);
+    ClientConfig::new(&properties, client_id)
+}
+
 async fn connect(
     bootstrap: &Bootstrap,
     config: Option<&Path>,
     timeout_ms: Option<u32>,
 ) -> Result<Arc<Cluster>, Failure> {
-    let properties = config.map(client_config::read).transpose()?.unwrap_or_else(Properties::new);
-    let mut config = ClientConfig::new(&properties, CLIENT_ID)?;
+    let mut config = read_config(config, CLIENT_ID)?;
     if let Some(timeout_ms) = timeout_ms {
         config.api_timeout = Duration::from_millis(timeout_ms.into());
     }

@@ -30,7 +30,7 @@ use super::failure::Failure;
 use super::groups::{self, Committer};
 use super::options::Connect;
 use super::{Output, Tool};
-use crate::clock::Clock;
+use crate::clock::{Clock, DATED_CLIENT_ID};
 use crate::types::TimestampMs;
 use crate::types::datetime::parse_date_time;
 use document::Contents;
@@ -61,7 +61,10 @@ impl Tool for Seed {
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         let tree = document::read(&self.file)?;
         let contents = contents(&tree, &self.file)?;
-        let cluster = self.connect.open().await?;
+        let cluster = match self.now {
+            Some(_) => self.connect.open_as(DATED_CLIENT_ID).await?,
+            None => self.connect.open().await?,
+        };
         let mut warnings = Vec::new();
         let now_ms = self.now.unwrap_or_else(|| Clock::system().now_ms());
         let summary = apply(&cluster, &contents, now_ms, &mut warnings).await;

@@ -9,6 +9,7 @@ use super::read::extents;
 use super::source::{Records, Source};
 use super::topics::{self, Description};
 use super::write::{Placer, Writer};
+use crate::clock::DATED_CLIENT_ID;
 use crate::error::ErrorCode;
 use crate::tools::cluster::Cluster;
 use crate::tools::failure::Failure;
@@ -200,8 +201,10 @@ impl<'a> TopicPlan<'a> {
                 return Ok(0);
             }
             writer.expect_offsets(&skipped);
+            let default_ms = (cluster.config().client_id == DATED_CLIENT_ID).then_some(self.now_ms);
             for record in self.placed(source)? {
-                let (partition, record) = record?;
+                let (partition, mut record) = record?;
+                record.timestamp = record.timestamp.or(default_ms);
                 match skipped.get_mut(partition).filter(|left| **left > 0) {
                     Some(left) => *left -= 1,
                     None => {
