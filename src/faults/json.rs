@@ -17,13 +17,16 @@ enum Apis {
 enum Scalar {
     Text(String),
     Number(serde_json::Number),
+    /// `false` leaves a word out.
+    Flag(bool),
 }
 
 impl Scalar {
-    fn into_text(self) -> String {
+    fn into_word(self, name: String) -> Option<Word> {
         match self {
-            Self::Text(text) => text,
-            Self::Number(number) => number.to_string(),
+            Self::Text(text) => Some((name, Some(text))),
+            Self::Number(number) => Some((name, Some(number.to_string()))),
+            Self::Flag(is_set) => is_set.then_some((name, None)),
         }
     }
 }
@@ -43,7 +46,7 @@ macro_rules! rule_fields {
             fn into_parts(self) -> (Apis, Vec<Word>) {
                 let name = |field: &str| field.trim_start_matches("r#").to_owned();
                 let words = [
-                    $(self.$value.map(|value| (name(stringify!($value)), Some(value.into_text()))),)*
+                    $(self.$value.and_then(|value| value.into_word(name(stringify!($value)))),)*
                     $((self.$flag == Some(true)).then(|| (name(stringify!($flag)), None)),)*
                 ];
                 (self.api, words.into_iter().flatten().collect())

@@ -30,6 +30,12 @@ use rules::{Decision, Hits, Rules};
 /// Client id of the lab's own requests, which no rule matches and no journal has.
 pub const OWN_CLIENT_ID: &str = "klamm-lab";
 
+/// True for client ids that nodes use among each other, as in Apache Kafka: `broker-1-fetcher-0`, `raft-client`.
+pub(crate) fn is_of_node(client: &str) -> bool {
+    let number = client.strip_prefix("broker-").and_then(|rest| rest.split_once('-'));
+    client == "raft-client" || number.is_some_and(|(id, _)| id.parse::<u32>().is_ok())
+}
+
 /// Cluster to which a test can do something.
 pub trait Events: Send + Sync {
     /// Does it, and returns when it is done.

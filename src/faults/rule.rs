@@ -261,6 +261,21 @@ fn glob(text: &str) -> Result<Regex, String> {
     Regex::new(&format!("^(?s:{pattern})$")).map_err(|error| error.to_string())
 }
 
+/// True if some text matches both patterns.
+fn overlap(one: &str, other: &str) -> bool {
+    fn ends(pattern: &str) -> Option<(&str, &str)> {
+        Some((pattern.split_once('*')?.0, pattern.rsplit_once('*')?.1))
+    }
+    match (ends(one), ends(other)) {
+        (Some((start, end)), Some((other_start, other_end))) => {
+            (start.starts_with(other_start) || other_start.starts_with(start))
+                && (end.ends_with(other_end) || other_end.ends_with(end))
+        }
+        (None, _) => glob(other).is_ok_and(|pattern| pattern.is_match(one)),
+        (Some(_), None) => overlap(other, one),
+    }
+}
+
 impl Rule {
     /// Reads a rule in one line.
     ///
@@ -300,14 +315,18 @@ impl Rule {
         }
         let names = apis.into_iter().filter(|api| *api != "*").map(|api| errors::api(api).map(str::to_owned));
         let names = names.collect::<Result<Vec<_>, _>>()?;
-        let mut seen = Vec::new();
+        let mut seen: Vec<Word> = Vec::new();
         let (mut selectors, mut actions) = (Vec::new(), Vec::new());
         let (mut skip, mut limits, mut share, mut after) = (0, Vec::new(), None, false);
         for (key, value) in words {
-            if seen.contains(&key) {
+            let mut earlier =
+                seen.iter().filter(|(name, _)| *name == key).filter_map(|(_, value)| value.as_deref());
+            let is_filter = SELECTORS.iter().any(|(name, _)| *name == key);
+            let now = value.as_deref().unwrap_or_default();
+            if earlier.any(|earlier| if is_filter { !overlap(earlier, now) } else { earlier != now }) {
                 return Err(format!("the rule has {key} twice: write it once, or make two rules"));
             }
-            seen.push(key.clone());
+            seen.push((key.clone(), value.clone()));
             if let Some((_, selector)) = SELECTORS.iter().find(|(name, _)| *name == key) {
                 let value = value.ok_or_else(|| format!("{key} needs a value: write {key}=…"))?;
                 scope::check_pattern(&key, &value)?;
@@ -372,10 +391,11 @@ impl Rule {
         Ok(rule)
     }
 
-    /// Refuses a rule that can match no request of one of its APIs, or that does nothing to it.
+    /// Refuses a rule that can match no request, or that does nothing to it.
     fn check(&self) -> Result<(), String> {
         let filters: Vec<_> = self.selectors.iter().map(|(selector, _)| selector.name()).collect();
-        self.apis.iter().try_for_each(|api| scope::check_filters(api, &filters))?;
+        let checked = self.apis.iter().map(|api| scope::check_filters(api, &filters));
+        checked.reduce(Result::or).unwrap_or(Ok(()))?;
         if self.action == Action::Corrupt && self.apis != ["Fetch"] {
             return Err("corrupt damages fetched records: write Fetch".to_owned());
         }
@@ -500,6 +520,21 @@ mod tests {
     }
 
     #[test]
+    fn a_rule_is_accepted_if_a_part_of_it_can_match() {
+        let call = Call { api: "Produce", client: "a", user: "alice", node: 1 };
+        let targets = [Target { topic: Some("orders".to_owned()), partition: Some(0), ..Target::default() }];
+        for text in [
+            "Produce,EndTxn topic=orders cut",
+            "Metadata,Produce topic=orders partition=0 cut",
+            "Produce topic=o* topic=*s topic=orders after after cut",
+        ] {
+            assert!(rule(text).fits(&call, &targets), "{text}");
+        }
+        let unset = Rule::from_json(&json!({"api": "Produce", "cut": true, "delay": false}));
+        assert_eq!(unset.map(|rule| rule.action), Ok(Action::Cut));
+    }
+
+    #[test]
     fn errors_say_what_to_write() {
         for (text, expected) in [
             ("", "a rule begins with an API"),
@@ -524,13 +559,17 @@ mod tests {
             ("Produce event=fence", "fence needs txn"),
             ("Produce hold='a", "a quote is not closed"),
             ("Fetch group=g cut", "cannot select Fetch by group: filter by topic, partition or client"),
-            ("JoinGroup,Produce group=g cut", "cannot select Produce by group"),
+            ("Fetch,Produce group=g cut", "cannot select Produce by group"),
             ("Heartbeat topic=o cut", "cannot select Heartbeat by topic"),
             ("FindCoordinator group=g txn=t cut", "by group and txn"),
             ("*,Produce cut", "write it alone"),
             ("Produce topic=a,b cut", "matches no request"),
             ("Produce topic= cut", "matches no request"),
             ("Produce topic=a topic=b cut", "topic twice"),
+            ("Produce topic=a* topic=b* cut", "topic twice"),
+            ("Produce topic=*a topic=b cut", "topic twice"),
+            ("Produce skip=1 skip=2 cut", "skip twice"),
+            ("Fetch client=broker-1-fetcher-0 cut", "requests between nodes"),
             ("Produce partition=x cut", "matches no request"),
             ("Produce partition=01 cut", "matches no request"),
             ("Produce node=-1 cut", "matches no request"),
@@ -560,7 +599,7 @@ mod tests {
         for (object, expected) in [
             (json!({"api": ["Produce", 1], "cut": true}), "api: expected a string or a list"),
             (json!({"api": [], "cut": true}), "api is empty"),
-            (json!({"api": "Produce", "topic": false, "cut": true}), "topic: expected a string"),
+            (json!({"api": "Produce", "topic": true, "cut": true}), "topic needs a value"),
             (json!({"api": "Produce", "topic": null, "cut": true}), "topic: expected a string"),
             (json!({"api": "Produce", "cut": "yes"}), "cut: invalid type"),
             (json!({"api": "Produce", "cut": true, "afer": false}), "unknown field `afer`"),

@@ -51,6 +51,7 @@ pub(super) fn check_pattern(filter: &str, pattern: &str) -> Result<(), String> {
         |is_legal: fn(char) -> bool| pattern.chars().all(|character| character == '*' || is_legal(character));
     let fix = match filter {
         "client" if pattern == super::OWN_CLIENT_ID => "rules do not apply to the lab's own requests",
+        "client" if super::is_of_node(pattern) => "rules do not apply to requests between nodes",
         "client" => return Ok(()),
         _ if pattern.is_empty() => "write a value, or * for any",
         "topic" if !is_all(|character| character.is_ascii_alphanumeric() || "._-".contains(character)) => {

@@ -19,7 +19,7 @@ use crate::error::{ErrorCode, name};
 use crate::faults::journal::Entry;
 use crate::faults::rule::{Action, Call, Target};
 use crate::faults::rules::Decision;
-use crate::faults::{Faults, OWN_CLIENT_ID};
+use crate::faults::{Faults, OWN_CLIENT_ID, is_of_node};
 use crate::protocol::header::{RequestHeader, decode_response_header};
 use crate::protocol::messages::{Body as _, FetchResponse};
 use crate::share_partition::sessions::ShareSessions;
@@ -33,12 +33,6 @@ const TARGETS_SHOWN: usize = 5;
 /// True for requests of klamm's nodes and tools.
 fn is_of_klamm(context: &Context) -> bool {
     context.connection.software.get().is_some_and(|(name, _)| name == env!("CARGO_PKG_NAME"))
-}
-
-/// True for client ids that nodes use among each other, as in Apache Kafka: `broker-1-fetcher-0`, `raft-client`.
-fn is_of_node(client: &str) -> bool {
-    let number = client.strip_prefix("broker-").and_then(|rest| rest.split_once('-'));
-    client == "raft-client" || number.is_some_and(|(id, _)| id.parse::<u32>().is_ok())
 }
 
 /// True for requests that rules are about: those of clients, and not of brokers or of the lab itself.
