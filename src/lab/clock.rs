@@ -7,14 +7,8 @@ use std::time::Duration;
 use super::cluster::VirtualCluster;
 use super::poll;
 use crate::coordinator::group::any_group::GroupFilter;
-use crate::coordinator::transaction::core::TransactionFilter;
 use crate::types::datetime::{format_iso, parse_date_time, parse_duration_ms};
 use crate::types::{TimestampMs, is_internal_topic};
-
-/// Time that a jump, a snapshot or a reset waits for followers. They may never come, if the test has stopped them.
-pub(super) const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
-/// States of a transaction whose markers are being written.
-const ENDING: [&str; 2] = ["PrepareCommit", "PrepareAbort"];
 
 /// Change of a clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +85,8 @@ impl VirtualCluster {
             }
         };
         self.transactions_ended().await?;
-        self.replicated().await;
+        // Retention deletes only committed records.
+        self.settle().await;
         let before = poll(|| self.facts()).await?;
         let by_ms = match change {
             ClockChange::Forward { by_ms, .. } => by_ms,
@@ -101,6 +96,7 @@ impl VirtualCluster {
         if by_ms < 0 {
             return Err(format!("it is {} already, and a clock does not go back: use reset", self.now().0));
         }
+        self.keep_timestamps().await;
         // The marker of an aborted transaction has to get the time of the timeout, as retention depends on it.
         let has_transactions = !before.transactions.is_empty();
         let settle =
@@ -116,40 +112,18 @@ impl VirtualCluster {
         Ok(before.changes(&poll(|| self.facts()).await?))
     }
 
-    /// Waits until the records that were written so far are committed, as retention deletes no others.
-    async fn replicated(&self) {
-        let logs = self.running().await.into_iter().flat_map(|broker| broker.logs.all());
-        let ends: Vec<_> = logs.map(|log| (log.offsets().log_end, log)).collect();
-        let committed = poll(|| async {
-            let lags = ends.iter().any(|(end, log)| {
-                log.is_leader() && log.may_append_in_sync().is_ok() && log.offsets().high_watermark < *end
-            });
-            if lags { Err(String::new()) } else { Ok(()) }
-        });
-        let _ = tokio::time::timeout(REPLICATION_TIMEOUT, committed).await;
-    }
-
-    /// Waits until no transaction is about to end.
-    pub(super) async fn transactions_ended(&self) -> Result<(), String> {
-        poll(|| async {
-            let ending = self.transactions_in(&ENDING).await?;
-            ending.first().map_or(Ok(()), |id| Err(format!("transaction {id} does not end")))
-        })
-        .await
-    }
-
-    /// Ids of the transactions in these states.
-    pub(super) async fn transactions_in(&self, states: &[&str]) -> Result<BTreeSet<String>, String> {
-        let states = states.iter().map(|state| (*state).to_owned()).collect();
-        let filter = TransactionFilter { states, ..TransactionFilter::default() };
-        let mut ids = BTreeSet::new();
-        for broker in self.running().await {
-            let listed = broker.transactions.list(filter.clone()).await;
-            let listed =
-                listed.map_err(|code| format!("cannot list transactions: {}", crate::error::name(code)))?;
-            ids.extend(listed.into_iter().map(|listed| listed.transactional_id.to_string()));
+    /// Keeps later copies of the stored timestamps from being moved, as those of Kafka Streams. Matters only while the clock is not
+    /// ahead, as the stored ones are near the real present then.
+    async fn keep_timestamps(&self) {
+        if self.clock.ahead_ms() > 0 {
+            return;
         }
-        Ok(ids)
+        let logs = self.running().await.into_iter().flat_map(|broker| broker.logs.all());
+        let stored = logs.filter(|log| !is_internal_topic(log.topic())).map(|log| log.largest_timestamp());
+        // The present alone would also cover the next records of a producer whose clock is late.
+        self.clock.keep_timestamps_until(stored.max().unwrap_or(-1).min(self.clock.pace().now_ms()));
+        // Records from after the jump need a later timestamp.
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
 
     async fn facts(&self) -> Result<Facts, String> {
@@ -195,49 +169,6 @@ impl Facts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lab::Lab;
-    use crate::lab::cluster::Plan;
-    use crate::metadata::command::NewTopic;
-    use crate::protocol::messages::streams_group_heartbeat::{
-        StreamsGroupHeartbeatRequest, Subtopology, Topology,
-    };
-    use crate::tools::cluster::Coordinator;
-    use crate::tools::failure::check;
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_streams_group_assigns_tasks_while_the_clock_stands() {
-        let lab = Lab::new(crate::logging::LogLevels::default()).expect("a lab");
-        let topics = vec![NewTopic { partitions: 2, ..NewTopic::with_defaults("in".to_owned()) }];
-        let cluster =
-            lab.create(None, Plan { nodes: 1, topics, ..Plan::default() }).await.expect("a cluster");
-        cluster.change_clock(ClockChange::Stop).await.expect("a stopped clock");
-        let client = cluster.client().await.expect("a client");
-        let subtopology = Subtopology {
-            subtopology_id: "0".to_owned(),
-            source_topics: vec!["in".to_owned()],
-            ..Subtopology::default()
-        };
-        // A member that joins owns no task, so the second one takes one from the first, which joins again.
-        for (member, tasks) in [("a", 2), ("b", 0), ("a", 1), ("b", 1)] {
-            let request = StreamsGroupHeartbeatRequest {
-                group_id: "app".to_owned(),
-                member_id: member.to_owned(),
-                rebalance_timeout_ms: 60_000,
-                topology: Some(Topology { subtopologies: vec![subtopology.clone()], ..Topology::default() }),
-                active_tasks: Some(Vec::new()),
-                standby_tasks: Some(Vec::new()),
-                warmup_tasks: Some(Vec::new()),
-                process_id: Some(member.to_owned()),
-                ..StreamsGroupHeartbeatRequest::default()
-            };
-            let joined = client.ask_coordinator(Coordinator::Group, "app", request, |response| {
-                check(response.error_code, response.error_message.as_deref()).map(|()| response.active_tasks)
-            });
-            let active = joined.await.expect("a member").unwrap_or_default();
-            assert_eq!(active.iter().map(|ids| ids.partitions.len()).sum::<usize>(), tasks, "{member}");
-        }
-        assert!(lab.delete(&cluster.name).await);
-    }
 
     #[test]
     fn changes_are_read_or_explained() {

@@ -10,6 +10,7 @@ use tokio::net::TcpSocket;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OnceCell};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::readers::Readers;
@@ -77,6 +78,8 @@ pub(super) struct Node {
     pub(super) handles: Weak<BrokerHandles>,
     /// Start that waits for a majority of the voters.
     starting: Option<Starting>,
+    /// End of the time in which its disk looks full.
+    full_until: Option<Instant>,
 }
 
 struct Starting {
@@ -93,7 +96,7 @@ impl Starting {
 impl Node {
     pub(super) fn new(home: Home, broker: Option<Broker>) -> Self {
         let handles = broker.as_ref().map(Broker::handles).unwrap_or_default();
-        Self { home: Some(home), broker, handles, starting: None }
+        Self { home: Some(home), broker, handles, starting: None, full_until: None }
     }
 
     /// Takes the broker, and cancels a start that is under way.
@@ -228,7 +231,8 @@ fn config(plan: &Plan, node_id: NodeId) -> Result<BrokerConfig, String> {
 impl VirtualCluster {
     /// The broker of this process.
     pub(super) fn of_broker(name: &str, broker: &Broker, faults: Arc<Faults>) -> Arc<Self> {
-        let node = Node { home: None, broker: None, handles: broker.handles(), starting: None };
+        let node =
+            Node { home: None, broker: None, handles: broker.handles(), starting: None, full_until: None };
         let cluster = Arc::new(Self {
             name: name.to_owned(),
             faults,
@@ -412,16 +416,22 @@ impl VirtualCluster {
         Ok(())
     }
 
-    /// Makes the disks of all nodes, or of one, look full or not.
-    pub(super) async fn set_full(&self, id: Option<NodeId>, is_full: bool) -> Result<(), String> {
-        let nodes = self.nodes.lock().await;
+    /// Makes the disks of all nodes, or of one, look full for at least `full_for`. Frees those whose time is over.
+    pub(super) async fn update_disks(
+        &self,
+        id: Option<NodeId>,
+        full_for: Option<Duration>,
+    ) -> Result<(), String> {
+        let mut nodes = self.nodes.lock().await;
+        let now = Instant::now();
         id.map_or(Ok(()), |id| check_node(&nodes, id))?;
-        for (node_id, node) in nodes.iter().filter(|(node_id, _)| id.is_none_or(|id| id == **node_id)) {
+        for (node_id, node) in nodes.iter_mut().filter(|(node_id, _)| id.is_none_or(|id| id == **node_id)) {
             let home = node
                 .home
                 .as_ref()
                 .ok_or_else(|| format!("node {node_id} has a real disk: use a cluster of the lab"))?;
-            home.memory.set_full(is_full);
+            node.full_until = node.full_until.max(full_for.and_then(|time| now.checked_add(time)));
+            home.memory.set_full(node.full_until.is_some_and(|until| now < until));
             node.handles.upgrade().iter().for_each(|handles| handles.logs.store().look_at_space());
         }
         Ok(())

@@ -58,8 +58,16 @@ pub enum Condition {
 }
 
 /// States of groups.
-const STATES: [&str; 7] =
-    ["stable", "empty", "dead", "assigning", "reconciling", "preparingrebalance", "completingrebalance"];
+const STATES: [&str; 8] = [
+    "stable",
+    "empty",
+    "dead",
+    "assigning",
+    "reconciling",
+    "preparingrebalance",
+    "completingrebalance",
+    "notready",
+];
 
 impl Condition {
     /// Reads a sentence.

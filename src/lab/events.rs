@@ -108,17 +108,20 @@ impl VirtualCluster {
     pub(super) async fn run_event(self: &Arc<Self>, event: &Event) -> Result<(), String> {
         self.check_event(event).await?;
         let node = event.number::<i32>("node")?;
-        match event.name {
+        if matches!(event.name, "compact" | "delete-records") {
+            self.settle().await;
+        }
+        let done = match event.name {
             "compact" => self.compact(event).await,
             "delete-records" => self.delete_records(event).await,
             "disk-full" => {
                 let time = duration(event.value("for"))?;
-                self.set_full(node, true).await?;
+                self.update_disks(node, Some(time)).await?;
                 let cluster = Arc::clone(self);
                 tokio::spawn(async move {
                     tokio::time::sleep(time).await;
                     // The cluster may be gone.
-                    let _ = cluster.set_full(node, false).await;
+                    let _ = cluster.update_disks(node, None).await;
                 });
                 Ok(())
             }
@@ -135,7 +138,9 @@ impl VirtualCluster {
             "start-node" => self.start_node(node.unwrap_or_default()).await,
             "stop-node" => self.stop_node(node.unwrap_or_default()).await,
             other => Err(format!("there is no event {other}")),
-        }
+        };
+        self.metadata_applied().await;
+        done
     }
 
     /// Offsets of all partitions of a topic, or of one.
@@ -271,11 +276,9 @@ impl VirtualCluster {
     /// Deletes a topic and makes it again, empty and with a new id.
     async fn recreate(&self, name: &str) -> Result<(), String> {
         let partitions = i32::try_from(self.partitions(name, None).await?.len()).unwrap_or(i32::MAX);
-        let configs = self
-            .running()
-            .await
-            .first()
-            .and_then(|broker| broker.metadata.image().config(&ConfigResource::topic(name)).cloned());
+        let image = self.running().await.first().ok_or("no node runs")?.metadata.image();
+        let replicas = image.topics.get(name).and_then(|topic| Some(topic.partition(0)?.replicas.len()));
+        let configs = image.config(&ConfigResource::topic(name)).cloned();
         let configs = configs.iter().flat_map(|values| values.iter()).map(|(key, value)| {
             CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
         });
@@ -285,7 +288,7 @@ impl VirtualCluster {
         let topic = CreatableTopic::default()
             .with_name(TopicName(text(name)))
             .with_num_partitions(partitions)
-            .with_replication_factor(-1)
+            .with_replication_factor(replicas.and_then(|count| i16::try_from(count).ok()).unwrap_or(-1))
             .with_configs(configs.collect());
         let create = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
         for _ in 0..RECREATE_ATTEMPTS {

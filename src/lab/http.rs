@@ -198,6 +198,7 @@ async fn create(State(lab): State<Arc<Lab>>, Extension(lease): Extension<Lease>,
     let wishes: NewCluster = body::object(&bytes)?;
     let plan = plan(&lab, &wishes)?;
     let cluster = lab.create(wishes.name, plan).await?;
+    cluster.metadata_applied().await;
     if wishes.keep != Some(true) {
         lab.delete_with(&lease, &cluster.name);
     }
@@ -367,6 +368,10 @@ async fn wait(
     let (cluster, condition) = (find(&lab, &name)?, body::line(&bytes, |body: WaitBody| body.r#for)?);
     let condition = Condition::parse(&condition).map_err(invalid)?;
     let timeout = timeout(body::query(parameters)?.timeout.as_deref())?;
+    // These could be true until the last acknowledged records are visible.
+    if matches!(condition, Condition::ExactRecords { .. } | Condition::NoLag { .. }) {
+        cluster.settle().await;
+    }
     condition
         .wait(client(&cluster).await?, timeout)
         .await

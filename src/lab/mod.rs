@@ -14,7 +14,10 @@ mod condition;
 mod events;
 mod http;
 mod readers;
+mod settle;
 mod snapshots;
+#[cfg(test)]
+mod streams_tests;
 mod voters;
 
 use std::collections::BTreeMap;

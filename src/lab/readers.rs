@@ -8,13 +8,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::cluster::VirtualCluster;
+use super::condition::groups::Group;
 use crate::coordinator::group::any_group::GroupFilter;
 use crate::error::ErrorCode;
+use crate::log::Offsets;
+use crate::metadata::ConfigResource;
+use crate::tools::failure::Failure;
 use crate::tools::groups::{self, Committed, Committer};
+use crate::tools::share_groups::alter_offsets;
 use crate::types::TopicPartition;
 
 /// Time for the description of a group. A test may have left its coordinator without enough replicas.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for a member that has just got its partitions to ask where it starts. One that seeks never does.
+const START_TIMEOUT: Duration = Duration::from_secs(3);
+const START_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Consumers that were connected at a snapshot or a reset. They are remembered, as one may not be back before the next reset.
 #[derive(Default)]
@@ -23,23 +31,83 @@ pub(super) struct Readers {
     groups: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,
     /// By client id and topic: true if it has asked for the earliest offset, false if only for the latest.
     asked_earliest: BTreeMap<(String, String), bool>,
+    /// Groups and topics for which [`START_TIMEOUT`] applied already.
+    awaited: BTreeSet<(String, String)>,
+    /// Subscribed topics by share group.
+    share_groups: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Readers {
-    fn start_at_latest(&self, clients: &BTreeSet<String>, topic: &str) -> bool {
+    /// `None` if none of these clients has asked for an offset of the topic.
+    fn start_at_earliest(&self, clients: &BTreeSet<String>, topic: &str) -> Option<bool> {
         let asked = clients.iter().filter_map(|id| self.asked_earliest.get(&(id.clone(), topic.to_owned())));
-        asked.max() == Some(&false)
+        asked.max().copied()
     }
 }
 
 impl VirtualCluster {
-    /// Adds the present members of classic and consumer groups.
+    /// Adds the present members of classic, consumer and share groups.
     pub(super) async fn note_readers(&self, readers: &mut Readers) {
-        let filter = GroupFilter { types: vec!["classic".into(), "consumer".into()], states: Vec::new() };
+        self.note_consumers(readers).await;
+        self.note_start_queries(readers).await;
+        let _ = tokio::time::timeout(START_TIMEOUT, self.await_start_queries(readers)).await;
+        if tokio::time::timeout(DESCRIBE_TIMEOUT, self.note_share_groups(readers)).await.is_err() {
+            tracing::warn!("cannot describe share groups, a reset leaves them no position");
+        }
+    }
+
+    async fn note_start_queries(&self, readers: &mut Readers) {
         for broker in self.running().await {
             for (key, is_earliest) in broker.logs.take_start_queries() {
                 *readers.asked_earliest.entry(key).or_default() |= is_earliest;
             }
+        }
+    }
+
+    /// Waits until groups without offsets have shown where they start in the topics that have records.
+    async fn await_start_queries(&self, readers: &mut Readers) -> Result<(), String> {
+        let logs = self.leader_offsets().await;
+        let filled = logs.iter().filter(|(_, offsets)| offsets.log_start < offsets.log_end);
+        let filled: BTreeSet<&str> = filled.map(|(partition, _)| &*partition.topic).collect();
+        let mut unknown = Vec::new();
+        for (group, topics) in &readers.groups {
+            for (topic, clients) in topics.iter().filter(|(topic, _)| filled.contains(topic.as_str())) {
+                if readers.start_at_earliest(clients, topic).is_none()
+                    && readers.awaited.insert((group.clone(), topic.clone()))
+                {
+                    unknown.push((group.clone(), topic.clone(), clients.clone()));
+                }
+            }
+        }
+        for (group, topic, clients) in unknown {
+            let committed = groups::committed(self.client().await?, &group).await.unwrap_or_default();
+            if logs.keys().all(|partition| *partition.topic != *topic || committed.contains_key(partition)) {
+                continue;
+            }
+            while readers.start_at_earliest(&clients, &topic).is_none() {
+                tokio::time::sleep(START_INTERVAL).await;
+                self.note_start_queries(readers).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn note_share_groups(&self, readers: &mut Readers) -> Result<(), String> {
+        let filter = GroupFilter { types: vec!["share".into()], states: Vec::new() };
+        for broker in self.running().await {
+            let listed = broker.groups.list(filter.clone()).await.unwrap_or_default();
+            for group in listed.iter().filter(|group| group.members > 0) {
+                if let Ok(found) = Group::find(self.client().await?, &group.group_id).await {
+                    readers.share_groups.entry(group.group_id.to_string()).or_default().extend(found.topics);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn note_consumers(&self, readers: &mut Readers) {
+        let filter = GroupFilter { types: vec!["classic".into(), "consumer".into()], states: Vec::new() };
+        for broker in self.running().await {
             let listed = broker.groups.list(filter.clone()).await.unwrap_or_default();
             for group in
                 listed.iter().filter(|group| group.members > 0 && &*group.protocol_type == "consumer")
@@ -69,8 +137,50 @@ impl VirtualCluster {
         }
     }
 
+    /// Offsets of all partitions: those of the leader, if it runs.
+    async fn leader_offsets(&self) -> BTreeMap<TopicPartition, Offsets> {
+        let mut logs: Vec<_> = self.running().await.iter().flat_map(|broker| broker.logs.all()).collect();
+        logs.sort_by_key(|log| log.is_leader());
+        let name = |topic: &_, partition| TopicPartition { topic: std::sync::Arc::clone(topic), partition };
+        logs.iter().map(|log| (name(log.topic(), log.index()), log.offsets())).collect()
+    }
+
+    /// Sets the start offset of a share group to the end of each partition where it has none and would start at the end.
+    async fn position_share_group(&self, group: &str, topics: &BTreeSet<String>) -> Result<(), Failure> {
+        let Some(image) = self.running().await.first().map(|broker| broker.metadata.image()) else {
+            return Ok(());
+        };
+        let reset =
+            image.config(&ConfigResource::group(group)).and_then(|set| set.get("share.auto.offset.reset"));
+        if reset.is_some_and(|reset| !reset.eq_ignore_ascii_case("latest")) {
+            return Ok(());
+        }
+        let client = self.client().await.map_err(Failure::Failed)?;
+        let stored = Group::share_positions(client, group).await?;
+        let mut positions = BTreeMap::new();
+        for (partition, offsets) in self.leader_offsets().await {
+            if topics.contains(&*partition.topic) && stored.get(&partition).is_none_or(|offset| *offset < 0) {
+                positions.insert(partition, Committed { offset: offsets.log_end, leader_epoch: None });
+            }
+        }
+        if positions.is_empty() { Ok(()) } else { alter_offsets(client, group, &positions).await }
+    }
+
     /// Commits the end of each partition where these consumers have no offset and would start at the end.
     pub(super) async fn position_readers(&self, readers: &Readers) -> Result<(), String> {
+        for (group, topics) in &readers.share_groups {
+            match self.position_share_group(group, topics).await {
+                // A tool of klamm is back already, or the snapshot has a group of another type with this id.
+                Err(failure)
+                    if matches!(
+                        failure.code(),
+                        Some(ErrorCode::NonEmptyGroup | ErrorCode::GroupIdNotFound)
+                    ) => {}
+                result => {
+                    result.map_err(|failure| format!("cannot give group {group} a position: {failure}"))?
+                }
+            }
+        }
         if readers.groups.is_empty() {
             return Ok(());
         }
@@ -81,12 +191,7 @@ impl VirtualCluster {
                 clients.flatten().for_each(|id| broker.logs.add_stale_position(id, &log));
             }
         }
-        let mut logs: Vec<_> = self.running().await.iter().flat_map(|broker| broker.logs.all()).collect();
-        // The offsets of a leader replace those of its followers.
-        logs.sort_by_key(|log| log.is_leader());
-        let name = |topic: &_, partition| TopicPartition { topic: std::sync::Arc::clone(topic), partition };
-        let logs: BTreeMap<_, _> =
-            logs.iter().map(|log| (name(log.topic(), log.index()), log.offsets())).collect();
+        let logs = self.leader_offsets().await;
         let client = self.client().await?;
         for (group, topics) in &readers.groups {
             let failed = |failure| format!("cannot give group {group} a position: {failure}");
@@ -96,7 +201,8 @@ impl VirtualCluster {
                 logs.iter().filter(|(partition, _)| !committed.contains_key(partition))
             {
                 let Some(clients) = topics.get(&*partition.topic) else { continue };
-                if offsets.log_start == offsets.log_end || readers.start_at_latest(clients, &partition.topic)
+                if offsets.log_start == offsets.log_end
+                    || readers.start_at_earliest(clients, &partition.topic) == Some(false)
                 {
                     positions
                         .insert(partition.clone(), Committed { offset: offsets.log_end, leader_epoch: None });

@@ -11,7 +11,6 @@ use kafka_protocol::protocol::StrBytes;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use super::clock::REPLICATION_TIMEOUT;
 use super::cluster::{DATA_BYTES_MAX, NODES_MAX, Node, VirtualCluster, stop};
 use super::{poll, voters};
 use crate::clock::StoryClock;
@@ -151,17 +150,12 @@ impl VirtualCluster {
         for (id, producer) in producers {
             self.give_back(&id, producer).await?;
         }
+        self.metadata_applied().await;
         self.position_readers(&readers).await?;
         // The transactions that have ended just now kept the numbers of their producers.
         self.running().await.iter().for_each(|broker| broker.logs.rewind());
         drop(opening);
         Ok(())
-    }
-
-    /// Waits for the markers of transactions that their producers have seen end, so that these do not count as open.
-    async fn settle(&self) {
-        // One that cannot end is treated as open.
-        let _ = tokio::time::timeout(REPLICATION_TIMEOUT, self.transactions_ended()).await;
     }
 
     /// Gives a transactional id back to the producer that lives on.

@@ -42,6 +42,7 @@ impl Failure {
         let temporary = [
             ErrorCode::NotLeaderOrFollower,
             ErrorCode::LeaderNotAvailable,
+            ErrorCode::OffsetNotAvailable,
             ErrorCode::FencedLeaderEpoch,
             ErrorCode::UnknownLeaderEpoch,
             ErrorCode::NotController,

@@ -43,7 +43,7 @@ mod reassign_partitions;
 mod reset_offsets;
 mod resources;
 pub mod seed;
-mod share_groups;
+pub(crate) mod share_groups;
 mod signals;
 mod storage;
 mod streams_reset;

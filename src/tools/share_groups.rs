@@ -399,7 +399,8 @@ async fn delete_offsets(
     Ok(())
 }
 
-async fn alter_offsets(cluster: &Cluster, group: &str, plan: &Plan) -> Result<(), Failure> {
+/// Sets start offsets of a group without members.
+pub(crate) async fn alter_offsets(cluster: &Cluster, group: &str, plan: &Plan) -> Result<(), Failure> {
     let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (partition, new) in plan {
         let altered = AlterShareGroupOffsetsRequestPartition::default()

@@ -131,6 +131,14 @@ impl Group {
                 .map(|(partition, committed)| (partition, committed.offset))
                 .collect());
         }
+        Self::share_positions(cluster, id).await
+    }
+
+    /// [`Self::positions`] of a share group. One that is not stored is missing or negative.
+    pub(in crate::lab) async fn share_positions(
+        cluster: &Cluster,
+        id: &str,
+    ) -> Result<BTreeMap<TopicPartition, Offset>, Failure> {
         let group = DescribeShareGroupOffsetsRequestGroup {
             group_id: id.to_owned(),
             topics: None,

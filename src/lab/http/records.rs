@@ -47,6 +47,7 @@ async fn partitions(client: &Cluster, topic: &str) -> Result<Vec<Extent>, Refusa
 pub(super) async fn read(State(lab): State<Arc<Lab>>, Path((name, topic)): Path<(String, String)>) -> Answer {
     let cluster = find(&lab, &name)?;
     let client = client(&cluster).await?;
+    cluster.settle().await;
     let mut json = b"[".to_vec();
     for extent in partitions(client, &topic).await? {
         let mut reader = Reader::open(client, &extent).await.map_err(failed)?;
@@ -82,10 +83,12 @@ pub(super) async fn produce(
     let (_, now_ms) = cluster.now();
     let parse = |(index, raw): (usize, &RawValue)| {
         Record::from_json(raw.get(), now_ms)
+            .map(|record| Record { timestamp: record.timestamp.or(Some(now_ms)), ..record })
             .map_err(|problem| invalid(format!("record {}: {problem}", index + 1)))
     };
     let records = records.iter().map(AsRef::as_ref).enumerate().map(parse).collect::<Result<_, _>>()?;
     let client = client(&cluster).await?;
+    cluster.metadata_applied().await;
     partitions(client, &topic).await?;
     write::produce(client, &topic, records).await.map_err(failed)?;
     Ok(StatusCode::NO_CONTENT.into_response())

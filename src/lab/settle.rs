@@ -1,0 +1,66 @@
+//! Waits for what a cluster does after it has answered a client, so that the lab sees everything that was acknowledged.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::cluster::VirtualCluster;
+use super::poll;
+use crate::coordinator::transaction::core::TransactionFilter;
+
+/// Time for each step. It may never end, if the test has stopped nodes or filled their disks.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+/// States of a transaction whose markers are being written.
+const ENDING: [&str; 2] = ["PrepareCommit", "PrepareAbort"];
+
+impl VirtualCluster {
+    /// Waits until consumers can read all acknowledged records and committed transactions. A transaction that cannot end stays open.
+    pub(super) async fn settle(&self) {
+        self.metadata_applied().await;
+        let _ = tokio::time::timeout(STEP_TIMEOUT, self.transactions_ended()).await;
+        self.replicated().await;
+    }
+
+    /// Waits until all running nodes have the metadata that one of them has now.
+    pub(super) async fn metadata_applied(&self) {
+        let brokers = self.running().await;
+        let Some(newest) = brokers.iter().map(|broker| broker.metadata.image().offset).max() else { return };
+        let applied = brokers.iter().map(|broker| broker.metadata.wait_for(newest));
+        let _ = tokio::time::timeout(STEP_TIMEOUT, futures_util::future::join_all(applied)).await;
+    }
+
+    /// Waits until the records that were written so far are committed.
+    async fn replicated(&self) {
+        let logs = self.running().await.into_iter().flat_map(|broker| broker.logs.all());
+        let ends: Vec<_> = logs.map(|log| (log.offsets().log_end, log)).collect();
+        let committed = poll(|| async {
+            let lags = ends.iter().any(|(end, log)| {
+                log.is_leader() && log.may_append_in_sync().is_ok() && log.offsets().high_watermark < *end
+            });
+            if lags { Err(String::new()) } else { Ok(()) }
+        });
+        let _ = tokio::time::timeout(STEP_TIMEOUT, committed).await;
+    }
+
+    /// Waits until no transaction is about to end.
+    pub(super) async fn transactions_ended(&self) -> Result<(), String> {
+        poll(|| async {
+            let ending = self.transactions_in(&ENDING).await?;
+            ending.first().map_or(Ok(()), |id| Err(format!("transaction {id} does not end")))
+        })
+        .await
+    }
+
+    /// Ids of the transactions in these states.
+    pub(super) async fn transactions_in(&self, states: &[&str]) -> Result<BTreeSet<String>, String> {
+        let states = states.iter().map(|state| (*state).to_owned()).collect();
+        let filter = TransactionFilter { states, ..TransactionFilter::default() };
+        let mut ids = BTreeSet::new();
+        for broker in self.running().await {
+            let listed = broker.transactions.list(filter.clone()).await;
+            let listed =
+                listed.map_err(|code| format!("cannot list transactions: {}", crate::error::name(code)))?;
+            ids.extend(listed.into_iter().map(|listed| listed.transactional_id.to_string()));
+        }
+        Ok(ids)
+    }
+}
