@@ -1,6 +1,7 @@
 //! TLS material of this node, by listener name: follows files and dynamic configuration, and checks changes before they
 //! are stored.
 
+mod renamed;
 mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -115,7 +116,7 @@ impl Certificates {
     /// Reads the stores, with the dynamic values that this node had when it stopped. Uses without TLS are skipped.
     ///
     /// # Errors
-    /// Settings or stores that cannot be used.
+    /// Settings or stores that cannot be used; a listener that would lose stored protection.
     pub(crate) fn open(
         fixed: &BrokerConfig,
         uses: &[TlsUse<'_>],
@@ -128,9 +129,10 @@ impl Certificates {
             directions.incoming |= used.incoming;
             directions.outgoing |= used.outgoing;
         }
-        let stored =
+        let mut stored =
             directory.filter(|_| !by_name.is_empty()).map(StoredTls::read).transpose()?.unwrap_or_default();
         let config = with_stored(fixed, &stored.values);
+        let names: Vec<_> = by_name.iter().map(|(name, (has_sasl, _))| (*name, *has_sasl)).collect();
         let mut listeners = Vec::new();
         for (name, (has_sasl, directions)) in by_name {
             let open = |config| {
@@ -141,12 +143,19 @@ impl Certificates {
             let source = open(&config).or_else(|error| open(fixed).map_err(|_| error))?;
             let settings = settings(&config, name, has_sasl)
                 .or_else(|_| trust_settings(fixed, &stored.values, name, has_sasl))?;
+            if directions.incoming {
+                renamed::check(&config, &stored, &names, (name, has_sasl), settings.client_auth)?;
+            }
             if settings != source.settings() {
                 source.reload(settings, now_seconds);
             }
             listeners.push(Entry { name: name.to_owned(), has_sasl, source, failures: AtomicI64::new(0) });
         }
-        let state = Mutex::new(State { stored, is_saved: true, config, reported: BTreeMap::new() });
+        let present: BTreeMap<_, _> =
+            names.iter().map(|(name, has_sasl)| ((*name).to_owned(), *has_sasl)).collect();
+        let is_saved = stored.values.is_empty() || stored.listeners == present;
+        stored.listeners = present;
+        let state = Mutex::new(State { stored, is_saved, config, reported: BTreeMap::new() });
         Ok(Self { fixed: fixed.clone(), directory: directory.map(Path::to_owned), listeners, state })
     }
 
@@ -180,7 +189,8 @@ impl Certificates {
             let reload = source.reload(settings, now_seconds);
             errors.extend(reload.errors);
             if reload.is_changed {
-                tracing::info!(listener = %name, "certificates reloaded");
+                let client_certificates = source.settings().client_auth.name();
+                tracing::info!(listener = %name, %client_certificates, "certificates reloaded");
             }
             let prefix = format!("reload {name}: ");
             if errors.is_empty() {
@@ -223,7 +233,7 @@ impl Certificates {
         values.retain(|name, _| is_dynamic_tls(name));
         if image.offset >= state.stored.offset && values != state.stored.values {
             state.config = with_stored(&self.fixed, &values);
-            state.stored = StoredTls { offset: image.offset, values };
+            (state.stored.offset, state.stored.values) = (image.offset, values);
             state.is_saved = false;
         }
         // A listener may have got another name or protocol since, also from `--user`.

@@ -8,8 +8,9 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
+use super::protection::{self, Protection};
 use super::security::{self, invalid};
-use super::{AdminListen, StartError, join, protection, quotas, token_keys};
+use super::{AdminListen, StartError, join, quotas, token_keys};
 use crate::admin::HttpUsers;
 use crate::api::certificates::Certificates;
 use crate::api::{BrokerHandles, ContainerNetwork, Listener};
@@ -144,6 +145,15 @@ impl Endpoints {
 }
 
 impl Bound {
+    fn protection(&self) -> Protection<'_> {
+        Protection {
+            listener: &self.config,
+            address: self.sockets.local(),
+            mechanisms: &self.listener.security.mechanisms,
+            client_auth: self.tls.as_ref().map_or(ClientAuth::None, |tls| tls.0.settings().client_auth),
+        }
+    }
+
     fn has_passwords(&self) -> bool {
         self.listener.security.mechanisms.iter().any(|mechanism| mechanism.has_passwords())
     }
@@ -151,8 +161,7 @@ impl Bound {
 
 /// Listeners whose users can log in to the HTTP port.
 pub(super) fn http_users(bound: &[Bound]) -> HttpUsers {
-    let asks_for_certificates =
-        |one: &Bound| one.tls.as_ref().is_some_and(|tls| tls.0.settings().client_auth != ClientAuth::None);
+    let asks_for_certificates = |one: &Bound| one.protection().client_auth != ClientAuth::None;
     let has_signed_tokens = |one: &&Bound| {
         let security = &one.listener.security;
         security.mechanisms.contains(&Mechanism::OAuthBearer) && !security.bearer.is_unsecured()
@@ -210,8 +219,7 @@ pub(super) fn serve(
     let controller = NetOptions { quota, ..options.clone() };
     let mut addresses = Vec::with_capacity(bound.len());
     let mut found_broker = false;
-    let sockets: Vec<_> = bound.iter().map(|one| (&one.config, one.sockets.local())).collect();
-    protection::log(&handles.metadata.broker_config(), &sockets);
+    protection::log(handles.access.as_ref(), &bound.iter().map(Bound::protection).collect::<Vec<_>>());
     for Bound { sockets, listener, tls, .. } in bound {
         token_keys::run_keys(&listener.security, handles, tasks);
         let local = sockets.local();

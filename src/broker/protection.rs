@@ -2,57 +2,37 @@
 
 use std::net::SocketAddr;
 
-use crate::config::BrokerConfig;
+use crate::api::access::Access;
 use crate::config::listener::{Listener, SecurityProtocol};
+use crate::security::sasl::Mechanism;
 use crate::security::tls::ClientAuth;
 
-/// Effective protection of a listener.
-struct Protection {
-    mechanisms: Vec<String>,
-    client_auth: ClientAuth,
+/// Protection that a bound listener enforces. The configuration may differ, as not all stored values apply.
+pub(super) struct Protection<'a> {
+    pub(super) listener: &'a Listener,
+    pub(super) address: SocketAddr,
+    pub(super) mechanisms: &'a [Mechanism],
+    pub(super) client_auth: ClientAuth,
 }
 
-impl Protection {
-    /// The start has failed before if the listener's configuration is invalid.
-    fn of(config: &BrokerConfig, listener: &Listener) -> Self {
-        let (name, protocol) = (&listener.name, listener.protocol);
-        let own = config.security_of(name).ok();
-        let tls = own
-            .as_ref()
-            .filter(|_| protocol.has_tls())
-            .and_then(|own| own.tls(name, protocol.has_sasl()).ok());
-        Self {
-            client_auth: tls.map_or(ClientAuth::None, |tls| tls.client_auth),
-            mechanisms: own
-                .filter(|_| protocol.has_sasl())
-                .map(|own| own.sasl_enabled_mechanisms)
-                .unwrap_or_default(),
-        }
-    }
-
+impl Protection<'_> {
     fn authenticates(&self) -> bool {
         !self.mechanisms.is_empty() || self.client_auth == ClientAuth::Required
     }
 }
 
 /// Logs one line for each listener, and warns of those that leave a secured broker open.
-pub(super) fn log(config: &BrokerConfig, listeners: &[(&Listener, SocketAddr)]) {
-    let has_authorizer = config.security().is_ok_and(|security| security.has_authorizer());
-    let acls = match (has_authorizer, config.is_acl_dry_run()) {
-        (false, _) => "off",
-        (true, true) => "dry-run",
-        (true, false) => "enforced",
+pub(super) fn log(access: Option<&Access>, protections: &[Protection<'_>]) {
+    let acls = match access.map(Access::is_dry_run) {
+        None => "off",
+        Some(true) => "dry-run",
+        Some(false) => "enforced",
     };
-    let protections: Vec<Protection> =
-        listeners.iter().map(|(listener, _)| Protection::of(config, listener)).collect();
-    for ((listener, address), protection) in listeners.iter().zip(&protections) {
+    for protection @ Protection { listener, address, .. } in protections {
         let name = &listener.name;
-        let mechanisms = Some(protection.mechanisms.join(",")).filter(|list| !list.is_empty());
-        let client_certificates = match protection.client_auth {
-            ClientAuth::None => "none",
-            ClientAuth::Requested => "requested",
-            ClientAuth::Required => "required",
-        };
+        let mechanisms: Vec<_> = protection.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
+        let mechanisms = Some(mechanisms.join(",")).filter(|list| !list.is_empty());
+        let client_certificates = protection.client_auth.name();
         tracing::info!(
             listener = %name,
             %address,
@@ -67,7 +47,7 @@ pub(super) fn log(config: &BrokerConfig, listeners: &[(&Listener, SocketAddr)]) 
         }
         let is_plaintext = |listener: &Listener| listener.protocol == SecurityProtocol::Plaintext;
         let has_stronger = protections.iter().any(Protection::authenticates)
-            || is_plaintext(listener) && listeners.iter().any(|(other, _)| !is_plaintext(other));
+            || is_plaintext(listener) && protections.iter().any(|other| !is_plaintext(other.listener));
         if has_stronger {
             tracing::warn!(listener = %name, %address, %acls, "listener accepts unauthenticated connections from the network, next to secured listeners");
         } else if acls != "enforced" {

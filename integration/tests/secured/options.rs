@@ -211,6 +211,34 @@ fn the_start_logs_the_protection_of_each_listener() {
 }
 
 #[test]
+fn stored_client_certificates_are_logged_and_not_lost_by_renaming() {
+    let home = scratch();
+    let start = |more: &[&str]| spawn(home.path(), "1", &[&["--tls"], more].concat());
+    let mut broker = start(&[]).expect("a broker");
+    let authority = home.path().join("klamm-tls/ca.pem");
+    let client = format!("security.protocol=SSL\nssl.truststore.location={}", authority.display());
+    let line = "configs --alter --entity-type brokers --entity-name 1 --add-config listener.name.ssl.ssl.client.auth=required,\
+                listener.name.ssl.ssl.cipher.suites=TLS_AES_256_GCM_SHA384";
+    let (code, text) = tool(line, broker.bootstrap(), &client, "");
+    assert_eq!(code, Some(0), "{text}");
+    until("the change", Duration::from_secs(60), || {
+        broker.stderr().contains("client_certificates=required").then_some(())
+    });
+    broker.terminate();
+
+    let log = start(&["--override", "ssl.enabled.protocols=TLSv1.2"]).expect("a broker").stderr();
+    assert!(
+        log.contains("no listed suite") && log.contains("client_certificates=required acls=off"),
+        "{log}"
+    );
+    let log = start(&["--user", ALICE]).expect_err("a refusal");
+    assert!(log.contains("clients of listener SASL_SSL would need no certificate"), "{log}");
+    start(&["--user", ALICE, "--override", "listener.name.ssl.ssl.client.auth=none"]).expect("a broker");
+    let log = start(&["--user", ALICE]).expect("a broker").stderr();
+    assert!(log.contains("stored TLS key has no effect"), "{log}");
+}
+
+#[test]
 fn data_is_private_in_a_new_directory_and_in_a_volume() {
     let home = scratch();
     let mode = |path: &Path| fs::metadata(path).expect("an entry").permissions().mode() & 0o777;

@@ -7,17 +7,22 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
+use serde::{Deserialize, Serialize};
+
 use crate::config::ConfigError;
 use crate::process::private;
 use crate::types::Offset;
 
 const FILE: &str = "dynamic-tls.json";
 
-#[derive(Default, PartialEq, Eq)]
+#[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct StoredTls {
     /// Offset of the metadata from which the values come. Older metadata must not replace them.
     pub(super) offset: Offset,
     pub(super) values: BTreeMap<String, String>,
+    /// TLS listeners of the last start, with whether they had SASL.
+    #[serde(default)]
+    pub(super) listeners: BTreeMap<String, bool>,
 }
 
 impl StoredTls {
@@ -33,11 +38,10 @@ impl StoredTls {
             // The parser's message could quote a password.
             Ok(bytes) => serde_json::from_slice(&bytes).map_err(|_| "it is damaged".to_owned()),
         };
-        let (offset, values) = read.map_err(|reason| {
+        read.map_err(|reason| {
             let fix = "delete it to use the TLS keys of the configuration file until the metadata is loaded";
             ConfigError(format!("cannot read {}: {reason}: {fix}", path.display()))
-        })?;
-        Ok(Self { offset, values })
+        })
     }
 
     /// Replaces the copy atomically. Only its owner can read it, as it may contain passwords and keys.
@@ -45,7 +49,7 @@ impl StoredTls {
     /// # Errors
     /// A directory that cannot be written.
     pub(super) fn write(&self, directory: &Path) -> io::Result<()> {
-        private::replace_file(&directory.join(FILE), &serde_json::to_vec(&(self.offset, &self.values))?)
+        private::replace_file(&directory.join(FILE), &serde_json::to_vec(self)?)
     }
 }
 
@@ -60,10 +64,13 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let (directory, path) = (directory.path(), directory.path().join(FILE));
         assert!(StoredTls::read(directory).is_ok_and(|read| read == StoredTls::default()));
-        let stored = StoredTls { offset: 7, values: [("a".to_owned(), "b\n\"c".to_owned())].into() };
+        let values = [("a".to_owned(), "b\n\"c".to_owned())].into();
+        let stored = StoredTls { offset: 7, values, listeners: [("A".to_owned(), true)].into() };
         stored.write(directory).expect("a written file");
         assert!(StoredTls::read(directory).is_ok_and(|read| read == stored));
         assert_eq!(fs::metadata(&path).expect("a file").permissions().mode() & 0o077, 0);
+        fs::write(&path, r#"[7,{"a":"b"}]"#).expect("a copy without listeners");
+        assert!(StoredTls::read(directory).is_ok_and(|read| read.offset == 7 && read.values["a"] == "b"));
         fs::write(&path, "[7,").expect("a written file");
         assert!(StoredTls::read(directory).is_err_and(|error| error.0.contains("it is damaged: delete it")));
     }

@@ -47,6 +47,16 @@ pub enum ClientAuth {
     Required,
 }
 
+impl ClientAuth {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::None => "none",
+            Self::Requested => "requested",
+            Self::Required => "required",
+        }
+    }
+}
+
 /// Place of a store: a file, or PEM text in the configuration.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct StoreSettings {
