@@ -21,7 +21,7 @@ pub(super) fn bearer_tokens(config: &BrokerConfig, listener: &Listener) -> Resul
     let settings = config.oauth_of(&listener.name)?;
     let tokens = BearerTokens::new(&settings).map_err(|problem| invalid(listener, problem))?;
     for option in settings.unknown_options() {
-        tracing::warn!(listener = %listener.name, option, "option of the OAUTHBEARER login module has no effect");
+        tracing::warn!(listener = %listener.name, "OAUTHBEARER login module: {option} has no effect");
     }
     if !tokens.is_unsecured() {
         return Ok(tokens);

@@ -80,8 +80,7 @@ fn read_login(
     let module = login_module(LOGIN, text, mechanism)?;
     if mechanism == Mechanism::OAuthBearer {
         let settings = OAuthSettings::new(&values, module.options)?;
-        warnings
-            .extend(settings.unknown_options().map(|name| format!("{LOGIN}: option {name} has no effect")));
+        warnings.extend(settings.unknown_options().map(|option| format!("{LOGIN}: {option} has no effect")));
         if !settings.login.has_provider() {
             let unused = values.keys().filter(|name| name.starts_with("sasl.oauthbearer."));
             let reason = "tokens are unsecured without sasl.login.callback.handler.class";
@@ -147,8 +146,10 @@ mod tests {
 
     #[test]
     fn unused_oauth_settings_are_reported() {
-        let login =
-            format!("{} required unsecuredLoginStringClaim_sub=a x=y;", Mechanism::OAuthBearer.login_class());
+        let login = format!(
+            "{} required unsecuredLoginStringClaim_sub=a clientid=b hidden=y oauth.x=z;",
+            Mechanism::OAuthBearer.login_class()
+        );
         let (_, warnings) = read(&[
             ("security.protocol", "SASL_PLAINTEXT"),
             ("sasl.mechanism", "OAUTHBEARER"),
@@ -156,9 +157,11 @@ mod tests {
             ("sasl.oauthbearer.token.endpoint.url", "file:/token"),
         ])
         .expect("valid settings");
-        assert_eq!(warnings.len(), 2, "{warnings:?}");
-        assert_eq!(warnings[0], "sasl.jaas.config: option x has no effect");
-        assert!(warnings[1].starts_with("sasl.oauthbearer.token.endpoint.url has no effect"), "{warnings:?}");
+        assert_eq!(warnings.len(), 4, "{warnings:?}");
+        assert_eq!(warnings[0], "sasl.jaas.config: a misspelt option clientId has no effect");
+        assert!(warnings[1].contains("an unknown option") && !warnings[1].contains("hidden"), "{warnings:?}");
+        assert_eq!(warnings[2], "sasl.jaas.config: option oauth.x has no effect");
+        assert!(warnings[3].starts_with("sasl.oauthbearer.token.endpoint.url has no effect"), "{warnings:?}");
     }
 
     #[test]

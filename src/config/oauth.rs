@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::java_options::JavaOptions;
 use super::key::{self, ClassName, ConfigError, Password, Value, config_keys};
 use super::security::{SECURITY_KEYS, SecurityConfig};
+use super::spelling::nearest;
 
 config_keys! {
     /// Settings for obtaining tokens.
@@ -129,14 +130,21 @@ impl OAuthSettings {
         self.options.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
     }
 
-    /// Options of the login module that neither the login nor the validator reads.
-    pub(crate) fn unknown_options(&self) -> impl Iterator<Item = &str> {
-        let prefixes = ["unsecuredLogin", "unsecuredValidator", "extension_"];
-        self.options.keys().map(String::as_str).filter(move |name| {
-            let is_known = ["clientId", "clientSecret", "scope"].contains(name)
-                || prefixes.iter().any(|prefix| name.starts_with(prefix))
+    /// Describes the options of the login module that neither the login nor the validator reads. A name may be the rest
+    /// of an unquoted secret, so only one that looks like a configuration key is shown.
+    pub(crate) fn unknown_options(&self) -> impl Iterator<Item = String> {
+        const KNOWN: [&str; 3] = ["clientId", "clientSecret", "scope"];
+        let begins = |name: &str, prefixes: [&str; 3]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+        let unknown = self.options.keys().map(String::as_str).filter(move |name| {
+            let is_known = KNOWN.contains(name)
+                || begins(name, ["unsecuredLogin", "unsecuredValidator", "extension_"])
                 || is_tls_option(name);
             !is_known
+        });
+        unknown.map(move |name| match nearest(name, KNOWN) {
+            Some(known) => format!("a misspelt option {known}"),
+            None if begins(name, ["oauth.", "sasl.", "ssl."]) => format!("option {name}"),
+            None => "an unknown option (or the rest of a value without quotes)".to_owned(),
         })
     }
 

@@ -26,14 +26,17 @@ impl fmt::Debug for LoginModule {
     }
 }
 
-/// Reason why a text is no login module. No reason contains a value.
+/// Reason why a text is no login module. No reason quotes the text: any word may be part of an unquoted secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JaasError {
     #[error("no login module: write 'MODULE required option=\"value\";'")]
     NoModule,
     #[error("{0} is no control flag: write 'required' behind the module")]
     ControlFlag(String),
-    #[error("option {0} or the next one is malformed: write each as name=\"value\", with the quotes")]
+    /// Has the position of the option, from 1.
+    #[error(
+        "option number {0} or the one before is malformed: write each as name=\"value\", with the quotes"
+    )]
     NoValue(String),
     #[error("a quote is not closed")]
     OpenQuote,
@@ -134,21 +137,19 @@ impl LoginModule {
         let Some(Token::Word(class)) = tokens.next()? else { return Err(JaasError::NoModule) };
         match tokens.next()? {
             Some(Token::Word(flag)) if is_control_flag(&flag) => {}
-            Some(Token::Word(flag)) => return Err(JaasError::ControlFlag(flag)),
+            Some(Token::Word(_)) => return Err(JaasError::ControlFlag("the second word".to_owned())),
             _ => return Err(JaasError::ControlFlag("nothing".to_owned())),
         }
-        let (mut options, mut previous) = (BTreeMap::new(), None);
-        loop {
+        let mut options = BTreeMap::new();
+        for position in 1_usize.. {
             match tokens.next()? {
                 Some(Token::Symbol(';')) => break,
                 Some(Token::Word(key)) => {
                     let (Some(Token::Symbol('=')), Some(Token::Word(value))) =
                         (tokens.next()?, tokens.next()?)
                     else {
-                        // After another option, this word may be the rest of its unquoted secret.
-                        return Err(JaasError::NoValue(previous.unwrap_or(key)));
+                        return Err(JaasError::NoValue(position.to_string()));
                     };
-                    previous = Some(key.clone());
                     options.insert(key, value);
                 }
                 _ => return Err(JaasError::NoSemicolon),
@@ -205,15 +206,16 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_option_and_not_its_value() {
+    fn errors_quote_nothing() {
         let cases = [
             ("", JaasError::NoModule),
             ("M;", JaasError::ControlFlag("nothing".to_owned())),
-            ("M username=\"a\";", JaasError::ControlFlag("username".to_owned())),
+            ("M username=\"a\";", JaasError::ControlFlag("the second word".to_owned())),
             ("M required username=\"a\"", JaasError::NoSemicolon),
-            ("M required username;", JaasError::NoValue("username".to_owned())),
-            ("M required password=my secret;", JaasError::NoValue("password".to_owned())),
-            ("M required password=\"my\"secret\"\";", JaasError::NoValue("password".to_owned())),
+            ("M required username;", JaasError::NoValue("1".to_owned())),
+            ("M required password=my secret;", JaasError::NoValue("2".to_owned())),
+            ("M required password=\"my\"secret\"\";", JaasError::NoValue("2".to_owned())),
+            ("M required password=my sec=r et;", JaasError::NoValue("3".to_owned())),
             ("M required username=\"a", JaasError::OpenQuote),
             ("M required a=b; N required;", JaasError::MoreModules),
         ];
