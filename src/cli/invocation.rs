@@ -22,7 +22,7 @@ pub struct Invocation {
     pub options: Options,
     /// Variables, with the values of `--users-file` and `--secrets-dir`.
     pub environment: Environment,
-    /// Warnings about the arguments.
+    /// Warnings about the arguments and variables.
     pub warnings: Vec<String>,
 }
 
@@ -84,8 +84,12 @@ impl Invocation {
                 (None, None) => {}
             }
         }
-        let warnings = warnings(&options, &matches);
-        Ok(Self { options, environment: variables.into_iter().collect(), warnings })
+        let environment: Environment = variables.into_iter().collect();
+        let mut warnings = warnings(&options, &matches);
+        if options.command.is_none() {
+            warnings.extend(super::warnings::of_variables(&environment.texts()));
+        }
+        Ok(Self { options, environment, warnings })
     }
 }
 

@@ -17,8 +17,8 @@ pub(super) type Protocols = BTreeMap<String, SecurityProtocol>;
 #[derive(Default)]
 pub(super) struct Raised {
     pub(super) protocols: Protocols,
-    /// TLS listeners that have SASL only because of the options.
-    gained_sasl: Vec<String>,
+    /// Listeners that have SASL only because of the options.
+    pub(super) gained_sasl: Vec<String>,
 }
 
 impl Raised {
@@ -26,7 +26,11 @@ impl Raised {
     /// variables of images may set that key, so this has to run after them.
     pub(super) fn keep_client_auth(&self, values: &mut BTreeMap<String, String>) {
         let Some(general) = values.get(CLIENT_AUTH).cloned() else { return };
-        for name in &self.gained_sasl {
+        for name in self
+            .gained_sasl
+            .iter()
+            .filter(|name| self.protocols.get(*name) == Some(&SecurityProtocol::SaslSsl))
+        {
             values.entry(listener_key(name, CLIENT_AUTH)).or_insert_with(|| general.clone());
         }
     }
@@ -76,7 +80,7 @@ pub(super) fn raise(
             rename(values, name, renamed);
         }
         let name = renamed.unwrap_or_else(|| name.clone());
-        if protocol == SecurityProtocol::SaslSsl && !configured.has_sasl() {
+        if protocol.has_sasl() && !configured.has_sasl() {
             gained_sasl.push(name.clone());
         }
         protocols.insert(name, protocol);

@@ -1,14 +1,15 @@
-//! Warnings and errors about keys that klamm does not support.
+//! Warnings and errors about keys and variables that klamm does not support.
 
 use std::collections::BTreeMap;
 
-use crate::config::broker::BROKER_KEYS;
+use super::invocation::{SECRETS_DIR, USERS_FILE};
+use crate::config::broker::{self, BROKER_KEYS};
 use crate::config::key::{ConfigError, ConfigKey};
 use crate::config::security::SECURITY_KEYS;
 use crate::config::spelling::nearest;
 use crate::config::topic::TOPIC_KEYS;
 use crate::config::unsupported::{self, reason};
-use crate::config::{providers, unused};
+use crate::config::{file, providers, unused};
 
 /// Returns an error if a key is set that must not be ignored.
 pub(super) fn refuse(values: &BTreeMap<String, String>) -> Result<(), ConfigError> {
@@ -44,6 +45,33 @@ pub(super) fn collect(values: &BTreeMap<String, String>) -> Vec<String> {
     }
     let grouped = without_effect.into_iter().map(|(why, names)| unused::no_effect(&names, why));
     grouped.chain(warnings).collect()
+}
+
+/// Returns a warning for each `KLAMM_*` variable that resembles one about security, or names a key. Others may belong to
+/// scripts, or to a Kubernetes service named "klamm".
+pub(super) fn of_variables(variables: &BTreeMap<String, String>) -> Vec<String> {
+    let known = [
+        "KLAMM_TLS",
+        "KLAMM_USERS",
+        USERS_FILE,
+        "KLAMM_ALLOW",
+        SECRETS_DIR,
+        "KLAMM_OVERRIDE",
+        "KLAMM_CONFIG",
+    ];
+    let meant = |name: &str| match name.strip_prefix("KLAMM_")? {
+        _ if known.contains(&name) => None,
+        "SSL" | "SSL_ENABLED" | "TLS_ENABLED" => Some("KLAMM_TLS".to_owned()),
+        "ACL" | "ACLS" => Some("KLAMM_ALLOW".to_owned()),
+        "CONFIG_FILE" => Some("KLAMM_CONFIG".to_owned()),
+        rest => {
+            let key = file::key_of(rest);
+            let is_key = broker::known(&key).is_some() || unused::covers(&key);
+            is_key.then(|| format!("KAFKA_{rest}")).or_else(|| nearest(name, known).map(str::to_owned))
+        }
+    };
+    let set = variables.iter().filter(|(_, value)| !value.trim().is_empty()).map(|(name, _)| name.as_str());
+    set.filter_map(|name| Some(unused::no_effect(&[name], &format!("write {}", meant(name)?)))).collect()
 }
 
 enum KeyStatus {

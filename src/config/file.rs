@@ -106,7 +106,8 @@ fn is_service_link(name: &str, value: &str) -> bool {
         || name.starts_with("SERVICE_PORT")
 }
 
-fn key_of(name: &str) -> String {
+/// Key that a variable names, given without its prefix.
+pub(crate) fn key_of(name: &str) -> String {
     name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_")
 }
 

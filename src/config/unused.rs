@@ -55,7 +55,24 @@ pub(super) fn check(draft: &Draft) -> Result<Vec<String>, ConfigError> {
         by_reason.entry(reason).or_default().push(name);
     }
     let warnings = by_reason.iter().map(|(reason, names)| no_effect(names, reason));
-    Ok(warnings.chain(skipped_client_auth(draft)).collect())
+    Ok(warnings.chain(skipped_client_auth(draft)).chain(unaccepted_mechanisms(draft)).collect())
+}
+
+/// Kafka refuses this for the listener between brokers. A single klamm does not connect to itself, so it only warns.
+fn unaccepted_mechanisms(draft: &Draft) -> Vec<String> {
+    let warning = |channel: &Channel| {
+        let key =
+            channel.peers.mechanism_key().filter(|key| channel.is_open && draft.written.contains(*key))?;
+        let (mechanism, enabled) = (draft.outgoing(channel)?, draft.get_for(channel, MECHANISMS));
+        enabled.unwrap_or("GSSAPI").split(',').all(|name| name.trim() != mechanism.name()).then(|| {
+            format!(
+                "listener {} does not accept {mechanism} of {key}, so nodes cannot log in there: add it to {}",
+                channel.name,
+                channel.key(MECHANISMS)
+            )
+        })
+    };
+    draft.channels.iter().filter_map(warning).collect()
 }
 
 /// Only a warning, as in Kafka: these clients do authenticate, and many deployments have the key without knowing.

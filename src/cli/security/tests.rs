@@ -177,6 +177,46 @@ fn the_security_of_the_configuration_stays() {
 }
 
 #[test]
+fn a_listener_that_gets_sasl_inherits_no_unsigned_tokens() {
+    let validator = |listener: &str| {
+        let class = crate::config::security::TOKEN_VALIDATORS[0];
+        format!("listener.name.{listener}.oauthbearer.sasl.server.callback.handler.class={class}")
+    };
+    let start = |more: &[&str]| {
+        let keys = [
+            "listeners=IN://:1,OUT://:2",
+            "listener.security.protocol.map=IN:PLAINTEXT,OUT:SASL_PLAINTEXT",
+            "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER",
+        ];
+        Home::new().settings("--user a:b", &[&keys, more].concat())
+    };
+    let error = start(&[&validator("out")]).unwrap_err();
+    assert!(error.contains("claim any name: set listener.name.in.sasl.enabled.mechanisms"), "{error}");
+    start(&[&validator("out"), "listener.name.in.sasl.enabled.mechanisms=PLAIN"]).unwrap();
+    start(&[&validator("out"), &validator("in")]).unwrap();
+    // A configuration for development, without any validator.
+    start(&[]).unwrap();
+}
+
+#[test]
+fn misspelt_variables_are_named() {
+    let warnings = |name| invocation("", &[(name, "hunter2")]).unwrap().warnings.concat();
+    for (name, meant) in [
+        ("KLAMM_USER_FILE", "KLAMM_USERS_FILE"),
+        ("KLAMM_SSL", "KLAMM_TLS"),
+        ("KLAMM_TLS_ENABLED", "KLAMM_TLS"),
+        ("KLAMM_ALLOWS", "KLAMM_ALLOW"),
+        ("KLAMM_SSL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH"),
+        ("KLAMM_LISTENERS", "KAFKA_LISTENERS"),
+    ] {
+        assert_eq!(warnings(name), format!("{name} has no effect: write {meant}"));
+    }
+    for name in ["KLAMM_BIN", "KLAMM_ALLOW", "KLAMM_SECRETS_DIR", "KLAMM_SERVICE_HOST", "KLAMM_PORT"] {
+        assert_eq!(warnings(name), "", "{name}");
+    }
+}
+
+#[test]
 fn client_certificates_that_a_variable_requires_stay_required() {
     let keys = ["listeners=SSL://:1", "ssl.keystore.location=/own.p12"];
     let variables = [("KAFKA_TLS_CLIENT_AUTH", "required")];

@@ -22,6 +22,14 @@ fn keys_with_an_effect_cause_no_warning() {
 }
 
 #[test]
+fn a_mechanism_between_nodes_that_their_listener_lacks_is_named() {
+    let between = "inter.broker.listener.name=BOTH\nsasl.mechanism.inter.broker.protocol=";
+    assert_eq!(warnings(LISTENERS, &format!("{between}PLAIN")), [""; 0]);
+    let found = warnings(LISTENERS, &format!("{between}OAUTHBEARER")).concat();
+    assert!(found.ends_with("add it to listener.name.both.sasl.enabled.mechanisms"), "{found}");
+}
+
+#[test]
 fn keys_without_effect_are_named_with_the_fix() {
     let jaas = "write listener.name.sasl_plaintext.plain.sasl.jaas.config (as a variable: \
                 KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG)";
