@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::extract::State;
 
@@ -22,14 +21,14 @@ pub(super) async fn denied(State(shared): State<Arc<Shared>>) -> String {
     let mut text = String::new();
     for (action, denial) in denials {
         let Denial { count, last_ms, host, client_id, api, by } = &denial;
-        let ago = Duration::from_millis((now_ms - last_ms).max(0).unsigned_abs() / 1000 * 1000);
+        let ago = (now_ms - last_ms).max(0) / 1000;
         let cure = action.cure(by.as_deref());
         // Text of clients cannot break lines or control the terminal.
         let (action, client_id) = (action.to_string(), client_id.escape_debug());
         let action = action.escape_debug();
         let _ = writeln!(
             text,
-            "{action}: {count} times, last {ago:?} ago, {api} from {host}, client.id {client_id}\n  {cure}"
+            "{action}: {count} times, last {ago}s ago, {api} from {host}, client.id {client_id}\n  {cure}"
         );
     }
     text
