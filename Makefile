@@ -39,6 +39,8 @@ FILTER ?=
 CARGO_TEST := cargo test --workspace --locked
 names_of_tests = $(basename $(notdir $(wildcard $(1)/tests/*.rs))) $(notdir $(patsubst %/main.rs,%,$(wildcard $(1)/tests/*/main.rs)))
 tests_of = $(or $(patsubst %,--test %,$(strip $(call names_of_tests,$(1)))),$(error there are no tests in $(1)/tests))
+# Test targets of all other packages, which count as unit tests.
+OTHER_TESTS := $(patsubst %,--test %,$(foreach package,. integration/bench $(wildcard crates/*),$(call names_of_tests,$(package))))
 
 .PHONY: help
 help: ## This list
@@ -55,11 +57,19 @@ build: setup rocksdb ## The release binary: target/release/klamm
 	@scripts/dependencies.sh save $(TARGET_DIR) || echo "Cannot save the compiled dependencies, see above. Other clones compile them again." >&2
 
 .PHONY: test
-test: setup-test test-unit test-protocol test-integration ## All tests: installs the test clients, then runs unit, protocol and integration tests
+test: setup-test test-ignored test-unit test-protocol test-integration ## All tests: installs the test clients, then runs unit, protocol and integration tests
+
+.PHONY: quick
+quick: setup rocksdb ## Unit and protocol tests, without test clients or integration tests
+	$(CARGO_TEST) --lib --bins $(OTHER_TESTS) $(call tests_of,protocol-tests)
+
+.PHONY: test-ignored
+test-ignored: test-build ## Check that only the tests in .ci/ignored-tests.txt are ignored
+	@scripts/ignored-tests.sh
 
 .PHONY: test-unit
 test-unit: test-build ## Unit tests and documentation examples
-	$(CARGO_TEST) --lib --bins
+	$(CARGO_TEST) --lib --bins $(OTHER_TESTS)
 	$(CARGO_TEST) --doc
 
 .PHONY: test-protocol
@@ -76,6 +86,26 @@ lint: setup rocksdb ## Check formatting, clippy, documentation and links; warnin
 	cargo fmt --all -- --check
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --document-private-items --locked
+
+.PHONY: lint-scripts
+lint-scripts: ## Linters and type checkers for the other languages, except in the packages that lint-packages checks
+	@scripts/lint.sh . $(patsubst %,':!packages/%',$(ALL_PACKAGES))
+
+# The fuzz targets are a workspace of their own. libFuzzer is not compiled, as nothing is linked.
+FUZZ_MANIFEST := --manifest-path protocol-tests/fuzz/Cargo.toml
+.PHONY: lint-fuzz
+lint-fuzz: setup ## Type-check and lint the fuzz targets, with stable Rust
+	CUSTOM_LIBFUZZER_PATH=$(TARGET_DIR)/libfuzzer.a cargo clippy $(FUZZ_MANIFEST) --target-dir $(TARGET_DIR) --locked -- -D warnings
+	clippy-driver --edition 2024 --emit metadata --out-dir $(TARGET_DIR) -D warnings protocol-tests/fuzz/seeds.rs
+	rustfmt --edition 2024 --check protocol-tests/fuzz/seeds.rs protocol-tests/fuzz/fuzz_targets/*.rs
+
+.PHONY: licenses
+licenses: ## Check the licenses and sources of the Rust dependencies (cargo-deny)
+	@scripts/deny.sh licenses sources
+
+.PHONY: advisories
+advisories: ## Check the Rust dependencies against the RustSec advisories; needs access to github.com
+	@scripts/deny.sh advisories
 
 .PHONY: fmt
 fmt: ## Format the code
@@ -141,7 +171,7 @@ migration: test-build ## Migrate a cluster of Apache Kafka to klamm under load; 
 frameworks: export KLAMM_FRAMEWORKS := long
 frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Connect, …) for longer than `make test`, with more kills
 	KLAMM_BIN=$(TARGET_DIR)/debug/klamm \
-	  $(CARGO_TEST) $(patsubst %,--test %,$(filter frameworks_%,$(call names_of_tests,integration))) -- --nocapture --test-threads 1
+	  $(CARGO_TEST) $(patsubst %,--test %,$(filter frameworks_%,$(call names_of_tests,integration))) -- --include-ignored --nocapture --test-threads 1
 
 # Partial and quick runs do not replace the committed report.
 BENCH_REPORT := $(if $(ONLY)$(QUICK),$(TARGET_DIR)/bench/benchmarks.md,docs/benchmarks.md)
@@ -181,7 +211,8 @@ flame: setup rocksdb ## Profile klamm with perf under WORKLOAD=produce, consume,
 	FLAME_TARGET=$(TARGET_DIR) scripts/flame.sh $(WORKLOAD) $(SECONDS_OF_LOAD)
 
 # The programs and packages that users install. A package carries dist/klamm, or the program that KLAMM_BIN names.
-PACKAGES ?= python node java debian image helm
+ALL_PACKAGES := python node java debian image helm
+PACKAGES ?= $(ALL_PACKAGES)
 package = @set -e; for package in $(PACKAGES); do scripts/package-$$package.sh $(1); done
 
 .PHONY: packages
@@ -196,7 +227,13 @@ lint-packages: ## Linters and type checkers of the packages' languages
 test-packages: packages ## Install each package outside the clone and run its main job
 	$(call package,test)
 
-dist/klamm: Cargo.toml Cargo.lock packages/binary/nss.c scripts/package-binary.sh $(shell find src -name '*.rs') | setup rocksdb
+# The Go module carries no program, and integration/tests/lab.rs tests it. Without its symbols the program packs much faster.
+.PHONY: test-packages-debug
+test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python, Node.js and Java with the debug binary, which dist/ has afterwards
+	strip -o $(TARGET_DIR)/klamm-stripped $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)
+	$(MAKE) test-packages PACKAGES="python node java" KLAMM_BIN=$(TARGET_DIR)/klamm-stripped
+
+dist/klamm: Cargo.toml Cargo.lock packages/binary/nss.c scripts/package-binary.sh $(shell find src $(wildcard crates) -name '*.rs') | setup rocksdb
 	scripts/package-binary.sh $(TARGET_DIR)
 
 .PHONY: setup

@@ -32,6 +32,13 @@ install_packages() { # DEBIAN PACKAGE...
   fi
 }
 
+# need COMMAND PACKAGE…: installs Debian packages if the command is missing
+need() {
+  local command="$1"
+  shift
+  command -v "$command" >/dev/null || install_packages "$@"
+}
+
 # Unpacks Debian packages into a folder of the cache. Installed, their servers would start on this machine.
 unpack_packages() { # FOLDER PACKAGE...
   local folder="$KLAMM_CACHE/$1" work prefix package

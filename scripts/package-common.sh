@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # package-common.sh   Sourced by package-*.sh, which are called as `package-NAME.sh build|lint|test`:
 #   build   writes the package into dist/, with the klamm program that KLAMM_BIN names (default: dist/klamm)
-#   lint    runs the linters of its language, if it has any
+#   lint    runs the linters and type checkers on its files
 #   test    installs the built package outside the checkout and runs its main job
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -9,7 +9,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # shellcheck disable=SC2034 # the scripts use it
 VERSION="$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml | head -n 1)"
-PROGRAM="$(realpath "${KLAMM_BIN:-dist/klamm}")"
+PROGRAM="${KLAMM_BIN:-dist/klamm}"
+# `lint` needs no program.
+[ ! -e "$PROGRAM" ] || PROGRAM="$(realpath "$PROGRAM")"
 # An installed package must find its own program.
 unset KLAMM_BIN
 WORK="$(mktemp -d)"
@@ -25,13 +27,6 @@ programs() {
   for file in dist/klamm-{linux,macos}-{x86_64,aarch64}; do
     [ ! -f "$file" ] || [ "$file" = "dist/klamm-$own" ] || echo "${file#dist/klamm-} $(realpath "$file")"
   done
-}
-
-# need COMMAND PACKAGE…: installs Debian packages if the command is missing
-need() {
-  local command="$1"
-  shift
-  command -v "$command" >/dev/null || install_packages "$@"
 }
 
 # Makes `podman` work, also where limits may not be raised and cgroups are of the old kind, as inside another sandbox.
@@ -59,7 +54,8 @@ produce_and_consume() {
   echo "a record went through $1"
 }
 
-lint() { :; }
+lint_files() { scripts/lint.sh "packages/$(basename "$0" .sh | sed 's/^package-//')"; }
+lint() { lint_files; }
 
 check_versions() {
   local file

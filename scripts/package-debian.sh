@@ -36,11 +36,6 @@ END
   echo "dist/klamm_${VERSION}_$architecture.deb"
 }
 
-lint() {
-  need shellcheck shellcheck
-  shellcheck packages/debian/{postinst,prerm,postrm}
-}
-
 # Boots Debian with systemd in a container and installs the package there.
 test_package() {
   need_podman

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # package-helm.sh build|lint|test   The Helm chart; see package-common.sh. The test renders it and has a Kubernetes API server check the result.
 . "$(dirname "$0")/package-common.sh"
+. scripts/conda.sh
 
 build() {
   # The same file as `helm package` writes, under a name that no npm package has.
@@ -8,17 +9,11 @@ build() {
   echo "dist/klamm-chart-$VERSION.tgz"
 }
 
-tools() {
-  local cache="${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}/kubernetes"
-  PATH="$PATH:$cache/bin"
-  command -v helm >/dev/null && command -v kubectl >/dev/null && command -v kube-apiserver >/dev/null && command -v etcd >/dev/null && return
-  command -v micromamba >/dev/null || fail "helm, kubectl, kube-apiserver and etcd are needed: install them, or micromamba, which fetches them."
-  micromamba create --quiet --yes --prefix "$cache" --channel conda-forge \
-    kubernetes-helm=4.2.0 kubernetes-client=1.34.3 kubernetes-server=1.34.3 etcd >/dev/null
-}
+need_helm() { conda_programs helm kubernetes-helm=4.2.0; }
 
 lint() {
-  tools
+  lint_files
+  need_helm
   helm lint --strict --quiet packages/helm/klamm
 }
 
@@ -51,7 +46,8 @@ print(*(one.getsockname()[1] for one in sockets))')
 }
 
 test_package() {
-  tools
+  need_helm
+  conda_programs "kubectl kube-apiserver etcd" kubernetes-client=1.34.3 kubernetes-server=1.34.3 etcd
   need go golang-go
   start_api_server
   local chart="$PWD/dist/klamm-chart-$VERSION.tgz" monitors settings

@@ -38,11 +38,6 @@ build() {
   echo "dist/klamm-image.tar"
 }
 
-lint() {
-  need shellcheck shellcheck
-  find packages/image/root -type f -perm -u+x -exec shellcheck {} +
-}
-
 test_package() {
   need_podman
   local port

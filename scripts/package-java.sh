@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# package-java.sh build|test   The jar; see package-common.sh. Warnings of the compiler are errors.
+# package-java.sh build|lint|test   The jar; see package-common.sh. Warnings of the compiler are errors.
 . "$(dirname "$0")/package-common.sh"
 
 need mvn maven default-jdk-headless
@@ -29,7 +29,7 @@ test_package() {
   }
   maven install:install-file -Dfile="dist/klamm-$VERSION.jar" -DgroupId=dev.klamm -DartifactId=klamm -Dversion="$version" -Dpackaging=jar
   cp -r packages/java/test/pom.xml packages/java/test/src "$WORK"
-  mvn --batch-mode --no-transfer-progress -f "$WORK" -Dklamm.version="$version" test 2>/dev/null | grep -E 'Tests run|ERROR|FAIL|BUILD'
+  mvn --batch-mode --no-transfer-progress -f "$WORK" -Dklamm.version="$version" -DfailIfNoTests test 2>/dev/null | grep -E 'Tests run|ERROR|WARNING.*java|FAIL|BUILD'
   python3 -B integration/lab/examples.py java "$WORK/src/test/java/ExampleTest.java" \
     mvn --batch-mode --no-transfer-progress -f "$WORK" -Dklamm.version="$version" -Dtest='ExampleTest,PaymentsTest' test
 }

@@ -14,11 +14,6 @@ build() {
   (cd packages/node && npm run --silent build && node pack.js ../../dist "${names[@]}")
 }
 
-lint() {
-  dependencies
-  (cd packages/node && npm run --silent lint)
-}
-
 test_package() {
   local platform client packages
   platform="$(node -p 'process.platform + "-" + process.arch')"

@@ -14,11 +14,6 @@ environment() {
   pip install -q --disable-pip-version-check "$@"
 }
 
-lint() {
-  environment -r packages/python/requirements-dev.txt
-  (cd packages/python && ruff check . ../image ../../integration/lab && ruff format --check . ../image ../../integration/lab && mypy && mypy --strict ../image/build.py)
-}
-
 test_package() {
   environment -r packages/python/requirements-dev.txt dist/klamm-*.whl
   cp -r packages/python/tests "$WORK/tests"

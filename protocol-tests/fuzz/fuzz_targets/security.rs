@@ -4,10 +4,10 @@
 // The included sources of the broker refer to each other by the crate's name.
 extern crate self as klamm;
 
-#[path = "../../../src/security/mod.rs"]
-pub mod security;
 #[path = "../../../src/security/every_parser.rs"]
 mod every_parser;
+#[path = "../../../src/security/mod.rs"]
+pub mod security;
 #[path = "."]
 pub mod process {
     #[path = "../../../src/process/shell.rs"]

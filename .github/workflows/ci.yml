@@ -1,0 +1,58 @@
+# Runs .ci/run and the advisory check for pull requests and the main branch.
+name: CI
+on:
+  pull_request:
+  push:
+    branches: [main]
+  # New advisories also concern unchanged code.
+  schedule:
+    - cron: "17 5 * * 1"
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  test:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      # The setup scripts use the package names of Debian 12.
+      image: rust:1.95-bookworm
+      # Tests mount file systems and create network namespaces.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+          # A test installs the Python package from a clone of this checkout.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory '*'
+      # Those of Debian 12 are too old.
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+          cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/run
+
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: make advisories
