@@ -13,7 +13,7 @@ use super::failure::Failure;
 use crate::client::security::PeerSecurity;
 use crate::config::java_options::JavaOptions;
 use crate::config::key::ConfigError;
-use crate::config::{file, java_security};
+use crate::config::{file, java_security, providers};
 
 /// Properties by name.
 pub(crate) type Properties = BTreeMap<String, String>;
@@ -40,7 +40,15 @@ impl ClientConfig {
         for warning in warnings {
             writeln!(io::stderr(), "{warning}")?;
         }
-        let unknown = keys::check(properties)?;
+        if value(properties, keys::DNS_LOOKUP).is_some_and(|lookup| lookup != "use_all_dns_ips") {
+            writeln!(
+                io::stderr(),
+                "Warning: {} has no effect: klamm does not canonicalize host names, so write the canonical ones",
+                keys::DNS_LOOKUP
+            )?;
+        }
+        let unknown: Vec<_> =
+            properties.keys().map(String::as_str).filter(|name| !keys::is_known(name)).collect();
         // The file of a node serves its tools too.
         if !["process.roles", "listeners"].iter().any(|key| properties.contains_key(*key)) {
             warn_of_unknown("client", &unknown)?;
@@ -83,6 +91,12 @@ pub(crate) fn flag(properties: &Properties, name: &str, default: bool) -> Result
     flag.map_err(|_| ConfigError(format!("{name}={value}: write true or false")).into())
 }
 
+/// A boolean property of a reader or formatter. As in Kafka, any value but `true` is false.
+pub(super) fn lenient_flag(properties: &Properties, name: &str, default: bool) -> io::Result<bool> {
+    flag(properties, name, default)
+        .or_else(|failure| writeln!(io::stderr(), "Warning: {failure}; it counts as false").map(|()| false))
+}
+
 /// The value of a property in milliseconds.
 pub(super) fn duration(properties: &Properties, name: &str, default_ms: u64) -> Result<Duration, Failure> {
     Ok(Duration::from_millis(number(properties, name)?.unwrap_or(default_ms)))
@@ -97,7 +111,27 @@ pub(super) fn value<'a>(properties: &'a Properties, name: &str) -> Option<&'a st
 pub(super) fn merged(file: Option<&PathBuf>, pairs: &[&[String]]) -> Result<Properties, Failure> {
     let mut properties = file.map(|file| read(file)).transpose()?.unwrap_or_default();
     extend(&mut properties, &pairs.concat());
+    let environment = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+    for warning in resolve(&mut properties, &environment.collect())? {
+        writeln!(io::stderr(), "Warning: {warning}")?;
+    }
     Ok(properties)
+}
+
+/// Applies `config.providers`, and returns warnings. Keys that no client has are left alone: the file may be that of a
+/// broker, whose secrets a tool cannot read.
+fn resolve(properties: &mut Properties, environment: &Properties) -> Result<Vec<String>, ConfigError> {
+    let mut variables = properties.clone();
+    variables.retain(|name, value| {
+        providers::is_provider_key(name) || keys::is_known(name) && value.contains("${")
+    });
+    if variables.keys().all(|name| providers::is_provider_key(name)) {
+        return Ok(Vec::new());
+    }
+    let warnings = providers::resolve(&mut variables, environment)?;
+    properties.extend(variables);
+    Ok(warnings)
 }
 
 /// Rejects interceptors, which could change any record.
@@ -118,4 +152,25 @@ pub(super) fn warn_of_unknown(owner: &str, names: &[&str]) -> io::Result<()> {
 #[cfg(test)]
 pub(super) fn from_pairs(pairs: &[(&str, &str)]) -> Properties {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn providers_replace_variables_in_the_keys_of_clients() {
+        let environment = from_pairs(&[("GROUP", "g")]);
+        let mut properties = from_pairs(&[
+            ("config.providers", "env"),
+            ("config.providers.env.class", "org.apache.kafka.common.config.provider.EnvVarConfigProvider"),
+            ("group.id", "${env:GROUP}-1"),
+            ("log.dirs", "${env:ABSENT}"),
+        ]);
+        assert!(resolve(&mut properties.clone(), &Properties::new()).is_err());
+        assert_eq!(resolve(&mut properties, &environment).expect("valid providers"), [""; 0]);
+        assert_eq!(properties["group.id"], "g-1");
+        let mut unused = from_pairs(&[("config.providers", "vault"), ("acks", "1")]);
+        assert!(resolve(&mut unused, &environment).is_ok());
+    }
 }

@@ -3,6 +3,7 @@
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 
 use super::broker_api_versions::print_versions;
+use super::cluster::Cluster;
 use super::failure::{Failure, check};
 use super::options::ConnectAny;
 use super::table::print_padded;
@@ -70,9 +71,7 @@ impl Tool for Options {
                 writeln!(output, "Broker {id} is no longer registered.")?;
             }
             Action::UnregisterController { connect, id } => {
-                let request = UnregisterControllerRequest { controller_id: id, ..Default::default() };
-                let response = connect.open().await?.ask_controller(request).await?;
-                check(response.error_code, response.error_message.as_deref())?;
+                unregister_controller(&*connect.open().await?, id).await?;
                 writeln!(output, "Controller {id} is no longer registered.")?;
             }
             Action::ApiVersions { connect } => {
@@ -85,6 +84,12 @@ impl Tool for Options {
         }
         Ok(())
     }
+}
+
+pub(super) async fn unregister_controller(cluster: &Cluster, id: NodeId) -> Result<(), Failure> {
+    let request = UnregisterControllerRequest { controller_id: id, ..Default::default() };
+    let response = cluster.ask_controller(request).await?;
+    check(response.error_code, response.error_message.as_deref())
 }
 
 async fn list_endpoints(

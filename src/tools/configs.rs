@@ -83,7 +83,7 @@ pub(super) struct Options {
     #[arg(long, conflicts_with_all = ["add_config", "add_config_file", "delete_config"])]
     describe: bool,
     /// Show static configurations and defaults too
-    #[arg(long, requires = "describe")]
+    #[arg(long)]
     all: bool,
     /// Type of the entity; users and clients can be given together
     #[arg(long, value_name = "TYPE", value_enum)]
@@ -143,6 +143,7 @@ fn usage<T>(text: impl Into<String>) -> Result<T, Failure> {
 }
 
 impl Tool for Options {
+    const MODIFIERS: &'static [(&'static str, &'static [&'static str])] = &[("describe", &["all"])];
     const SYNONYMS: &'static [(&'static str, &'static str)] = &[("--entity-default", "--entity-name=")];
 
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {

@@ -140,8 +140,11 @@ impl Options {
         }
         let group = match named_group(self.group.as_ref(), &properties)? {
             Some(group) if self.partition.is_some() => {
-                let text = format!("--partition reads without a group: remove it or group.id={group}");
-                return Err(Failure::Usage(text));
+                writeln!(
+                    io::stderr(),
+                    "Warning: group.id={group} has no effect: --partition reads without a group"
+                )?;
+                group
             }
             Some(group) => group,
             None => {

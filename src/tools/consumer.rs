@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::cluster::Cluster;
 use super::failure::{Failure, check};
+use super::metrics::Metrics;
 use super::offsets::{EARLIEST, LATEST, list_offsets_with};
 use crate::clock::Clock;
 use crate::log::batch::RecordView;
@@ -187,6 +188,11 @@ impl Consumer {
             current: Fetched::default(),
             assigned_at: None,
         }
+    }
+
+    /// The metrics of the fetches, with the client id that labels them.
+    pub(super) fn metrics(&self) -> (Metrics, String) {
+        (self.config.metrics.clone(), self.cluster.config().client_id.clone())
     }
 
     /// The time from a moment until the consumer got its partitions.

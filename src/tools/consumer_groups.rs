@@ -64,10 +64,10 @@ pub(super) struct Options {
     #[arg(long, value_name = "MS", default_value_t = 30_000)]
     timeout: u32,
     /// Show the lag of each partition, which is what --describe does by itself
-    #[arg(long, requires = "describe", conflicts_with_all = ["members", "state"])]
+    #[arg(long, conflicts_with_all = ["members", "state"])]
     offsets: bool,
     /// Show the members of the groups
-    #[arg(long, requires = "describe", conflicts_with = "state")]
+    #[arg(long, conflicts_with = "state")]
     members: bool,
     /// With --describe show the state of the groups; with --list too, or only groups in these states
     #[arg(long, value_name = "STATE,…", num_args = 0..=1, conflicts_with_all = ["delete", "reset_offsets"])]
@@ -76,13 +76,18 @@ pub(super) struct Options {
     #[arg(long = "type", value_name = "TYPE,…", num_args = 0..=1, requires = "list")]
     kind: Option<Option<String>>,
     /// Show more columns
-    #[arg(long, requires = "describe")]
+    #[arg(long)]
     verbose: bool,
     #[command(flatten)]
     reset: Reset,
 }
 
 impl Tool for Options {
+    const MODIFIERS: &'static [(&'static str, &'static [&'static str])] = &[
+        ("describe", &["members", "offsets", "verbose"]),
+        ("reset-offsets", &["all-topics", "dry-run", "execute", "export"]),
+    ];
+
     /// Prints errors to standard output and ends with exit code 0, as Kafka's script does.
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         if let Some(regex) = &self.validate_regex {

@@ -9,7 +9,7 @@ use super::client_config::{ClientConfig, merged};
 use super::cluster::{Bootstrap, Cluster};
 use super::consumer::{Consumer, ConsumerConfig, Subscription};
 use super::failure::Failure;
-use super::options::reject_print_metrics;
+use super::metrics::{CONSUMER, Sensor};
 use super::time::format_date_time;
 use super::{Output, Tool};
 use crate::clock::Clock;
@@ -69,8 +69,8 @@ pub(super) struct Options {
     /// Changes no result: the operating system sizes the buffer
     #[arg(long, value_name = "BYTES", hide = true)]
     socket_buffer_size: Option<u32>,
-    /// Not supported: the consumer of klamm has no metrics
-    #[arg(long, hide = true)]
+    /// Print the metrics of the consumer at the end
+    #[arg(long)]
     print_metrics: bool,
 }
 
@@ -114,7 +114,6 @@ impl Options {
         }
         let file = self.command_config.as_ref().or(self.consumer_config.as_ref());
         let mut properties = merged(file, &[&self.command_property])?;
-        reject_print_metrics(self.print_metrics)?;
         format_time(&self.date_format, 0)?;
         let reset = if self.from_latest { "latest" } else { "earliest" };
         properties.insert("auto.offset.reset".to_owned(), reset.to_owned());
@@ -182,6 +181,7 @@ impl Tool for Options {
             }
         }
         let elapsed = total.start.elapsed();
+        let (metrics, client_id) = consumer.metrics();
         consumer.close().await;
         if !self.show_detailed_stats {
             let end_ms = total.start_ms + i64::try_from(elapsed.as_millis()).unwrap_or(0);
@@ -198,6 +198,10 @@ impl Tool for Options {
                 total.joining.as_millis(),
                 fetching.as_millis(),
             )?;
+        }
+        if self.print_metrics {
+            metrics.record(Sensor::Records, usize::try_from(total.records).unwrap_or(usize::MAX));
+            metrics.print(&CONSUMER, &client_id, elapsed, output)?;
         }
         Ok(())
     }

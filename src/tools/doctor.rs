@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 };
 use tokio::net::lookup_host;
 
-use super::client_config::{self, ClientConfig, Properties};
+use super::client_config::{ClientConfig, merged};
 use super::failure::Failure;
 use super::metadata_quorum::quorum_request;
 use super::options::{join, text};
@@ -56,8 +56,7 @@ impl Tool for Doctor {
         if host.is_empty() || port == 0 {
             return Err(ConfigError(format!("\"{}\" is no address: write HOST:PORT", self.address)).into());
         }
-        let file = self.command_config.as_deref().map(client_config::read).transpose()?;
-        let config = ClientConfig::new(&file.unwrap_or_else(Properties::new), CLIENT_ID)?;
+        let config = ClientConfig::new(&merged(self.command_config.as_ref(), &[])?, CLIENT_ID)?;
         let mut options =
             PeerOptions::new(&config.client_id, Clock::system()).with_security(&config.security);
         options.connect_timeout_ms = PATIENCE_MS;

@@ -1,6 +1,7 @@
-//! Older ways to call the tools: by their Java class, with ZooKeeper, and with positional arguments.
+//! Older ways to call the tools: by their Java class, with ZooKeeper, with retired options, and with positional arguments.
 
 use std::ffi::OsString;
+use std::io::{self, Write as _};
 
 use super::failure::Failure;
 use crate::process::shell;
@@ -100,6 +101,69 @@ pub(super) fn reject_zookeeper(tool: &str, arguments: &[OsString]) -> Result<(),
     )))
 }
 
+/// Treatment of an option that Kafka has removed.
+#[derive(Clone, Copy)]
+enum Retired {
+    /// Kafka's tool ignored it too.
+    Flag,
+    /// The same, with a value.
+    Valued,
+    Rejected,
+}
+
+const ONE_THREAD: &str = "the test reads with one consumer, as Kafka's does";
+const ONE_OFFSET: &str = "one offset is printed for each partition, without waiting";
+const NO_PROMPT: &str = "the tool asks no questions";
+const NO_OLD_CONSUMER: &str = "there is no other consumer";
+const NO_ZOOKEEPER: &str = "klamm has no ZooKeeper; put the TLS settings for brokers into --command-config";
+
+/// Tool, option, treatment and reason.
+const RETIRED: &[(&str, &str, Retired, &str)] = &[
+    ("acls", "authorizer", Retired::Rejected, "brokers keep the ACLs; name one with --bootstrap-server"),
+    ("acls", "zk-tls-config-file", Retired::Rejected, NO_ZOOKEEPER),
+    ("configs", "force", Retired::Flag, NO_PROMPT),
+    ("configs", "zk-tls-config-file", Retired::Rejected, NO_ZOOKEEPER),
+    ("console-consumer", "new-consumer", Retired::Flag, NO_OLD_CONSUMER),
+    ("consumer-groups", "new-consumer", Retired::Flag, NO_OLD_CONSUMER),
+    ("consumer-perf-test", "num-fetch-threads", Retired::Valued, ONE_THREAD),
+    ("consumer-perf-test", "threads", Retired::Valued, ONE_THREAD),
+    ("features", "describe", Retired::Rejected, "write describe, after the other options"),
+    ("features", "downgrade-all", Retired::Rejected, "write downgrade --release-version RELEASE"),
+    ("features", "upgrade-all", Retired::Rejected, "write upgrade --release-version RELEASE"),
+    ("get-offsets", "max-wait-ms", Retired::Valued, ONE_OFFSET),
+    ("get-offsets", "offsets", Retired::Valued, ONE_OFFSET),
+    (
+        "topics",
+        "disable-rack-aware",
+        Retired::Flag,
+        "the controller places replicas; see --replica-assignment",
+    ),
+    ("topics", "force", Retired::Flag, NO_PROMPT),
+];
+
+/// Removes retired options with a warning, or rejects them.
+pub(super) fn without_retired(tool: &str, arguments: &[OsString]) -> Result<Vec<OsString>, Failure> {
+    let (mut arguments, mut kept) = (arguments.iter(), Vec::new());
+    while let Some(argument) = arguments.next() {
+        let option = argument.to_str().and_then(|text| text.strip_prefix("--")).unwrap_or_default();
+        let name = option.split('=').next().unwrap_or(option);
+        let Some((.., treatment, reason)) = RETIRED.iter().find(|row| (row.0, row.1) == (tool, name)) else {
+            kept.push(argument.clone());
+            continue;
+        };
+        match treatment {
+            Retired::Rejected => return Err(Failure::Usage(format!("--{name} is not supported: {reason}"))),
+            Retired::Valued if name == option && arguments.next().is_none() => {
+                return Err(Failure::Usage(format!("--{name} needs a value")));
+            }
+            Retired::Flag | Retired::Valued => {
+                writeln!(io::stderr(), "Warning: --{name} has no effect: {reason}")?
+            }
+        }
+    }
+    Ok(kept)
+}
+
 /// Puts the names of the options before arguments that have none; `None` if the arguments are of another form.
 pub(super) fn name_positional(names: &[&str], arguments: &[OsString]) -> Option<Vec<OsString>> {
     let is_positional = arguments.iter().all(|argument| !argument.as_encoded_bytes().starts_with(b"-"));
@@ -126,6 +190,16 @@ mod tests {
         of_classes.sort_unstable();
         assert_eq!(tools, of_classes);
         assert!(tool_of_class(&words("com.example.TopicCommand")).is_err());
+    }
+
+    #[test]
+    fn retired_options_are_removed_or_rejected() {
+        let kept =
+            without_retired("consumer-perf-test", &words("--threads 4 --topic t --num-fetch-threads=2"));
+        assert_eq!(kept.expect("ignored options"), words("--topic t"));
+        assert_eq!(without_retired("acls", &words("--force")).expect("an option of today"), words("--force"));
+        let error = without_retired("features", &words("--upgrade-all")).expect_err("no equivalent");
+        assert!(error.to_string().contains("write upgrade --release-version"), "{error}");
     }
 
     #[test]

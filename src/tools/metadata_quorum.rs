@@ -7,6 +7,7 @@ use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as 
 use kafka_protocol::messages::{DescribeQuorumRequest, RemoveRaftVoterRequest, TopicName};
 
 use super::cluster::Cluster;
+use super::cluster_command::unregister_controller;
 use super::failure::{Failure, check};
 use super::options::{ConnectAny, join, text};
 use super::table::print_tabbed;
@@ -53,6 +54,9 @@ enum Action {
         /// The id of its directory
         #[arg(short = 'd', long, value_name = "ID")]
         controller_directory_id: String,
+        /// Remove its registration too
+        #[arg(long)]
+        unregister: bool,
         /// Only say what would be done
         #[arg(long)]
         dry_run: bool,
@@ -95,7 +99,7 @@ impl Tool for Options {
                 )?;
                 Ok(())
             }
-            Action::RemoveController { controller_id, controller_directory_id, dry_run } => {
+            Action::RemoveController { controller_id, controller_directory_id, unregister, dry_run } => {
                 let directory = parse_kafka_id(&controller_directory_id).ok_or_else(|| {
                     Failure::Usage(format!(
                         "--controller-directory-id {controller_directory_id} is not an id"
@@ -115,6 +119,18 @@ impl Tool for Options {
                     "{verb} KRaft controller {controller_id} with directory id {}",
                     kafka_id(directory)
                 )?;
+                if unregister {
+                    if !dry_run {
+                        unregister_controller(&*self.connect.open().await?, controller_id).await.map_err(|failure| {
+                            Failure::Failed(format!(
+                                "Failed to unregister controller {controller_id}: {failure}\nTo try again, run \
+                                 kafka-cluster.sh unregister-controller --id {controller_id}"
+                            ))
+                        })?;
+                    }
+                    let verb = if dry_run { "DRY RUN of unregistering" } else { "Unregistered" };
+                    writeln!(output, "{verb} KRaft controller {controller_id}")?;
+                }
                 Ok(())
             }
         }

@@ -34,6 +34,7 @@ mod legacy;
 mod list_groups;
 mod log_dirs;
 mod metadata_quorum;
+mod metrics;
 pub(crate) mod offsets;
 mod options;
 mod partition_list;
@@ -78,6 +79,8 @@ trait Tool: clap::Args {
     const SYNONYMS: &'static [(&'static str, &'static str)] = &[];
     /// Options whose values the deprecated form of the command line gives in this order, without their names.
     const POSITIONAL: &'static [&'static str] = &[];
+    /// Actions with their options that do no harm beside another action, and get a warning there.
+    const MODIFIERS: &'static [(&'static str, &'static [&'static str])] = &[];
 
     async fn run(self, output: Output<'_>) -> Result<(), Failure>;
 }
@@ -226,10 +229,12 @@ fn run_named(name: &str, arguments: &[OsString]) -> Option<i32> {
         return Some(report(name, &Failure::Failed(format!("kafka-{name} is not part of klamm; {instead}"))));
     }
     let entry = TOOLS.iter().find(|entry| entry.name == name)?;
-    if let Err(failure) = legacy::reject_zookeeper(name, arguments) {
-        return Some(report(name, &failure));
-    }
-    Some((entry.run)(entry, arguments))
+    let current =
+        legacy::reject_zookeeper(name, arguments).and_then(|()| legacy::without_retired(name, arguments));
+    Some(match current {
+        Ok(arguments) => (entry.run)(entry, &arguments),
+        Err(failure) => report(name, &failure),
+    })
 }
 
 fn list() {
@@ -304,7 +309,10 @@ fn parse_and_run<T: Tool>(entry: &Entry, arguments: &[OsString]) -> i32 {
         synonym.map_or(argument, |(_, other)| OsString::from(other))
     });
     let line: Vec<_> = [OsString::from(command.get_name())].into_iter().chain(line).collect();
-    let parsed = options::parse(command, line).and_then(|matches| T::from_arg_matches(&matches));
+    let parsed = options::parse(command, line).and_then(|matches| {
+        options::warn_of_idle(T::MODIFIERS, &matches);
+        T::from_arg_matches(&matches)
+    });
     match parsed {
         Ok(tool) => execute(entry.name, tool),
         // Kafka's tools with subcommands print their help to standard output; for the others it is an error.

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use std::time::Duration;
 use kafka_protocol::protocol::StrBytes;
 use regex::Regex;
 
-use super::client_config::{self, ClientConfig, Properties};
+use super::client_config::{ClientConfig, merged};
 use super::cluster::{Bootstrap, Cluster};
 use super::failure::Failure;
 use crate::types::is_internal_topic;
@@ -35,18 +36,14 @@ impl Connect {
 
     /// Connects with another default for `client.id`.
     pub(super) async fn open_as(&self, client_id: &str) -> Result<Arc<Cluster>, Failure> {
-        let config = read_config(self.command_config.as_deref(), client_id)?;
+        let config = read_config(self.command_config.as_ref(), client_id)?;
         Cluster::connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), config).await
     }
 
     /// Connects with a timeout that overrides `default.api.timeout.ms`.
     pub(super) async fn open_within(&self, timeout_ms: Option<u32>) -> Result<Arc<Cluster>, Failure> {
-        connect(
-            &Bootstrap::Brokers(self.bootstrap_server.clone()),
-            self.command_config.as_deref(),
-            timeout_ms,
-        )
-        .await
+        connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), self.command_config.as_ref(), timeout_ms)
+            .await
     }
 }
 
@@ -64,7 +61,7 @@ pub(super) struct OptionalConnect {
 impl OptionalConnect {
     pub(super) async fn open(&self, timeout_ms: u32) -> Result<Arc<Cluster>, Failure> {
         let brokers = Bootstrap::Brokers(self.bootstrap_server.clone().unwrap_or_default());
-        connect(&brokers, self.command_config.as_deref(), Some(timeout_ms)).await
+        connect(&brokers, self.command_config.as_ref(), Some(timeout_ms)).await
     }
 }
 
@@ -92,7 +89,7 @@ impl ConnectAny {
                 return Err(Failure::Usage(text.to_owned()));
             }
         };
-        connect(&bootstrap, self.command_config.as_deref(), None).await
+        connect(&bootstrap, self.command_config.as_ref(), None).await
     }
 
     pub(super) fn is_to_controllers(&self) -> bool {
@@ -100,14 +97,14 @@ impl ConnectAny {
     }
 }
 
-fn read_config(file: Option<&Path>, client_id: &str) -> Result<ClientConfig, Failure> {
-    let properties = file.map(client_config::read).transpose()?.unwrap_or_else(Properties::new);
+fn read_config(file: Option<&PathBuf>, client_id: &str) -> Result<ClientConfig, Failure> {
+    let properties = merged(file, &[])?;
     ClientConfig::new(&properties, client_id)
 }
 
 async fn connect(
     bootstrap: &Bootstrap,
-    config: Option<&Path>,
+    config: Option<&PathBuf>,
     timeout_ms: Option<u32>,
 ) -> Result<Arc<Cluster>, Failure> {
     let mut config = read_config(config, CLIENT_ID)?;
@@ -163,10 +160,17 @@ pub(super) fn parse(
     Ok(matches)
 }
 
-/// Rejects `--print-metrics`, whose output is the metrics of Kafka's Java client.
-pub(super) fn reject_print_metrics(is_set: bool) -> Result<(), Failure> {
-    let text = "--print-metrics is not supported: klamm's clients have no metrics; remove it, or use Apache Kafka's tool";
-    if is_set { Err(Failure::Usage(text.to_owned())) } else { Ok(()) }
+/// Warns of options that have no effect without their action. Each entry of `modifiers` is an action with its options.
+pub(super) fn warn_of_idle(modifiers: &[(&str, &[&str])], matches: &clap::ArgMatches) {
+    let is_given = |name: &str| {
+        matches.value_source(&name.replace('-', "_")) == Some(clap::parser::ValueSource::CommandLine)
+    };
+    for (action, options) in modifiers.iter().filter(|(action, _)| !is_given(action)) {
+        for option in options.iter().filter(|option| is_given(option)) {
+            // A closed standard error has no reader.
+            let _ = writeln!(io::stderr(), "Warning: --{option} has no effect without --{action}");
+        }
+    }
 }
 
 /// Reads a text file that an option names.
@@ -174,7 +178,7 @@ pub(super) fn read_text(path: &Path) -> Result<String, Failure> {
     fs::read_to_string(path).map_err(|error| unreadable(path, &error))
 }
 
-pub(super) fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
+pub(super) fn unreadable(path: &Path, error: &io::Error) -> Failure {
     Failure::Failed(format!("{} cannot be read: {error}", path.display()))
 }
 

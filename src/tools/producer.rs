@@ -23,7 +23,7 @@ use super::failure::{Failure, check};
 use crate::error::ErrorCode;
 use crate::types::{Offset, ProducerEpoch, TimestampMs};
 use config::Partitioner;
-pub(super) use config::ProducerConfig;
+pub(super) use config::{ProducerConfig, SharedIdentity};
 use lane::{Lane, Message};
 
 /// Pause between two attempts to find a topic.
@@ -118,7 +118,11 @@ impl Producer {
         let mut producer = Self {
             cluster: Arc::clone(cluster),
             topic: Topic { name: topic.to_owned(), id: found.topic_id },
-            identity: if config.is_idempotent { identity(cluster).await? } else { (-1, -1) },
+            identity: match &config.shared {
+                Some(shared) => (shared.id, 0),
+                None if config.is_idempotent => identity(cluster).await?,
+                None => (-1, -1),
+            },
             deliveries,
             lanes: BTreeMap::new(),
             available: Vec::new(),
@@ -202,7 +206,8 @@ impl Producer {
         let permits = u32::try_from(bytes.min(self.config.buffer_bytes)).unwrap_or(u32::MAX);
         let memory = Arc::clone(&self.memory).acquire_many_owned(permits).await;
         let gone = || Failure::Failed("the producer has ended".to_owned());
-        let message = Message::Record { record, bytes, memory: memory.map_err(|_| gone())? };
+        let message =
+            Message::Record { record, bytes, memory: memory.map_err(|_| gone())?, at: Instant::now() };
         let missing = || Failure::Failed(format!("topic {} has no partition {partition}", self.topic.name));
         self.lanes.get(&partition).ok_or_else(missing)?.send(message).map_err(|_| gone())
     }

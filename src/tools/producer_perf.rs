@@ -17,7 +17,8 @@ use tokio_util::sync::CancellationToken;
 use super::client_config::{ClientConfig, Properties, merged, value};
 use super::cluster::{Bootstrap, Cluster};
 use super::failure::Failure;
-use super::options::{read_text, reject_print_metrics};
+use super::metrics::PRODUCER;
+use super::options::read_text;
 use super::producer::{Delivery, Producer, ProducerConfig, Record};
 use super::signals::{exit_by, supervise};
 use super::{Output, Tool};
@@ -72,8 +73,17 @@ pub(super) struct Options {
     /// Milliseconds between two reports
     #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(1..))]
     reporting_interval: u64,
-    /// Not supported: the producer of klamm has no metrics
-    #[arg(long, hide = true)]
+    /// Keys of the records: none, the numbers below --record-key-range in turn, or random ones of them
+    #[arg(long, value_enum, default_value = "none")]
+    key_distribution: KeyDistribution,
+    /// The number of different keys
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    record_key_range: Option<u64>,
+    /// Seed for random keys and payloads
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    random_seed: i64,
+    /// Print the metrics of the producer at the end
+    #[arg(long)]
     print_metrics: bool,
     /// Not supported: klamm's producer has no transactions
     #[arg(long, value_name = "ID", hide = true)]
@@ -83,7 +93,21 @@ pub(super) struct Options {
     transaction_duration_ms: Option<u64>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum KeyDistribution {
+    None,
+    Range,
+    Random,
+}
+
 impl Options {
+    fn key(&self, number: u64, random: &mut SmallRng) -> Option<Bytes> {
+        let range = self.record_key_range?;
+        let is_random = self.key_distribution == KeyDistribution::Random;
+        let key = if is_random { random.random_range(0..range) } else { number % range };
+        Some(key.to_string().into())
+    }
+
     fn properties(&self, output: Output<'_>) -> Result<Properties, Failure> {
         for (is_used, old, new) in [
             (!self.producer_props.is_empty(), "--producer-props", "--command-property"),
@@ -98,7 +122,10 @@ impl Options {
         }
         let file = self.command_config.as_ref().or(self.producer_config.as_ref());
         let mut properties = merged(file, &[&self.command_property, &self.producer_props])?;
-        reject_print_metrics(self.print_metrics)?;
+        if (self.key_distribution == KeyDistribution::None) == self.record_key_range.is_some() {
+            let text = "--record-key-range and --key-distribution range or random need each other";
+            return Err(Failure::Usage(text.to_owned()));
+        }
         if value(&properties, "acks") == Some("0") {
             writeln!(
                 io::stderr(),
@@ -124,13 +151,12 @@ impl Options {
     fn payloads(&self, output: Output<'_>) -> Result<Payloads, Failure> {
         if let Some(file) = &self.payload_file {
             writeln!(output, "Reading payloads from: {}", file.display())?;
-            let delimiter = Regex::new(&self.payload_delimiter).ok().filter(|regex| !regex.is_match(""));
-            let delimiter = delimiter.ok_or_else(|| {
-                let (typed, escaped) = (&self.payload_delimiter, regex::escape(&self.payload_delimiter));
-                Failure::Usage(format!(
-                    "--payload-delimiter {typed} is read as a regular expression: write {escaped}"
-                ))
-            })?;
+            // A delimiter such as | or * is no useful regular expression, and stands for itself.
+            let typed = &self.payload_delimiter;
+            let mut patterns = [Regex::new(typed), Regex::new(&regex::escape(typed))].into_iter().flatten();
+            let delimiter = patterns.find(|regex| !regex.is_match(""));
+            let delimiter =
+                delimiter.ok_or_else(|| Failure::Usage("--payload-delimiter is empty".to_owned()))?;
             let text = read_text(file)?;
             let mut records: Vec<_> =
                 delimiter.split(&text).map(|text| Bytes::copy_from_slice(text.as_bytes())).collect();
@@ -180,9 +206,15 @@ impl Tool for Options {
         let servers =
             servers.ok_or_else(|| Failure::Usage("--bootstrap-server names the brokers".to_owned()))?;
         let cluster = Cluster::connect(&Bootstrap::Brokers(servers), client).await?;
+        let (metrics, start) = (config.metrics.clone(), Instant::now());
         let (producer, deliveries) = Producer::open(&cluster, &self.topic, config).await?;
         let stopping = CancellationToken::new();
-        exit_by(supervise(&stopping, self.measure(producer, deliveries, &payloads, &stopping, output)).await?)
+        let signal =
+            supervise(&stopping, self.measure(producer, deliveries, &payloads, &stopping, output)).await?;
+        if self.print_metrics {
+            metrics.print(&PRODUCER, &cluster.config().client_id, start.elapsed(), output)?;
+        }
+        exit_by(signal)
     }
 }
 
@@ -198,7 +230,7 @@ impl Options {
         let interval = Duration::from_millis(self.reporting_interval);
         let mut stats = Stats::new(interval, false);
         let mut steady: Option<Stats> = None;
-        let mut random = SmallRng::seed_from_u64(0);
+        let mut random = SmallRng::seed_from_u64(self.random_seed.cast_unsigned());
         let start = Instant::now();
         let mut sent = Ok(());
         for number in 0..self.num_records {
@@ -206,7 +238,8 @@ impl Options {
                 steady = Some(Stats::new(interval, true));
                 stats.is_silent = true;
             }
-            let record = Record { value: Some(payloads.get(number, &mut random)), ..Record::default() };
+            let value = Some(payloads.get(number, &mut random));
+            let record = Record { key: self.key(number, &mut random), value, ..Record::default() };
             sent = producer.send(record).await;
             if sent.is_err() {
                 break;

@@ -51,35 +51,48 @@ pub(super) struct Options {
     #[arg(long, value_name = "FILE", conflicts_with = "generate")]
     reassignment_json_file: Option<PathBuf>,
     /// JSON file with the topics for --generate: {"version": 1, "topics": [{"topic": "orders"}]}
-    #[arg(long, value_name = "FILE", requires = "generate")]
+    #[arg(long, value_name = "FILE")]
     topics_to_move_json_file: Option<PathBuf>,
     /// The brokers for --generate
-    #[arg(long, value_name = "ID,…", value_delimiter = ',', requires = "generate")]
+    #[arg(long, value_name = "ID,…", value_delimiter = ',')]
     broker_list: Vec<NodeId>,
     /// Ignore the racks of the brokers
-    #[arg(long, requires = "generate")]
+    #[arg(long)]
     disable_rack_aware: bool,
     /// Bytes per second that the brokers move at most
-    #[arg(long, value_name = "BYTES", requires = "execute")]
+    #[arg(long, value_name = "BYTES")]
     throttle: Option<u64>,
     /// Bytes per second that a broker moves between its directories at most
-    #[arg(long, value_name = "BYTES", requires = "execute")]
+    #[arg(long, value_name = "BYTES")]
     replica_alter_log_dirs_throttle: Option<u64>,
     /// Milliseconds until moves between directories have to begin
     #[arg(long, value_name = "MS", default_value_t = 10_000)]
     timeout: u64,
     /// Also while other moves have not ended
-    #[arg(long, requires = "execute")]
+    #[arg(long)]
     additional: bool,
     /// Leave the throttles as they are
     #[arg(long, conflicts_with_all = ["generate", "execute", "list"])]
     preserve_throttles: bool,
     /// Refuse moves that change the number of replicas
-    #[arg(long, requires = "execute")]
+    #[arg(long)]
     disallow_replication_factor_change: bool,
 }
 
 impl Tool for Options {
+    const MODIFIERS: &'static [(&'static str, &'static [&'static str])] = &[
+        ("generate", &["broker-list", "disable-rack-aware", "topics-to-move-json-file"]),
+        (
+            "execute",
+            &[
+                "additional",
+                "disallow-replication-factor-change",
+                "replica-alter-log-dirs-throttle",
+                "throttle",
+            ],
+        ),
+    ];
+
     /// Prints errors to standard output, as Kafka's script does.
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         match self.act(output).await {

@@ -25,16 +25,16 @@ pub(super) type Plans = BTreeMap<String, Plan>;
 #[command(group = clap::ArgGroup::new("reset_to").requires("reset_offsets"))]
 pub(super) struct Reset {
     /// Reset the partitions of all topics for which the group has offsets
-    #[arg(long, conflicts_with_all = ["topic", "list", "delete", "delete_offsets"])]
+    #[arg(long, conflicts_with_all = ["topic", "delete_offsets"])]
     all_topics: bool,
     /// Only show the new offsets, which is what happens without --execute too
-    #[arg(long, requires = "reset_offsets", conflicts_with = "execute")]
+    #[arg(long, conflicts_with_all = ["execute", "delete", "delete_offsets"])]
     dry_run: bool,
     /// Reset the offsets
-    #[arg(long, conflicts_with_all = ["list", "describe"])]
+    #[arg(long)]
     execute: bool,
     /// Print the new offsets as CSV
-    #[arg(long, requires = "reset_offsets")]
+    #[arg(long)]
     export: bool,
     #[command(flatten)]
     target: Target,

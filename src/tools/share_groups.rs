@@ -65,22 +65,27 @@ pub(super) struct Options {
     #[arg(long, value_name = "MS")]
     timeout: Option<u32>,
     /// Show the members of the groups
-    #[arg(long, requires = "describe", conflicts_with_all = ["offsets", "state"])]
+    #[arg(long, conflicts_with_all = ["offsets", "state"])]
     members: bool,
     /// Show the offsets, which is what --describe does by itself
-    #[arg(long, requires = "describe", conflicts_with = "state")]
+    #[arg(long, conflicts_with = "state")]
     offsets: bool,
     /// With --describe show the state of the groups; with --list too, or only groups in these states
     #[arg(long, value_name = "STATE,…", num_args = 0..=1)]
     state: Option<Option<String>>,
     /// Show more columns
-    #[arg(long, requires = "describe")]
+    #[arg(long)]
     verbose: bool,
     #[command(flatten)]
     reset: Reset,
 }
 
 impl Tool for Options {
+    const MODIFIERS: &'static [(&'static str, &'static [&'static str])] = &[
+        ("describe", &["members", "offsets", "verbose"]),
+        ("reset-offsets", &["all-topics", "dry-run", "execute", "export"]),
+    ];
+
     /// Prints errors to standard output and ends with exit code 0, as Kafka's script does.
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         match self.act(output).await {

@@ -1,6 +1,7 @@
 //! `kafka-topics.sh`: creates, deletes, describes and changes topics.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write as _};
 
 use kafka_protocol::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
@@ -64,7 +65,7 @@ pub(super) struct Options {
     /// A configuration of the topic to create; repeatable
     #[arg(long, value_name = "NAME=VALUE", conflicts_with_all = ["list", "delete", "describe"])]
     config: Vec<String>,
-    /// Not supported; kafka-configs.sh removes configurations
+    /// No effect, as in Kafka; kafka-configs.sh removes configurations
     #[arg(long, value_name = "NAME", hide = true)]
     delete_config: Option<String>,
     /// The number of partitions [default: num.partitions of the cluster]
@@ -99,17 +100,20 @@ pub(super) struct Options {
     #[arg(long, conflicts_with_all = ["create", "list"])]
     if_exists: bool,
     /// Do nothing where the topic exists
-    #[arg(long, requires = "create")]
+    #[arg(long)]
     if_not_exists: bool,
     /// Leave internal topics out
     #[arg(long, conflicts_with_all = ["create", "alter", "delete"])]
     exclude_internal: bool,
     /// The most partitions in one response of a broker
-    #[arg(long, requires = "describe", value_name = "N")]
+    #[arg(long, value_name = "N")]
     partition_size_limit_per_response: Option<i32>,
 }
 
 impl Tool for Options {
+    const MODIFIERS: &'static [(&'static str, &'static [&'static str])] =
+        &[("create", &["if-not-exists"]), ("describe", &["partition-size-limit-per-response"])];
+
     /// Prints errors to standard output, as Kafka's script does.
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         match self.act(output).await {
@@ -126,12 +130,10 @@ impl Tool for Options {
 impl Options {
     async fn act(&self, output: Output<'_>) -> Result<(), Failure> {
         if self.delete_config.is_some() {
-            let text = "--delete-config is no longer supported: use kafka-configs.sh --alter --delete-config";
-            return Err(Failure::Usage(text.to_owned()));
-        }
-        if self.create && self.replica_assignment.is_some() && self.partitions.is_some() {
-            let text = "--replica-assignment sets the number of partitions: remove --partitions";
-            return Err(Failure::Usage(text.to_owned()));
+            writeln!(
+                io::stderr(),
+                "Warning: --delete-config has no effect: use kafka-configs.sh --alter --delete-config"
+            )?;
         }
         let cluster = self.connect.open().await?;
         if self.create {
@@ -169,6 +171,10 @@ async fn create(cluster: &Cluster, options: &Options, output: Output<'_>) -> Res
         return Err(Failure::Usage(format!("--partitions {partitions}: write a number from 1 on")));
     }
     let assigned = !assignment.is_empty();
+    if assigned && options.partitions.is_some_and(|count| usize::try_from(count) != Ok(assignment.len())) {
+        let text = "--replica-assignment has another number of partitions: remove --partitions";
+        return Err(Failure::Usage(text.to_owned()));
+    }
     let assignments = (0..).zip(assignment).map(|(partition, brokers)| {
         CreatableReplicaAssignment::default()
             .with_partition_index(partition)

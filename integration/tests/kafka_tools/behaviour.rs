@@ -114,15 +114,18 @@ fn stored(bootstrap: &str, topic: &str, options: &str) -> String {
     printed(bootstrap, &format!("{line} {options}"), "")
 }
 
+fn fault(klamm: &Klamm, rule: &str) {
+    let output = Command::new(binary())
+        .args(["lab", "fault", "main", rule])
+        .env("KLAMM_LAB", klamm.admin_url())
+        .output();
+    let output = output.expect("klamm can be started");
+    assert!(output.status.success(), "{output:?}");
+}
+
 #[test]
 fn a_retry_neither_loses_nor_repeats_records() {
     let klamm = Klamm::spawn(&["--lab"]);
-    let lab = |words: &[&str]| {
-        let output =
-            Command::new(binary()).arg("lab").args(words).env("KLAMM_LAB", klamm.admin_url()).output();
-        let output = output.expect("klamm can be started");
-        assert!(output.status.success(), "{output:?}");
-    };
     let input: String = (0..20).map(|number| format!("{number}\n")).collect();
     for (topic, rule) in [
         ("stored", "skip=1 after error=REQUEST_TIMED_OUT"),
@@ -130,11 +133,52 @@ fn a_retry_neither_loses_nor_repeats_records() {
         ("forgotten", "skip=19 error=OUT_OF_ORDER_SEQUENCE_NUMBER"),
     ] {
         printed(klamm.bootstrap(), &format!("topics --create --topic {topic} --partitions 1"), "");
-        lab(&["fault", "main", &format!("Produce topic={topic} {rule}")]);
+        fault(&klamm, &format!("Produce topic={topic} {rule}"));
         let line = format!("console-producer --topic {topic} --batch-size 0 --request-timeout-ms 60000");
         printed(klamm.bootstrap(), &line, &input);
         assert_eq!(stored(klamm.bootstrap(), topic, ""), input, "{rule}");
     }
+}
+
+#[test]
+fn a_rejected_batch_does_not_duplicate_the_retry_before_it() {
+    let klamm = Klamm::spawn(&["--lab", "--topic", "t:1:max.message.bytes=200"]);
+    fault(&klamm, "Produce skip=1 after error=REQUEST_TIMED_OUT");
+    let input = format!("a\nb\n{}\nc\nd\n", "x".repeat(300));
+    let line =
+        "console-producer --topic t --batch-size 0 --request-timeout-ms 60000 --message-send-max-retries 1";
+    printed(klamm.bootstrap(), line, &input);
+    assert_eq!(stored(klamm.bootstrap(), "t", ""), "a\nb\nc\nd\n");
+}
+
+#[test]
+fn a_producer_without_retries_looks_for_the_leader_after_a_failure() {
+    let klamm = Klamm::spawn(&["--topic", "t:1"]);
+    let bootstrap = klamm.bootstrap();
+    let line = "console-producer --topic t --batch-size 0 --request-timeout-ms 60000 --message-send-max-retries 0 \
+                --command-property max.in.flight.requests.per.connection=1";
+    let mut producer = spawn(bootstrap, line, Stdio::null());
+    feed(&mut producer, "a\n");
+    until("the first record", PATIENCE, || (ends(bootstrap, "t") == [1]).then_some(()));
+    printed(bootstrap, "topics --delete --topic t", "");
+    printed(bootstrap, "topics --create --topic t --partitions 1", "");
+    feed(&mut producer, "lost\nb\n");
+    assert!(producer.wait().expect("the producer ends").success());
+    assert_eq!(stored(bootstrap, "t", ""), "b\n");
+}
+
+#[test]
+fn the_producer_ends_when_the_cluster_is_gone() {
+    let klamm = Klamm::spawn(&["--topic", "t:1"]);
+    let line = "console-producer --topic t --batch-size 0 --request-required-acks 1 --request-timeout-ms 60000 \
+                --command-property delivery.timeout.ms=200";
+    let mut producer = spawn(klamm.bootstrap(), line, Stdio::null());
+    feed(&mut producer, "a\n");
+    until("the first record", PATIENCE, || (ends(klamm.bootstrap(), "t") == [1]).then_some(()));
+    drop(klamm);
+    feed(&mut producer, &"lost\n".repeat(10));
+    drop(producer.stdin.take());
+    until("the producer to give up", PATIENCE, || producer.try_wait().expect("a child"));
 }
 
 #[test]
@@ -262,7 +306,7 @@ fn properties_take_effect() {
 fn options_that_would_be_ignored_are_rejected() {
     let klamm = Klamm::spawn(&["--topic", "t:1"]);
     for (line, expected) in [
-        ("consumer-groups --delete --group g --dry-run", "--reset-offsets"),
+        ("consumer-groups --delete --group g --dry-run", "cannot be used with"),
         ("consumer-groups --describe --group g --to-earliest", "--reset-offsets"),
         ("consumer-groups --list --describe --all-groups", "choose one"),
         ("topics --list --under-replicated-partitions", "--describe"),
@@ -271,20 +315,92 @@ fn options_that_would_be_ignored_are_rejected() {
         ("topics --list --zookeeper localhost:2181", "klamm has no ZooKeeper"),
         ("acls --remove --topic t --operation Read --force", "needs --allow-principal"),
         ("acls --add --topic t --deny-principal User:a --allow-host 10.0.0.1", "--allow-principal"),
-        ("console-consumer --topic t --formatter-property print.key=yes", "write true or false"),
-        ("console-consumer --topic t --partition 0 --command-property group.id=g", "without a group"),
         (
             "console-share-consumer --topic t --command-property auto.offset.reset=earliest",
             "share.auto.offset.reset",
         ),
-        ("consumer-perf-test --topic t --num-records 1 --print-metrics", "no metrics"),
-        (
-            "producer-perf-test --topic t --num-records 1 --record-size 1 --throughput -1 --print-metrics",
-            "no metrics",
-        ),
+        ("features --upgrade-all", "write upgrade --release-version"),
     ] {
         let error = error(klamm.bootstrap(), line, "");
         assert!(error.contains(expected), "{line}: {error}");
+    }
+}
+
+#[test]
+fn harmless_options_get_a_warning() {
+    let klamm = Klamm::spawn(&["--topic", "t:1"]);
+    let consume = "console-consumer --topic t --partition 0 --max-messages 0";
+    for (line, expected) in [
+        ("consumer-groups --list --verbose", "--verbose has no effect without --describe"),
+        ("share-groups --list --offsets", "--offsets has no effect without --describe"),
+        ("reassign-partitions --list --throttle 1", "--throttle has no effect without --execute"),
+        ("topics --list --if-not-exists", "--if-not-exists has no effect without --create"),
+        ("configs --alter --topic t --add-config retention.ms=-1 --all --force", "--force has no effect"),
+        ("get-offsets --topic t --offsets 1", "--offsets has no effect"),
+        (format!("{consume} --formatter-property print.key=yes").as_str(), "it counts as false"),
+        (format!("{consume} --command-property group.id=g").as_str(), "without a group"),
+        (
+            format!(
+                "{consume} --command-property client.dns.lookup=resolve_canonical_bootstrap_servers_only"
+            )
+            .as_str(),
+            "canonical",
+        ),
+    ] {
+        let output = run(klamm.bootstrap(), line, "");
+        assert!(
+            output.status.success() && String::from_utf8_lossy(&output.stderr).contains(expected),
+            "{line}: {output:?}"
+        );
+    }
+}
+
+#[test]
+fn performance_tests_write_keys_and_print_metrics() {
+    let klamm = Klamm::spawn(&["--topic", "t:1"]);
+    let bootstrap = klamm.bootstrap();
+    for (line, metric) in [
+        (
+            "producer-perf-test --payload-monotonic --throughput -1 --key-distribution range --record-key-range 2",
+            "producer-metrics:record-send-total:{client-id=perf-producer-client}",
+        ),
+        (
+            "consumer-perf-test --threads 2 --timeout 60000",
+            "consumer-fetch-manager-metrics:records-consumed-total:{client-id=perf-consumer-client}",
+        ),
+    ] {
+        let text = printed(bootstrap, &format!("{line} --topic t --num-records 3 --print-metrics"), "");
+        assert!(text.lines().any(|line| line.starts_with(metric) && line.ends_with(" : 3.000")), "{text}");
+    }
+    assert_eq!(stored(bootstrap, "t", "--formatter-property print.key=true"), "0\t0\n1\t1\n0\t2\n");
+}
+
+#[test]
+fn cooperative_members_keep_their_positions_in_a_rebalance() {
+    let klamm = Klamm::spawn(&["--topic", "t:2"]);
+    let bootstrap = klamm.bootstrap();
+    let produce = "console-producer --topic t --command-property partitioner.class=RoundRobinPartitioner";
+    let line = "console-consumer --topic t --group g --from-beginning --command-property enable.auto.commit=false \
+                --command-property heartbeat.interval.ms=100 --command-property \
+                partition.assignment.strategy=org.apache.kafka.clients.consumer.CooperativeStickyAssignor";
+    let files = [(); 2].map(|()| tempfile::NamedTempFile::new().expect("a file"));
+    let lines = |member: usize| fs::read_to_string(files[member].path()).expect("the output").lines().count();
+    printed(bootstrap, produce, "old\nold\n");
+    let mut members = Vec::new();
+    for (member, expected) in [2, 1].into_iter().enumerate() {
+        members.push(spawn(bootstrap, line, files[member].reopen().expect("the file")));
+        until("a member to get its partitions", PATIENCE, || (lines(member) == expected).then_some(()));
+    }
+    printed(bootstrap, produce, "new\nnew\n");
+    for (file, expected) in files.iter().zip(["old\nold\nnew\n", "old\nnew\n"]) {
+        let read = until("a new record", PATIENCE, || {
+            fs::read_to_string(file.path()).ok().filter(|text| text.ends_with("new\n"))
+        });
+        assert_eq!(read, expected);
+    }
+    for mut member in members {
+        signal(&member, "-TERM");
+        assert!(member.wait().expect("the consumer ends").success());
     }
 }
 

@@ -2,8 +2,7 @@
 //!
 //! Keys of `security.`, `ssl.` and `sasl.` are checked by `client::properties`.
 
-use super::Properties;
-use crate::config::key::ConfigError;
+use crate::config::providers::is_provider_key;
 
 /// Keys that the clients of the tools read.
 const HONOURED: &[&str] = &[
@@ -90,50 +89,16 @@ const NEUTRAL: &[&str] = &[
     "value.serializer",
 ];
 
-/// Keys of which only the default is supported: name, default, and the cause with the fix.
-const FIXED: &[(&str, &str, &str)] = &[
-    (
-        "client.dns.lookup",
-        "use_all_dns_ips",
-        "klamm does not canonicalize host names: write the canonical ones",
-    ),
-    ("config.providers", "", "klamm runs no Java classes: write the values themselves"),
-];
+/// Key of which only the default has an effect.
+pub(super) const DNS_LOOKUP: &str = "client.dns.lookup";
 
 /// Keys that the producer and the consumer reject, and that Kafka's admin client does not read.
 pub(in crate::tools) const INTERCEPTORS: &str = "interceptor.classes";
 
-/// Returns the keys that no client of Kafka has. They change nothing in Kafka's tools either, and files of
-/// properties are shared with other programs, so they are no error.
-pub(super) fn check(properties: &Properties) -> Result<Vec<&str>, ConfigError> {
-    let mut unknown = Vec::new();
-    for (name, value) in properties {
-        let name = name.as_str();
-        if let Some((_, default, fix)) = FIXED.iter().find(|(fixed, ..)| *fixed == name) {
-            if value.trim() != *default {
-                return Err(ConfigError(format!("{name}={value} is not supported: {fix}")));
-            }
-            continue;
-        }
-        let is_security = ["security.", "ssl.", "sasl."].iter().any(|prefix| name.starts_with(prefix));
-        if !(is_security || name == INTERCEPTORS || HONOURED.contains(&name) || NEUTRAL.contains(&name)) {
-            unknown.push(name);
-        }
-    }
-    Ok(unknown)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::tools::client_config::from_pairs;
-
-    #[test]
-    fn keys_are_accepted_reported_or_rejected() {
-        let accepted = [("acks", "1"), ("send.buffer.bytes", "1"), ("client.dns.lookup", "use_all_dns_ips")];
-        assert_eq!(check(&from_pairs(&accepted)).expect("valid keys"), [""; 0]);
-        assert_eq!(check(&from_pairs(&[("ack", "1")])).expect("no error"), ["ack"]);
-        let error = check(&from_pairs(&[("config.providers", "file")])).expect_err("a Java class");
-        assert!(error.to_string().contains("write the values themselves"), "{error}");
-    }
+/// True if a client of Kafka has this key. Others change nothing in Kafka's tools either, and files of properties are
+/// shared with other programs, so they are no error.
+pub(super) fn is_known(name: &str) -> bool {
+    let is_security = ["security.", "ssl.", "sasl."].iter().any(|prefix| name.starts_with(prefix));
+    let is_listed = [HONOURED, NEUTRAL, &[INTERCEPTORS, DNS_LOOKUP]].iter().any(|keys| keys.contains(&name));
+    is_security || is_listed || is_provider_key(name)
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::deserializer::{self, Deserializer};
 use crate::tools::Output;
-use crate::tools::client_config::{Properties, extend, flag, merged, warn_of_unknown};
+use crate::tools::client_config::{Properties, extend, lenient_flag, merged, warn_of_unknown};
 use crate::tools::consumer::Consumed;
 use crate::tools::failure::Failure;
 use crate::tools::internal_records::{Decoded, InternalRecords};
@@ -168,7 +168,7 @@ impl Columns {
     }
 
     fn new(properties: &Properties) -> Result<Self, Failure> {
-        let prints = |part: &str, default| flag(properties, &format!("print.{part}"), default);
+        let prints = |part: &str, default| lenient_flag(properties, &format!("print.{part}"), default);
         let text = |name: &str, default: &str| {
             properties.get(name).map_or(default, String::as_str).as_bytes().to_vec()
         };

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use regex::Regex;
 
-use crate::tools::client_config::{Properties, flag, warn_of_unknown};
+use crate::tools::client_config::{Properties, lenient_flag, warn_of_unknown};
 use crate::tools::failure::Failure;
 use crate::tools::producer::Record;
 
@@ -68,14 +68,14 @@ impl LineReader {
             ))
         })?;
         Ok(Self {
-            parses_key: flag(properties, "parse.key", false)?,
+            parses_key: lenient_flag(properties, "parse.key", false)?,
             key_separator,
-            parses_headers: flag(properties, "parse.headers", false)?,
+            parses_headers: lenient_flag(properties, "parse.headers", false)?,
             headers_delimiter,
             headers_separator,
             headers_key_separator,
             null_marker,
-            ignores_errors: flag(properties, "ignore.error", false)?,
+            ignores_errors: lenient_flag(properties, "ignore.error", false)?,
             line_number: 0,
         })
     }

@@ -6,6 +6,7 @@ use super::assignor::Assignor;
 use crate::config::key::ConfigError;
 use crate::tools::client_config::{Properties, duration, flag, number, reject_interceptors, value};
 use crate::tools::failure::Failure;
+use crate::tools::metrics::Metrics;
 use crate::tools::time::parse_duration;
 
 const STRATEGY: &str = "partition.assignment.strategy";
@@ -50,6 +51,7 @@ pub(in crate::tools) struct ConsumerConfig {
     pub(super) metadata_max_age: Duration,
     pub(super) instance_id: Option<String>,
     pub(super) protocol: Protocol,
+    pub(super) metrics: Metrics,
 }
 
 fn invalid<T>(text: String) -> Result<T, Failure> {
@@ -90,6 +92,7 @@ impl ConsumerConfig {
             metadata_max_age: period("metadata.max.age.ms", 300_000)?,
             instance_id: value(properties, "group.instance.id").map(str::to_owned),
             protocol: protocol(properties)?,
+            metrics: Metrics::default(),
         })
     }
 }
@@ -112,13 +115,13 @@ fn protocol(properties: &Properties) -> Result<Protocol, Failure> {
     match value(properties, "group.protocol").unwrap_or("classic").to_ascii_lowercase().as_str() {
         "classic" if remote.is_some() => invalid(format!("{REMOTE_ASSIGNOR} needs group.protocol=consumer")),
         "classic" => {
-            let classes = strategy.unwrap_or("RangeAssignor");
+            let classes = strategy.unwrap_or("RangeAssignor,CooperativeStickyAssignor");
             // The list is one of alternatives, of which the group picks one that all members have.
             let assignors: Vec<_> = classes.split(',').filter_map(Assignor::of_class).collect();
             if assignors.is_empty() {
                 return invalid(format!(
-                    "{STRATEGY}={classes} is not supported: write org.apache.kafka.clients.consumer.RangeAssignor or \
-                     RoundRobinAssignor, or replace it with group.protocol=consumer, which is sticky and incremental"
+                    "{STRATEGY}={classes} is not supported: write org.apache.kafka.clients.consumer.RangeAssignor, \
+                     RoundRobinAssignor, StickyAssignor or CooperativeStickyAssignor"
                 ));
             }
             Ok(Protocol::Classic(assignors))

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -18,6 +18,7 @@ use crate::error::ErrorCode;
 use crate::log::batch::{BatchError, BatchView, Records, batch_length};
 use crate::tools::cluster::Cluster;
 use crate::tools::failure::{Failure, check};
+use crate::tools::metrics::Sensor;
 use crate::tools::options::text;
 use crate::types::{NodeId, Offset, TopicPartition};
 
@@ -107,7 +108,12 @@ async fn fetch_from(
     loop {
         // The broker serves the first partitions first.
         wanted.rotate_left(1);
+        let start = Instant::now();
         let response = cluster.call(&peer, request(config, &wanted)).await?;
+        config.metrics.record_time(Sensor::LatencyMs, start.elapsed());
+        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        let records = partitions.filter_map(|partition| partition.records.as_ref());
+        config.metrics.record(Sensor::Bytes, records.map(bytes::Bytes::len).sum());
         check(response.error_code, None)?;
         let mut data = Fetched::default();
         let mut next = Vec::new();

@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, interval_at, sleep, timeout};
 use uuid::Uuid;
 
-use super::assignor::{Assignor, encode, subscribed_topics, subscription};
+use super::assignor::{Assignment, Assignor, Subscriber, encode};
 use super::config::Protocol;
 use super::{ConsumerConfig, Event, Position, Subscription, check_topic, reset};
 use crate::client::Peer;
@@ -47,6 +47,8 @@ pub(super) struct Member {
     events: mpsc::Sender<Event>,
     committer: Committer,
     positions: Vec<Arc<Position>>,
+    /// The positions of the last classic generation, and its number, for the sticky assignors.
+    owned: (Vec<Arc<Position>>, i32),
     /// The number of partitions of each topic at the last rebalance.
     partitions: BTreeMap<String, i32>,
     /// Ids of topics by name, for the consumer protocol.
@@ -71,6 +73,7 @@ impl Member {
             events,
             committer,
             positions: Vec::new(),
+            owned: (Vec::new(), -1),
             partitions: BTreeMap::new(),
             topic_ids: BTreeMap::new(),
             next_commit: Instant::now() + config.commit_interval,
@@ -118,7 +121,8 @@ impl Member {
                 self.positions.clear();
             }
             let result = match self.join(&assignors).await {
-                Ok(()) => self.stay().await,
+                Ok(true) => self.stay().await,
+                Ok(false) => continue,
                 Err(failure) => Err(failure),
             };
             let Err(failure) = result else { continue };
@@ -126,6 +130,7 @@ impl Member {
                 Some(ErrorCode::RebalanceInProgress | ErrorCode::MemberIdRequired) => {}
                 Some(ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration) => {
                     self.committer.member_id.clear();
+                    self.owned = (Vec::new(), -1);
                 }
                 _ if failure.is_retriable() => {
                     sleep(RETRY_BACKOFF).await;
@@ -147,19 +152,23 @@ impl Member {
         self.committer.instance_id.as_deref().map(text)
     }
 
-    /// Joins the group, gets partitions and finds out where to begin.
-    async fn join(&mut self, assignors: &[Assignor]) -> Result<(), Failure> {
+    /// Joins the group, gets partitions and finds out where to begin. Returns false if the member has to join again,
+    /// so that others get the partitions that it has given up.
+    async fn join(&mut self, assignors: &[Assignor]) -> Result<bool, Failure> {
         self.partitions = self.count_partitions().await?;
         let topics: Vec<_> = match &self.subscription {
             Subscription::Topics(topics) => topics.clone(),
             Subscription::Pattern(_) => self.partitions.keys().cloned().collect(),
         };
-        let metadata = subscription(&topics)?;
+        let mut subscriber = Subscriber { topics, owned: Assignment::new(), generation: self.owned.1 };
+        for TopicPartition { topic, partition } in self.owned.0.iter().map(|position| &position.partition) {
+            subscriber.owned.entry(topic.to_string()).or_default().push(*partition);
+        }
         let protocols = assignors.iter().map(|assignor| {
-            JoinGroupRequestProtocol::default()
-                .with_name(text(assignor.name()))
-                .with_metadata(metadata.clone())
+            let metadata = subscriber.encode(*assignor)?;
+            Ok(JoinGroupRequestProtocol::default().with_name(text(assignor.name())).with_metadata(metadata))
         });
+        let protocols = protocols.collect::<Result<_, Failure>>()?;
         let request = JoinGroupRequest::default()
             .with_group_id(self.group_id())
             .with_session_timeout_ms(self.config.session_timeout_ms)
@@ -167,7 +176,7 @@ impl Member {
             .with_member_id(text(&self.committer.member_id))
             .with_group_instance_id(self.instance_id())
             .with_protocol_type(text(PROTOCOL_TYPE))
-            .with_protocols(protocols.collect());
+            .with_protocols(protocols);
         let coordinator = self.coordinator().await?;
         let timeout_ms = i64::from(self.config.poll_interval_max_ms) + JOIN_GRACE_MS;
         let joined = coordinator.call(request, JoinGroupRequest::VERSIONS, timeout_ms).await?.response;
@@ -195,10 +204,28 @@ impl Member {
             .with_assignments(assignments);
         let synced = coordinator.call(request, SyncGroupRequest::VERSIONS, timeout_ms).await?.response;
         check(synced.error_code, None)?;
-        self.positions = self.find_positions(classic_assignment(synced.assignment)).await?;
+        let mut assigned = classic_assignment(synced.assignment);
+        let (mut kept, _) = std::mem::replace(&mut self.owned, (Vec::new(), joined.generation_id));
+        if assignor != Assignor::CooperativeSticky {
+            kept.clear();
+        }
+        let owned = kept.len();
+        kept.retain(|position| assigned.contains(&position.partition));
+        self.owned.0.clone_from(&kept);
+        if kept.len() < owned {
+            return Ok(false);
+        }
+        // A cooperative member continues where it was, whether or not that is committed.
+        assigned.retain(|partition| kept.iter().all(|position| position.partition != *partition));
+        let added = self.find_positions(assigned).await?;
+        let resumed = kept.iter().map(|position| {
+            Position::new(position.partition.clone(), position.processed.load(Ordering::Relaxed))
+        });
+        self.positions = resumed.chain(added).collect();
+        self.owned.0.clone_from(&self.positions);
         // The consumer may have been dropped; then this task is asked to leave.
         let _ = self.events.send(Event::Assigned(self.positions.clone())).await;
-        Ok(())
+        Ok(true)
     }
 
     /// The number of partitions of the subscribed topics. Topics that are named are created where the cluster allows it.
@@ -231,9 +258,12 @@ impl Member {
         let members: BTreeMap<_, _> = joined
             .members
             .iter()
-            .map(|member| (member.member_id.to_string(), subscribed_topics(member.metadata.clone())))
+            .map(|member| {
+                let subscriber = Subscriber::decode(member.metadata.clone(), assignor);
+                (member.member_id.to_string(), subscriber.unwrap_or_default())
+            })
             .collect();
-        let mut topics: Vec<_> = members.values().flatten().cloned().collect();
+        let mut topics: Vec<_> = members.values().flat_map(|member| member.topics.clone()).collect();
         topics.sort_unstable();
         topics.dedup();
         let metadata = self.cluster.metadata(Some(topics), false).await?;

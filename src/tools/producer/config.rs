@@ -1,15 +1,19 @@
 //! Settings of the producer, with the names and defaults of Kafka's.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::key::ConfigError;
 use crate::log::compression::Compression;
 use crate::tools::client_config::{Properties, duration, flag, number, reject_interceptors, value};
 use crate::tools::failure::Failure;
+use crate::tools::metrics::Metrics;
+use crate::types::Offset;
 
 /// Brokers remember this many batches of an idempotent producer.
 const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Choice of a partition for a record that names none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +23,29 @@ pub(super) enum Partitioner {
     /// One partition until a batch is full, whatever the key.
     Sticky,
     RoundRobin,
+}
+
+/// A producer id for all writers of the same records. A record's sequence number is its position among them, so the
+/// broker stores it once, whoever sends it. A writer that was overtaken may get `OUT_OF_ORDER_SEQUENCE_NUMBER`.
+#[derive(Clone, Debug)]
+pub(in crate::tools) struct SharedIdentity {
+    pub(super) id: i64,
+    /// Position of the first record to write in each partition.
+    positions: Arc<[Offset]>,
+}
+
+impl SharedIdentity {
+    /// `fingerprint` is a hash of the records.
+    pub(in crate::tools) fn new(fingerprint: u64, positions: &[Offset]) -> Self {
+        // Controllers count producer ids upwards, and never get this far.
+        Self { id: (fingerprint >> 2 | 1 << 62).cast_signed(), positions: positions.into() }
+    }
+
+    pub(super) fn first_sequence(&self, partition: i32) -> i32 {
+        let position = self.positions.get(partition.unsigned_abs() as usize).copied().unwrap_or(0);
+        // Sequence numbers wrap.
+        i32::try_from(position & i64::from(i32::MAX)).unwrap_or(0)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -39,6 +66,8 @@ pub(in crate::tools) struct ProducerConfig {
     pub(super) in_flight_max: usize,
     pub(super) is_idempotent: bool,
     pub(super) partitioner: Partitioner,
+    pub(in crate::tools) shared: Option<SharedIdentity>,
+    pub(in crate::tools) metrics: Metrics,
 }
 
 fn invalid<T>(text: String) -> Result<T, Failure> {
@@ -71,11 +100,17 @@ impl ProducerConfig {
         if wants_idempotence && !is_idempotent && properties.contains_key("enable.idempotence") {
             return invalid("enable.idempotence=true needs acks=all and at least one retry".to_owned());
         }
-        if in_flight_max == 0 || is_idempotent && in_flight_max > IDEMPOTENT_IN_FLIGHT_MAX {
-            return invalid(format!(
-                "{in_flight}={in_flight_max}: write 1 to {IDEMPOTENT_IN_FLIGHT_MAX}, or more with enable.idempotence=false"
-            ));
+        if in_flight_max == 0 {
+            return invalid(format!("{in_flight}=0: write at least 1"));
         }
+        let linger = duration(properties, "linger.ms", 5)?;
+        let delivery_timeout = match number(properties, "delivery.timeout.ms")? {
+            Some(ms) => Duration::from_millis(ms),
+            // As in Kafka, the default leaves time for a request after the linger.
+            None => linger
+                .saturating_add(duration(properties, "request.timeout.ms", 30_000)?)
+                .max(DELIVERY_TIMEOUT),
+        };
         Ok(Self {
             acks,
             compression,
@@ -85,18 +120,24 @@ impl ProducerConfig {
                 Compression::None | Compression::Snappy | Compression::Lz4 => None,
             },
             batch_bytes: number(properties, "batch.size")?.unwrap_or(16_384),
-            linger: duration(properties, "linger.ms", 5)?,
+            linger,
             retries,
             retry_backoff: duration(properties, "retry.backoff.ms", 100)?,
-            delivery_timeout: duration(properties, "delivery.timeout.ms", 120_000)?,
+            delivery_timeout,
             request_timeout_ms: number(properties, "request.timeout.ms")?.unwrap_or(30_000),
             max_block: duration(properties, "max.block.ms", 60_000)?,
             metadata_max_age: duration(properties, "metadata.max.age.ms", 300_000)?,
             buffer_bytes: number(properties, "buffer.memory")?.unwrap_or(32 << 20),
             request_bytes_max: number(properties, "max.request.size")?.unwrap_or(1 << 20),
-            in_flight_max,
+            in_flight_max: if is_idempotent {
+                in_flight_max.min(IDEMPOTENT_IN_FLIGHT_MAX)
+            } else {
+                in_flight_max
+            },
             is_idempotent,
             partitioner: partitioner(properties)?,
+            shared: None,
+            metrics: Metrics::default(),
         })
     }
 }
@@ -131,6 +172,13 @@ mod tests {
     use crate::tools::client_config::from_pairs;
 
     #[test]
+    fn limits_fit_each_other() {
+        let pairs = [("max.in.flight.requests.per.connection", "10"), ("linger.ms", "600000")];
+        let config = ProducerConfig::new(&from_pairs(&pairs)).expect("valid settings");
+        assert_eq!((config.in_flight_max, config.delivery_timeout.as_secs()), (5, 630));
+    }
+
+    #[test]
     fn properties_that_cannot_be_honoured_are_rejected() {
         let cases: [(&[(&str, &str)], &str); 7] = [
             (&[("partitioner.class", "com.example.Own")], "RoundRobinPartitioner"),
@@ -138,7 +186,7 @@ mod tests {
             (&[("transactional.id", "t")], "no transactions"),
             (&[("enable.idempotence", "yes")], "write true or false"),
             (&[("enable.idempotence", "true"), ("acks", "1")], "needs acks=all"),
-            (&[("max.in.flight.requests.per.connection", "6")], "write 1 to 5"),
+            (&[("max.in.flight.requests.per.connection", "0")], "write at least 1"),
             (&[("compression.type", "gzip"), ("compression.gzip.level", "10")], "write -1 to 9"),
         ];
         for (pairs, expected) in cases {

@@ -21,6 +21,7 @@ use crate::log::batch::{BatchBuilder, BatchView, RecordView, add_sequence};
 use crate::log::compression::Compression;
 use crate::tools::cluster::Cluster;
 use crate::tools::failure::{Failure, check};
+use crate::tools::metrics::Sensor;
 use crate::tools::options::text;
 use crate::types::{Offset, TopicPartition};
 
@@ -33,6 +34,8 @@ pub(super) enum Message {
         record: Record,
         bytes: usize,
         memory: OwnedSemaphorePermit,
+        /// Start of the delivery timeout.
+        at: Instant,
     },
     /// Sends what is there and reports when all is answered.
     Flush(oneshot::Sender<()>),
@@ -91,7 +94,7 @@ pub(super) struct Lane {
     topic: Topic,
     partition: i32,
     identity: Identity,
-    /// True after a batch was given up: the broker takes the next ones from a new producer id only.
+    /// True after a gap in the sequence numbers: the broker takes the next batches from a new producer id only.
     is_identity_lost: bool,
     next_sequence: i32,
     /// True once the leader has a batch of this producer id. Until then it may accept any sequence number, so that a
@@ -126,7 +129,7 @@ impl Lane {
             partition,
             identity,
             is_identity_lost: false,
-            next_sequence: 0,
+            next_sequence: config.shared.as_ref().map_or(0, |shared| shared.first_sequence(partition)),
             is_known: false,
             refused_bytes: usize::MAX,
             leader: None,
@@ -155,7 +158,7 @@ impl Lane {
                     return;
                 }
             }
-            if !self.failed.is_empty() && self.in_flight.is_empty() {
+            if !is_idle && self.in_flight.is_empty() {
                 continue;
             }
             let linger_ends =
@@ -176,7 +179,7 @@ impl Lane {
 
     fn accept(&mut self, message: Message) {
         match message {
-            Message::Record { record, bytes, memory } => self.add(record, bytes, memory),
+            Message::Record { record, bytes, memory, at } => self.add(record, bytes, memory, at),
             Message::Flush(flushed) => {
                 self.seal();
                 self.flushes.push(flushed);
@@ -184,17 +187,16 @@ impl Lane {
         }
     }
 
-    fn add(&mut self, record: Record, bytes: usize, memory: OwnedSemaphorePermit) {
+    fn add(&mut self, record: Record, bytes: usize, memory: OwnedSemaphorePermit, at: Instant) {
         let limit = self.config.batch_bytes;
         if self.open.as_ref().is_some_and(|batch| batch.builder.size_bytes() + bytes > limit) {
             self.seal();
         }
-        let now = Instant::now();
         let batch = self.open.get_or_insert_with(|| Batch {
             builder: empty_builder(&self.config),
             records: Vec::new(),
             memory: None,
-            began: now,
+            began: at,
             sequence: None,
             attempts: 0,
         });
@@ -203,7 +205,7 @@ impl Lane {
         let timestamp = timestamp.unwrap_or_else(|| Clock::system().now_ms());
         let builder = mem::take(&mut batch.builder);
         batch.builder = builder.record_with_headers(timestamp, key.as_deref(), value.as_deref(), &headers);
-        batch.records.push(Sent { key, value, at: now });
+        batch.records.push(Sent { key, value, at });
         match &mut batch.memory {
             Some(all) => all.merge(memory),
             none => *none = Some(memory),
@@ -219,10 +221,11 @@ impl Lane {
 
     /// Sends batches while there is room for requests. Failed ones go first, when nothing else is on its way.
     async fn send_ready(&mut self) {
-        if !self.failed.is_empty() || self.is_identity_lost {
-            if !self.in_flight.is_empty() {
-                return;
-            }
+        let is_recovering = !self.failed.is_empty() || self.is_identity_lost;
+        if (is_recovering || self.leader.is_none()) && !self.in_flight.is_empty() {
+            return;
+        }
+        if is_recovering {
             for batch in mem::take(&mut self.failed).into_iter().rev() {
                 self.ready.push_front(batch);
             }
@@ -310,6 +313,10 @@ impl Lane {
         let (id, epoch) = self.identity;
         let sequence = if id >= 0 { sequence } else { -1 };
         let records = batch.builder.clone().producer(id, epoch, sequence).build();
+        let metrics = self.config.metrics.clone();
+        metrics.record(Sensor::Bytes, records.len());
+        metrics.record(Sensor::Records, batch.records.len());
+        metrics.record_time(Sensor::QueueTimeMs, batch.began.elapsed());
         let partition =
             PartitionProduceData::default().with_index(self.partition).with_records(Some(records));
         let topic = TopicProduceData::default()
@@ -323,6 +330,7 @@ impl Lane {
             .with_topic_data(vec![topic]);
         let cluster = Arc::clone(&self.cluster);
         Box::pin(async move {
+            let start = Instant::now();
             let result = cluster.call(&leader, request).await.and_then(|response| {
                 let partition =
                     response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
@@ -331,6 +339,7 @@ impl Lane {
                 check(partition.error_code, partition.error_message.as_deref())?;
                 Ok(partition.base_offset)
             });
+            metrics.record_time(Sensor::LatencyMs, start.elapsed());
             (batch, result)
         })
     }
@@ -342,41 +351,56 @@ impl Lane {
             result => result,
         };
         self.is_known |= result.is_ok();
-        if let Err(failure) = &result {
-            let bytes = batch.builder.size_bytes();
-            if failure.code() == Some(ErrorCode::MessageTooLarge)
-                && let Some(second) = batch.split_off(&self.config)
-            {
-                self.refused_bytes = self.refused_bytes.min(bytes);
-                self.failed.extend([batch, second]);
-                return;
-            }
-            let is_out_of_sequence = self.is_idempotent()
-                && matches!(
-                    failure.code(),
-                    Some(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId)
-                );
-            // Batches behind a failed one come too early.
-            let is_behind = !self.failed.is_empty() || self.is_identity_lost;
-            let is_behind_split =
-                self.is_idempotent() && self.failed.first().is_some_and(|first| first.attempts == 0);
-            // As in Kafka's producer, a batch that never left waits for a leader without using up its retries.
-            let is_unsent = matches!(failure, Failure::Client(ClientError::Unreachable { .. }));
-            if is_unsent || is_behind_split || is_behind && is_out_of_sequence {
-                batch.attempts = batch.attempts.saturating_sub(1);
-            }
-            // The leader has lost the batches before this one.
-            self.is_identity_lost |= is_out_of_sequence && !is_behind;
-            let has_time = batch.began.elapsed() < self.config.delivery_timeout;
-            let is_retried = is_out_of_sequence || failure.is_retriable();
-            if is_retried && has_time && batch.attempts <= self.config.retries {
-                self.failed.push(batch);
-                return;
-            }
-            self.is_identity_lost = self.is_idempotent();
+        let Err(failure) = &result else { return self.deliver(batch, result) };
+        let bytes = batch.builder.size_bytes();
+        if failure.code() == Some(ErrorCode::MessageTooLarge)
+            && let Some(second) = batch.split_off(&self.config)
+        {
+            self.config.metrics.record(Sensor::Splits, 1);
+            self.refused_bytes = self.refused_bytes.min(bytes);
+            self.failed.extend([batch, second]);
+            return;
         }
-        let Batch { records, memory, .. } = batch;
+        let owns_identity = self.is_idempotent() && self.config.shared.is_none();
+        let is_out_of_sequence = owns_identity
+            && matches!(
+                failure.code(),
+                Some(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId)
+            );
+        // Batches behind a failed one come too early.
+        let is_behind = self.is_idempotent() && (!self.failed.is_empty() || self.is_identity_lost);
+        // As in Kafka's producer, a batch that never left waits for a leader without using up its retries.
+        let is_unsent = matches!(failure, Failure::Client(ClientError::Unreachable { .. }));
+        if is_unsent || is_behind || is_out_of_sequence {
+            batch.attempts = batch.attempts.saturating_sub(1);
+        }
+        // A new producer id would store twice what the leader has already. So it needs proof that the leader has none
+        // of the waiting batches: the first of them was rejected.
+        self.is_identity_lost |=
+            owns_identity && !is_behind && (is_out_of_sequence || !failure.is_retriable());
+        if !is_out_of_sequence && !failure.is_retriable() {
+            return self.deliver(batch, result);
+        }
+        self.leader = None;
+        let timeout = self.config.delivery_timeout;
+        if batch.began.elapsed() < timeout && batch.attempts <= self.config.retries {
+            self.config.metrics.record(Sensor::RetriedRecords, batch.records.len());
+            self.failed.push(batch);
+            return;
+        }
+        self.deliver(batch, result.clone());
+        // Otherwise each expired batch would wait for a timeout of its own.
+        let expired = self.ready.iter().take_while(|batch| batch.began.elapsed() >= timeout).count();
+        for batch in self.ready.drain(..expired).collect::<Vec<_>>() {
+            self.deliver(batch, result.clone());
+        }
+    }
+
+    fn deliver(&self, Batch { records, memory, .. }: Batch, result: Result<Offset, Failure>) {
         drop(memory);
+        if result.is_err() {
+            self.config.metrics.record(Sensor::FailedRecords, records.len());
+        }
         // The tool may not be interested.
         let _ = self.deliveries.send(Delivery { partition: self.partition, records, result });
     }
