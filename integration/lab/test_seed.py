@@ -351,15 +351,17 @@ def test_a_topic_whose_records_were_deleted_is_reported(kafka: Kafka, tmp_path: 
 
 
 @pytest.mark.parametrize(
-    ("held_at", "other", "code", "message", "end"),
+    ("held_at", "other", "message", "end"),
     [
-        ("InitProducerId", "seed", 0, "another client is writing to topic t", 3),
-        ("Produce", "seed", 1, "some are duplicated", 6),
-        ("Produce", "producer", 0, "another client wrote to topic t during the seed", 4),
+        ("CreateTopics skip=1", "seed", "", 3),
+        ("ListOffsets", "seed", "", 3),
+        ("Produce", "seed", "", 3),
+        ("ListOffsets", "producer", "has records that differ", 1),
+        ("Produce", "producer", "another client wrote to topic t during the seed", 4),
     ],
 )
 def test_a_seed_notices_another_writer(
-    kafka: Kafka, tmp_path: Path, held_at: str, other: str, code: int, message: str, end: int
+    kafka: Kafka, tmp_path: Path, held_at: str, other: str, message: str, end: int
 ) -> None:
     rule = kafka.fault(f"{held_at} hold=first")
     with ThreadPoolExecutor() as pool:
@@ -370,8 +372,32 @@ def test_a_seed_notices_another_writer(
         else:
             kafka.produce("t", "x")
         kafka.release("first")
-    assert first.result().returncode == code and message in first.result().stderr
+    done = first.result()
+    assert done.returncode == 0 and message in done.stderr and bool(done.stderr) == bool(message)
     assert ends(kafka, "t") == [end]
+
+
+def test_simultaneous_seeds_write_each_record_once(kafka: Kafka, tmp_path: Path) -> None:
+    values = [f"{number:0100}" for number in range(1500)]
+    (tmp_path / "t.jsonl").write_text("".join(json.dumps({"value": value}) + "\n" for value in values))
+    (tmp_path / "seed.yaml").write_text(
+        "topics: { t: { partitions: 3, config: { max.message.bytes: 2000 }, records: t.jsonl } }"
+    )
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda _: output(kafka, "seed", tmp_path / "seed.yaml"), range(4)))
+    assert ends(kafka, "t") == [500, 500, 500]
+    assert [message.value().decode() for message in read(kafka, "t", 3, 1500)] == [
+        value for partition in range(3) for value in values[partition::3]
+    ]
+
+
+def test_a_seed_is_written_again_after_a_reset(kafka: Kafka, tmp_path: Path) -> None:
+    output(kafka, "topics", "--create", "--topic", "t")
+    kafka.snapshot()
+    for _ in range(2):
+        seed(kafka, tmp_path, THREE).check_returncode()
+        assert ends(kafka, "t") == [3]
+        kafka.reset()
 
 
 def test_a_second_run_keeps_a_setting_that_load_config_has_too(kafka: Kafka, tmp_path: Path) -> None:

@@ -121,19 +121,17 @@ async fn apply(
     let new: Vec<_> = plans.iter().filter(|plan| plan.is_new).map(|plan| plan.seed).collect();
     let created = topics::create(cluster, &new).await.map_err(|failure| incomplete("", failure))?;
     let mut written = 0;
-    for plan in &plans {
+    for mut plan in plans {
         let name = plan.seed.name;
         let of_topic = |failure| incomplete(&format!("topic {name}: "), failure);
         if plan.is_new {
-            topics::wait_for(cluster, name).await.map_err(of_topic)?;
+            let found = topics::wait_for(cluster, name).await.map_err(of_topic)?;
+            // Another client has created it meanwhile.
+            if !created.contains(name) {
+                plan = TopicPlan::new(cluster, plan.seed, found, now_ms, warnings).await.map_err(of_topic)?;
+            }
         }
-        if !plan.is_new || created.contains(name) {
-            written += plan.write(cluster, warnings).await.map_err(of_topic)?;
-        } else if plan.writes_records() {
-            warnings.push(format!(
-                "another client has just created topic {name}, so no records were written to it"
-            ));
-        }
+        written += plan.write(cluster, warnings).await.map_err(of_topic)?;
     }
     for (group, offsets) in &commits {
         let result =

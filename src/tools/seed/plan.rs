@@ -1,6 +1,10 @@
 //! Checks the records of a topic against the cluster, decides which of them to write, and writes those.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
 
 use super::document::TopicSeed;
 use super::limits::{Config, Limits};
@@ -15,6 +19,9 @@ use crate::tools::cluster::Cluster;
 use crate::tools::failure::Failure;
 use crate::types::{Offset, TimestampMs};
 
+/// Pause while the records of another seed are appended but not yet committed.
+const BACKOFF: Duration = Duration::from_millis(100);
+
 /// The writes to one topic.
 pub(super) struct TopicPlan<'a> {
     pub(super) seed: &'a TopicSeed<'a>,
@@ -26,6 +33,8 @@ pub(super) struct TopicPlan<'a> {
     written: Option<Vec<Offset>>,
     /// Number of records in the file for each partition.
     counts: Vec<i64>,
+    /// Hash of the records and their partitions.
+    fingerprint: u64,
     /// True if the topic has its `load_config`.
     is_loading: bool,
 }
@@ -62,6 +71,7 @@ impl<'a> TopicPlan<'a> {
             now_ms,
             written: None,
             counts: vec![0; usize::try_from(found.partitions).unwrap_or(0).max(1)],
+            fingerprint: 0,
             is_loading,
         };
         let name = seed.name;
@@ -71,11 +81,9 @@ impl<'a> TopicPlan<'a> {
             if matches!(source, Source::File(_)) && !survey.has_records {
                 warnings.push(seed.node.at(format!("topic {name}: the file of records is empty")));
             }
-            if let Some(reason) = plan.decide(cluster, source, survey.lacks_partition).await? {
-                warnings.push(format!(
-                    "topic {name} {reason}, so none were written: to load them, delete the topic"
-                ));
-            }
+            warnings.extend(
+                plan.decide(cluster, source, survey.lacks_partition).await?.map(|why| skipped(name, why)),
+            );
         }
         // Someone may have chosen these settings after an earlier seed.
         if is_loading && !plan.is_new && plan.written.is_none() {
@@ -113,9 +121,14 @@ impl<'a> TopicPlan<'a> {
     /// Parses, checks and counts the records. Those that the topic would refuse matter only if it is written to.
     fn survey(&mut self, source: &Source<'_>) -> Result<Survey, Failure> {
         let (mut survey, mut placer) = (Survey::default(), self.placer());
+        let mut hasher = DefaultHasher::new();
         for record in source.records(self.now_ms)? {
             let (line, record) = record?;
-            let placed = placer.place(&record).map(|partition| self.counts[index(partition)] += 1);
+            let placed = placer.place(&record).map(|partition| {
+                self.counts[index(partition)] += 1;
+                partition.hash(&mut hasher);
+            });
+            progress::hash(&record, &mut hasher);
             survey.has_records = true;
             survey.lacks_partition |= placed.is_err();
             survey.has_times |= record.timestamp.is_some();
@@ -125,6 +138,7 @@ impl<'a> TopicPlan<'a> {
                 survey.refusal = Some(source.at(line, format!("topic {}: {problem}", self.seed.name)));
             }
         }
+        self.fingerprint = hasher.finish();
         Ok(survey)
     }
 
@@ -147,6 +161,7 @@ impl<'a> TopicPlan<'a> {
         } else {
             match progress::compare(cluster, &extents, &self.counts, self.placed(source)?).await {
                 Err(failure) if failure.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+                    self.written = None;
                     return Ok(Some(
                         "has records that this user may not read and compare with those of the file",
                     ));
@@ -179,52 +194,93 @@ impl<'a> TopicPlan<'a> {
         (self.is_new || self.written.is_some()).then_some(&self.counts[..])
     }
 
-    pub(super) fn writes_records(&self) -> bool {
-        self.written.is_some()
-    }
-
     /// Writes the missing records and sets the final configuration. Returns the number of records.
+    ///
+    /// Whenever another client gets ahead, the topic is compared with the file again.
     pub(super) async fn write(
-        &self,
+        &mut self,
         cluster: &Arc<Cluster>,
         warnings: &mut Vec<String>,
-    ) -> Result<u64, Failure> {
-        let (name, mut count) = (self.seed.name, 0);
-        if let (Some(source), Some(written)) = (&self.seed.source, &self.written) {
-            let mut writer = Writer::open(cluster, name, &self.limits).await?;
-            // A seed that is still running looks like one that was interrupted, except that the topic grows.
-            let mut skipped: Vec<_> = extents(cluster, name).await?.iter().map(|extent| extent.end).collect();
-            if skipped.iter().sum::<Offset>() != written.iter().sum::<Offset>() {
-                warnings.push(format!(
-                    "another client is writing to topic {name}, so no records were written to it"
-                ));
-                return Ok(0);
-            }
-            writer.expect_offsets(&skipped);
-            let default_ms = (cluster.config().client_id == DATED_CLIENT_ID).then_some(self.now_ms);
-            for record in self.placed(source)? {
-                let (partition, mut record) = record?;
-                record.timestamp = record.timestamp.or(default_ms);
-                match skipped.get_mut(partition).filter(|left| **left > 0) {
-                    Some(left) => *left -= 1,
-                    None => {
-                        writer.send(i32::try_from(partition).unwrap_or(i32::MAX), record).await?;
-                        count += 1;
+    ) -> Result<usize, Failure> {
+        let (seed, mut count) = (self.seed, 0);
+        let mut progress_at = Instant::now();
+        let default_ms = (cluster.config().client_id == DATED_CLIENT_ID).then_some(self.now_ms);
+        self.is_new = false;
+        while let (Some(source), Some(ends)) = (&seed.source, self.written.clone()) {
+            let mut result = Ok(());
+            if self.ends(cluster).await?.iter().sum::<Offset>() == ends.iter().sum::<Offset>() {
+                let position = Some((self.fingerprint, &ends[..]));
+                let mut writer = Writer::open(cluster, seed.name, &self.limits, position).await?;
+                result = self.append(source, ends.clone(), default_ms, &mut writer).await;
+                count += writer.stored();
+                if result.is_ok() && self.is_full(cluster).await? {
+                    if writer.is_interleaved() {
+                        warnings.push(format!(
+                            "another client wrote to topic {} during the seed, so its offsets differ from those of the file",
+                            seed.name
+                        ));
                     }
+                    break;
                 }
             }
-            writer.flush().await?;
-            if writer.is_interleaved() {
-                warnings.push(format!(
-                    "another client wrote to topic {name} during the seed, so its offsets differ from those of the file"
+            match result {
+                Err(failure) if failure.code() == Some(ErrorCode::OutOfOrderSequenceNumber) => {}
+                // A seed that has finished has removed the settings that let these records in.
+                Err(_) if self.is_loading && self.is_full(cluster).await.unwrap_or(false) => {}
+                result => result?,
+            }
+            warnings.extend(self.decide(cluster, source, false).await?.map(|why| skipped(seed.name, why)));
+            if self
+                .written
+                .as_ref()
+                .is_none_or(|now| now.iter().sum::<Offset>() != ends.iter().sum::<Offset>())
+            {
+                progress_at = Instant::now();
+            } else if progress_at.elapsed() < cluster.config().api_timeout {
+                sleep(BACKOFF).await;
+            } else {
+                return Err(Failure::Failed(
+                    "the broker refuses to continue an earlier seed: delete the topic".to_owned(),
                 ));
             }
         }
         if self.is_loading {
-            topics::finish_loading(cluster, self.seed).await?;
+            topics::finish_loading(cluster, seed).await?;
         }
         Ok(count)
     }
+
+    /// Writes the records of each partition but the first `skipped`. Those without a time get `default_ms`.
+    async fn append(
+        &self,
+        source: &Source<'_>,
+        mut skipped: Vec<Offset>,
+        default_ms: Option<TimestampMs>,
+        writer: &mut Writer,
+    ) -> Result<(), Failure> {
+        for record in self.placed(source)? {
+            let (partition, mut record) = record?;
+            record.timestamp = record.timestamp.or(default_ms);
+            match skipped.get_mut(partition).filter(|left| **left > 0) {
+                Some(left) => *left -= 1,
+                None => writer.send(i32::try_from(partition).unwrap_or(i32::MAX), record).await?,
+            }
+        }
+        writer.flush().await
+    }
+
+    async fn ends(&self, cluster: &Cluster) -> Result<Vec<Offset>, Failure> {
+        Ok(extents(cluster, self.seed.name).await?.iter().map(|extent| extent.end).collect())
+    }
+
+    /// True if no partition has fewer records than the file has for it.
+    async fn is_full(&self, cluster: &Cluster) -> Result<bool, Failure> {
+        Ok(self.ends(cluster).await?.iter().zip(&self.counts).all(|(end, count)| end >= count))
+    }
+}
+
+fn skipped(topic: &str, reason: &str) -> String {
+    format!("topic {topic} {reason}, so none were written: to load them, delete the topic")
 }
 
 fn index(partition: i32) -> usize {

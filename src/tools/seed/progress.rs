@@ -38,7 +38,7 @@ struct Comparison {
 }
 
 /// Times are left out, because relative ones differ in each run.
-fn hash(record: &Record, hasher: &mut DefaultHasher) {
+pub(super) fn hash(record: &Record, hasher: &mut DefaultHasher) {
     (&record.key, &record.value, &record.headers).hash(hasher);
 }
 

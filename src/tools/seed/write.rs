@@ -6,15 +6,14 @@ use std::sync::Arc;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::limits::{Limits, size_bound};
-use super::read::{Extent, Reader};
 use super::record::Record;
 use super::topics::describe;
 use crate::clock::Clock;
 use crate::log::batch::HEADER_BYTES;
 use crate::tools::cluster::Cluster;
 use crate::tools::failure::Failure;
-use crate::tools::producer::{self, Delivery, Producer, ProducerConfig, partition_for_key};
-use crate::types::{Offset, TopicPartition};
+use crate::tools::producer::{self, Delivery, Producer, ProducerConfig, SharedIdentity, partition_for_key};
+use crate::types::Offset;
 
 /// Maximum size of the records between two flushes.
 const WINDOW_BYTES: usize = 16 << 20;
@@ -69,8 +68,6 @@ impl Placer {
 /// Writer of one topic. Each partition has at most one batch in flight, because the producer would continue after a failed batch
 /// and leave a gap.
 pub(super) struct Writer {
-    cluster: Arc<Cluster>,
-    topic: String,
     /// Offset that the next batch of each partition gets if nobody else writes; empty if that does not matter.
     expected: HashMap<i32, Offset>,
     is_interleaved: bool,
@@ -81,10 +78,18 @@ pub(super) struct Writer {
     batches: HashMap<i32, usize>,
     window_bytes: usize,
     unacknowledged: usize,
+    stored: usize,
 }
 
 impl Writer {
-    pub(super) async fn open(cluster: &Arc<Cluster>, topic: &str, limits: &Limits) -> Result<Self, Failure> {
+    /// `position` has the fingerprint of a seed's records and the end offset of each partition. With it, the broker keeps
+    /// simultaneous seeds from storing a record twice.
+    pub(super) async fn open(
+        cluster: &Arc<Cluster>,
+        topic: &str,
+        limits: &Limits,
+        position: Option<(u64, &[Offset])>,
+    ) -> Result<Self, Failure> {
         let batch_bytes = limits.batch_bytes();
         let request_ms = u128::from(cluster.config().request_timeout_ms.unsigned_abs());
         let properties = [
@@ -100,12 +105,11 @@ impl Writer {
             ),
         ];
         let properties = BTreeMap::from(properties.map(|(name, value)| (name.to_owned(), value)));
-        let (producer, deliveries) =
-            Producer::open(cluster, topic, ProducerConfig::new(&properties)?).await?;
+        let mut config = ProducerConfig::new(&properties)?;
+        config.shared = position.map(|(fingerprint, ends)| SharedIdentity::new(fingerprint, ends));
+        let (producer, deliveries) = Producer::open(cluster, topic, config).await?;
         Ok(Self {
-            cluster: Arc::clone(cluster),
-            topic: topic.to_owned(),
-            expected: HashMap::new(),
+            expected: (0..).zip(position.into_iter().flat_map(|(_, ends)| ends).copied()).collect(),
             is_interleaved: false,
             producer,
             deliveries,
@@ -113,12 +117,13 @@ impl Writer {
             batches: HashMap::new(),
             window_bytes: 0,
             unacknowledged: 0,
+            stored: 0,
         })
     }
 
-    /// Watches for other writers, given the end offset of each partition.
-    pub(super) fn expect_offsets(&mut self, ends: &[Offset]) {
-        self.expected = (0..).zip(ends.iter().copied()).collect();
+    /// Number of acknowledged records, except those that the broker reported as duplicates.
+    pub(super) fn stored(&self) -> usize {
+        self.stored
     }
 
     /// True if another client's records came before some of this writer's.
@@ -126,27 +131,16 @@ impl Writer {
         self.is_interleaved
     }
 
-    /// Fails if another client has written the first record of a batch at the offset that it was to get.
-    async fn check_offset(&mut self, delivery: &Delivery, offset: Offset) -> Result<(), Failure> {
-        let Some(next) = self.expected.get_mut(&delivery.partition) else { return Ok(()) };
-        let expected = *next;
+    fn acknowledge(&mut self, Delivery { partition, records, result }: Delivery) -> Result<(), Failure> {
         // The offset of a batch that was sent twice can be -1.
-        *next = offset.max(expected) + Offset::try_from(delivery.records.len()).unwrap_or(0);
-        if offset <= expected || self.is_interleaved {
-            return Ok(());
+        let offset = result?;
+        self.unacknowledged -= records.len();
+        self.stored += if offset < 0 { 0 } else { records.len() };
+        if let Some(next) = self.expected.get_mut(&partition) {
+            self.is_interleaved |= offset > *next;
+            *next = offset.max(*next) + Offset::try_from(records.len()).unwrap_or(0);
         }
-        self.is_interleaved = true;
-        let partition = TopicPartition { topic: self.topic.as_str().into(), partition: delivery.partition };
-        let extent = Extent { partition, start: expected, stable: offset, end: offset };
-        let theirs = Reader::open(&self.cluster, &extent).await?.next().await;
-        // A user who may not read the topic gets only the warning.
-        match theirs.ok().flatten().zip(delivery.records.first()) {
-            Some((theirs, ours)) if theirs.key == ours.key && theirs.value == ours.value => Err(Failure::Failed(
-                "another seed has written the same records at the same time, so some are duplicated: delete the topic"
-                    .to_owned(),
-            )),
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     pub(super) async fn send(&mut self, partition: i32, record: Record) -> Result<(), Failure> {
@@ -169,10 +163,11 @@ impl Writer {
         self.producer.flush().await;
         self.batches.clear();
         self.window_bytes = 0;
+        let mut result = Ok(());
         while let Ok(delivery) = self.deliveries.try_recv() {
-            self.check_offset(&delivery, delivery.result.clone()?).await?;
-            self.unacknowledged -= delivery.records.len();
+            result = result.and(self.acknowledge(delivery));
         }
+        result?;
         match self.unacknowledged {
             0 => Ok(()),
             count => Err(Failure::Failed(format!("{count} records were not acknowledged"))),
@@ -200,7 +195,7 @@ pub(crate) async fn produce(
         partitions
             .push(partition.map_err(|problem| Failure::Failed(format!("record {}: {problem}", index + 1)))?);
     }
-    let mut writer = Writer::open(cluster, topic, &limits).await?;
+    let mut writer = Writer::open(cluster, topic, &limits, None).await?;
     for (partition, record) in partitions.into_iter().zip(records) {
         writer.send(partition, record).await?;
     }
