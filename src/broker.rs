@@ -18,6 +18,9 @@ mod groups;
 mod join;
 mod lifecycle;
 mod listeners;
+mod node;
+#[cfg(test)]
+mod node_tests;
 #[cfg(test)]
 mod offset_tests;
 mod protection;
@@ -65,11 +68,14 @@ use crate::process::temporary::Temporary;
 use crate::replication::manager::{ReplicaManager, ReplicaOptions};
 use crate::replication::registration::BrokerLifecycle;
 use crate::security::acl::AclParts;
+use crate::security::caller::Caller;
 use crate::storage::{Memory, Store, StoreOptions};
 use crate::telemetry::Telemetry;
+use crate::tools::seed;
 use crate::types::NodeId;
 use grants::Grants;
 use listeners::{Bound, Endpoints};
+pub(crate) use node::Node;
 use shares::Shares;
 use transactions::Transactions;
 
@@ -170,6 +176,7 @@ pub enum StartError {
 /// another broker can open its data directory.
 pub struct Broker {
     handles: Arc<BrokerHandles>,
+    node: Node,
     kafka: Vec<SocketAddr>,
     admin: Option<SocketAddr>,
     data: PathBuf,
@@ -304,6 +311,7 @@ impl Broker {
             certificates,
         };
         let store = Store::open_in(&data, &options, memory)?;
+        let address = endpoints.address.clone();
         let handles = open(store, &config, endpoints, environment).await?;
         let leads_alone = handles.metadata.is_active();
         let mut topics = settings.topics;
@@ -328,7 +336,7 @@ impl Broker {
         run_isr_changes(&handles, &own_controller, &tasks);
         certificates::run_reload(&handles, &tasks).await;
         let (users, tls) = (listeners::http_users(&listeners), listeners::certificates(&listeners));
-        let kafka = listeners::serve(listeners, &handles, &config, &tasks);
+        let (kafka, node) = listeners::serve(listeners, address, &handles, &config, &tasks);
         let progress = Arc::new(Progress::default());
         let admin = admin.map(|sockets| {
             let local = sockets.local();
@@ -343,6 +351,7 @@ impl Broker {
         spawn_broker_checks(&handles, &tasks);
         let broker = Self {
             handles,
+            node,
             kafka,
             admin,
             data,
@@ -389,6 +398,28 @@ impl Broker {
     /// only a controller.
     pub fn kafka_addr(&self) -> SocketAddr {
         self.kafka[0]
+    }
+
+    /// Applies a seed file as this node's own principal, and returns a summary. Warnings are logged.
+    ///
+    /// # Errors
+    /// A message with the line of the file, or the error of a broker.
+    pub async fn seed(&self, file: &Path) -> Result<String, Box<dyn std::error::Error>> {
+        let filled = seed::fill(file, self.node.client(Caller::Node, seed::CLIENT_ID)).await;
+        let BrokerHandles { access, principal, .. } = &*self.handles;
+        let is_restricted = access.as_ref().is_some_and(|access| !access.is_super_user(principal));
+        filled.map_err(|failure| {
+            if is_restricted {
+                format!("{failure}\nThe seed acts as {principal}, which is not in super.users.").into()
+            } else {
+                failure.into()
+            }
+        })
+    }
+
+    /// Entry for in-process clients.
+    pub(crate) fn node(&self) -> Node {
+        self.node.clone()
     }
 
     /// Parts of the broker, as long as it runs.
@@ -555,7 +586,9 @@ async fn open(
         quotas,
         certificates,
         controller_security: security.controllers,
-        access: authorizer::access(config, principal)?,
+        broker_security: security.brokers,
+        principal: authorizer::principal(config, principal)?,
+        access: authorizer::access(config)?,
         logins: Logins::default(),
         streams_topics: StreamsTopics::default(),
         caught_up: SetOnce::new(),

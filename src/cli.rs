@@ -352,7 +352,7 @@ impl Options {
         security::check_inter_broker(&broker, &listeners)?;
         Ok(Settings {
             controllers: broker.controllers(&listeners),
-            seed: self.seed_file(environment, &listeners)?,
+            seed: self.seed.clone().or(environment.text("KLAMM_SEED_FILE")?.map(PathBuf::from)),
             listeners,
             topics: self.seed_topics(environment, &broker)?,
             users: secured.users,
@@ -367,21 +367,6 @@ impl Options {
             cluster_id: environment.first(&["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"])?,
             warnings,
         })
-    }
-
-    /// File that fills the broker. Its records come through the first listener, as a client without a name.
-    fn seed_file(
-        &self,
-        environment: &Environment,
-        listeners: &[Listener],
-    ) -> Result<Option<PathBuf>, ConfigError> {
-        let file = self.seed.clone().or(environment.text("KLAMM_SEED_FILE")?.map(PathBuf::from));
-        let is_open = |listener: &Listener| listener.protocol == SecurityProtocol::Plaintext;
-        if file.is_some() && !listeners.first().is_some_and(is_open) {
-            let cure = "start without it and run klamm seed FILE --command-config client.properties";
-            return Err(ConfigError(format!("--seed needs a listener without TLS and users: {cure}")));
-        }
-        Ok(file)
     }
 
     /// Applies `--join`: sets the bootstrap servers, and makes this node a voter if it is a controller.

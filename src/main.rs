@@ -17,7 +17,6 @@ use klamm::process::end::{FAILED, STORE_BROKEN, end, exit_on_panic};
 use klamm::process::{descriptors, notify, output, signals};
 use klamm::quorum::export::export_directory;
 use klamm::storage::{MetaProperties, Store, StoreOptions};
-use klamm::tools::seed::fill_from;
 
 /// Allocator for RocksDB, too. A small request costs a fifth less CPU than with that of the C library.
 #[cfg(target_os = "linux")]
@@ -245,8 +244,7 @@ async fn run(settings: Settings, extras: Extras) -> Result<(), Box<dyn Error>> {
                 lab.adopt(&broker, faults);
             }
             if let Some(file) = seed {
-                let address = broker.kafka_addr().to_string();
-                match stopping.run_until_cancelled(fill_from(&file, &address)).await {
+                match stopping.run_until_cancelled(broker.seed(&file)).await {
                     Some(Ok(filled)) => tracing::info!(file = %file.display(), %filled, "cluster filled"),
                     Some(Err(error)) => {
                         broker.shutdown().await;

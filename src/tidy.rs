@@ -12,7 +12,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("process", &[]),
     ("types", &[]),
     ("error", &[]),
-    ("faults", &["error", "types"]),
+    // An event runs as the user who requested it.
+    ("faults", &["error", "security", "types"]),
     ("clock", &["types"]),
     ("protocol", &["error", "types"]),
     ("metrics", &["error", "types"]),
@@ -160,9 +161,13 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "share_partition",
             "storage",
             "telemetry",
+            // In-process clients, and the seed.
+            "tools",
             "types",
         ],
     ),
+    // Its keys are checked as on the command line.
+    ("embedded", &["broker", "cli", "clock", "logging", "metadata", "tools"]),
     // The simulation runs the real cores.
     ("sim", &["config", "error", "log", "metadata", "quorum", "replication", "types"]),
     (
@@ -209,6 +214,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "process",
             "protocol",
             "quorum",
+            "security",
             "storage",
             // The lab is a client of its clusters.
             "tools",

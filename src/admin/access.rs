@@ -17,6 +17,7 @@ use crate::api::{Attempt, BrokerHandles, Entrance, ListenerSecurity, LoginFailur
 use crate::metrics::HTTP_LISTENER;
 use crate::net::login::certificate_user;
 use crate::security::acl::Operation;
+use crate::security::caller::Caller;
 use crate::security::principal::Principal;
 use crate::security::sasl::{Login, Mechanism, Refusal};
 
@@ -218,12 +219,18 @@ impl Guard {
         tokio::spawn(login).await.map_err(|error| (StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?
     }
 
-    async fn admit(&self, client: Option<&Client>, headers: &HeaderMap) -> Result<(), (StatusCode, String)> {
+    /// Returns the identity with which the route may send requests to the cluster.
+    async fn admit(
+        &self,
+        client: Option<&Client>,
+        headers: &HeaderMap,
+    ) -> Result<Caller, (StatusCode, String)> {
         let (broker, users) = (&self.shared.admin.broker, &self.shared.admin.users);
         let client = client.ok_or_else(|| (StatusCode::FORBIDDEN, "unknown client".to_owned()))?;
-        let (principal, operation) = match users.check(self.permission, client.is_local, Sender::of(headers))
-        {
-            Check::None => return Ok(()),
+        let (sender, host) = (Sender::of(headers), client.address.ip());
+        let (principal, operation) = match users.check(self.permission, client.is_local, sender) {
+            Check::None if client.is_local && sender == Sender::Direct => return Ok(Caller::Node),
+            Check::None => return Ok(Caller::User { principal: Principal::anonymous(), host }),
             Check::Reject => {
                 let message = "pages of other sites cannot use this port: open it as localhost, or let the reverse \
                                proxy send a Via header";
@@ -238,8 +245,8 @@ impl Guard {
                 "the ACLs are not loaded yet: try again".to_owned(),
             ));
         }
-        if broker.may_on_cluster(&principal, client.address.ip(), operation, self.path) {
-            return Ok(());
+        if broker.may_on_cluster(&principal, host, operation, self.path) {
+            return Ok(Caller::User { principal, host });
         }
         Err((StatusCode::FORBIDDEN, format!("{} needs the permission {operation} on the cluster", self.path)))
     }
@@ -265,11 +272,14 @@ impl Guard {
     }
 }
 
-/// Lets a request through if its client has the permission of the route.
+/// Lets a request through if its client has the permission of the route, and attaches its [`Caller`].
 pub(super) async fn guard(State(guard): State<Guard>, request: Request, next: Next) -> Response {
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
     match guard.admit(parts.extensions.get::<Client>(), &parts.headers).await {
-        Ok(()) => next.run(Request::from_parts(parts, body)).await,
+        Ok(caller) => {
+            parts.extensions.insert(caller);
+            next.run(Request::from_parts(parts, body)).await
+        }
         Err((status, message)) => guard.refusal(status, &message),
     }
 }

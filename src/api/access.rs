@@ -30,16 +30,14 @@ pub(crate) struct Access {
     authorizer: Authorizer,
     /// Logs and counts denials, but lets the requests through.
     is_dry_run: bool,
-    /// Principal of this node at controllers.
-    own: Principal,
     denials: Mutex<Denials>,
     denied: AtomicI64,
 }
 
 impl Access {
     /// Creates the authorizer. With a dry run, denied requests are logged and served.
-    pub(crate) fn new(authorizer: Authorizer, is_dry_run: bool, own: Principal) -> Self {
-        Self { authorizer, is_dry_run, own, denials: Mutex::default(), denied: AtomicI64::new(0) }
+    pub(crate) fn new(authorizer: Authorizer, is_dry_run: bool) -> Self {
+        Self { authorizer, is_dry_run, denials: Mutex::default(), denied: AtomicI64::new(0) }
     }
 
     /// Denials since the start, the latest first.
@@ -57,11 +55,18 @@ impl Access {
         self.is_dry_run
     }
 
+    /// True if the principal is in `super.users`.
+    pub(crate) fn is_super_user(&self, principal: &Principal) -> bool {
+        self.authorizer.is_super_user(principal)
+    }
+
     /// True if the principal's requests can be decided. Until the metadata is loaded up to the high watermark, a missing
     /// ACL proves nothing and a present one may be deleted (KIP-801). The exception is this node's own principal: nodes
     /// that share it could not elect a leader otherwise.
     fn can_decide(&self, broker: &BrokerHandles, principal: &Principal) -> bool {
-        broker.has_loaded_metadata() || self.authorizer.is_super_user(principal) || *principal == self.own
+        broker.has_loaded_metadata()
+            || self.authorizer.is_super_user(principal)
+            || *principal == broker.principal
     }
 
     fn decide(
@@ -160,7 +165,7 @@ impl Allowed {
 
 impl Context {
     fn requester(&self) -> Requester<'_> {
-        Requester { principal: self.connection.principal(), host: self.connection.peer.ip().to_canonical() }
+        Requester { principal: self.connection.principal(), host: self.connection.host() }
     }
 
     /// Authorizer, unless there is none or the request is one of this node to itself.

@@ -4,6 +4,7 @@
 //! - A request in an unknown version gets a response in version 0 with UNSUPPORTED_VERSION and the versions of this
 //!   API, so that the client can retry.
 //! - Since version 5 a client says which node it means, and hears REBOOTSTRAP_REQUIRED from another one (KIP-1242).
+//! - A tagged field of klamm's own requests an [`impersonation`].
 //! - The response header has version 0 in all versions.
 //! - Version 3 omits supported features with a minimum level of 0, which its clients would reject (KAFKA-17011).
 
@@ -12,7 +13,8 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::context::{Context, Disconnect};
 use super::request::{Encoded, Running};
-use super::{ApiEntry, advertised};
+use super::{ApiEntry, advertised, impersonation};
+use crate::client::impersonation::TAG;
 use crate::config::listener::ListenerKind;
 use crate::error::ErrorCode;
 use crate::metadata::image::KRAFT_VERSION;
@@ -50,7 +52,11 @@ pub(super) async fn handle(
     }
     let listener = context.connection.listener.kind;
     let served = advertised().iter().filter(|api| listener.serves(api.listeners));
-    let response = ApiVersionsResponse::default().with_api_keys(served.map(api_version).collect());
+    let mut response = ApiVersionsResponse::default().with_api_keys(served.map(api_version).collect());
+    match impersonation::begin(context, &request) {
+        Ok(echo) => response.unknown_tagged_fields.extend(echo.map(|field| (TAG.into(), field))),
+        Err(code) => return Ok(ApiVersionsResponse::default().with_error_code(code.code())),
+    }
     Ok(if version >= FEATURES_FROM { with_features(context, response, version) } else { response })
 }
 

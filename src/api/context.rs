@@ -1,7 +1,7 @@
 //! Context of a request handler: the parts of the broker, and the client's connection.
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -83,6 +83,10 @@ pub(crate) struct BrokerHandles {
     pub(crate) certificates: Arc<super::certificates::Certificates>,
     /// Security of connections to controllers.
     pub(crate) controller_security: Arc<PeerSecurity>,
+    /// Security of connections to other brokers.
+    pub(crate) broker_security: Arc<PeerSecurity>,
+    /// Principal of this node at controllers.
+    pub(crate) principal: Principal,
     /// Authorizer; `None` if everybody may do everything.
     pub(crate) access: Option<Access>,
     pub(crate) logins: Logins,
@@ -180,7 +184,7 @@ impl Context {
 
     /// Address of the client without its port, in Kafka's format: `/127.0.0.1`.
     pub(crate) fn client_host(&self) -> String {
-        format!("/{}", self.connection.peer.ip().to_canonical())
+        format!("/{}", self.connection.host())
     }
 }
 
@@ -224,6 +228,8 @@ pub(crate) struct Connection {
     /// Broker whose heartbeats use this connection, with its epoch.
     heartbeat_broker: Mutex<Option<(NodeId, i64)>>,
     session: OnceLock<Session>,
+    /// User and address that replace those of the client in all requests.
+    impersonated: OnceLock<(Principal, IpAddr)>,
     /// End of the session on the steady clock; `i64::MAX` for no end.
     session_ends_ms: AtomicI64,
     /// True once the client has logged in with a delegation token, also in a re-authentication.
@@ -248,6 +254,7 @@ impl Connection {
             alive: Arc::default(),
             heartbeat_broker: Mutex::new(None),
             session: OnceLock::new(),
+            impersonated: OnceLock::new(),
             session_ends_ms: AtomicI64::new(i64::MAX),
             has_used_token: AtomicBool::new(false),
             is_internal: false,
@@ -271,6 +278,14 @@ impl Connection {
     pub(crate) fn identify(&self, login: Login) {
         self.has_used_token.fetch_or(login.by_token, Ordering::Relaxed);
         let _ = self.session.set(Session { login, mechanism: None });
+    }
+
+    /// Authorizes all further requests as this user from this address. Returns false if a user is impersonated already.
+    #[must_use]
+    pub(crate) fn impersonate(&self, principal: Principal, host: IpAddr) -> bool {
+        let is_first = self.impersonated.set((principal, host)).is_ok();
+        *self.allowed.lock() = Allowed::default();
+        is_first
     }
 
     /// Sets the user after a login by SASL. A later login may only extend the session.
@@ -305,12 +320,20 @@ impl Connection {
 
     /// User of the connection.
     pub(crate) fn principal(&self) -> &Principal {
-        self.session.get().map_or(&ANONYMOUS, |session| &session.login.principal)
+        match self.impersonated.get() {
+            Some((principal, _)) => principal,
+            None => self.session.get().map_or(&ANONYMOUS, |session| &session.login.principal),
+        }
     }
 
-    /// True for a login with a delegation token.
+    /// Address of the user, which ACLs are matched against.
+    pub(super) fn host(&self) -> IpAddr {
+        self.impersonated.get().map_or(self.peer.ip(), |(_, host)| *host).to_canonical()
+    }
+
+    /// True for a login with a delegation token. An impersonation counts as one, so that it cannot obtain credentials.
     pub(super) fn is_by_token(&self) -> bool {
-        self.has_used_token.load(Ordering::Relaxed)
+        self.has_used_token.load(Ordering::Relaxed) || self.impersonated.get().is_some()
     }
 
     /// Name of the user.

@@ -64,7 +64,7 @@ impl Sender {
         Self {
             client_id: context.client_id().to_owned(),
             principal: Principal::of(connection.principal(), connection.is_by_token()),
-            address: connection.peer.ip().to_canonical(),
+            address: connection.host(),
         }
     }
 

@@ -70,6 +70,7 @@ mod find_coordinator;
 pub(crate) mod forward;
 mod get_telemetry_subscriptions;
 mod heartbeat;
+mod impersonation;
 mod incremental_alter_configs;
 mod init_producer_id;
 mod initialize_share_group_state;

@@ -6,12 +6,20 @@ use crate::config::{BrokerConfig, ConfigError};
 use crate::security::authorizer::Authorizer;
 use crate::security::principal::Principal;
 
-/// Creates the authorizer; `None` if none is configured. `principal` is that of this node's OAUTHBEARER token, if it has
-/// one.
-pub(super) fn access(
+/// Principal of this node. `of_token` is that of its OAUTHBEARER token, if it has one.
+pub(super) fn principal(
     config: &BrokerConfig,
-    principal: Option<Principal>,
-) -> Result<Option<Access>, ConfigError> {
+    of_token: Option<Principal>,
+) -> Result<Principal, ConfigError> {
+    match of_token.map_or_else(|| own_principal(config), Ok) {
+        // Without an authorizer it only selects quotas, which is no reason to fail the start.
+        Err(_) if !config.security()?.has_authorizer() => Ok(Principal::anonymous()),
+        principal => principal,
+    }
+}
+
+/// Creates the authorizer; `None` if none is configured.
+pub(super) fn access(config: &BrokerConfig) -> Result<Option<Access>, ConfigError> {
     let security = config.security()?;
     if !security.has_authorizer() {
         return Ok(None);
@@ -22,5 +30,5 @@ pub(super) fn access(
     if is_dry_run {
         tracing::warn!("klamm.acl.dry.run is set: ACLs are not enforced, denials are only logged");
     }
-    Ok(Some(Access::new(authorizer, is_dry_run, principal.map_or_else(|| own_principal(config), Ok)?)))
+    Ok(Some(Access::new(authorizer, is_dry_run)))
 }

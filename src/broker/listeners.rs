@@ -1,25 +1,28 @@
 //! Listeners of this node: their sockets, registered endpoints and connection limits.
 
 use std::io::ErrorKind;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
+use super::node::Node;
 use super::protection::{self, Protection};
 use super::security::{self, invalid};
 use super::{AdminListen, StartError, join, quotas, token_keys};
 use crate::admin::HttpUsers;
 use crate::api::certificates::Certificates;
-use crate::api::{BrokerHandles, ContainerNetwork, Listener};
+use crate::api::{BrokerHandles, ContainerNetwork, Listener, ListenerSecurity};
+use crate::client::Address;
 use crate::config::BrokerConfig;
 use crate::config::cluster::Controllers;
 use crate::config::listener::{Listener as ListenerConfig, ListenerKind, host_port, inter_broker};
 use crate::metadata::image::Endpoint;
 use crate::net::admission::{ConnectionQuota, RequestMemory};
 use crate::net::listener::{self, NetOptions};
+use crate::net::local::LocalListener;
 use crate::net::sockets::{SocketOptions, Sockets};
 use crate::net::tls::ListenerTls;
 use crate::process::descriptors::Descriptors;
@@ -118,11 +121,19 @@ pub(super) struct Endpoints {
     pub(super) controllers: Controllers,
     /// Name of the inter-broker listener.
     pub(super) inter_broker_listener: Arc<str>,
+    /// Address at which other brokers reach this node.
+    pub(super) address: Address,
 }
 
 fn inter_broker_listener(bound: &[Bound], config: &BrokerConfig) -> Arc<str> {
     let listeners: Vec<_> = bound.iter().map(|bound| bound.config.clone()).collect();
     inter_broker(config, &listeners).map_or_else(Arc::default, |listener| listener.name.as_str().into())
+}
+
+/// The inter-broker listener, or the first one of a node that is only a controller.
+fn for_brokers<'a>(bound: &'a [Bound], config: &BrokerConfig) -> &'a Bound {
+    let name = inter_broker_listener(bound, config);
+    bound.iter().find(|one| one.config.name == *name).unwrap_or(&bound[0])
 }
 
 impl Endpoints {
@@ -135,7 +146,9 @@ impl Endpoints {
             let serving = bound.iter().filter(|bound| serves(bound.config.kind));
             serving.map(|bound| endpoint(bound, own_host.as_deref())).collect()
         };
+        let Endpoint { host, port, .. } = endpoint(for_brokers(bound, config), own_host.as_deref());
         Self {
+            address: Address { host, port },
             broker: of(ListenerKind::serves_broker),
             controller: of(ListenerKind::serves_controller),
             controllers,
@@ -186,13 +199,35 @@ pub(super) fn certificates(bound: &[Bound]) -> Option<Arc<ListenerTls>> {
     for_https(bound)?.tls.clone()
 }
 
-/// Starts accepting connections. Returns the local addresses, the first one that of a broker listener.
+/// Creates the entry for in-process clients. It has the name of the inter-broker listener, so the metadata lists the
+/// addresses at which this node's credentials are valid.
+fn node(bound: &Bound, address: Address, handles: &Arc<BrokerHandles>, options: NetOptions) -> Node {
+    let listener = Listener {
+        name: bound.listener.name.clone(),
+        kind: bound.listener.kind,
+        advertised: Some((address.host.to_string(), address.port)),
+        container_network: Arc::default(),
+        security: Arc::new(ListenerSecurity::open()),
+    };
+    let ip = Some(bound.sockets.local().ip()).filter(|ip| !ip.is_unspecified());
+    let local = LocalListener {
+        listener: Arc::new(listener),
+        address: SocketAddr::new(ip.unwrap_or(Ipv4Addr::LOCALHOST.into()), 0),
+        broker: Arc::downgrade(handles),
+        options,
+    };
+    Node { local: Arc::new(local), address, security: Arc::clone(&handles.broker_security) }
+}
+
+/// Starts accepting connections. Returns the local addresses, the first one that of a broker listener, and the entry
+/// for in-process clients.
 pub(super) fn serve(
     bound: Vec<Bound>,
+    address: Address,
     handles: &Arc<BrokerHandles>,
     config: &BrokerConfig,
     tasks: &TaskTracker,
-) -> Vec<SocketAddr> {
+) -> (Vec<SocketAddr>, Node) {
     let brokers = bound.iter().filter(|bound| bound.config.kind.serves_broker()).count();
     let protected = Some(inter_broker_listener(&bound, config).to_string()).filter(|_| brokers > 1);
     let descriptors = Descriptors::now();
@@ -217,6 +252,7 @@ pub(super) fn serve(
     };
     let quota = connection_quota(handles, config, None, controller_connections);
     let controller = NetOptions { quota, ..options.clone() };
+    let node = node(for_brokers(&bound, config), address, handles, options.clone());
     let mut addresses = Vec::with_capacity(bound.len());
     let mut found_broker = false;
     protection::log(handles.access.as_ref(), &bound.iter().map(Bound::protection).collect::<Vec<_>>());
@@ -232,7 +268,7 @@ pub(super) fn serve(
         let options = if listener.kind.serves_broker() { &options } else { &controller };
         listener::serve(sockets, listener, Arc::clone(handles), NetOptions { tls, ..options.clone() });
     }
-    addresses
+    (addresses, node)
 }
 
 /// Creates the connection limits and keeps them up to date with the configuration.

@@ -21,7 +21,7 @@ use crate::security::kerberos::name::{Name, UserNames};
 use crate::security::principal::Principal;
 use crate::security::principal_mapping::PrincipalMapping;
 use crate::security::sasl::Mechanism;
-use crate::security::tls::subject;
+use crate::security::tls::{ClientAuth, subject};
 
 pub(super) fn invalid(listener: &Listener, problem: impl std::fmt::Display) -> ConfigError {
     ConfigError(format!("listener {}: {problem}", listener.name))
@@ -133,6 +133,10 @@ pub(super) fn own_principal(config: &BrokerConfig) -> Result<Principal, ConfigEr
         SecurityProtocol::Plaintext => Ok(Principal::anonymous()),
         SecurityProtocol::Ssl => {
             let settings = own.tls(&name, false)?;
+            // A listener that does not ask for the certificate knows the node as ANONYMOUS.
+            if settings.client_auth == ClientAuth::None {
+                return Ok(Principal::anonymous());
+            }
             let name = settings.certificate().ok().flatten().and_then(|certificate| subject(&certificate));
             let rules = PrincipalMapping::parse(&own.ssl_principal_mapping_rules).map_err(ConfigError)?;
             Ok(name

@@ -195,7 +195,8 @@ impl PeerLogin {
     }
 }
 
-async fn call<R: Request>(
+/// Exchanges one request on a connection that is still being set up.
+pub(super) async fn call<R: Request>(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     request: &R,
     version: i16,

@@ -3,6 +3,7 @@
 //! - [`Peer`]: one other node over one connection, for replica fetchers, the quorum and transaction markers.
 //! - [`Outbox`]: batches items for other brokers into requests.
 //! - [`ControllerChannel`]: the active controller, which may be this node.
+//! - [`transport::Transport`]: opens the connections of a [`Peer`], by default over TCP.
 //!
 //! A connection answers requests in order, and most servers process one of them at a time. Senders that must not
 //! wait for other requests (heartbeats, elections) use a separate [`Peer`] or [`ControllerChannel`], as Kafka's
@@ -12,6 +13,7 @@ mod bearer;
 mod connection;
 mod controller;
 pub(crate) mod identity_provider;
+pub(crate) mod impersonation;
 pub(crate) mod kerberos;
 mod login;
 mod outbox;
@@ -20,6 +22,7 @@ mod properties;
 pub mod security;
 #[cfg(test)]
 mod tests;
+pub(crate) mod transport;
 mod versions;
 
 use std::fmt;

@@ -7,8 +7,9 @@ use std::sync::atomic::AtomicU64;
 use rand::Rng as _;
 use tokio::sync::{mpsc, oneshot};
 
-use super::connection::{Call, Connection, connect};
+use super::connection::{Call, Connection};
 use super::security::PeerSecurity;
+use super::transport::{Link, Tcp, Transport};
 use super::{Address, ClientError};
 use crate::clock::Clock;
 use crate::protocol::messages::{Body as _, Request};
@@ -106,9 +107,14 @@ pub struct Peer {
 impl Peer {
     /// Has to be called within a tokio runtime. Connects at the first [`Peer::call`].
     pub fn new(address: Address, options: PeerOptions) -> Arc<Self> {
+        Self::over(Arc::new(Tcp), address, options)
+    }
+
+    /// Like [`Peer::new`], with the connections of this transport.
+    pub(crate) fn over(transport: Arc<dyn Transport>, address: Address, options: PeerOptions) -> Arc<Self> {
         let (calls, receiver) = mpsc::channel(QUEUED_CALLS_MAX);
         let clock = options.clock.clone();
-        tokio::spawn(run(address.clone(), options, receiver));
+        tokio::spawn(run(transport, address.clone(), options, receiver));
         Arc::new(Self { address, clock, calls })
     }
 
@@ -159,7 +165,12 @@ impl Peer {
 }
 
 /// Opens a connection whenever there are calls.
-async fn run(address: Address, options: PeerOptions, mut calls: mpsc::Receiver<Call>) {
+async fn run(
+    transport: Arc<dyn Transport>,
+    address: Address,
+    options: PeerOptions,
+    mut calls: mpsc::Receiver<Call>,
+) {
     let mut failures = 0;
     let mut not_before_ms = i64::MIN;
     while let Some(call) = calls.recv().await {
@@ -168,9 +179,9 @@ async fn run(address: Address, options: PeerOptions, mut calls: mpsc::Receiver<C
         if call.answer.is_closed() {
             continue;
         }
-        let error = match connect(&address, &options).await {
+        let error = match transport.connect(&address, &options).await {
             Err(error) => ClientError::unreachable(&address, &error),
-            Ok((stream, renewal_ms)) => {
+            Ok(Link { stream, renewal_ms }) => {
                 let mut connection = Connection::new(stream, &address, &options);
                 connection.replace_after(renewal_ms);
                 let ready = if options.negotiate { connection.negotiate().await } else { Ok(()) };

@@ -14,6 +14,7 @@ use serde_json::Value;
 
 use super::{errors, json, scope};
 use crate::error::ErrorCode;
+use crate::security::caller::Caller;
 
 /// Request as rules see it.
 #[derive(Clone, Copy, Debug)]
@@ -101,6 +102,8 @@ pub enum Action {
 pub struct Event {
     pub name: &'static str,
     values: Vec<(String, String)>,
+    /// Identity with which it runs: that of whoever requested it or added its rule.
+    pub(crate) caller: Caller,
 }
 
 /// Events with the values that each takes. The first list is required, the second optional.
@@ -147,7 +150,7 @@ impl Event {
         if let Some(missing) = needed.iter().find(|key| !values.iter().any(|(given, _)| given == *key)) {
             return Err(format!("{name} needs {missing}: write {name} {missing}=…"));
         }
-        let event = Self { name, values };
+        let event = Self { name, values, caller: Caller::Node };
         event.check()?;
         Ok(event)
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::net::TcpSocket;
 use tokio::runtime::Handle;
-use tokio::sync::{Mutex, OnceCell};
+use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -17,7 +17,7 @@ use super::readers::Readers;
 use super::snapshots::{ClusterSnapshot, STOPPED_AT};
 use super::voters;
 use crate::api::BrokerHandles;
-use crate::broker::{AdminListen, Broker, DataDirectory, Extension, Settings, StartError};
+use crate::broker::{self, AdminListen, Broker, DataDirectory, Extension, Settings, StartError};
 use crate::clock::{Clock, StoryClock};
 use crate::config::BrokerConfig;
 use crate::config::cluster::Controllers;
@@ -26,9 +26,9 @@ use crate::faults::{Faults, OWN_CLIENT_ID};
 use crate::logging::LogLevels;
 use crate::metadata::command::NewTopic;
 use crate::metadata::controller::rewind::Known;
+use crate::security::caller::Caller;
 use crate::storage::Memory;
-use crate::tools::client_config::ClientConfig;
-use crate::tools::cluster::{Bootstrap, Cluster};
+use crate::tools::cluster::Cluster;
 use crate::types::{NodeId, kafka_id, random_kafka_id};
 
 pub(super) const HOST: &str = "127.0.0.1";
@@ -60,7 +60,10 @@ pub struct VirtualCluster {
     /// Addresses for clients, separated by commas.
     pub bootstrap: String,
     pub(super) nodes: Mutex<BTreeMap<NodeId, Node>>,
-    client: OnceCell<Arc<Cluster>>,
+    /// Broker of the process, if this is its cluster.
+    main: Option<broker::Node>,
+    /// Client of the lab itself, with the node that it enters through.
+    client: parking_lot::Mutex<Option<(broker::Node, Arc<Cluster>)>>,
     /// Time of its records, groups and transactions.
     pub(super) clock: StoryClock,
     /// Configuration that the test asked for.
@@ -238,7 +241,8 @@ impl VirtualCluster {
             faults,
             bootstrap: broker.kafka_addr().to_string(),
             nodes: Mutex::new(BTreeMap::from([(broker.node_id(), node)])),
-            client: OnceCell::new(),
+            main: Some(broker.node()),
+            client: parking_lot::Mutex::default(),
             clock: broker.story(),
             config: BTreeMap::new(),
             readers: Mutex::default(),
@@ -299,7 +303,8 @@ impl VirtualCluster {
             faults,
             bootstrap: bootstrap.join(","),
             nodes: Mutex::new(nodes),
-            client: OnceCell::new(),
+            main: None,
+            client: parking_lot::Mutex::default(),
             clock: place.clock,
             config: plan.config,
             readers: Mutex::default(),
@@ -361,13 +366,32 @@ impl VirtualCluster {
         Ok(Node::new(home, Some(broker)))
     }
 
-    /// Connections of the lab to the cluster.
-    pub(super) async fn client(&self) -> Result<&Arc<Cluster>, String> {
-        let connect = || async {
-            let config = ClientConfig::new(&BTreeMap::new(), OWN_CLIENT_ID)?;
-            Cluster::connect(&Bootstrap::Brokers(self.bootstrap.clone()), config).await
+    /// Client that acts as a node of the cluster. It is replaced when that node has stopped and another one runs.
+    pub(super) async fn client(&self) -> Result<Arc<Cluster>, String> {
+        let cached = self.client.lock().clone();
+        if let Some((_, client)) = cached.as_ref().filter(|(node, _)| node.is_running()) {
+            return Ok(Arc::clone(client));
+        }
+        let started =
+            self.nodes.lock().await.values().find_map(|node| node.broker.as_ref().map(Broker::node));
+        let Some(node) = started.or_else(|| self.main.clone()) else {
+            return cached
+                .map(|(_, client)| client)
+                .ok_or_else(|| "no node is running: start one".to_owned());
         };
-        self.client.get_or_try_init(connect).await.map_err(|error| error.to_string())
+        let client = node.client(Caller::Node, OWN_CLIENT_ID).await.map_err(|error| error.to_string())?;
+        *self.client.lock() = Some((node, Arc::clone(&client)));
+        Ok(client)
+    }
+
+    /// Client with the permissions of the caller. Only `main` has users: the other clusters are open to everybody.
+    pub(super) async fn client_of(&self, caller: &Caller) -> Result<Arc<Cluster>, String> {
+        match (&self.main, caller) {
+            (Some(node), Caller::User { .. }) => {
+                node.client(caller.clone(), OWN_CLIENT_ID).await.map_err(|error| error.to_string())
+            }
+            (None, _) | (_, Caller::Node) => self.client().await,
+        }
     }
 
     /// Parts of all running brokers.

@@ -111,9 +111,11 @@ impl VirtualCluster {
         if matches!(event.name, "compact" | "delete-records") {
             self.settle().await;
         }
+        // Events of nodes need no client, and there may be no node to connect to.
+        let client = || self.client_of(&event.caller);
         let done = match event.name {
-            "compact" => self.compact(event).await,
-            "delete-records" => self.delete_records(event).await,
+            "compact" => self.compact(&*client().await?, event).await,
+            "delete-records" => Self::delete_records(&*client().await?, event).await,
             "disk-full" => {
                 let time = duration(event.value("for"))?;
                 self.update_disks(node, Some(time)).await?;
@@ -125,16 +127,23 @@ impl VirtualCluster {
                 });
                 Ok(())
             }
-            "expire-member" => self.expire_member(event.value("group"), event.value("client")).await,
-            "fence" => {
-                transaction_state(self.client().await?, event.value("txn")).await.map_err(told)?;
-                self.fence(event.value("txn")).await
+            "expire-member" => {
+                Self::expire_member(&*client().await?, event.value("group"), event.value("client")).await
             }
-            "forget-offsets" => self.forget_offsets(event.value("group")).await,
-            "move-coordinator" => self.move_coordinator(event.value("group"), event.value("txn")).await,
-            "move-leader" => self.move_leader(event.value("topic"), event.number("partition")?).await,
-            "rebalance" => self.rebalance(event.value("group")).await,
-            "recreate-topic" => self.recreate(event.value("topic")).await,
+            "fence" => {
+                let client = client().await?;
+                transaction_state(&client, event.value("txn")).await.map_err(told)?;
+                Self::fence(&client, event.value("txn")).await
+            }
+            "forget-offsets" => self.forget_offsets(&*client().await?, event.value("group")).await,
+            "move-coordinator" => {
+                self.move_coordinator(&*client().await?, event.value("group"), event.value("txn")).await
+            }
+            "move-leader" => {
+                Self::move_leader(&*client().await?, event.value("topic"), event.number("partition")?).await
+            }
+            "rebalance" => self.rebalance(&*client().await?, event.value("group")).await,
+            "recreate-topic" => self.recreate(&*client().await?, event.value("topic")).await,
             "start-node" => self.start_node(node.unwrap_or_default()).await,
             "stop-node" => self.stop_node(node.unwrap_or_default()).await,
             other => Err(format!("there is no event {other}")),
@@ -144,8 +153,8 @@ impl VirtualCluster {
     }
 
     /// Offsets of all partitions of a topic, or of one.
-    async fn partitions(&self, topic: &str, only: Option<i32>) -> Result<Vec<Extent>, String> {
-        let mut extents = existing(self.client().await?, topic).await.map_err(told)?;
+    async fn partitions(client: &Cluster, topic: &str, only: Option<i32>) -> Result<Vec<Extent>, String> {
+        let mut extents = existing(client, topic).await.map_err(told)?;
         let count = extents.len();
         extents.retain(|extent| only.is_none_or(|only| only == extent.partition.partition));
         match only {
@@ -157,10 +166,10 @@ impl VirtualCluster {
     }
 
     /// Compacts all replicas up to their end.
-    async fn compact(&self, event: &Event) -> Result<(), String> {
+    async fn compact(&self, client: &Cluster, event: &Event) -> Result<(), String> {
         let topic = event.value("topic");
         for Extent { partition, stable, end, .. } in
-            self.partitions(topic, event.number("partition")?).await?
+            Self::partitions(client, topic, event.number("partition")?).await?
         {
             let failed = |reason: &str| format!("cannot compact {topic}-{}: {reason}", partition.partition);
             if stable < end {
@@ -178,11 +187,10 @@ impl VirtualCluster {
     }
 
     /// Deletes the records below an offset: all of them in a partition that ends earlier, or with -1.
-    async fn delete_records(&self, event: &Event) -> Result<(), String> {
+    async fn delete_records(client: &Cluster, event: &Event) -> Result<(), String> {
         let topic = event.value("topic");
         let before = event.number::<i64>("before")?.filter(|before| *before >= 0);
-        let client = self.client().await?;
-        let mut extents = self.partitions(topic, event.number("partition")?).await?;
+        let mut extents = Self::partitions(client, topic, event.number("partition")?).await?;
         let offset = |extent: &Extent| before.map_or(extent.end, |before| before.min(extent.end));
         extents.retain(|extent| extent.start < offset(extent));
         if let Some(before) = before.filter(|_| extents.is_empty()) {
@@ -206,32 +214,30 @@ impl VirtualCluster {
     }
 
     /// Removes members of a group, as if their sessions had expired.
-    async fn expire_member(&self, group: &str, client: &str) -> Result<(), String> {
-        let cluster = self.client().await?;
-        let Group { kind, mut members, .. } = Group::find(cluster, group).await.map_err(told)?;
-        members.retain(|member| client.is_empty() || member.client_id == client);
+    async fn expire_member(client: &Cluster, group: &str, client_id: &str) -> Result<(), String> {
+        let Group { kind, mut members, .. } = Group::find(client, group).await.map_err(told)?;
+        members.retain(|member| client_id.is_empty() || member.client_id == client_id);
         if members.is_empty() {
             let which =
-                if client.is_empty() { String::new() } else { format!(" with the client id {client}") };
+                if client_id.is_empty() { String::new() } else { format!(" with the client id {client_id}") };
             return Err(format!("group {group} has no member{which}"));
         }
         for member in members {
-            leave(cluster, group, kind, &member.id).await.map_err(told)?;
+            leave(client, group, kind, &member.id).await.map_err(told)?;
         }
         Ok(())
     }
 
     /// Gives a transactional id a new epoch, so that its producer is fenced.
-    pub(super) async fn fence(&self, id: &str) -> Result<(), String> {
+    pub(super) async fn fence(client: &Cluster, id: &str) -> Result<(), String> {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(TransactionalId(text(id))))
             .with_transaction_timeout_ms(60_000)
             .with_producer_id((-1).into())
             .with_producer_epoch(-1);
-        let cluster = self.client().await?;
         // The transaction that is aborted by it takes a moment.
         for _ in 0..100 {
-            let fenced = cluster.ask_coordinator(Coordinator::Transaction, id, request.clone(), |response| {
+            let fenced = client.ask_coordinator(Coordinator::Transaction, id, request.clone(), |response| {
                 check(response.error_code, None)
             });
             match fenced.await {
@@ -245,8 +251,8 @@ impl VirtualCluster {
     }
 
     /// Makes a classic group rebalance.
-    async fn rebalance(&self, group: &str) -> Result<(), String> {
-        let found = Group::find(self.client().await?, group).await.map_err(told)?;
+    async fn rebalance(&self, client: &Cluster, group: &str) -> Result<(), String> {
+        let found = Group::find(client, group).await.map_err(told)?;
         if found.kind != Kind::Consumer {
             return Err(format!("{group} is no classic group, and only those rebalance: use expire-member"));
         }
@@ -274,15 +280,14 @@ impl VirtualCluster {
     }
 
     /// Deletes a topic and makes it again, empty and with a new id.
-    async fn recreate(&self, name: &str) -> Result<(), String> {
-        let partitions = i32::try_from(self.partitions(name, None).await?.len()).unwrap_or(i32::MAX);
+    async fn recreate(&self, client: &Cluster, name: &str) -> Result<(), String> {
+        let partitions = i32::try_from(Self::partitions(client, name, None).await?.len()).unwrap_or(i32::MAX);
         let image = self.running().await.first().ok_or("no node runs")?.metadata.image();
         let replicas = image.topics.get(name).and_then(|topic| Some(topic.partition(0)?.replicas.len()));
         let configs = image.config(&ConfigResource::topic(name)).cloned();
         let configs = configs.iter().flat_map(|values| values.iter()).map(|(key, value)| {
             CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
         });
-        let cluster = self.client().await?;
         let topic = DeleteTopicState::default().with_name(Some(TopicName(text(name))));
         let delete = DeleteTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
         let topic = CreatableTopic::default()
@@ -292,9 +297,9 @@ impl VirtualCluster {
             .with_configs(configs.collect());
         let create = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
         for _ in 0..RECREATE_ATTEMPTS {
-            let deleted = cluster.ask_controller(delete.clone()).await.map_err(told)?;
+            let deleted = client.ask_controller(delete.clone()).await.map_err(told)?;
             deleted.responses.iter().try_for_each(|topic| check(topic.error_code, None)).map_err(told)?;
-            let created = cluster.ask_controller(create.clone()).await.map_err(told)?;
+            let created = client.ask_controller(create.clone()).await.map_err(told)?;
             match created
                 .topics
                 .iter()
@@ -309,26 +314,27 @@ impl VirtualCluster {
     }
 
     /// Makes another node the coordinator of a group or of a transactional id.
-    async fn move_coordinator(&self, group: &str, txn: &str) -> Result<(), String> {
+    async fn move_coordinator(&self, client: &Cluster, group: &str, txn: &str) -> Result<(), String> {
         let running = self.running().await;
         let broker = running.first().ok_or("no node runs")?;
         match (group, txn) {
             ("", txn) => {
-                self.client().await?.find_coordinator(Coordinator::Transaction, txn).await.map_err(told)?;
+                client.find_coordinator(Coordinator::Transaction, txn).await.map_err(told)?;
                 let partition = broker.transactions.partition_for(txn);
-                self.move_leader(TRANSACTION_STATE_TOPIC, Some(partition)).await
+                Self::move_leader(client, TRANSACTION_STATE_TOPIC, Some(partition)).await
             }
             (group, _) => {
                 // This creates the topic if no group has yet.
-                self.client().await?.find_coordinator(Coordinator::Group, group).await.map_err(told)?;
-                self.move_leader(CONSUMER_OFFSETS_TOPIC, Some(broker.groups.partition_for(group))).await
+                client.find_coordinator(Coordinator::Group, group).await.map_err(told)?;
+                Self::move_leader(client, CONSUMER_OFFSETS_TOPIC, Some(broker.groups.partition_for(group)))
+                    .await
             }
         }
     }
 
     /// Deletes the committed offsets of a group, as if they had expired.
-    async fn forget_offsets(&self, group: &str) -> Result<(), String> {
-        if groups::committed(self.client().await?, group).await.map_err(told)?.is_empty() {
+    async fn forget_offsets(&self, client: &Cluster, group: &str) -> Result<(), String> {
+        if groups::committed(client, group).await.map_err(told)?.is_empty() {
             return Err(format!("group {group} has no committed offsets"));
         }
         let id: Arc<str> = group.into();
@@ -343,9 +349,8 @@ impl VirtualCluster {
     }
 
     /// Moves the leadership of partitions to another replica.
-    async fn move_leader(&self, name: &str, only: Option<i32>) -> Result<(), String> {
-        self.partitions(name, only).await?;
-        let client = self.client().await?;
+    async fn move_leader(client: &Cluster, name: &str, only: Option<i32>) -> Result<(), String> {
+        Self::partitions(client, name, only).await?;
         let topics = client.topics(Some(vec![name.to_owned()])).await.map_err(told)?;
         let partitions = topics.into_iter().flat_map(|topic| topic.partitions);
         for partition in partitions.filter(|one| only.is_none_or(|only| only == one.partition_index)) {

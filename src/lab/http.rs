@@ -27,8 +27,9 @@ use super::{Lab, LabError};
 use crate::admin::lease::Lease;
 use crate::admin::origin::Sender;
 use crate::cli::topic;
-use crate::faults::rule::{Event, Rule, duration};
+use crate::faults::rule::{Action, Event, Rule, duration};
 use crate::metadata::command::NewTopic;
+use crate::security::caller::Caller;
 use crate::tools::cluster::Cluster;
 use body::{Body, Parameters};
 
@@ -126,15 +127,12 @@ fn described(cluster: &VirtualCluster) -> Value {
     json!({"name": cluster.name, "bootstrap_servers": cluster.bootstrap})
 }
 
-/// Connections of the lab to a cluster.
-async fn client(cluster: &VirtualCluster) -> Result<&Arc<Cluster>, Refusal> {
-    cluster.client().await.map_err(|reason| {
-        let limit =
-            "the lab connects without TLS and without a login, so it does not work with --user or --tls";
-        let name = &cluster.name;
+/// Client of a cluster with the permissions of the HTTP client.
+async fn client(cluster: &VirtualCluster, caller: &Caller) -> Result<Arc<Cluster>, Refusal> {
+    cluster.client_of(caller).await.map_err(|reason| {
         Refusal(
             StatusCode::SERVICE_UNAVAILABLE,
-            format!("cannot connect to cluster {name} ({limit}): {reason}"),
+            format!("cannot connect to cluster {}: {reason}", cluster.name),
         )
     })
 }
@@ -229,13 +227,21 @@ async fn faults(State(lab): State<Arc<Lab>>, Path(name): Path<String>) -> Answer
     Ok(ok(&listed(&*find(&lab, &name)?)))
 }
 
-async fn add_fault(State(lab): State<Arc<Lab>>, Path(name): Path<String>, bytes: Bytes) -> Answer {
+async fn add_fault(
+    State(lab): State<Arc<Lab>>,
+    Extension(caller): Extension<Caller>,
+    Path(name): Path<String>,
+    bytes: Bytes,
+) -> Answer {
     let cluster = find(&lab, &name)?;
     let rule = match Body::parse(&bytes)? {
         Body::Text(text) => Rule::parse(&text),
         Body::Object(object) => Rule::from_json(&object),
     };
-    let rule = rule.map_err(invalid)?;
+    let mut rule = rule.map_err(invalid)?;
+    if let Action::Event(event) = &mut rule.action {
+        event.caller = caller;
+    }
     cluster.check_rule(&rule).await.map_err(invalid)?;
     Ok(answer(StatusCode::CREATED, &json!({"id": cluster.faults.add(rule)})))
 }
@@ -316,9 +322,15 @@ struct EventBody {
     event: String,
 }
 
-async fn event(State(lab): State<Arc<Lab>>, Path(name): Path<String>, bytes: Bytes) -> Answer {
+async fn event(
+    State(lab): State<Arc<Lab>>,
+    Extension(caller): Extension<Caller>,
+    Path(name): Path<String>,
+    bytes: Bytes,
+) -> Answer {
     let (cluster, event) = (find(&lab, &name)?, body::line(&bytes, |body: EventBody| body.event)?);
-    let event = Event::parse(&event).map_err(invalid)?;
+    let mut event = Event::parse(&event).map_err(invalid)?;
+    event.caller = caller;
     cluster.run_event(&event).await.map_err(|reason| Refusal(StatusCode::CONFLICT, reason))?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -361,6 +373,7 @@ struct WaitQuery {
 
 async fn wait(
     State(lab): State<Arc<Lab>>,
+    Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
     parameters: Parameters<WaitQuery>,
     bytes: Bytes,
@@ -373,7 +386,7 @@ async fn wait(
         cluster.settle().await;
     }
     condition
-        .wait(client(&cluster).await?, timeout)
+        .wait(&client(&cluster, &caller).await?, timeout)
         .await
         .map_err(|missing| Refusal(StatusCode::REQUEST_TIMEOUT, missing))?;
     Ok(StatusCode::NO_CONTENT.into_response())

@@ -80,7 +80,7 @@ impl VirtualCluster {
             }
         }
         for (group, topic, clients) in unknown {
-            let committed = groups::committed(self.client().await?, &group).await.unwrap_or_default();
+            let committed = groups::committed(&*self.client().await?, &group).await.unwrap_or_default();
             if logs.keys().all(|partition| *partition.topic != *topic || committed.contains_key(partition)) {
                 continue;
             }
@@ -97,7 +97,7 @@ impl VirtualCluster {
         for broker in self.running().await {
             let listed = broker.groups.list(filter.clone()).await.unwrap_or_default();
             for group in listed.iter().filter(|group| group.members > 0) {
-                if let Ok(found) = Group::find(self.client().await?, &group.group_id).await {
+                if let Ok(found) = Group::find(&*self.client().await?, &group.group_id).await {
                     readers.share_groups.entry(group.group_id.to_string()).or_default().extend(found.topics);
                 }
             }
@@ -113,7 +113,7 @@ impl VirtualCluster {
                 listed.iter().filter(|group| group.members > 0 && &*group.protocol_type == "consumer")
             {
                 let described = async {
-                    groups::describe(self.client().await?, &group.group_id)
+                    groups::describe(&*self.client().await?, &group.group_id)
                         .await
                         .map_err(|error| error.to_string())
                 };
@@ -155,7 +155,7 @@ impl VirtualCluster {
         if reset.is_some_and(|reset| !reset.eq_ignore_ascii_case("latest")) {
             return Ok(());
         }
-        let client = self.client().await.map_err(Failure::Failed)?;
+        let client = &self.client().await.map_err(Failure::Failed)?;
         let stored = Group::share_positions(client, group).await?;
         let mut positions = BTreeMap::new();
         for (partition, offsets) in self.leader_offsets().await {
@@ -192,7 +192,7 @@ impl VirtualCluster {
             }
         }
         let logs = self.leader_offsets().await;
-        let client = self.client().await?;
+        let client = &self.client().await?;
         for (group, topics) in &readers.groups {
             let failed = |failure| format!("cannot give group {group} a position: {failure}");
             let committed = groups::committed(client, group).await.map_err(failed)?;

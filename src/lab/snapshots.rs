@@ -163,7 +163,8 @@ impl VirtualCluster {
         // Also makes the coordinator's topic, if the snapshot is older than that.
         let request = DescribeTransactionsRequest::default()
             .with_transactional_ids(vec![TransactionalId(StrBytes::from_string(id.to_string()))]);
-        let found = self.client().await?.ask_coordinator(Coordinator::Transaction, id, request, |response| {
+        let client = self.client().await?;
+        let found = client.ask_coordinator(Coordinator::Transaction, id, request, |response| {
             let code = response.transaction_states.first().map_or(0, |described| described.error_code);
             match check(code, None) {
                 Err(failure) if failure.code() == Some(ErrorCode::TransactionalIdNotFound) => Ok(()),
@@ -185,7 +186,7 @@ impl VirtualCluster {
     /// Ends the transactions that were open or ending in a snapshot, as their producers are elsewhere.
     pub(super) async fn end_transactions(&self) -> Result<(), String> {
         for id in poll(|| self.transactions_in(&["Ongoing", "PrepareCommit", "PrepareAbort"])).await? {
-            self.fence(&id).await?;
+            Self::fence(&*self.client().await?, &id).await?;
         }
         Ok(())
     }

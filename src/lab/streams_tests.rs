@@ -47,7 +47,7 @@ async fn join(cluster: &VirtualCluster, member: &str, topic: &str) -> usize {
         process_id: Some(member.to_owned()),
         ..StreamsGroupHeartbeatRequest::default()
     };
-    let client = cluster.client().await.expect("a client");
+    let client = &cluster.client().await.expect("a client");
     let joined = client.ask_coordinator(Coordinator::Group, "app", request, |response| {
         check(response.error_code, response.error_message.as_deref()).map(|()| response.active_tasks)
     });
@@ -56,7 +56,7 @@ async fn join(cluster: &VirtualCluster, member: &str, topic: &str) -> usize {
 
 /// Checks a condition once.
 async fn holds(cluster: &VirtualCluster, condition: &str) -> Result<(), String> {
-    Condition::parse(condition)?.wait(cluster.client().await?, Duration::ZERO).await
+    Condition::parse(condition)?.wait(&cluster.client().await?, Duration::ZERO).await
 }
 
 async fn run(cluster: &Arc<VirtualCluster>, event: &str) -> Result<(), String> {
@@ -94,7 +94,7 @@ async fn a_jump_of_any_length_leaves_a_session_the_time_that_it_had() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conditions_and_events_see_members_state_and_lag() {
     let (lab, cluster) = start().await;
-    let client = cluster.client().await.expect("a client");
+    let client = &cluster.client().await.expect("a client");
     join(&cluster, "a", "in").await;
     for condition in ["group app has 1 member", "group app is stable", "group app has no lag"] {
         assert_eq!(holds(&cluster, condition).await, Ok(()));

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
-use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, DuplexStream};
 use tokio::net::TcpStream;
 use tokio_util::codec::FramedRead;
 use tokio_util::sync::CancellationToken;
@@ -71,7 +71,25 @@ pub(super) async fn serve(
             session(true).run(reader, writer).await
         }
     };
-    broker.disconnected(&connection);
+    finish(&connection, &broker, ended);
+}
+
+/// Serves a connection of this process, whose user is known already.
+pub(super) async fn serve_pipe(
+    pipe: DuplexStream,
+    connection: Arc<Connection>,
+    broker: Arc<BrokerHandles>,
+    options: NetOptions,
+) {
+    let (reader, writer) = tokio::io::split(pipe);
+    let session = Session::new(Arc::clone(&connection), Arc::clone(&broker), options, false);
+    finish(&connection, &broker, session.run(reader, writer).await);
+}
+
+/// Releases what the connection held, and logs its end.
+fn finish(connection: &Connection, broker: &BrokerHandles, ended: Result<End, Failure>) {
+    let peer = connection.peer;
+    broker.disconnected(connection);
     match ended {
         Ok(end) => tracing::debug!(%peer, ?end, "disconnected"),
         Err(Failure::Io(error)) => tracing::debug!(%peer, %error, "disconnected"),

@@ -9,6 +9,7 @@ mod codec;
 mod connection;
 pub(crate) mod http;
 pub(crate) mod listener;
+pub(crate) mod local;
 pub(crate) mod login;
 mod outbox;
 pub(crate) mod sockets;

@@ -11,6 +11,7 @@
 
 pub mod acl;
 pub mod authorizer;
+pub(crate) mod caller;
 pub mod denials;
 #[cfg(test)]
 mod every_parser;

@@ -21,6 +21,7 @@ use uuid::Uuid;
 use super::client_config::ClientConfig;
 use super::failure::{Failure, check, refuse};
 use crate::client::security::PeerSecurity;
+use crate::client::transport::{Tcp, Transport};
 use crate::client::{Address, ClientError, Peer, PeerOptions, versions_request};
 use crate::clock::Clock;
 use crate::config::listener::{SecurityProtocol, parse_host_port};
@@ -54,6 +55,7 @@ pub(crate) enum Coordinator {
 /// Connections to the nodes of a cluster, opened as they are needed.
 #[derive(Debug)]
 pub(crate) struct Cluster {
+    transport: Arc<dyn Transport>,
     options: PeerOptions,
     config: ClientConfig,
     /// The bootstrap servers.
@@ -88,6 +90,7 @@ impl Cluster {
             let mut failure = None;
             for peer in &peers {
                 let mut cluster = Self {
+                    transport: Arc::new(Tcp),
                     options: options.clone(),
                     config: config.clone(),
                     // No failover yet: a failure is diagnosed for the server that caused it.
@@ -126,6 +129,30 @@ impl Cluster {
         }
     }
 
+    /// Connects to the broker at this address through a transport, which does all authentication.
+    pub(crate) async fn over(
+        transport: Arc<dyn Transport>,
+        address: Address,
+        config: ClientConfig,
+    ) -> Result<Arc<Self>, Failure> {
+        let options = PeerOptions::new(&config.client_id, Clock::system());
+        let cluster = Self {
+            contact: Mutex::new(Peer::over(Arc::clone(&transport), address.clone(), options.clone())),
+            transport,
+            options,
+            config,
+            seeds: vec![address],
+            is_of_controllers: false,
+            nodes: Mutex::default(),
+        };
+        cluster.learn_nodes().await?;
+        Ok(Arc::new(cluster))
+    }
+
+    fn new_peer(&self, address: Address) -> Arc<Peer> {
+        Peer::over(Arc::clone(&self.transport), address, self.options.clone())
+    }
+
     /// The mistake in `security.protocol` behind a failure, if there is one: brokers close such connections without a word.
     async fn wrong_protocol(&self, failure: &Failure) -> Option<Failure> {
         let security = &self.config.security;
@@ -158,10 +185,11 @@ impl Cluster {
     /// and some wait for long.
     pub(crate) fn with_own_connections(&self) -> Arc<Self> {
         Arc::new(Self {
+            transport: Arc::clone(&self.transport),
             options: self.options.clone(),
             config: self.config.clone(),
             seeds: self.known_addresses(),
-            contact: Mutex::new(Peer::new(self.contact().address().clone(), self.options.clone())),
+            contact: Mutex::new(self.new_peer(self.contact().address().clone())),
             is_of_controllers: self.is_of_controllers,
             nodes: Mutex::default(),
         })
@@ -186,7 +214,7 @@ impl Cluster {
         let address = Address { host: host.into(), port };
         let mut nodes = self.nodes.lock();
         if nodes.peers.get(&id).is_none_or(|peer| *peer.address() != address) {
-            nodes.peers.insert(id, Peer::new(address, self.options.clone()));
+            nodes.peers.insert(id, self.new_peer(address));
         }
     }
 
@@ -246,7 +274,7 @@ impl Cluster {
             result => return result,
         };
         for address in self.known_addresses().into_iter().filter(|address| address != contact.address()) {
-            let peer = Peer::new(address, self.options.clone());
+            let peer = self.new_peer(address);
             match self.call_in(&peer, request.clone(), versions.clone()).await {
                 Err(failure) if failure.is_temporary() => {}
                 result => {

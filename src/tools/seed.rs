@@ -37,6 +37,9 @@ use document::Contents;
 use plan::TopicPlan;
 use yaml::Tree;
 
+/// Client id of a seed that is applied by a program or at startup.
+pub(crate) const CLIENT_ID: &str = "klamm-seed";
+
 /// Fill a cluster with the topics, records, offsets, users and ACLs of a YAML file
 ///
 /// The whole file is checked first. Only what is missing is added, so a second run completes an interrupted one. Works with Apache
@@ -85,16 +88,24 @@ pub(super) fn warn(text: &str) {
 /// # Errors
 /// A message with the line of the file, or the error of the broker.
 pub async fn fill_from(file: &Path, broker: &str) -> Result<String, Box<dyn std::error::Error>> {
+    let config = ClientConfig::new(&BTreeMap::new(), CLIENT_ID)?;
+    Ok(fill(file, Cluster::connect(&Bootstrap::Brokers(broker.to_owned()), config)).await?)
+}
+
+/// Like [`fill_from`], with a client that connects once the file is read.
+pub(crate) async fn fill(
+    file: &Path,
+    client: impl Future<Output = Result<Arc<Cluster>, Failure>>,
+) -> Result<String, Failure> {
     let tree = document::read(file)?;
     let contents = contents(&tree, file)?;
-    let config = ClientConfig::new(&BTreeMap::new(), "klamm-seed")?;
-    let cluster = Cluster::connect(&Bootstrap::Brokers(broker.to_owned()), config).await?;
+    let cluster = client.await?;
     let mut warnings = Vec::new();
     let summary = apply(&cluster, &contents, Clock::system().now_ms(), &mut warnings).await;
     for warning in warnings {
         tracing::warn!(%warning, "seed not applied as written");
     }
-    Ok(summary?)
+    summary
 }
 
 fn contents<'a>(tree: &'a Tree, file: &Path) -> Result<Contents<'a>, Failure> {

@@ -3,6 +3,7 @@
 
 mod audit;
 mod deployments;
+mod lab;
 mod logins;
 mod oauth;
 mod options;

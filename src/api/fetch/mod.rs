@@ -384,8 +384,7 @@ fn session_request(
     let has_session = version >= SESSIONS_FROM && upto != ReadUpTo::LogEnd;
     let (session_id, epoch) =
         if has_session { (request.session_id, request.session_epoch) } else { (NO_SESSION, -1) };
-    let owner =
-        Owner { principal: context.connection.principal().clone(), host: context.connection.peer.ip() };
+    let owner = Owner { principal: context.connection.principal().clone(), host: context.connection.host() };
     SessionRequest { owner, session_id, epoch, uses_topic_ids, requested, forgotten, upto }
 }
 

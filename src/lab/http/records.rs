@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
@@ -12,6 +13,7 @@ use serde_json::value::RawValue;
 
 use super::{Answer, Refusal, body, client, find, invalid};
 use crate::lab::{Lab, condition};
+use crate::security::caller::Caller;
 use crate::tools::cluster::Cluster;
 use crate::tools::seed::read::{Extent, Reader};
 use crate::tools::seed::record::{Line, Record};
@@ -44,9 +46,13 @@ async fn partitions(client: &Cluster, topic: &str) -> Result<Vec<Extent>, Refusa
 }
 
 /// Returns the committed records, by partition and offset.
-pub(super) async fn read(State(lab): State<Arc<Lab>>, Path((name, topic)): Path<(String, String)>) -> Answer {
+pub(super) async fn read(
+    State(lab): State<Arc<Lab>>,
+    Extension(caller): Extension<Caller>,
+    Path((name, topic)): Path<(String, String)>,
+) -> Answer {
     let cluster = find(&lab, &name)?;
-    let client = client(&cluster).await?;
+    let client = &client(&cluster, &caller).await?;
     cluster.settle().await;
     let mut json = b"[".to_vec();
     for extent in partitions(client, &topic).await? {
@@ -72,6 +78,7 @@ pub(super) async fn read(State(lab): State<Arc<Lab>>, Path((name, topic)): Path<
 /// Appends records, and returns when all are acknowledged.
 pub(super) async fn produce(
     State(lab): State<Arc<Lab>>,
+    Extension(caller): Extension<Caller>,
     Path((name, topic)): Path<(String, String)>,
     bytes: Result<Bytes, BytesRejection>,
 ) -> Answer {
@@ -87,7 +94,7 @@ pub(super) async fn produce(
             .map_err(|problem| invalid(format!("record {}: {problem}", index + 1)))
     };
     let records = records.iter().map(AsRef::as_ref).enumerate().map(parse).collect::<Result<_, _>>()?;
-    let client = client(&cluster).await?;
+    let client = &client(&cluster, &caller).await?;
     cluster.metadata_applied().await;
     partitions(client, &topic).await?;
     write::produce(client, &topic, records).await.map_err(failed)?;

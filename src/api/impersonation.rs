@@ -1,0 +1,43 @@
+//! Server side of [impersonation](crate::client::impersonation).
+//!
+//! Only a client that may already do everything can impersonate, so it never gains a permission.
+
+use bytes::Bytes;
+
+use super::context::Context;
+use super::failure_log::FailureKind;
+use crate::client::impersonation::{TAG, decode};
+use crate::error::ErrorCode;
+use crate::protocol::messages::ApiVersionsRequest;
+
+/// Switches the connection to the user that the request names, if it names one. Returns the field to echo.
+///
+/// # Errors
+/// `CLUSTER_AUTHORIZATION_FAILED` before the login and for all but super users, also in a dry run. `INVALID_REQUEST` for
+/// an invalid field, or a second impersonation.
+pub(super) fn begin(context: &Context, request: &ApiVersionsRequest) -> Result<Option<Bytes>, ErrorCode> {
+    let Some((_, field)) = request.unknown_tagged_fields.iter().find(|(tag, _)| *tag == u32::from(TAG))
+    else {
+        return Ok(None);
+    };
+    let (broker, connection) = (&context.broker, &context.connection);
+    // ApiVersions is also served before the SASL handshake.
+    let is_logged_in = connection.listener.security.mechanisms.is_empty() || connection.mechanism().is_some();
+    let is_super_user =
+        broker.access.as_ref().is_none_or(|access| access.is_super_user(connection.principal()));
+    if !is_logged_in || !is_super_user {
+        let (peer, now_ms) = (connection.peer, broker.clock.steady_ms());
+        if let Some(more) = broker.logins.failures.count(FailureKind::Request, peer.ip(), now_ms) {
+            let principal = connection.principal().as_str();
+            tracing::info!(%peer, principal, more, "impersonation refused: the client is not an authenticated super user");
+        }
+        return Err(ErrorCode::ClusterAuthorizationFailed);
+    }
+    let (principal, host) = decode(field).ok_or(ErrorCode::InvalidRequest)?;
+    tracing::debug!(peer = %connection.peer, by = connection.user(), user = principal.as_str(), %host, "impersonation");
+    if connection.impersonate(principal, host) {
+        Ok(Some(field.clone()))
+    } else {
+        Err(ErrorCode::InvalidRequest)
+    }
+}
