@@ -1,5 +1,7 @@
 //! klamm: a Kafka-compatible broker.
 //!
+//! To run a broker inside a Rust test, see [`embedded`].
+//!
 //! # Idea
 //!
 //! All of klamm's state is in **logs of Kafka record batches**, kept in RocksDB: partitions, `__consumer_offsets`,
@@ -49,6 +51,7 @@
 //! | [`admin`] | metrics and health over HTTP |
 //! | [`broker`], [`cli`] | wiring of a broker, and the command line |
 //! | [`tools`] | Kafka's command-line tools |
+//! | [`embedded`] | a broker for tests in Rust |
 //! | [`lab`] | clusters for tests in this process |
 //!
 //! A module may use modules above it in this table. `src/tidy.rs` has the exact list and checks it. Where a cycle would
@@ -76,6 +79,7 @@ mod client;
 pub mod clock;
 pub mod config;
 pub mod coordinator;
+pub mod embedded;
 pub mod error;
 pub mod faults;
 mod http_client;

@@ -1,0 +1,213 @@
+//! A broker inside a Rust test.
+//!
+//! ```
+//! use klamm::embedded::EmbeddedBroker;
+//!
+//! # fn main() -> Result<(), klamm::embedded::Error> {
+//! let broker = EmbeddedBroker::builder()
+//!     .topic("orders", 3)
+//!     .config("auto.create.topics.enable", "false")
+//!     .start()?;
+//!
+//! // Any Kafka client takes this as `bootstrap.servers`.
+//! std::net::TcpStream::connect(broker.bootstrap_servers())?;
+//!
+//! // Dropping the broker does the same.
+//! broker.shutdown();
+//! # Ok(())
+//! # }
+//! ```
+
+use std::collections::BTreeMap;
+use std::sync::mpsc;
+use std::thread::{self, JoinHandle};
+
+use clap::Parser as _;
+use tokio_util::sync::CancellationToken;
+
+use crate::broker::{AdminListen, Broker, DataDirectory, Settings};
+use crate::cli::{Environment, Options};
+use crate::clock::Clock;
+use crate::logging::LogLevels;
+use crate::metadata::command::NewTopic;
+
+/// Threads of a broker's runtime. Tests run many brokers at once.
+const WORKER_THREADS: usize = 2;
+
+/// Reason why a broker did not start.
+pub type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// Single-node cluster on a free port of 127.0.0.1, with its data in a temporary directory.
+///
+/// It runs on its own threads, so it works in synchronous tests and under any async runtime. Dropping it shuts it down
+/// gracefully and removes its data.
+#[derive(Debug)]
+#[must_use = "the broker stops when it is dropped"]
+pub struct EmbeddedBroker {
+    bootstrap_servers: String,
+    stopping: CancellationToken,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// Topics and configuration of an [`EmbeddedBroker`].
+#[derive(Clone, Debug, Default)]
+#[must_use]
+pub struct Builder {
+    config: BTreeMap<String, String>,
+    topics: Vec<NewTopic>,
+}
+
+impl Builder {
+    /// Adds a topic, which exists when [`Self::start`] returns.
+    pub fn topic(mut self, name: impl Into<String>, partitions: i32) -> Self {
+        self.topics.push(NewTopic { partitions, ..NewTopic::with_defaults(name) });
+        self
+    }
+
+    /// Sets a key of `server.properties`.
+    pub fn config(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.config.insert(key.into(), value.into());
+        self
+    }
+
+    /// Starts the broker, and blocks until it serves clients.
+    ///
+    /// # Errors
+    /// An invalid topic or value, or a key that is unknown or would have no effect.
+    pub fn start(self) -> Result<EmbeddedBroker, Error> {
+        let settings = self.settings()?;
+        let stopping = CancellationToken::new();
+        let (report, started) = mpsc::channel();
+        let stopped = stopping.clone().cancelled_owned();
+        let thread = thread::Builder::new().name("klamm".to_owned()).spawn(move || {
+            if let Err(error) = run(settings, stopped, &report) {
+                // The receiver waits for the first message.
+                let _ = report.send(Err(error));
+            }
+        })?;
+        let mut broker = EmbeddedBroker { bootstrap_servers: String::new(), stopping, thread: Some(thread) };
+        broker.bootstrap_servers = started.recv().map_err(|_| "the broker panicked while starting")??;
+        Ok(broker)
+    }
+
+    /// Checks the keys as the command line does. Its warnings are errors here, because tests rarely show the log.
+    fn settings(self) -> Result<Settings, Error> {
+        let Self { mut config, topics } = self;
+        if let Some(key) = ["log.dir", "log.dirs"].into_iter().find(|key| config.contains_key(*key)) {
+            return Err(
+                format!("{key}: an embedded broker uses a temporary directory: remove the key").into()
+            );
+        }
+        config.entry("listeners".to_owned()).or_insert_with(|| "PLAINTEXT://127.0.0.1:0".to_owned());
+        let overrides = config.iter().map(|(key, value)| format!("--override={key}={value}"));
+        let arguments = ["klamm", "--ephemeral"].map(str::to_owned).into_iter().chain(overrides);
+        let settings = Options::try_parse_from(arguments)?.settings(&Environment::default())?;
+        if !settings.warnings.is_empty() {
+            return Err(settings.warnings.join("; ").into());
+        }
+        Ok(Settings {
+            controllers: settings.controllers,
+            listeners: settings.listeners,
+            config: settings.broker,
+            data: DataDirectory::Temporary(settings.data_dir),
+            cluster_id: None,
+            topics,
+            users: Vec::new(),
+            acls: Vec::new(),
+            admin: AdminListen::Off,
+            levels: LogLevels::default(),
+        })
+    }
+}
+
+/// Runs a broker until `stopped` completes, and reports its address once it serves.
+fn run(
+    settings: Settings,
+    stopped: impl Future<Output = ()>,
+    report: &mpsc::Sender<Result<String, Error>>,
+) -> Result<(), Error> {
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(WORKER_THREADS).enable_all().build()?;
+    runtime.block_on(async {
+        let broker = Box::pin(Broker::start(settings, Clock::system())).await?;
+        if report.send(Ok(broker.kafka_addr().to_string())).is_ok() {
+            stopped.await;
+        }
+        broker.shutdown().await;
+        Ok(())
+    })
+}
+
+impl EmbeddedBroker {
+    /// Begins with klamm's default configuration and no topics.
+    pub fn builder() -> Builder {
+        Builder::default()
+    }
+
+    /// `HOST:PORT` for the `bootstrap.servers` of clients.
+    #[must_use]
+    pub fn bootstrap_servers(&self) -> &str {
+        &self.bootstrap_servers
+    }
+
+    /// Finishes the requests in flight, stops the broker and removes its data. Blocks until that is done.
+    pub fn shutdown(self) {
+        drop(self);
+    }
+}
+
+impl Drop for EmbeddedBroker {
+    fn drop(&mut self) {
+        self.stopping.cancel();
+        if let Some(thread) = self.thread.take() {
+            // The panic hook has printed a panic of the thread, and a second one during unwinding would abort the tests.
+            let _ = thread.join();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use std::path::Path;
+
+    use super::*;
+    use crate::protocol::messages::DescribeLogDirsRequest;
+    use crate::tools::client_config::ClientConfig;
+    use crate::tools::cluster::{Bootstrap, Cluster};
+
+    #[tokio::test]
+    async fn serves_its_topics_and_configuration_and_removes_its_data_on_drop() {
+        let broker = EmbeddedBroker::builder().topic("orders", 3).config("node.id", "7").start().unwrap();
+        let other = EmbeddedBroker::builder().start().unwrap();
+        assert_ne!(broker.bootstrap_servers(), other.bootstrap_servers());
+        other.shutdown();
+
+        let bootstrap = Bootstrap::Brokers(broker.bootstrap_servers().to_owned());
+        let client =
+            Cluster::connect(&bootstrap, ClientConfig::new(&BTreeMap::new(), "test").unwrap()).await.unwrap();
+        assert_eq!(client.topics(Some(vec!["orders".to_owned()])).await.unwrap()[0].partitions.len(), 3);
+        let described = client.ask_node(7, DescribeLogDirsRequest::default()).await.unwrap();
+        let directory = Path::new(described.results[0].log_dir.as_str());
+        assert!(directory.is_dir());
+        drop(broker);
+        assert!(!directory.exists());
+    }
+
+    #[test]
+    fn invalid_settings_are_errors() {
+        let builder = EmbeddedBroker::builder;
+        for (builder, expected) in [
+            (builder().config("num.partitons", "3"), "num.partitons is an unknown key"),
+            (builder().config("num.partitions", "many"), "num.partitions"),
+            (builder().config("log.dirs", "data"), "log.dirs"),
+            (builder().config("ssl.client.auth", "required"), "ssl.client.auth"),
+            (builder().topic("orders", 0), "cannot create topic orders"),
+            (builder().topic("a b", 1), "cannot create topic a b"),
+        ] {
+            let error = builder.start().unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}
