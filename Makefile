@@ -57,7 +57,7 @@ build: setup rocksdb ## The release binary: target/release/klamm
 	@scripts/dependencies.sh save $(TARGET_DIR) || echo "Cannot save the compiled dependencies, see above. Other clones compile them again." >&2
 
 .PHONY: test
-test: setup-test test-ignored test-unit test-protocol test-integration ## All tests: installs the test clients, then runs unit, protocol and integration tests
+test: setup-test test-ignored test-unit test-protocol test-integration test-manual ## All tests: installs the test clients, then runs unit, protocol and integration tests and the examples
 
 .PHONY: quick
 quick: setup rocksdb ## Unit and protocol tests, without test clients or integration tests
@@ -79,6 +79,10 @@ test-protocol: test-build ## Protocol tests, compared with recorded data of Apac
 .PHONY: test-integration
 test-integration: setup-test test-build ## Real clients, clusters, kills and Prometheus against the klamm binary
 	KLAMM_BIN=$(TARGET_DIR)/debug/klamm $(CARGO_TEST) $(call tests_of,integration)
+
+.PHONY: test-manual
+test-manual: setup-test test-build ## The examples of README.md and docs/, as they are printed
+	KLAMM_BIN=$(TARGET_DIR)/debug/klamm integration/manual/run -n 3
 
 .PHONY: lint
 lint: setup rocksdb ## Check formatting, clippy, documentation and links; warnings are errors

@@ -13,6 +13,8 @@ command -v go >/dev/null || missing="$missing golang-go"
 command -v node >/dev/null || missing="$missing nodejs"
 command -v npm >/dev/null || missing="$missing npm"
 python3 -c 'import ensurepip' 2>/dev/null || missing="$missing python3-venv"
+command -v curl >/dev/null || missing="$missing curl"
+command -v openssl >/dev/null || missing="$missing openssl"
 command -v ip >/dev/null || missing="$missing iproute2"
 # For compiling clients that wrap librdkafka.
 command -v pkg-config >/dev/null || missing="$missing pkg-config"
@@ -39,3 +41,5 @@ done
 for setup in integration/clients/*/setup; do
   "$setup" </dev/null || fail "$setup failed; see above."
 done
+
+integration/manual/setup </dev/null || fail "integration/manual/setup failed; see above."

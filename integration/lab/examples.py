@@ -14,14 +14,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from pages import blocks
+
 MANUAL = "docs/lab.md"
 PYTHON, NODE, JAVA = (f"packages/{language}/README.md" for language in ("python", "node", "java"))
-
-
-def blocks(page: str) -> list[tuple[str, str]]:
-    """Language and text of each code block of a page."""
-    return re.findall(r"^```(\w*)\n(.*?)^```$", (ROOT / page).read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -39,7 +35,7 @@ class Example:
     frame: str = "$"
 
     def block(self) -> str:
-        (found,) = [text for language, text in blocks(self.page) if language == self.language and self.mark in text]
+        (found,) = [one.text for one in blocks(self.page) if one.language == self.language and self.mark in one.text]
         return found
 
     def code(self, is_broken: bool) -> str:

@@ -7,7 +7,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from examples import EXAMPLES, INSTALLATION, JAVA, MANUAL, NODE, PYTHON, Example, blocks
+from examples import EXAMPLES, INSTALLATION, JAVA, MANUAL, NODE, PYTHON, Example
+from pages import blocks
 
 from klamm import Lab, binary
 
@@ -15,8 +16,8 @@ from klamm import Lab, binary
 @pytest.mark.parametrize("page", [MANUAL, PYTHON, NODE, JAVA])
 def test_every_code_block_is_run(page: str) -> None:
     known = [example.block() for example in EXAMPLES if example.page == page]
-    for _, text in blocks(page):
-        assert text in known or any(page == where and mark in text for where, mark in INSTALLATION)
+    for block in blocks(page):
+        assert block.text in known or any(page == where and mark in block.text for where, mark in INSTALLATION)
 
 
 def test_every_twin_differs_from_its_example() -> None:

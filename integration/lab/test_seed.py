@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from pages import blocks
 
 from klamm import Broker, Kafka, Lab, LabError
 from klamm.binary import binary
@@ -454,9 +455,14 @@ def test_a_dump_of_release_0_1_0_has_the_same_contents(kafka: Kafka) -> None:
 
 
 def examples(language: str, page: str = "seed.md") -> list[str]:
-    found = re.findall(rf"```{language}\n(.*?)```", (DOCS / page).read_text(encoding="utf-8"), re.DOTALL)
+    found = [block.text for block in blocks(f"docs/{page}") if block.language == language]
     assert found
     return found
+
+
+def test_every_code_block_of_the_manual_is_run() -> None:
+    assert {block.language for block in blocks("docs/seed.md")} == {"yaml", "jsonl", "sh"}
+    assert len(examples("jsonl")) == 1
 
 
 def test_the_commands_of_the_manual_print_what_it_says(kafka: Kafka, kafka_lab: Lab, tmp_path: Path) -> None:

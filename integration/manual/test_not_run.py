@@ -1,0 +1,107 @@
+"""What can be checked of the blocks that are declared "not run"."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import subprocess
+
+import pytest
+import yaml
+from machines import Machine
+from manual import BLOCKS, find, key, split
+from pages import ROOT, Block
+from probes import Client
+from programs import VERSION
+
+NOT_RUN = [block for block in BLOCKS if block.reason]
+
+
+def read(*patterns: str) -> str:
+    return "".join(file.read_text(encoding="utf-8") for pattern in patterns for file in ROOT.glob(pattern))
+
+
+def commands(block: Block) -> list[list[str]]:
+    return [shlex.split(command.replace("\\\n", ""), comments=True) for command in split(block.text)]
+
+
+def check_make(arguments: list[str]) -> None:
+    subprocess.run(["make", "--dry-run", *arguments], cwd=ROOT, check=True, stdout=subprocess.DEVNULL)
+    for variable in re.findall(r"\b([A-Z_]+)=", " ".join(arguments)):
+        assert f"$({variable})" in read("Makefile"), f"the Makefile does not use {variable}"
+
+
+def check_helm(arguments: list[str]) -> None:
+    for path in re.findall(r"--set ([\w.]+)=", " ".join(arguments)):
+        values = yaml.safe_load(read("packages/helm/klamm/values.yaml"))
+        for name in path.split("."):
+            assert name in values, f"the chart has no value {path}"
+            values = values[name]
+
+
+@pytest.mark.parametrize("block", NOT_RUN, ids=key)
+def test_syntax_and_names(block: Block) -> None:
+    for version in re.findall(r"(?<![\d.])\d+\.\d+\.\d+(?!\.?\d)", block.text):
+        assert version == VERSION
+    for path in re.findall(r"(?<![\w/])(?:packages|integration|scripts)/[\w./-]+", block.text):
+        assert (ROOT / path).exists()
+    for file in re.findall(r"dist/([\w.-]+)", block.text):
+        name = file.replace(VERSION, "").replace("amd64.deb", "")
+        assert name in re.sub(r"\$\{?VERSION\}?", "", read("scripts/package-*.sh")), f"nothing builds {file}"
+    for variable in re.findall(r"\bKLAMM_\w+", block.text):
+        assert f'"{variable}"' in read("src/**/*.rs")
+    if block.language == "yaml":
+        assert isinstance(yaml.safe_load(block.text), dict)
+    for program, *arguments in commands(block) if block.language == "sh" else ():
+        assert program not in ("klamm", "kcat") and not program.startswith("kafka-"), "this command can be run"
+        if program == "make":
+            check_make(arguments)
+        elif program == "helm":
+            check_helm(arguments)
+
+
+def test_the_options_of_docker_run_start_klamm(machine: Machine) -> None:
+    topics = []
+    for command in commands(find("packages/docker")):
+        if command[1] == "run":
+            broker = machine.serve(shlex.join([*command[command.index("klamm") :], "--ephemeral"]))
+            topics.append(Client(machine).topics())
+            broker.stop()
+    assert topics == [{}, {"orders": 3}]
+
+
+def test_the_step_of_the_action_starts_klamm(machine: Machine) -> None:
+    step = yaml.safe_load(find("packages/action").text)["steps"][0]
+    directory = ROOT / re.findall(r"OWNER/klamm/(.*)@", step["uses"])[0]
+    action = yaml.safe_load((directory / "action.yml").read_text(encoding="utf-8"))
+    assert set(step["with"]) <= set(action["inputs"])
+    inputs = {name: one["default"] for name, one in action["inputs"].items()} | step["with"] | {"program": "klamm"}
+    (start,) = action["runs"]["steps"]
+    for variable, value in start["env"].items():
+        machine.environment[variable] = re.sub(r"\$\{\{ inputs\.(\w+) }}", lambda found: inputs[found[1]], value)
+    machine.environment |= {"GITHUB_ACTION_PATH": str(directory), "GITHUB_OUTPUT": "output", "RUNNER_TEMP": "."}
+    # The broker outlives the step, and ends with the process group of this shell.
+    machine.serve(f"{start['run']}; sleep infinity")
+    assert Client(machine).topics() == {"orders": 3}
+
+
+def test_the_secrets_are_those_of_the_chart() -> None:
+    values = yaml.safe_load(read("packages/helm/secured.yaml"))
+    created = {
+        command[4]: set(re.findall(r"--from-\w+=([\w-]+)", " ".join(command)))
+        for command in commands(find("packages/helm-secured"))
+        if command[:3] == ["kubectl", "create", "secret"]
+    }
+    assert created[values["users"]["secretName"]] == {"users", "node-secret"}
+    for reference in values["serviceMonitor"]["basicAuth"].values():
+        assert reference["key"] in created[reference["name"]]
+    assert yaml.safe_load(find("packages/certificate").text)["spec"]["secretName"] == values["tls"]["secretName"]
+
+
+def test_the_service_reads_the_file_that_is_edited() -> None:
+    (edited,) = [command[1] for command in commands(find("packages/debian")) if command[0] == "sudoedit"]
+    assert edited in read("packages/debian/klamm.service")
+
+
+def test_the_sql_is_the_block_that_the_test_of_flink_takes() -> None:
+    assert [key(block) for block in BLOCKS if block.language == "sql"] == ["clients/sql"]

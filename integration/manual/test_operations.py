@@ -1,0 +1,224 @@
+"""Running klamm: operations.md, configuration.md, metrics.md and quotas.md."""
+
+from __future__ import annotations
+
+import re
+import shutil
+
+from machines import Machine, Network, until
+from manual import Example, Text, runs
+from pages import ROOT
+from probes import DATA, Client, is_completed, login, voters
+from programs import JARS, JAVA
+
+TRANSACTION = """
+from confluent_kafka import Producer
+Producer({"bootstrap.servers": "localhost:9092", "transactional.id": "payments"}).init_transactions()
+"""
+IDLE_PRODUCER = """
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.common.serialization.StringSerializer;
+class Idle { public static void main(String[] arguments) throws Exception {
+    var text = new StringSerializer();
+    new KafkaProducer<>(java.util.Map.of("bootstrap.servers", "localhost:9092"), text, text);
+    Thread.currentThread().join();
+} }
+"""
+COMMIT = "consumer-groups --group billing --topic orders --reset-offsets --to-latest --execute"
+
+
+def join(node: int) -> str:
+    return f"klamm --listen :9092 --join first:9092 --override node.id={node}"
+
+
+def reassign(machine: Machine, plan: Text, execute: Text, verify: Text) -> None:
+    machine.run(plan)
+    machine.run(execute)
+    until("the reassignment", lambda: is_completed(machine.attempt(verify).stdout))
+
+
+@runs(*(f"operations/{name}" for name in ("replicate", "elect", "min-insync", "replace", "cordon", "remove")))
+def test_a_cluster_grows_and_changes_its_nodes(network: Network, examples: list[Example]) -> None:
+    replicate, elect, min_insync, replace, cordon, removal = examples
+    first, second, third, spare, fourth = network.several("first", "second", "third", "spare", "fourth")
+    few = "--override offsets.topic.num.partitions=3 --override transaction.state.log.num.partitions=3"
+    first.serve(f"klamm --listen :9092 --topic orders:3 {few}")
+    client = Client(first)
+    client.produce("orders", "apples")
+    client.tool(COMMIT)
+    first.run("python", TRANSACTION)
+    second.serve(join(2))
+    dying = third.serve(join(3))
+    client.await_voters(1, 2, 3)
+
+    plan, execute, verify = replicate.parts
+    reassign(first, plan, execute, verify)
+    client.await_replicas(1, 2, 3)
+    assert set(client.topics()) == {"orders", "__consumer_offsets", "__transaction_state"}
+    first.run(elect)
+    until("the preferred leaders", lambda: [one.leader for one in client.partitions()] == [1, 2, 3] * 3)
+    first.run(min_insync)
+    for topic in client.topics():
+        assert " min.insync.replicas=2 " in client.tool(f"configs --describe --all --topic {topic}")
+
+    dead = client.voters()[3]
+    dying.kill()
+    leaving = spare.serve(replace)
+    until("the new voter", lambda: client.voters().get(3, dead) != dead)
+    client.await_replicas(1, 2, 3)
+    assert client.brokers()[3] == "10.77.0.4:9092"
+
+    fourth.serve(join(4))
+    client.await_voters(1, 2, 3, 4)
+    first.run(cordon)
+    client.tool("topics --create --topic later --partitions 8 --replication-factor 3")
+    until("the new topic", lambda: "later" in client.topics())
+    assert all(3 not in one.replicas for one in client.partitions() if one.topic == "later")
+    reassign(first, plan.replace('"1 2 3"', '"1 2 4"'), execute, verify)
+    client.await_replicas(1, 2, 4)
+    leaving.stop()
+    describe, remove, unregister = removal.parts
+    first.run(remove.replace("VPsMM3a7Q0OpqjCwsQt4Cg", voters(first.run(describe))[3]))
+    first.run(unregister)
+    client.await_voters(1, 2, 4)
+    endpoints = "kafka-cluster.sh list-endpoints --include-fenced-brokers --bootstrap-server localhost:9092"
+    until("node 3 to be gone", lambda: not re.search(r"^3\s", first.run(endpoints), re.MULTILINE))
+    assert client.consume("orders") == ["apples"]
+
+
+@runs("operations/not-ready", "operations/recover", "operations/recover-report")
+def test_a_lost_majority(network: Network, examples: list[Example]) -> None:
+    not_ready, recover, report = examples
+    first, second, fifth = network.machine("first", 1), network.machine("second", 6), network.machine("fifth", 5)
+    start = f"{join(5)} --data-dir /var/lib/klamm"
+    nodes = [first.serve("klamm --listen :9092"), second.serve(join(2)), fifth.serve(start)]
+    client = Client(fifth)
+    client.await_voters(1, 2, 5)
+    client.tool("topics --create --topic orders --partitions 3 --replication-factor 3")
+    client.produce("orders", "apples")
+    client.tool(COMMIT)
+    client.await_replicas(1, 2, 5)
+    client.tool("topics --create --topic lonely --replica-assignment 1,2,1")
+    until("the new topic", lambda: "lonely" in client.topics())
+    nodes[0].kill()
+    nodes[1].kill()
+
+    def refusal() -> str | None:
+        answer = fifth.run("curl --silent --write-out '%{http_code}' localhost:9404/readyz")
+        return answer.removesuffix("503") if re.fullmatch("(?s).*no controller.*503", answer) else None
+
+    not_ready.compare(until("/readyz to fail", refusal), r"\d+(?= s)")
+    nodes[2].kill()
+
+    ask, accept = recover.parts
+    answer = fifth.attempt(ask)
+    report.compare(answer.stdout, r"(?<=of cluster )[\w-]{22}")
+    assert answer.returncode == 0
+    fifth.run(accept)
+    fifth.serve(start)
+    client.await_voters(5)
+    client.await_replicas(5)
+    assert client.consume("orders") == ["apples"]
+
+
+@runs("operations/backup")
+def test_backup(machine: Machine, examples: list[Example]) -> None:
+    save, restore = examples[0].parts
+    broker = machine.serve()
+    Client(machine).produce("orders", "apples")
+    broker.stop()
+    machine.run(save)
+    machine.erase(DATA)
+    machine.run(restore)
+    machine.serve()
+    assert Client(machine).consume("orders") == ["apples"]
+
+
+@runs("operations/dead-letters")
+def test_dead_letters(machine: Machine, examples: list[Example]) -> None:
+    machine.serve()
+    machine.run(examples[0])
+    client = Client(machine)
+    client.produce("orders", "poison")
+    client.tool("configs --alter --group app --add-config share.auto.offset.reset=earliest")
+    client.tool("console-share-consumer --group app --topic orders --reject --max-messages 1")
+    client.await_record("dlq.orders", "poison")
+
+
+@runs("operations/skip-batch")
+def test_skipping_a_batch(machine: Machine, examples: list[Example]) -> None:
+    look, skip = examples[0].parts
+    machine.serve()
+    client = Client(machine)
+    client.produce("orders", *(f"order-{offset}" for offset in range(1400)))
+    assert machine.run(look).splitlines() == [f"{offset} order-{offset}" for offset in range(1234, 1400)]
+    machine.run(skip)
+    assert re.search(r"orders +0 +1300 ", client.tool("consumer-groups --describe --group billing"))
+
+
+@runs("operations/export")
+def test_export(machine: Machine, examples: list[Example]) -> None:
+    export, dump, shell = examples[0].parts
+    machine.serve("klamm --topic orders").stop()
+    machine.run(export)
+    assert re.search('TOPIC_RECORD.*"name":"orders"', machine.run(dump))
+    assert "orders" in machine.run(shell, "ls /image/topics/byName\nexit\n")
+
+
+@runs("configuration/providers")
+def test_providers(machine: Machine, examples: list[Example]) -> None:
+    machine.write("server.properties", examples[0])
+    machine.write("/run/secrets/rack", "north")
+    broker = machine.serve("KDATA=/var/lib/klamm klamm --config server.properties")
+    assert " data=/var/lib/klamm " in broker.ready()
+    assert "rack: north" in Client(machine).tool("broker-api-versions")
+
+
+@runs("configuration/jaas")
+def test_jaas_file(machine: Machine, examples: list[Example]) -> None:
+    machine.write("jaas.conf", examples[0])
+    options = "KAFKA_OPTS='-Djava.security.auth.login.config=jaas.conf -Dbroker.password=from-property'"
+    machine.write("server.properties", "sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n")
+    machine.serve(f"{options} klamm --listen SASL_PLAINTEXT://:9092 --config server.properties")
+    for user, password in (("alice", "alice-secret"), ("broker", "from-property")):
+        Client(machine, options=login(user, password, "SASL_PLAINTEXT")).round_trip(user)
+    assert Client(machine, options=login("alice", "wrong", "SASL_PLAINTEXT")).is_refused("Authentication failed")
+
+
+@runs("quotas/set")
+def test_quotas(machine: Machine, examples: list[Example]) -> None:
+    machine.serve()
+    for command in examples[0].parts:
+        machine.run(command)
+        ((entity, quotas),) = re.findall(r"(--entity-type .*) --add-config (\S+)", command.printed)
+        described = re.findall(r"(\w+)=([\d.E]+)", Client(machine).tool(f"configs --describe {entity}"))
+        assert {f"{name}={float(value):.0f}" for name, value in described} == set(quotas.split(","))
+
+
+@runs("metrics/prometheus")
+def test_prometheus(machine: Machine, examples: list[Example]) -> None:
+    machine.serve()
+    shutil.copytree(ROOT / "grafana", machine.path("grafana"))
+    prometheus = machine.start(examples[0])
+    prometheus.line("Server is ready")
+    until("a scrape", lambda: '"health":"up"' in machine.run("curl --silent localhost:9090/api/v1/targets"))
+    assert "KafkaOfflineLogDirectory" in machine.run("curl --silent localhost:9090/api/v1/rules")
+
+
+@runs("metrics/client-metrics")
+def test_client_metrics(machine: Machine, examples: list[Example]) -> None:
+    machine.serve()
+    machine.run(examples[0])
+    machine.write("Idle.java", IDLE_PRODUCER)
+    machine.start(f"{JAVA} -cp '{JARS}' Idle.java")
+    pushed = "curl --silent localhost:9404/metrics | grep '^org_apache_kafka_producer_'"
+    assert 'client_software_name="apache-kafka-java"' in until("a push", lambda: machine.attempt(pushed).stdout)
+
+
+@runs("metrics/log-levels")
+def test_log_levels(machine: Machine, examples: list[Example]) -> None:
+    describe, alter = examples[0].parts
+    machine.serve()
+    assert "klamm.replication=INFO" in machine.run(describe)
+    machine.run(alter)
+    assert "klamm.replication=DEBUG" in machine.run(describe)
