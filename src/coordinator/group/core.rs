@@ -156,7 +156,8 @@ impl GroupCore {
         for (group_id, group) in &self.groups {
             let expired = self.expire_group_offsets(now_ms, group_id, group);
             decision.events.extend(expired.tombstones);
-            if expired.is_last && group.is_empty() {
+            // A share group never expires (`ShareGroup.shouldExpire`): its offsets are with the share coordinator.
+            if expired.is_last && group.is_empty() && !matches!(group, Group::Share(_)) {
                 decision.extend(self.deletion(now_ms, group));
             }
         }
