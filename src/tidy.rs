@@ -209,6 +209,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "coordinator",
             "error",
             "faults",
+            // A reset positions consumers at the ends of the logs.
+            "log",
             "logging",
             "metadata",
             "process",
