@@ -196,6 +196,10 @@ bench-storage: build ## Measure write amplification and how disk space is reclai
 	KLAMM_BIN=$(TARGET_DIR)/release/klamm cargo run --release --locked -p bench -- storage --scratch $(TARGET_DIR)/bench \
 	  $(if $(SIZES),--sizes $(SIZES) --report $(TARGET_DIR)/bench/storage-benchmarks.md,--report docs/storage-benchmarks.md)
 
+.PHONY: lab-repeat
+lab-repeat: $(if $(KLAMM_BIN),,test-build) ## Run the lab's Python and Go tests TIMES=100 times, JOBS=4 at once. ARGS="…" are pytest's arguments
+	KLAMM_BIN=$(abspath $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)) integration/lab/repeat $(TIMES) $(or $(JOBS),4) $(ARGS)
+
 .PHONY: bench-lab
 bench-lab: build ## Measure what clusters of the lab cost, with their snapshots, clocks and seeds
 	KLAMM_BIN=$(TARGET_DIR)/release/klamm integration/lab/bench
