@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, Producer, ShareConsumer, TopicPartition
@@ -95,6 +96,31 @@ def test_copied_and_explicit_timestamps_are_not_moved(kafka: Kafka) -> None:
     assert timestamps(kafka, 5) == [first, first, now_ms(kafka), 1_700_000_000_000, now_ms(kafka)]
 
 
+@pytest.mark.kafka(topics=["orders"])
+@pytest.mark.parametrize("stops", [False, True])
+def test_a_timestamp_that_is_copied_from_just_before_a_jump_is_not_moved(kafka: Kafka, stops: bool) -> None:
+    if stops:
+        kafka.clock.stop()
+    write(kafka, 0)
+    [first] = kafka.records("orders")
+    kafka.clock.forward("2h")
+    write(kafka, first.timestamp, 0)
+    _, copy, new = kafka.records("orders")
+    assert copy.timestamp == first.timestamp <= new.timestamp - 7_000_000
+
+
+@pytest.mark.kafka(topics=["orders"])
+def test_times_of_produce_and_seed_are_stored_even_if_they_are_the_real_present(kafka: Kafka, tmp_path: Path) -> None:
+    kafka.clock.forward("2h")
+    kafka.clock.stop()
+    kafka.produce("orders", "a", time="-2h")
+    kafka.produce("orders", "b")
+    (tmp_path / "seed.yaml").write_text("topics: { seeded: { records: [{ time: -2h }, {}] } }")
+    kafka.seed(tmp_path / "seed.yaml")
+    for topic in ("orders", "seeded"):
+        assert [now_ms(kafka) - record.timestamp for record in kafka.records(topic)] == [7_200_000, 0]
+
+
 @pytest.mark.kafka(topics=["orders:2"])
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 @pytest.mark.parametrize("topic", ["orders", "^ord.*"])
@@ -114,6 +140,8 @@ def test_consumers_share_partitions_while_the_clock_stands(kafka: Kafka, protoco
         second.subscribe([topic])
         until(lambda: assigned() == [1, 1])
         assert kafka.clock.forward("1d") == []
+        # Just below the session timeout.
+        assert kafka.clock.forward("44999ms") == kafka.clock.forward("1s sessions=expire") == []
 
 
 @pytest.mark.kafka(topics=["orders"])

@@ -9,7 +9,7 @@ import urllib.request
 
 import pytest
 from confluent_kafka import KafkaError, ShareConsumer, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, NewTopic  # type: ignore[attr-defined]
 from test_faults import consumer, fails, poll_until, producer, read, send
 
 from klamm import Kafka, Lab, LabError, Record
@@ -60,6 +60,29 @@ def test_exactly_counts_committed_records_and_at_least_counts_offsets(kafka: Kaf
     is_false(kafka, "topic orders has exactly 2 records", "has 1 record")
     kafka.wait("topic orders has 1 record")
     kafka.wait("topic orders has at least 4 records")
+
+
+@pytest.mark.kafka(topics=["orders"], nodes=3)
+def test_records_has_all_that_is_acknowledged_or_committed(kafka: Kafka) -> None:
+    plain, transactional = producer(kafka, acks=1), producer(kafka, transactional_id="payments")
+    transactional.init_transactions(60)
+    for count in (1, 3, 5):
+        assert send(plain, "a") is None
+        assert len(kafka.records("orders")) == count
+        transactional.begin_transaction()
+        transactional.produce("orders", value="b")
+        transactional.commit_transaction(60)
+        assert len(kafka.records("orders")) == count + 1
+        kafka.do("move-leader topic=orders")
+        assert len(kafka.records("orders")) == count + 1
+
+
+def test_the_end_of_a_full_disk_does_not_end_a_longer_one(kafka: Kafka) -> None:
+    for duration in ("50ms", "1h", "1ms"):
+        kafka.do(f"disk-full for={duration}")
+    kafka.fault("Produce delay=100ms")
+    error = send(producer(kafka, retries=0), "a")
+    assert error is not None and error.code() == KafkaError.KAFKA_STORAGE_ERROR
 
 
 def test_lag_includes_a_topic_without_commits_and_no_transaction_marker(kafka: Kafka) -> None:
@@ -150,6 +173,15 @@ def test_an_event_that_finds_nothing_to_do_is_an_error(kafka: Kafka) -> None:
     ]:
         with pytest.raises(LabError, match=expected):
             kafka.do(event)
+
+
+@pytest.mark.kafka(topics=["orders"], nodes=3)
+def test_a_recreated_topic_keeps_its_replication_factor(kafka: Kafka) -> None:
+    admin = AdminClient({"bootstrap.servers": kafka.bootstrap_servers})
+    admin.create_topics([NewTopic("single", 2, 1)])["single"].result(60)
+    kafka.do("recreate-topic topic=single")
+    partitions = admin.list_topics(timeout=60).topics["single"].partitions
+    assert [len(partition.replicas) for partition in partitions.values()] == [1, 1]
 
 
 @pytest.mark.kafka(topics=["orders"], nodes=3)

@@ -12,7 +12,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, Producer, ShareConsumer
 
 from klamm import Kafka, Lab, LabError
 from klamm.binary import binary
@@ -131,6 +131,41 @@ def test_a_consumer_without_offsets_gets_the_first_record_after_a_reset(
         kafka.reset()
         write(producer, "first")
         assert read_until(reader, "first") - {"probe"} == {"first"}
+
+
+def test_a_reset_waits_for_a_member_that_has_not_asked_for_its_start(kafka: Kafka) -> None:
+    kafka.produce("orders", "seeded")
+    kafka.snapshot()
+    asked = kafka.fault("ListOffsets delay=300ms")
+    settings = {"bootstrap.servers": kafka.bootstrap_servers, "group.id": "billing", "group.protocol": "consumer"}
+    with closing(Consumer(settings)) as reader:
+        reader.subscribe(["orders"])
+        deadline = time.monotonic() + 60
+        while not asked.hits():
+            assert reader.poll(0.05) is None and time.monotonic() < deadline
+        kafka.reset()
+        kafka.produce("orders", "first")
+        assert read_until(reader, "first") == {"first"}
+
+
+@pytest.mark.parametrize("has_joined", [False, True])
+def test_a_share_consumer_gets_the_first_record_after_a_reset(kafka: Kafka, has_joined: bool) -> None:
+    kafka.produce("orders", "seeded")
+    if not has_joined:
+        kafka.snapshot()
+    fetches = kafka.fault("ShareFetch topic=orders observe")
+    with closing(ShareConsumer({"bootstrap.servers": kafka.bootstrap_servers, "group.id": "workers"})) as member:
+        member.subscribe(["orders"])
+        deadline = time.monotonic() + 60
+        while not fetches.hits():
+            assert len(member.poll(0.1)) == 0 and time.monotonic() < deadline
+        if has_joined:
+            kafka.snapshot()
+        kafka.reset()
+        kafka.produce("orders", "first")
+        while not (received := member.poll(0.1)):
+            assert time.monotonic() < deadline
+        assert [record.value() for record in received] == [b"first"]
 
 
 def test_a_reset_does_not_skip_the_snapshot_for_a_group_that_starts_at_the_earliest_offset(kafka: Kafka) -> None:
