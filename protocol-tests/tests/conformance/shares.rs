@@ -161,8 +161,8 @@ impl Member {
         answer
     }
 
-    /// Waits until the broker has received the member's next fetch, which is sent on another connection. Only then does
-    /// the session accept the epoch after it.
+    /// Waits until the broker has received the member's first fetch, which is sent on another connection. Only then does
+    /// the session accept the epoch after it. A later fetch would fail, as its session has moved on.
     async fn await_fetch(&mut self, client: &mut Client) {
         self.epoch += 1;
         let request = ShareAcknowledgeRequest { topics: Vec::new(), ..self.acknowledge_request(Vec::new()) };
@@ -484,9 +484,7 @@ async fn new_and_released_records_complete_a_waiting_fetch() {
         produce(&mut other, &group.topic, &["a"]).await;
     });
     assert_eq!(ranges(&answer.responses[0].partitions[0]), [(0, 0, 1)]);
-    let waiting = ShareFetchRequest { max_wait_ms: 1, ..b.fetch(&[0]) };
-    b.call(&mut other, &waiting).await;
-    let waiting = ShareFetchRequest { max_wait_ms, ..b.fetch(&[]) };
+    let waiting = ShareFetchRequest { max_wait_ms, ..b.fetch(&[0]) };
     let (answer, code) = tokio::join!(other.call(2, &waiting), async {
         b.await_fetch(&mut one).await;
         a.acknowledge(&mut one, 0, 0, &[RELEASE]).await
