@@ -6,6 +6,7 @@
 extern crate self as klamm;
 
 #[path = "../../../src/protocol/mod.rs"]
+#[allow(dead_code, unused_imports, reason = "parts are used only by the broker")]
 pub mod protocol;
 #[path = "../../src/served.rs"]
 pub mod served;

@@ -7,6 +7,7 @@ extern crate self as klamm;
 #[path = "../../../src/security/every_parser.rs"]
 mod every_parser;
 #[path = "../../../src/security/mod.rs"]
+#[allow(dead_code, unused_imports, reason = "parts are used only by the broker")]
 pub mod security;
 #[path = "."]
 pub mod process {
