@@ -166,8 +166,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "types",
         ],
     ),
-    // Its keys are checked as on the command line.
-    ("embedded", &["broker", "cli", "clock", "logging", "metadata", "tools"]),
+    // Its keys are checked as on the command line, and its tests are clients.
+    ("embedded", &["broker", "cli", "clock", "logging", "metadata", "protocol", "tools"]),
     // The simulation runs the real cores.
     ("sim", &["config", "error", "log", "metadata", "quorum", "replication", "types"]),
     (

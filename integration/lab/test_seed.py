@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import random
 import re
 import shlex
@@ -506,9 +507,22 @@ def test_the_values_of_the_manual_are_written_as_it_says(kafka: Kafka, tmp_path:
             assert read(kafka, f"t{number}", 1, 1)[0].value().decode() == written
 
 
-@pytest.mark.parametrize("option", [["--tls"], ["--user", "alice:secret"]])
-def test_seeding_a_secured_broker_at_startup_is_refused(tmp_path: Path, option: list[str]) -> None:
-    listeners = ["--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0"]
-    command = [binary(), "--data-dir", tmp_path, *listeners, "--seed", HERE / "orders.yaml", *option]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
-    assert done.returncode != 0 and "--seed needs" in done.stderr and "--command-config" in done.stderr
+@pytest.mark.parametrize(
+    "options",
+    [
+        ["--tls"],
+        ["--tls", "--allow", "ANONYMOUS: all"],
+        ["--user", "alice:secret"],
+        ["--tls", "--user", "alice:secret", "--allow", "alice: read other"],
+    ],
+)
+def test_a_secured_broker_is_seeded_at_startup_and_serves_the_lab(tmp_path: Path, options: list[str]) -> None:
+    listeners = ["--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0", "--end-with-stdin"]
+    directories = ["--data-dir", tmp_path / "data", "--secrets-dir", tmp_path / "secrets"]
+    command = [binary(), *directories, *listeners, "--lab", "--seed", HERE / "orders.yaml", *options]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as broker:
+        assert broker.stdout is not None
+        admin = re.search(r"admin=http://(\S+)", broker.stdout.readline())
+        assert admin, "the broker did not start"
+        wait = [binary(), "lab", "wait", "main", "topic orders has exactly 3 records"]
+        subprocess.run(wait, env={**os.environ, "KLAMM_LAB": admin[1]}, check=True, timeout=120)
