@@ -19,6 +19,7 @@ use super::users::{Thread, Users};
 use crate::metadata::Image;
 use crate::metrics::LoginEvent;
 use crate::process::end::contain;
+use crate::security::principal::NODE_USER;
 use crate::security::sasl::server::Authentication;
 use crate::security::sasl::{Login, Mechanism, Refusal, Step};
 
@@ -160,6 +161,13 @@ impl Attempt {
         }
         match self.verify(broker, token).await? {
             Ok(Step::Continue(challenge)) => Ok(Progress::Challenge(challenge)),
+            // Nodes use PLAIN. An identity provider or a KDC may let anybody choose their name.
+            Ok(Step::Complete(_, login))
+                if mechanism != Mechanism::Plain && login.principal.name() == NODE_USER =>
+            {
+                let reason = "the name is reserved for the nodes".into();
+                Err(refused(Refusal { user: Some(NODE_USER.to_owned()), message: None, reason }))
+            }
             Ok(Step::Complete(answer, login)) => {
                 let limit_ms = self.listener.session_ms.get(&mechanism).copied().filter(|limit| *limit > 0);
                 let lifetime_ms =

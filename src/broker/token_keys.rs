@@ -9,12 +9,14 @@ use crate::api::{BearerTokens, BrokerHandles, ListenerSecurity};
 use crate::client::security::PeerSecurity;
 use crate::clock::Clock;
 use crate::config::listener::{Listener, controller_listener, inter_broker, listeners};
-use crate::config::security::TOKEN_VALIDATORS;
+use crate::config::security::{TOKEN_VALIDATORS, UNSECURED_VALIDATOR};
 use crate::config::{BrokerConfig, ConfigError};
 use crate::security::principal::Principal;
 use crate::security::sasl::Mechanism;
 
 const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+const HANDLER: &str = "sasl.server.callback.handler.class";
+const MECHANISMS: &str = "sasl.enabled.mechanisms";
 
 /// Reads how a listener with OAUTHBEARER validates tokens.
 pub(super) fn bearer_tokens(config: &BrokerConfig, listener: &Listener) -> Result<BearerTokens, ConfigError> {
@@ -26,22 +28,50 @@ pub(super) fn bearer_tokens(config: &BrokerConfig, listener: &Listener) -> Resul
     if !tokens.is_unsecured() {
         return Ok(tokens);
     }
-    let url = settings.security.sasl_oauthbearer_jwks_endpoint_url.filter(|url| !url.is_empty());
+    let prefix = format!("listener.name.{}.", listener.name.to_lowercase());
+    let (key, validator) = (format!("{prefix}oauthbearer.{HANDLER}"), TOKEN_VALIDATORS[0]);
+    let url = settings.security.sasl_oauthbearer_jwks_endpoint_url.as_deref().filter(|url| !url.is_empty());
     if let Some(url) = url
-        && !is_for_another(config, listener, &url)?
+        && !is_for_another(config, listener, url)?
     {
-        let key = format!(
-            "listener.name.{}.oauthbearer.sasl.server.callback.handler.class",
-            listener.name.to_lowercase()
-        );
         let problem = format!(
-            "unsigned tokens would be accepted despite {JWKS_URL}: set {key}={}, or remove the URL",
-            TOKEN_VALIDATORS[0]
+            "unsigned tokens would be accepted despite {JWKS_URL}: set {key}={validator}, or remove the URL"
+        );
+        return Err(invalid(listener, problem));
+    }
+    if settings.security.callback_class().is_none() && is_unintended(config, listener, &prefix)? {
+        let problem = format!(
+            "unsigned tokens would be accepted, so that anybody could claim the name of an authenticated user: set \
+             {prefix}{MECHANISMS} without OAUTHBEARER, or {key}={validator}. For development, set that key to \
+             {UNSECURED_VALIDATOR}"
         );
         return Err(invalid(listener, problem));
     }
     tracing::warn!(listener = %listener.name, "unsigned OAUTHBEARER tokens are accepted, for development only");
     Ok(tokens)
+}
+
+/// True if a listener without a handler class accepts unsigned tokens by omission, next to real authentication. This
+/// looks at the final settings, so it does not matter which file, variable or option they come from.
+fn is_unintended(config: &BrokerConfig, listener: &Listener, prefix: &str) -> Result<bool, ConfigError> {
+    // The validator may be for a listener of other nodes that share this file.
+    let is_validator =
+        |(key, value): (&String, &String)| key.ends_with(HANDLER) && TOKEN_VALIDATORS.contains(&value.trim());
+    let has_validator = config.layers.effective().iter().any(is_validator);
+    // As in Kafka, a login module asks for unsigned tokens, unless it may be meant for the validator.
+    if config.login_module(&listener.name, Mechanism::OAuthBearer)?.is_some() {
+        return Ok(has_validator && config.layers.get(&format!("{prefix}{MECHANISMS}")).is_none());
+    }
+    for Listener { name, protocol, .. } in listeners(config)? {
+        let own = config.security_of(&name)?;
+        let is_verified = |mechanism: &String| mechanism != Mechanism::OAuthBearer.name();
+        if protocol.has_sasl() && own.sasl_enabled_mechanisms.iter().any(is_verified)
+            || protocol.has_tls() && own.ssl_client_auth != "none"
+        {
+            return Ok(true);
+        }
+    }
+    Ok(has_validator)
 }
 
 /// True if a listener only inherits the URL of the keys, and another listener of this node validates tokens with it.
@@ -99,15 +129,15 @@ pub(super) async fn first_tokens(
 mod tests {
     use super::*;
 
-    /// True if listener A, which has no validator, may start with these further keys.
+    /// True if listener A, which has no validator, may start with these further keys. `+` stands for a space.
     fn starts(more: &str) -> bool {
         let text = format!(
             "listeners=A://localhost:1,B://localhost:2,C://localhost:3 inter.broker.listener.name=C \
              listener.security.protocol.map=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT,C:PLAINTEXT \
-             sasl.enabled.mechanisms=OAUTHBEARER {JWKS_URL}=file:/keys {more}"
+             sasl.enabled.mechanisms=OAUTHBEARER {more}"
         );
         let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
-        let values = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let values = pairs.map(|(key, value)| (key.to_owned(), value.replace('+', " "))).collect();
         let config = BrokerConfig::from_static(values).expect("a configuration");
         let outcome = bearer_tokens(&config, &listeners(&config).expect("listeners")[0]);
         outcome.map_err(|error| assert!(error.0.contains("unsigned tokens would be"), "{error}")).is_ok()
@@ -121,6 +151,10 @@ mod tests {
                 TOKEN_VALIDATORS[0]
             )
         };
+        let starts = |more: &str| {
+            let unsigned = format!("listener.name.a.oauthbearer.{HANDLER}={UNSECURED_VALIDATOR}");
+            starts(&format!("{JWKS_URL}=file:/keys {unsigned} {more}"))
+        };
         let signed = class("b");
         assert!(starts(&signed));
         for more in [
@@ -132,6 +166,33 @@ mod tests {
             format!("{signed} listener.name.a.oauthbearer.{JWKS_URL}=file:/keys"),
         ] {
             assert!(!starts(&more), "{more}");
+        }
+    }
+
+    #[test]
+    fn unsigned_tokens_beside_real_authentication_have_to_be_asked_for() {
+        let validator = |name| format!("listener.name.{name}.oauthbearer.{HANDLER}={}", TOKEN_VALIDATORS[0]);
+        let module = format!(
+            "listener.name.a.oauthbearer.sasl.jaas.config={}+required;",
+            Mechanism::OAuthBearer.login_class()
+        );
+        let own = format!("listener.name.a.{MECHANISMS}=OAUTHBEARER");
+        let class = format!("listener.name.a.oauthbearer.{HANDLER}={UNSECURED_VALIDATOR}");
+        let requests = [String::new(), own.clone(), module.clone(), format!("{module} {own}"), class];
+        let (beside_tokens, beside_others) =
+            ([false, false, false, true, true], [false, false, true, true, true]);
+        let certificates =
+            "listener.security.protocol.map=A:SASL_PLAINTEXT,B:SSL,C:PLAINTEXT ssl.client.auth=required";
+        for (other, expected) in [
+            (String::new(), [true; 5]),
+            (validator("b"), beside_tokens),
+            (validator("elsewhere"), beside_tokens),
+            (format!("{MECHANISMS}=PLAIN,OAUTHBEARER"), beside_others),
+            (format!("listener.name.b.{MECHANISMS}=SCRAM-SHA-512"), beside_others),
+            (certificates.to_owned(), beside_others),
+        ] {
+            let started = requests.each_ref().map(|request| starts(&format!("{other} {request}")));
+            assert_eq!(started, expected, "{other}");
         }
     }
 }

@@ -10,7 +10,7 @@ use super::users::User;
 use crate::config::BrokerConfig;
 use crate::config::key::ConfigError;
 use crate::config::listener::{Listener, controller_listener, inter_broker};
-use crate::config::security::{TOKEN_VALIDATORS, login_module};
+use crate::config::security::login_module;
 use crate::security::jaas::LoginModule;
 use crate::security::principal::{NODE_USER, Principal};
 use crate::security::sasl::Mechanism;
@@ -35,34 +35,6 @@ pub(super) fn enable_mechanisms(values: &mut Values, protocols: &Protocols) -> R
     }
     Err(ConfigError(format!(
         "--user: no listener accepts passwords: add PLAIN or SCRAM-SHA-512 to {MECHANISMS}"
-    )))
-}
-
-/// Refuses a listener that gets SASL from the options, and would inherit OAUTHBEARER without the validator that another
-/// listener has. Its unsigned tokens could name any user.
-pub(super) fn check_inherited_tokens(
-    values: &Values,
-    config: &BrokerConfig,
-    listeners: &[Listener],
-    gained_sasl: &[String],
-) -> Result<(), ConfigError> {
-    let (mut has_validator, mut unsigned) = (false, None);
-    for Listener { name, .. } in listeners {
-        if mechanisms(values, name).all(|mechanism| mechanism != Mechanism::OAuthBearer) {
-            continue;
-        }
-        let own = config.security_for(name, Mechanism::OAuthBearer)?;
-        if own.callback_class().is_some_and(|class| TOKEN_VALIDATORS.contains(&class)) {
-            has_validator = true;
-        } else if gained_sasl.contains(name) && !values.contains_key(&listener_key(name, MECHANISMS)) {
-            unsigned.get_or_insert(name);
-        }
-    }
-    let Some(name) = unsigned.filter(|_| has_validator) else { return Ok(()) };
-    Err(ConfigError(format!(
-        "--user: listener {name} would get OAUTHBEARER from {MECHANISMS} without a validator, so that anybody could \
-         claim any name: set {}=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
-        listener_key(name, MECHANISMS)
     )))
 }
 

@@ -18,7 +18,7 @@ pub(super) type Protocols = BTreeMap<String, SecurityProtocol>;
 pub(super) struct Raised {
     pub(super) protocols: Protocols,
     /// Listeners that have SASL only because of the options.
-    pub(super) gained_sasl: Vec<String>,
+    gained_sasl: Vec<String>,
 }
 
 impl Raised {

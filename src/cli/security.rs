@@ -112,7 +112,6 @@ impl Options {
             secured.warnings.extend(node.enforce_acls(values, &secured.acls)?);
         }
         if !secured.users.is_empty() {
-            logins::check_inherited_tokens(values, &node.config, &node.listeners, &raised.gained_sasl)?;
             secured.warnings.extend(node.add_logins(values, protocols)?);
             secured.warnings.extend(logins::shadowed(values, protocols, &secured.users)?);
         }

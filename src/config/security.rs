@@ -98,7 +98,7 @@ pub(crate) const TOKEN_VALIDATORS: [&str; 2] = [
 ];
 
 /// Class that Kafka uses for OAUTHBEARER if none is configured.
-const UNSECURED_VALIDATOR: &str = "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
+pub(crate) const UNSECURED_VALIDATOR: &str = "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
 
 fn check_authorizer(value: &super::key::Value) -> Result<(), String> {
     let name = value.to_string();

@@ -15,6 +15,8 @@ use crate::api::{
     BrokerHandles, Connection, Encoded, Entrance, ListenerSecurity, LoginFailure, LoginReply, LoginState,
     Request, contained,
 };
+use crate::security::principal::NODE_USER;
+use crate::security::principal_mapping::PrincipalMapping;
 use crate::security::sasl::Login;
 
 /// Time for the first byte of a TLS handshake.
@@ -81,12 +83,23 @@ pub(crate) async fn certificate_user(
     name: &str,
     entrance: Entrance<'_>,
 ) -> Option<Login> {
-    let user = security.principals.name(name);
-    if user.is_none() {
-        let reason = format!("no rule of ssl.principal.mapping.rules matches {name}");
-        entrance.failed(&LoginFailure::Protocol(reason), 0).await;
+    match mapped_user(&security.principals, name) {
+        Ok(user) => Some(Login::of(&user)),
+        Err(reason) => {
+            entrance.failed(&LoginFailure::Protocol(reason), 0).await;
+            None
+        }
     }
-    user.map(|user| Login::of(&user))
+}
+
+fn mapped_user(rules: &PrincipalMapping, name: &str) -> Result<String, String> {
+    match rules.name(name) {
+        Some(user) if user == NODE_USER => {
+            Err(format!("{name} is mapped to {user}, which is reserved for the nodes"))
+        }
+        Some(user) => Ok(user),
+        None => Err(format!("no rule of ssl.principal.mapping.rules matches {name}")),
+    }
 }
 
 /// Performs a SASL login. A re-authentication begins with its `handshake`. Returns false if the connection is to be
@@ -167,4 +180,17 @@ async fn write(stream: &mut (impl AsyncWrite + Unpin), response: Option<Encoded>
 async fn closed(stream: &mut (impl AsyncRead + Unpin)) {
     let mut ignored = [0; 1024];
     while stream.read(&mut ignored).await.is_ok_and(|bytes| bytes > 0) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_certificate_names_the_user_of_the_nodes() {
+        let rules = PrincipalMapping::parse("RULE:^CN=(.*)$/$1/L").expect("a valid rule");
+        assert_eq!(mapped_user(&rules, "CN=Alice").as_deref(), Ok("alice"));
+        assert!(mapped_user(&rules, "CN=__KLAMM_NODE").is_err_and(|reason| reason.contains("reserved")));
+        assert!(mapped_user(&rules, "O=Example").is_err_and(|reason| reason.contains("no rule")));
+    }
 }

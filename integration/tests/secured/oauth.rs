@@ -179,6 +179,7 @@ fn tools_authenticate_with_the_tokens_of_a_provider() {
         &provider.client("").replace(&format!("{}/token", provider.url), &format!("file:{}", file.display())),
     );
     for (properties, reason) in [
+        (provider.client("secret").replace("id=alice", "id=__klamm_node"), "invalid credentials"),
         (provider.client("wrong"), "status 401 Unauthorized: invalid_client"),
         (client("unsecuredLoginStringClaim_sub=\"alice\""), "invalid_token"),
     ] {
@@ -203,6 +204,16 @@ fn a_broker_does_not_start_without_keys_or_its_own_token() {
         let exit = broker(&scratch, &properties(&provider).replace(old, new)).expect_err(reason);
         assert!(exit.stderr.contains(reason), "{}", exit.stderr);
     }
+}
+
+#[test]
+fn users_are_not_combined_with_unsigned_tokens_by_omission() {
+    let mechanisms = "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER";
+    let scratch = TempDir::new().expect("a directory");
+    let secrets = scratch.path().join("secrets").display().to_string();
+    let options = ["--user", "alice:secret", "--secrets-dir", &secrets, "--override", mechanisms];
+    let exit = Klamm::spawn_in(&scratch.path().join("data"), &options).expect_err("a refusal");
+    assert!(exit.stderr.contains("unsigned tokens would be accepted"), "{}", exit.stderr);
 }
 
 #[test]

@@ -177,28 +177,6 @@ fn the_security_of_the_configuration_stays() {
 }
 
 #[test]
-fn a_listener_that_gets_sasl_inherits_no_unsigned_tokens() {
-    let validator = |listener: &str| {
-        let class = crate::config::security::TOKEN_VALIDATORS[0];
-        format!("listener.name.{listener}.oauthbearer.sasl.server.callback.handler.class={class}")
-    };
-    let start = |more: &[&str]| {
-        let keys = [
-            "listeners=IN://:1,OUT://:2",
-            "listener.security.protocol.map=IN:PLAINTEXT,OUT:SASL_PLAINTEXT",
-            "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER",
-        ];
-        Home::new().settings("--user a:b", &[&keys, more].concat())
-    };
-    let error = start(&[&validator("out")]).unwrap_err();
-    assert!(error.contains("claim any name: set listener.name.in.sasl.enabled.mechanisms"), "{error}");
-    start(&[&validator("out"), "listener.name.in.sasl.enabled.mechanisms=PLAIN"]).unwrap();
-    start(&[&validator("out"), &validator("in")]).unwrap();
-    // A configuration for development, without any validator.
-    start(&[]).unwrap();
-}
-
-#[test]
 fn misspelt_variables_are_named() {
     let warnings = |name| invocation("", &[(name, "hunter2")]).unwrap().warnings.concat();
     for (name, meant) in [
