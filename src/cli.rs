@@ -448,13 +448,24 @@ impl Options {
         let variable = environment.first(&["KLAMM_TOPICS", "TOPICS", "KAFKA_CREATE_TOPICS"])?;
         let listed = variable.as_deref().map(topics::split_list).unwrap_or_default();
         let mut found: Vec<SeedTopic> = Vec::new();
-        for text in self.topics.iter().map(String::as_str).chain(listed) {
-            let topic = topics::parse(text)?;
-            let resource = ConfigResource::Topic(topic.name.clone());
-            dynamic::validate(&resource, &topic.configs, broker)
-                .map_err(|error| ConfigError(format!("--topic {text}: {error}")))?;
-            if found.iter().all(|other| other.name != topic.name) {
-                found.push(topic);
+        for texts in [self.topics.iter().map(String::as_str).collect(), listed] {
+            // An option wins over the variable, but neither may contradict itself.
+            let overriding = found.len();
+            for text in texts {
+                let topic = topics::parse(text)?;
+                let resource = ConfigResource::Topic(topic.name.clone());
+                dynamic::validate(&resource, &topic.configs, broker)
+                    .map_err(|error| ConfigError(format!("--topic {text}: {error}")))?;
+                match found.iter().position(|other| other.name == topic.name) {
+                    None => found.push(topic),
+                    Some(index) if index < overriding || found[index] == topic => {}
+                    Some(_) => {
+                        return Err(ConfigError(format!(
+                            "--topic {text}: topic {} is named twice, with different settings: remove one",
+                            topic.name
+                        )));
+                    }
+                }
             }
         }
         Ok(found)

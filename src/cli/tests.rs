@@ -224,6 +224,13 @@ fn reads_topics_and_cluster_id_from_the_environment() {
 }
 
 #[test]
+fn a_topic_cannot_be_named_twice_with_different_settings() {
+    assert_eq!(settings(&["--topic", "a:3", "--topic", "a:3"]).topics.len(), 1);
+    assert!(settings_with(&["--topic", "a:1", "--topic", "a:3"], &[]).is_err());
+    assert!(settings_with(&[], &[("KLAMM_TOPICS", "a:1,a:1:compact")]).is_err());
+}
+
+#[test]
 fn join_sets_the_bootstrap_servers() {
     let settings = settings(&["--join", "localhost:9092", "--listen", "localhost:0"]);
     assert_eq!(settings.controllers, Controllers::Bootstrap(vec![("localhost".to_owned(), 9092)]));
