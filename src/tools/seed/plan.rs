@@ -153,7 +153,9 @@ impl<'a> TopicPlan<'a> {
             return Ok(None);
         }
         let extents = if self.is_new { Vec::new() } else { extents(cluster, self.seed.name).await? };
-        let ends: Vec<_> = extents.iter().map(|extent| extent.end).collect();
+        let mut ends: Vec<_> = extents.iter().map(|extent| extent.end).collect();
+        // A new topic has no extents.
+        ends.resize(self.counts.len(), 0);
         let progress = if ends.iter().all(|end| *end == 0) {
             Progress::Partial
         } else if lacks_partition {
