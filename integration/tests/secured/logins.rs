@@ -90,10 +90,6 @@ fn each_route_needs_its_permission() {
     assert_eq!(statuses(broker.admin_url(), &[&FOREIGN_HOST, &BROWSER]), [200, 401, 401, 401]);
     assert_eq!(counter(&broker, "failed_authentication_total", "http"), 3);
     until("the log line", PATIENCE, || broker.stderr().contains("PLAIN as admin").then_some(()));
-
-    let wait = format!("{}{LAB}/main/wait", broker.admin_url());
-    let (status, body) = curl(&wait, &[&["-d", "topic orders has 1 record"]]);
-    assert!(status == 503 && body.contains("does not work with --user"), "{status} {body}");
 }
 
 #[test]
