@@ -478,6 +478,7 @@ impl Broker {
         self.tasks.close();
         self.tasks.wait().await;
         self.handles.metadata.shutdown().await;
+        self.handles.logs.checkpoint_high_watermarks();
         let store = self.handles.logs.store().clone();
         drop(self.handles);
         if is_kept {
@@ -649,6 +650,8 @@ fn run_retention(handles: &Arc<BrokerHandles>, config: &BrokerConfig, tasks: &Ta
     let (delay_ms, interval_ms) = (config.log_initial_task_delay_ms, config.log_retention_check_interval_ms);
     let (syncs, syncing) = (Arc::clone(&logs), stopping.clone());
     let (producers, expiring) = (Arc::clone(&logs), stopping.clone());
+    let checkpoints = Arc::clone(&logs).run_checkpoints(config.high_watermark_checkpoint_interval_ms());
+    tasks.spawn(stopping.clone().run_until_cancelled_owned(checkpoints));
     let check_ms = config.producer_id_expiration_check_interval_ms.into();
     tasks.spawn(async move {
         expiring.run_until_cancelled(producers.run_producer_id_expiration(check_ms)).await;

@@ -249,6 +249,7 @@ config_keys! {
 
     without fields:
     "cordoned.log.dirs": Vec<String> = "", PerBroker, Distinct, "`*` or the data directory: new partitions are not placed on this broker, for instance before it is removed.";
+    "replica.high.watermark.checkpoint.interval.ms": i64 = "5000", ReadOnly, Any, "Maximum time in milliseconds until a changed high watermark of a replicated partition is stored. Below 1, only appends and a graceful shutdown store it.";
 }
 
 /// Values of `compression.type`.
@@ -508,6 +509,11 @@ impl BrokerConfig {
             connections_max: own(MAX_CONNECTIONS, self.max_connections),
             creation_rate: own(MAX_CONNECTION_CREATION_RATE, self.max_connection_creation_rate),
         }
+    }
+
+    /// `replica.high.watermark.checkpoint.interval.ms`.
+    pub(crate) fn high_watermark_checkpoint_interval_ms(&self) -> i64 {
+        self.number("replica.high.watermark.checkpoint.interval.ms").unwrap_or_default()
     }
 
     /// Numeric value of a key; `None` for an unknown key.

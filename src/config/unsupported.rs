@@ -6,7 +6,6 @@ use super::key::{ConfigKey, ConfigType, Scope, Valid, Value};
 /// Reasons why keys have no effect. They follow "has no effect: " in messages.
 pub mod reason {
     pub const BATCHES: &str = "klamm has a fixed limit for batches of metadata records";
-    pub const CHECKPOINTS: &str = "klamm stores this state with each batch and writes no checkpoints";
     pub const CONNECTING: &str = "klamm uses the same timeout for every attempt to connect";
     pub const COORDINATOR: &str = "klamm's coordinators have no separate threads and buffers";
     pub const DIRECTORIES: &str = "klamm stores everything in one directory";
@@ -161,7 +160,6 @@ static WITHOUT_EFFECT: &[ConfigKey] = &[
     )
     .valid(AtLeast(1)),
     row("num.replica.alter.log.dirs.threads", Int, None, ReadOnly, reason::DIRECTORIES),
-    row("replica.high.watermark.checkpoint.interval.ms", Long, Some("5000"), ReadOnly, reason::CHECKPOINTS),
     row(
         "group.share.dlq.manager.class.name",
         String,

@@ -9,6 +9,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
+use super::checkpoint::Checkpoints;
 use super::compaction::Cleaner;
 use super::epochs::Epochs;
 use super::partition::{Partition, Shared, StoredPartition};
@@ -105,6 +106,7 @@ impl LogManager {
             lag_time_max_ms: settings.replica_lag_time_max_ms,
             isr_candidates: IsrCandidates::default(),
             isr_changes: Mutex::default(),
+            checkpoints: Checkpoints::default(),
         });
         let config = Arc::new(TopicConfig::default());
         let mut topics: HashMap<Uuid, Topic> = HashMap::new();

@@ -8,7 +8,7 @@
 //! - State derived from the records (offsets, segments, leader epochs, producers) is stored in the same
 //!   atomic write. So a start reads a few small values and no records, and a crash leaves nothing to repair.
 //! - The high watermark moves when a write is stored, and [`Partition::watch`] reports that to a [`Watch`].
-//!   Batches that are not stored yet are invisible.
+//!   Batches that are not stored yet are invisible. `checkpoint` stores it for replicated partitions.
 //! - A read uses three sources. `tail` holds the newest batches of all partitions in memory, within one
 //!   budget. The store caches extents that were read recently. The rest is on disk.
 //!   [`Partition::read_memory`] never blocks, and [`Partition::read`] may.
@@ -19,6 +19,7 @@
 //! - [`batch`] encodes and decodes record batches, and [`compression`] their records.
 
 pub mod batch;
+mod checkpoint;
 mod compaction;
 pub mod compression;
 mod dating;

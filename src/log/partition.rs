@@ -13,6 +13,7 @@ use tokio::sync::{Notify, oneshot};
 use uuid::Uuid;
 
 use super::batch::{BatchView, LEADER_EPOCH_AT};
+use super::checkpoint::Checkpoints;
 use super::epochs::{EpochChanges, Epochs};
 use super::leadership::{Brokers, LeaderContext};
 use super::producers::{Producers, Verdict};
@@ -48,6 +49,7 @@ pub(super) struct Shared {
     /// Partitions with a follower that can join the ISR.
     pub(super) isr_candidates: IsrCandidates,
     pub(super) isr_changes: Mutex<IsrChanges>,
+    pub(super) checkpoints: Checkpoints,
 }
 
 impl Shared {
@@ -87,6 +89,8 @@ pub(super) struct Inner {
     /// End of the log for consumers. With one replica it follows the stored end, with several the slowest
     /// in-sync replica. A follower gets it from its leader.
     pub(super) high_watermark: Offset,
+    /// True when the next checkpoint includes this partition.
+    pub(super) is_checkpoint_due: bool,
     pub(super) role: Role,
     /// Number of times that this node stopped leading. An append from an earlier leadership fails when it
     /// waits.
@@ -145,6 +149,7 @@ impl From<StoredPartition> for Inner {
             log_end: state.log_end,
             stored_end: state.log_end,
             high_watermark: state.high_watermark,
+            is_checkpoint_due: false,
             role: Role::of_stored(&state),
             leaderships_ended: 0,
             truncations: 0,
@@ -193,6 +198,7 @@ impl Partition {
         if inner.is_deleted {
             return;
         }
+        let stored_high_watermark = stored.state.high_watermark;
         let mut restored = Inner::from(stored);
         // It came from the metadata, and the next append stores it.
         restored.leader_epoch = restored.leader_epoch.max(inner.leader_epoch);
@@ -209,6 +215,9 @@ impl Partition {
         self.tail.truncate(restored.log_end);
         restored.wake();
         *inner = restored;
+        if inner.high_watermark > stored_high_watermark {
+            self.request_checkpoint(&mut inner);
+        }
         self.advance_high_watermark(&mut inner);
     }
 
@@ -517,6 +526,7 @@ impl Partition {
             _ => 0,
         };
         inner.high_watermark = high_watermark;
+        self.request_checkpoint(inner);
         inner.producers.transactions.on_high_watermark(high_watermark);
         inner.watchers.notify(Change::Grown(bytes));
         if !inner.commits.is_empty() {

@@ -8,7 +8,7 @@ use crate::storage::{KeyPrefix, Purpose};
 use crate::testing::PATIENCE;
 
 /// Waits for the effect of the store's background threads.
-async fn until(what: &str, mut holds: impl FnMut() -> bool) {
+pub(super) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let end = Instant::now() + PATIENCE;
     while !holds() {
         assert!(Instant::now() < end, "no {what} in time");

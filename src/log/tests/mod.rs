@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod append;
+mod checkpoint;
 mod damage;
 mod flips;
 mod full;

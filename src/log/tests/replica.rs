@@ -323,7 +323,12 @@ fn a_truncation_restores_all_derived_state() {
 }
 
 /// Returns a partition with this node, 1, as the leader and followers 2 and 3.
-fn led(world: &World, leader_epoch: LeaderEpoch, isr: &[i32], min_insync_replicas: i32) -> Arc<Partition> {
+pub(super) fn led(
+    world: &World,
+    leader_epoch: LeaderEpoch,
+    isr: &[i32],
+    min_insync_replicas: i32,
+) -> Arc<Partition> {
     let standing =
         |id: i32| BrokerStatus { epoch: 100 + i64::from(id), is_fenced: false, is_shutting_down: false };
     world.logs().set_brokers(Brokers((1..=3).map(|id| (id, standing(id))).collect()));
@@ -345,7 +350,11 @@ pub(super) fn lead(partition: &Partition, leader_epoch: LeaderEpoch, isr: &[i32]
     assert!(partition.lead(leading));
 }
 
-fn follower_fetch(replica: i32, offset: Offset, current_leader_epoch: LeaderEpoch) -> ReplicaFetch {
+pub(super) fn follower_fetch(
+    replica: i32,
+    offset: Offset,
+    current_leader_epoch: LeaderEpoch,
+) -> ReplicaFetch {
     let broker_epoch = 100 + i64::from(replica);
     ReplicaFetch { replica, broker_epoch, offset, log_start: 0, current_leader_epoch, last_fetched_epoch: -1 }
 }
