@@ -359,6 +359,23 @@ async fn a_topic_survives_a_killed_and_a_stopped_broker() {
     cluster.stop_all().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_graceful_shutdown_stores_the_high_watermark() {
+    let mut cluster = Cluster::three(&[("replica.high.watermark.checkpoint.interval.ms", "0")]).await;
+    cluster.create(&[2, 3], &[]).await;
+    let mut producer = Producer::start(cluster.directories.values().map(|(_, port)| *port).collect());
+    producer.progress(1).await;
+    check(&cluster, &[2, 3], &producer.stop().await).await;
+    let (topic_id, committed) = cluster.log(2).map(|log| (log.topic_id(), log.offsets())).unwrap();
+    cluster.stop(2).await;
+    let copy = tempfile::tempdir().unwrap();
+    copy_all(cluster.directories[&2].0.path(), copy.path());
+    let store = Store::open(copy.path(), &StoreOptions { node_id: 2, cluster_id: None }).unwrap();
+    let logs = LogManager::open(store, Clock::system(), LogSettings::default()).unwrap();
+    assert_eq!(logs.get(topic_id, 0).unwrap().offsets(), committed);
+    cluster.stop_all().await;
+}
+
 /// A client that asks too early would take its topics for deleted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_of_a_starting_broker_wait_until_it_has_caught_up() {
