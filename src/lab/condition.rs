@@ -208,6 +208,11 @@ async fn lag(cluster: &Arc<Cluster>, group: &str) -> Result<Option<String>, Fail
     if found.is_rebalancing() {
         return Ok(Some(format!("group {group} is rebalancing")));
     }
+    if found.state == "NotReady" {
+        return Ok(Some(format!(
+            "group {group} is not ready: topics of its topology are missing or invalid"
+        )));
+    }
     let positions = found.positions(cluster, group).await?;
     let mut topics = found.topics;
     topics.extend(positions.keys().map(|partition| partition.topic.to_string()));
