@@ -495,7 +495,7 @@ async fn close(store: Store) {
         Ok(Err(error)) => error.to_string(),
         Err(error) => error.to_string(),
     };
-    tracing::warn!(error = failure, "cannot flush store, next start has to replay its log");
+    tracing::warn!(error = failure, "cannot flush store, the next startup will replay the WAL");
 }
 
 /// Environment that a broker gets from its caller.

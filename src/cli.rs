@@ -54,13 +54,13 @@ needs no configuration, no format step and no other process.";
 const EXAMPLES: &str = "\
 Examples:
   klamm                                      serve on localhost:9092
-  klamm --ephemeral --topic orders:3         a broker for tests, without permanent data
+  klamm --ephemeral --topic orders:3         a broker for tests, with temporary data
   klamm --listen 0.0.0.0:9092                reachable from other machines; clients get
                                              the address that they used
   klamm --listen IN://0.0.0.0:19092 --listen OUT://0.0.0.0:9092 \\
         --advertise IN://kafka:19092 --advertise OUT://localhost:9092
   klamm --config server.properties --override log.retention.hours=1
-  klamm --tls --user alice:secret            only alice can log in, over TLS
+  klamm --tls --user alice:secret            only alice can connect, over TLS
   klamm --join kafka1:9092 --listen 0.0.0.0:9092
                                              another node for the cluster of kafka1
   klamm cluster --nodes 3                    a cluster on this machine, for development
@@ -68,8 +68,7 @@ Examples:
                                              the same with TLS, users and ACLs
   klamm export-metadata --data-dir DIR --to OUT
                                              the metadata log for Kafka's tools
-  klamm doctor kafka1:9092                   why clients do not reach a cluster, and what to
-                                             change
+  klamm doctor kafka1:9092                   diagnose why clients cannot reach a cluster
   klamm dump DIR --bootstrap-server kafka1:9092
                                              topics, records and offsets as files, which
                                              klamm seed writes to another cluster
@@ -91,9 +90,9 @@ Configuration:
   Keys have Kafka's names. An option overrides --override, which overrides the
   environment, which overrides --config. KAFKA_LOG_RETENTION_MS is
   log.retention.ms, as in the apache/kafka image (KAFKA_CFG_… as in bitnami's).
-  Each option has a variable: KLAMM_DATA_DIR, KLAMM_LISTEN, KLAMM_TOPICS (or
-  TOPICS=a:3,b:1:compact).
-  Keys without effect are logged at the start, with the reason.
+  Most options have an environment variable, shown above: KLAMM_DATA_DIR,
+  KLAMM_LISTEN, KLAMM_TOPICS (or TOPICS=a:3,b:1:compact).
+  Keys without effect are logged at startup, with the reason.
   RUST_LOG sets the log levels, for example RUST_LOG=klamm=debug.";
 
 /// Arguments of the command line.
@@ -130,33 +129,33 @@ pub struct Options {
     /// free port if that is in use]
     #[arg(long, value_name = "HOST:PORT")]
     pub admin_listen: Option<String>,
-    /// Topic to create at the start if it is missing: orders, orders:3, orders:3:compact,
+    /// Topic to create at startup if it does not exist: orders, orders:3, orders:3:compact,
     /// orders:3:retention.ms=60000; repeatable (variable: KLAMM_TOPICS, separated by commas)
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:KEY=VALUE…]]", global = true)]
     pub topics: Vec<String>,
-    /// Encrypt all listeners with TLS (variable: KLAMM_TLS). Those without a keystore get a certificate for
-    /// development, whose CA is ca.pem in --secrets-dir
+    /// Encrypt all listeners with TLS (variable: KLAMM_TLS). Those without a keystore get a development certificate,
+    /// whose CA is ca.pem in --secrets-dir
     #[arg(long)]
     pub tls: bool,
     /// User who can authenticate with PLAIN or SCRAM, which all listeners then require; repeatable (variable:
     /// KLAMM_USERS, separated by commas). The process list shows the password: prefer --users-file
     #[arg(long = "user", value_name = "NAME:PASSWORD")]
     pub users: Vec<String>,
-    /// Rights of a user; repeatable (variable: KLAMM_ALLOW, separated by semicolons). With one, everything else is
-    /// forbidden: 'alice: read orders-*, write payments, group app', 'admin: all'
+    /// Permissions of a user; repeatable (variable: KLAMM_ALLOW, separated by semicolons). Once set, everything else is
+    /// denied: 'alice: read orders-*, write payments, group app', 'admin: all'
     #[arg(long, value_name = "USER: RIGHT, RIGHT")]
     pub allow: Vec<String>,
     /// Kafka server.properties file (variable: KLAMM_CONFIG)
     #[arg(short, long, value_name = "FILE", global = true)]
     pub config: Option<PathBuf>,
-    /// Configuration key with its value; repeatable (variable: KLAMM_OVERRIDE, separated by semicolons)
+    /// Set a configuration key; repeatable (variable: KLAMM_OVERRIDE, separated by semicolons)
     #[arg(long = "override", value_name = "KEY=VALUE", global = true)]
     pub overrides: Vec<String>,
-    /// Fill the broker with the topics, records, offsets, users and ACLs of a YAML file (variable: KLAMM_SEED_FILE).
-    /// Those that exist stay as they are
+    /// Seed the broker with the topics, records, offsets, users and ACLs of a YAML file (variable: KLAMM_SEED_FILE).
+    /// Existing ones are left unchanged
     #[arg(long, value_name = "FILE")]
     pub seed: Option<PathBuf>,
-    /// Let tests make clusters of their own, break them and question them, below /lab of the HTTP port
+    /// Serve the test API at /lab on the HTTP port: create clusters, inject faults and inspect state
     #[arg(long)]
     pub lab: bool,
     /// Exit when standard input is closed: for programs that start klamm and may be killed
@@ -184,7 +183,7 @@ pub enum Command {
     /// A single node, fixed voters (controller.quorum.voters) and nodes that join need no format step. A new
     /// cluster with dynamic voters starts with the controllers that its directories were formatted with.
     Format(FormatOptions),
-    /// Make a node a cluster of its own after the majority of the controllers is permanently lost
+    /// Turn a node into a single-node cluster after the majority of the controllers is permanently lost
     ///
     /// No broker may be using the directory. Reports which data is kept and lost, and changes nothing without
     /// --accept-data-loss. Afterwards the node starts alone, and new nodes can join it.
@@ -193,12 +192,12 @@ pub enum Command {
         #[arg(long)]
         accept_data_loss: bool,
     },
-    /// List refused requests, each with the ACL that would allow it
+    /// List denied requests, each with the ACL that would allow it
     Denied {
         /// HTTP address of a broker; [https://]NAME:PASSWORD@HOST:PORT where it has users
         #[arg(value_name = "HOST:PORT", default_value = "localhost:9404")]
         address: String,
-        /// Certificate of the authority that signed the broker's, for https where it is not a public one
+        /// CA certificate for https, if the broker's certificate is not signed by a public CA
         #[arg(long, value_name = "FILE")]
         ca: Option<PathBuf>,
     },
@@ -207,7 +206,7 @@ pub enum Command {
     /// Each node is a process with its own directory. The first node creates the cluster, and the others join it.
     /// Running the same command again continues with the data in the directories.
     Cluster(ClusterOptions),
-    /// Use the lab of a broker that was started with --lab
+    /// Create test clusters, inject faults and inspect state on a broker started with --lab
     Lab(LabOptions),
 }
 
@@ -240,7 +239,7 @@ pub struct FormatOptions {
     /// Succeed without a change if the directory is already formatted
     #[arg(short = 'g', long)]
     pub ignore_formatted: bool,
-    /// User who can log in from the start, as SCRAM-SHA-256=[name=alice,password=secret]; repeatable
+    /// Initial SCRAM user, as SCRAM-SHA-256=[name=alice,password=secret]; repeatable
     #[arg(short = 'S', long, value_name = "CREDENTIAL")]
     pub add_scram: Vec<String>,
 }
@@ -391,7 +390,7 @@ impl Options {
             }
         }
         if values.contains_key("controller.quorum.voters") {
-            return Err(ConfigError("--join and controller.quorum.voters exclude each other".to_owned()));
+            return Err(ConfigError("--join and controller.quorum.voters are mutually exclusive".to_owned()));
         }
         values.insert("controller.quorum.bootstrap.servers".to_owned(), servers.join(","));
         let controls = values.get("process.roles").is_none_or(|roles| roles.contains("controller"));
@@ -408,7 +407,7 @@ impl Options {
         let variable = environment.text("KLAMM_OVERRIDE")?.unwrap_or_default();
         let options = self.overrides.iter().map(|pair| match pair.split_once('=') {
             Some((name, value)) if !name.trim().is_empty() => Ok((name.trim().to_owned(), value.to_owned())),
-            _ => Err(ConfigError(format!("--override {pair}: write KEY=VALUE"))),
+            _ => Err(ConfigError(format!("--override {pair}: expected KEY=VALUE"))),
         });
         overrides::parse(variable)?.into_iter().map(Ok).chain(options).collect()
     }

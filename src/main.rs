@@ -114,7 +114,7 @@ fn recover(settings: &cli::Settings, accept_data_loss: bool) -> Result<(), Box<d
     if accept_data_loss {
         recovery.apply()?;
         let directory = settings.data_dir.display();
-        output::stdout().say(&format!("{directory} is now a cluster of its own: start klamm on it"));
+        output::stdout().say(&format!("{directory} is now a single-node cluster: start klamm on it"));
     } else {
         output::stdout().say("Nothing was changed. To recover the node, add --accept-data-loss");
     }

@@ -118,7 +118,7 @@ EXAMPLES = [
         "go",
         "TestBillingReadsAllOrders",
         {"client.CommitUncommittedOffsets(t.Context())": "", "kafka.Wait(": "kafka.WaitWithin(1e8, "},
-        "group billing lacks 1 of orders-0",
+        "group billing lags by 1 in orders-0",
         "package orders\n$",
     ),
     Example(PYTHON, "python", "klamm.Broker", {"orders:3": "orders:0"}, "BrokerError", "$\ndef test_ran(): pass"),

@@ -55,9 +55,9 @@ def test_a_week_passes_at_once(kafka: Kafka) -> None:
     kafka.clock.forward("30d")
     kafka.reset()
     assert later <= kafka.clock.now() < later + timedelta(days=1)
-    with pytest.raises(LabError, match="a clock does not go back"):
+    with pytest.raises(LabError, match="the clock cannot move backward"):
         kafka.clock.to("2000-01-01T00:00:00Z")
-    with pytest.raises(LabError, match="does nothing to a clock"):
+    with pytest.raises(LabError, match="invalid clock command"):
         kafka.clock.forward("")
 
 

@@ -36,10 +36,10 @@ def test_records_come_back_as_they_were_written(kafka: Kafka) -> None:
         Record(1, 0, at, b"\xff", '{"text":"ü"}'.encode(), [("a", b"1"), ("a", None)]),
     ]
     for call, expected in [
-        (lambda: kafka.records("missing"), "there is no topic missing"),
-        (lambda: kafka.produce("missing", "a"), "there is no topic missing"),
+        (lambda: kafka.records("missing"), "unknown topic missing"),
+        (lambda: kafka.produce("missing", "a"), "unknown topic missing"),
         (lambda: kafka.produce("orders", "a", partition=2), "partition"),
-        (lambda: kafka.produce("orders", "a", time="soon"), "is no time"),
+        (lambda: kafka.produce("orders", "a", time="soon"), "invalid time"),
     ]:
         with pytest.raises(LabError, match=expected):
             call()
@@ -98,7 +98,7 @@ def test_lag_includes_a_topic_without_commits_and_no_transaction_marker(kafka: K
     reader.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
     kafka.wait("group billing has no lag")
     kafka.produce("refunds", "b")
-    is_false(kafka, "group billing has no lag", "lacks 1 of refunds-0")
+    is_false(kafka, "group billing has no lag", "lags by 1 in refunds-0")
     reader.close()
 
 
@@ -160,16 +160,16 @@ def test_an_event_that_finds_nothing_to_do_is_an_error(kafka: Kafka) -> None:
     for event, expected in [
         ("compact topic=orders", "cleanup.policy"),
         ("compact topic=prices partition=1", "no partition 1"),
-        ("compact topic=missing", "no topic missing"),
+        ("compact topic=missing", "unknown topic missing"),
         ("delete-records topic=orders before=5", "no records before offset 5"),
         ("delete-records topic=orders partition=3 before=5", "no partition 3"),
-        ("disk-full for=1s node=9", "no node 9"),
-        ("expire-member group=missing", "no group missing"),
-        ("fence txn=missing", "no transactional id missing"),
+        ("disk-full for=1s node=9", "unknown node 9"),
+        ("expire-member group=missing", "unknown group missing"),
+        ("fence txn=missing", "unknown transactional id missing"),
         ("forget-offsets group=missing", "no committed offsets"),
         ("move-coordinator group=billing", "nodes=3"),
-        ("rebalance group=missing", "no group missing"),
-        ("recreate-topic topic=missing", "no topic missing"),
+        ("rebalance group=missing", "unknown group missing"),
+        ("recreate-topic topic=missing", "unknown topic missing"),
     ]:
         with pytest.raises(LabError, match=expected):
             kafka.do(event)
@@ -186,7 +186,7 @@ def test_a_recreated_topic_keeps_its_replication_factor(kafka: Kafka) -> None:
 
 @pytest.mark.kafka(topics=["orders"], nodes=3)
 def test_only_a_leader_that_exists_moves(kafka: Kafka) -> None:
-    for event, expected in [("topic=missing", "no topic missing"), ("topic=orders partition=7", "no partition 7")]:
+    for event, expected in [("topic=missing", "unknown topic missing"), ("topic=orders partition=7", "no partition 7")]:
         with pytest.raises(LabError, match=expected):
             kafka.do(f"move-leader {event}")
 
@@ -196,7 +196,7 @@ def test_a_rule_that_this_cluster_cannot_apply_is_refused(kafka: Kafka) -> None:
         ("Produce node=2 cut", "matches no node"),
         ("Produce user=alice cut", "has no users"),
         ("Produce event='move-leader topic=orders'", "nodes=3"),
-        ("Produce event='stop-node node=2'", "no node 2"),
+        ("Produce event='stop-node node=2'", "unknown node 2"),
     ]:
         with pytest.raises(LabError, match=expected):
             kafka.fault(rule)
@@ -206,7 +206,7 @@ def test_a_rule_that_this_cluster_cannot_apply_is_refused(kafka: Kafka) -> None:
 def test_hits_reports_an_event_that_failed(kafka: Kafka, where: str) -> None:
     fault = kafka.fault(f"Produce {where} event='recreate-topic topic=missing'")
     assert send(producer(kafka), "a") is None
-    with pytest.raises(LabError, match="the event of rule 1 failed: there is no topic missing"):
+    with pytest.raises(LabError, match="the event of rule 1 failed: unknown topic missing"):
         fault.hits(at_least=1)
 
 

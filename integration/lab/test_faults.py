@@ -398,11 +398,11 @@ def test_an_error_for_one_topic_leaves_the_rest_of_a_request(kafka: Kafka) -> No
 
 def test_wrong_words_are_explained(kafka: Kafka) -> None:
     for call, expected in [
-        (lambda: kafka.fault("Produce error=REBALANCE_IN_PROGRESS"), "Produce never answers with"),
-        (lambda: kafka.fault("Fetch topci=a cut"), "there is no word topci"),
-        (lambda: kafka.do("explode"), "there is no event explode"),
+        (lambda: kafka.fault("Produce error=REBALANCE_IN_PROGRESS"), "Produce never returns"),
+        (lambda: kafka.fault("Fetch topci=a cut"), "unknown keyword topci"),
+        (lambda: kafka.do("explode"), "unknown event explode"),
         (lambda: kafka.do("move-leader topic=orders"), "nodes=3"),
-        (lambda: kafka.wait("world peace"), "is nothing to wait for"),
+        (lambda: kafka.wait("world peace"), "invalid condition"),
         (lambda: kafka.wait("topic orders has 5 records", timeout=0.05), "topic orders has 0 records"),
         (lambda: kafka.release("nothing"), "no rule has hold=nothing"),
     ]:
@@ -416,5 +416,5 @@ def test_clusters_know_nothing_of_each_other(kafka: Kafka, kafka_lab: Lab) -> No
         other.wait("topic orders has exactly 0 records")
         assert other.bootstrap_servers != kafka.bootstrap_servers
         name = other.name
-    with pytest.raises(LabError, match=f"there is no cluster {name}"):
+    with pytest.raises(LabError, match=f"unknown cluster {name}"):
         other.requests()

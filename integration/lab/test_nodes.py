@@ -56,7 +56,7 @@ def test_all_nodes_stop_and_start_one_after_the_other(kafka_lab: Lab) -> None:
 
 @pytest.mark.parametrize("event", ["stop-node", "start-node", "disk-full for=1s"])
 def test_an_unknown_node_is_rejected(kafka: Kafka, event: str) -> None:
-    with pytest.raises(LabError, match="there is no node 9"):
+    with pytest.raises(LabError, match="unknown node 9"):
         kafka.do(f"{event} node=9")
 
 

@@ -33,7 +33,7 @@ def test_the_garbage_collector_ends_no_cluster(kafka_lab: Lab) -> None:
     cluster = reference()
     assert cluster is not None
     cluster.close()
-    with pytest.raises(LabError, match="there is no cluster"):
+    with pytest.raises(LabError, match="unknown cluster"):
         cluster.requests()
 
 

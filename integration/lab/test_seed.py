@@ -77,7 +77,7 @@ def test_a_cluster_begins_with_the_contents_of_a_file(kafka: Kafka) -> None:
     assert {message.value() for message in orders} == {b'{"id":1,"total":9.5}', None, b"\x00\x01\x02"}
     assert [message.partition() for message in orders if message.value() == b"\x00\x01\x02"] == [2]
     assert [message.value() for message in read(kafka, "audit", 1, 2)] == [b"first", b"second"]
-    with pytest.raises(LabError, match="group billing lacks 1 of audit-0"):
+    with pytest.raises(LabError, match="group billing lags by 1 in audit-0"):
         kafka.wait("group billing has no lag", timeout=0.05)
     # A second time, it adds nothing and takes nothing back.
     committer = Consumer({"bootstrap.servers": kafka.bootstrap_servers, "group.id": "billing"})
@@ -93,13 +93,13 @@ def test_a_cluster_begins_with_the_contents_of_a_file(kafka: Kafka) -> None:
 def test_errors_name_the_line(kafka: Kafka, tmp_path: Path) -> None:
     file = tmp_path / "bad.yaml"
     file.write_text("topics:\n  orders:\n    records:\n      - { vlaue: x }\n")
-    with pytest.raises(LabError, match="line 4: a record has no vlaue: write key, value"):
+    with pytest.raises(LabError, match="line 4: unknown record field vlaue: expected key, value"):
         kafka.seed(file)
     # Nothing is written before all is read.
     records = tmp_path / "audit.jsonl"
     records.write_text('{"value":"first"}\n{"vlaue":"second"}\n')
     file.write_text("topics: { audit: { records: audit.jsonl } }\n")
-    with pytest.raises(LabError, match="line 2: a record has no vlaue"):
+    with pytest.raises(LabError, match="line 2: unknown record field vlaue"):
         kafka.seed(file)
     records.write_text('{"value":"first"}\n{"value":"second"}\n')
     kafka.seed(file)
@@ -123,7 +123,7 @@ def test_a_dump_makes_the_same_cluster(kafka: Kafka, kafka_lab: Lab, tmp_path: P
             ours, theirs = read(kafka, topic, partitions, count), read(other, topic, partitions, count)
             assert sorted(map(parts, ours), key=str) == sorted(map(parts, theirs), key=str)
         # The group had read the deleted record, and nothing else.
-        with pytest.raises(LabError, match="group billing lacks 2 of audit-0"):
+        with pytest.raises(LabError, match="group billing lags by 2 in audit-0"):
             other.wait("group billing has no lag", timeout=0.05)
 
 

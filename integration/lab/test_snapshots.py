@@ -241,9 +241,9 @@ def test_a_snapshot_is_carried_by_a_file(kafka: Kafka, kafka_lab: Lab, tmp_path:
     cut = tmp_path / "cut"
     cut.write_bytes(Path(file).read_bytes()[:-9])
     for wrong in (cut, Path(__file__)):
-        assert "this is no file of 'klamm lab save'" in lab_command(kafka_lab, "load", "wrong", str(wrong))
+        assert "not a snapshot file from 'klamm lab save'" in lab_command(kafka_lab, "load", "wrong", str(wrong))
 
 
 def test_a_missing_snapshot_is_named(kafka: Kafka) -> None:
-    with pytest.raises(LabError, match=f"there is no snapshot {kafka.name}"):
+    with pytest.raises(LabError, match=f"unknown snapshot {kafka.name}"):
         kafka.reset()

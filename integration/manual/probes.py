@@ -42,7 +42,7 @@ class Client:
         return sorted(self.machine.run(self.kcat(f"-C -e -q -t {topic} -f '{layout}\\n'")).splitlines())
 
     def await_record(self, topic: str, value: str) -> None:
-        """Waits for the only record of a topic. After a crash it shows once enough replicas are in sync."""
+        """Waits for the only record of a topic. After a restart it shows once enough replicas are in sync."""
         assert until(f"a record in {topic}", lambda: self.consume(topic)) == [value]
 
     def round_trip(self, topic: str = "orders") -> None:

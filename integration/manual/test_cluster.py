@@ -40,7 +40,7 @@ def assert_local_cluster(machine: Machine, command: Text) -> None:
     assert sorted(client.brokers().values()) == ["127.0.0.1:9092", "127.0.0.1:9093", "127.0.0.1:9094"]
     cluster.stop()
     cluster = machine.serve(command)
-    assert client.consume("orders") == ["round trip"]
+    client.await_record("orders", "round trip")
     cluster.kill()
 
 

@@ -46,7 +46,7 @@ fn a_port_without_a_broker_is_named() {
     let closing = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = closing.local_addr().expect("a bound socket").to_string();
     thread::spawn(move || closing.incoming().for_each(drop));
-    has(&doctor(&[&address], 1), &[&address, "it closes connections without an answer"]);
+    has(&doctor(&[&address], 1), &[&address, "it closes connections without a response"]);
 }
 
 #[test]
@@ -55,7 +55,12 @@ fn clients_are_told_how_to_log_in() {
     let shown = doctor(&[broker.bootstrap()], 1);
     has(
         &shown,
-        &["it wants a login", "security.protocol=SASL_PLAINTEXT", "SCRAM-SHA-256", "--command-config"],
+        &[
+            "it requires authentication",
+            "security.protocol=SASL_PLAINTEXT",
+            "SCRAM-SHA-256",
+            "--command-config",
+        ],
     );
     let scratch = TempDir::new().expect("a temporary directory");
     let file = scratch.path().join("client.properties");

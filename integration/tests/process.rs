@@ -220,7 +220,7 @@ fn a_node_that_waits_for_others_can_be_stopped() {
             .expect("the klamm binary can be started");
         until("it to wait for the metadata", PATIENCE, || {
             let answer = http::call("GET", &format!("http://{admin}/readyz"), None).ok()?;
-            answer.body.contains("it waits for the metadata").then_some(())
+            answer.body.contains("waiting for metadata").then_some(())
         });
         assert_eq!(klamm.stop(name).code(), Some(0), "{name}");
     }

@@ -114,7 +114,7 @@ func TestClustersStayForALookAtThem(t *testing.T) {
 func TestErrorsSayWhatToWrite(t *testing.T) {
 	cluster := New(t)
 	err := send(http.DefaultClient, "POST", cluster.path("/events"), "explode", nil)
-	if err == nil || !strings.HasPrefix(err.Error(), "there is no event explode") {
+	if err == nil || !strings.HasPrefix(err.Error(), "unknown event explode") {
 		t.Fatalf("unexpected answer: %v", err)
 	}
 }

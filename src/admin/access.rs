@@ -149,7 +149,7 @@ impl HttpUsers {
                     return Err(if let LoginFailure::Unavailable(_) = failure {
                         (
                             StatusCode::SERVICE_UNAVAILABLE,
-                            "cannot check credentials now: try again".to_owned(),
+                            "cannot verify credentials now: try again".to_owned(),
                         )
                     } else if mechanism == Mechanism::Plain {
                         (StatusCode::UNAUTHORIZED, "unknown user or wrong password".to_owned())
@@ -167,7 +167,7 @@ impl HttpUsers {
             }
             None
         };
-        let hint = || format!("log in as a user of the broker; this port accepts {}", self.means());
+        let hint = || format!("authenticate as a user of the broker; this port accepts {}", self.means());
         let login = login.ok_or_else(|| (StatusCode::UNAUTHORIZED, hint()))?;
         entrance.succeeded();
         Ok(login.principal)
@@ -232,8 +232,8 @@ impl Guard {
             Check::None if client.is_local && sender == Sender::Direct => return Ok(Caller::Node),
             Check::None => return Ok(Caller::User { principal: Principal::anonymous(), host }),
             Check::Reject => {
-                let message = "pages of other sites cannot use this port: open it as localhost, or let the reverse \
-                               proxy send a Via header";
+                let message = "cross-origin requests are not allowed on this port: open it as localhost, or let the \
+                               reverse proxy send a Via header";
                 return Err((StatusCode::FORBIDDEN, message.to_owned()));
             }
             Check::Anonymous(operation) => (Principal::anonymous(), operation),

@@ -65,11 +65,11 @@ impl Facts {
             _ if self.is_stopping => "the node is stopping",
             Some(BrokerState::ShuttingDown) => "the broker is stopping",
             Some(BrokerState::PendingControlledShutdown) => {
-                "the broker is moving its leaderships before it stops"
+                "the broker is transferring leadership before shutdown"
             }
-            Some(BrokerState::Starting) => "the broker is starting: it registers and loads the metadata",
+            Some(BrokerState::Starting) => "the broker is starting: registering and loading metadata",
             Some(BrokerState::Recovery) => {
-                "the broker has loaded the metadata and waits for a controller to unfence it"
+                "the broker has loaded the metadata and is waiting for a controller to unfence it"
             }
             Some(BrokerState::Running) if self.fenced == Some(true) => {
                 "the broker is fenced: the controller received no heartbeat in time"
@@ -78,7 +78,7 @@ impl Facts {
             Some(BrokerState::Running) if self.is_started => return None,
             Some(BrokerState::Running) => "the broker is creating its initial topics",
             None if self.is_started => return None,
-            None => "the node is starting: it waits for the metadata",
+            None => "the node is starting: waiting for metadata",
         };
         Some(why)
     }
@@ -141,13 +141,13 @@ mod tests {
         assert_eq!(leaderless(LEADERLESS_MS - 1).why_not_ready(), None, "a new leader may be elected");
         let in_state = |state| Facts { state: Some(state), ..READY };
         for (facts, why) in [
-            (Facts { state: None, is_started: false, ..READY }, "waits for the metadata"),
-            (in_state(BrokerState::Starting), "it registers"),
-            (in_state(BrokerState::Recovery), "waits for a controller to unfence it"),
+            (Facts { state: None, is_started: false, ..READY }, "waiting for metadata"),
+            (in_state(BrokerState::Starting), "registering"),
+            (in_state(BrokerState::Recovery), "waiting for a controller to unfence it"),
             (Facts { is_started: false, ..READY }, "creating its initial topics"),
             (Facts { fenced: Some(true), ..READY }, "is fenced: the controller"),
             (Facts { fenced: None, ..READY }, "is not registered"),
-            (in_state(BrokerState::PendingControlledShutdown), "moving its leaderships"),
+            (in_state(BrokerState::PendingControlledShutdown), "transferring leadership"),
             (in_state(BrokerState::ShuttingDown), "the broker is stopping"),
             (Facts { is_stopping: true, ..READY }, "the node is stopping"),
             (leaderless(LEADERLESS_MS), "unreachable voters: 1 at one:9"),

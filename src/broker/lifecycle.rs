@@ -195,16 +195,16 @@ pub(super) async fn move_leaderships(handles: &BrokerHandles, lifecycle: &Broker
     // When all brokers stop together, none is left to take over.
     let is_last = |image: &Image| !has_others(image, handles.node_id);
     tokio::select! {
-        () = lifecycle.controlled_shutdown() => tracing::info!("moved leaderships to other brokers"),
+        () = lifecycle.controlled_shutdown() => tracing::info!("transferred leadership to other brokers"),
         is_last = handles.metadata.wait_until(clock, CONTROLLED_SHUTDOWN_MS, is_last) => {
             if is_last {
                 tracing::info!("no other broker can take over");
             } else {
-                tracing::warn!("leaderships not moved in time");
+                tracing::warn!("leadership transfer timed out");
             }
         }
         () = controller_lost(clock, lifecycle, config.broker_heartbeat_interval_ms.into()) => {
-            tracing::warn!("no controller can move leaderships");
+            tracing::warn!("no controller available to transfer leadership");
         }
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn log(access: Option<&Access>, protections: &[Protection<'_>]) {
         if has_stronger {
             tracing::warn!(listener = %name, %address, %acls, "listener accepts unauthenticated connections from the network, next to secured listeners");
         } else if acls != "enforced" {
-            tracing::info!(listener = %name, %address, "listener is open to everybody who reaches it");
+            tracing::info!(listener = %name, %address, "listener is open to anyone who can reach it");
         }
     }
 }

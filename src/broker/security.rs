@@ -73,7 +73,7 @@ pub(super) fn of_listener(
             (Mechanism::Scram(_), None) => {}
             (Mechanism::Plain | Mechanism::Scram(_) | Mechanism::Gssapi, Some(class)) => {
                 let problem = format!(
-                    "{mechanism}: klamm runs no Java class: remove sasl.server.callback.handler.class={class}"
+                    "{mechanism}: klamm cannot load Java classes: remove sasl.server.callback.handler.class={class}"
                 );
                 return Err(invalid(listener, problem));
             }
@@ -87,12 +87,15 @@ fn mechanisms(config: &SecurityConfig, listener: &Listener) -> Result<Vec<Mechan
     let known = |name: &String| {
         Mechanism::from_name(name).ok_or_else(|| {
             let known = Mechanism::ALL.map(Mechanism::name).join(", ");
-            invalid(listener, format!("sasl.enabled.mechanisms: klamm has {known}, and not {name}"))
+            invalid(
+                listener,
+                format!("sasl.enabled.mechanisms: unsupported mechanism {name} (supported: {known})"),
+            )
         })
     };
     let found: Vec<_> = names.iter().map(known).collect::<Result<_, _>>()?;
     if found.is_empty() {
-        return Err(invalid(listener, "sasl.enabled.mechanisms is empty, so that nobody could log in"));
+        return Err(invalid(listener, "sasl.enabled.mechanisms is empty, so no client could authenticate"));
     }
     Ok(found)
 }

@@ -63,7 +63,7 @@ impl Environment {
         match text.trim().to_ascii_lowercase().as_str() {
             "1" | "true" | "yes" | "y" | "on" | "t" => Ok(true),
             "0" | "false" | "no" | "n" | "off" | "f" => Ok(false),
-            _ => Err(ConfigError::value(name, text, "write true or false")),
+            _ => Err(ConfigError::value(name, text, "expected true or false")),
         }
     }
 
@@ -120,7 +120,7 @@ impl Options {
         // The option is --user, so this name is an easy mistake, which would leave the broker open.
         let is_misspelt = environment.text("KLAMM_USER")?.is_some_and(|text| text.contains(':'));
         if serves && is_misspelt && !options.has_users(environment) {
-            return Err(ConfigError("KLAMM_USER would have no effect: write KLAMM_USERS".to_owned()));
+            return Err(ConfigError("KLAMM_USER would have no effect: use KLAMM_USERS".to_owned()));
         }
         if options.allow.is_empty() {
             let text = environment.text("KLAMM_ALLOW")?.unwrap_or_default();
@@ -144,7 +144,7 @@ impl Options {
         {
             let format = LogFormat::from_str(text.trim(), false);
             let format =
-                format.map_err(|_| ConfigError::value("KLAMM_LOG_FORMAT", text, "write text or json"))?;
+                format.map_err(|_| ConfigError::value("KLAMM_LOG_FORMAT", text, "expected text or json"))?;
             options.log_format = Some(format);
         }
         Ok(options)
@@ -181,7 +181,7 @@ mod tests {
             assert_eq!(options(&[], &[("KLAMM_EPHEMERAL", text)]).unwrap().ephemeral, expected, "{text:?}");
         }
         let error = options(&[], &[("KLAMM_EPHEMERAL", "/tmp")]).unwrap_err();
-        assert_eq!(error, "Invalid value /tmp for configuration KLAMM_EPHEMERAL: write true or false");
+        assert_eq!(error, "Invalid value /tmp for configuration KLAMM_EPHEMERAL: expected true or false");
     }
 
     #[test]
@@ -227,7 +227,7 @@ mod tests {
         assert_eq!((kept.ephemeral, kept.data_dir), (false, Some("/d".into())));
         let both = options(&[], &[("KLAMM_EPHEMERAL", "1"), ("KLAMM_DATA_DIR", "/v")]).unwrap();
         assert_eq!((both.ephemeral, both.data_dir), (true, None), "an image may set the directory");
-        assert!(options(&[], &[("KLAMM_LOG_FORMAT", "xml")]).unwrap_err().contains("write text or json"));
+        assert!(options(&[], &[("KLAMM_LOG_FORMAT", "xml")]).unwrap_err().contains("expected text or json"));
     }
 
     #[test]

@@ -70,7 +70,9 @@ impl Settings {
             }
             (Some(id), _) => id.clone(),
             (None, true) => kafka_id(random_kafka_id(random)),
-            (None, false) => return refuse("--cluster-id is needed, the same for all nodes".to_owned()),
+            (None, false) => {
+                return refuse("--cluster-id is required, and must be the same on all nodes".to_owned());
+            }
         };
         let mut directory_id = random_kafka_id(random);
         let initial_controllers = match &options.initial_controllers {

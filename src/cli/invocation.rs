@@ -35,12 +35,11 @@ pub(crate) fn command() -> clap::Command {
         .arg(
             path(USERS_FILE, "users-file")
                 .value_name("FILE")
-                .help("File with users as for --user, one NAME:PASSWORD a line (variable: KLAMM_USERS_FILE)"),
+                .help("File with users as for --user, one NAME:PASSWORD per line (variable: KLAMM_USERS_FILE)"),
         )
         .arg(path(SECRETS_DIR, "secrets-dir").value_name("DIR").help(
-            "Directory with the CA of --tls and the secret with which nodes authenticate to each other; the \
-             nodes of a cluster need the same files (variable: KLAMM_SECRETS_DIR) [default: \
-             ~/.local/share/klamm-tls]",
+            "Directory with the CA for --tls and the shared secret for inter-node authentication; all nodes of a \
+             cluster need the same files (variable: KLAMM_SECRETS_DIR) [default: ~/.local/share/klamm-tls]",
         ));
     let security = command.get_arguments().filter(|one| SECURITY.contains(&one.get_id().as_str()));
     let security: Vec<Arg> = security.cloned().collect();

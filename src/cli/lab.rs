@@ -31,17 +31,17 @@ pub struct LabOptions {
 
 #[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
 enum Action {
-    /// Make a cluster and print its address. It stays until it is deleted
+    /// Create a cluster and print its address. It runs until it is deleted
     Create {
-        /// Name of the cluster [default: a free one]
+        /// Name of the cluster [default: generated]
         name: Option<String>,
         /// Number of brokers [default: 1]
         #[arg(long)]
         nodes: Option<u8>,
-        /// Configuration key with its value; repeatable
+        /// Set a configuration key; repeatable
         #[arg(long, value_name = "KEY=VALUE")]
         set: Vec<String>,
-        /// Snapshot to begin with
+        /// Snapshot to start from
         #[arg(long, value_name = "SNAPSHOT", conflicts_with = "nodes")]
         from: Option<String>,
     },
@@ -49,21 +49,21 @@ enum Action {
     List,
     /// Delete a cluster with its data
     Delete { name: String },
-    /// Add a rule about requests: lab fault main 'Produce topic=orders after cut'
+    /// Add a fault injection rule: lab fault main 'Produce topic=orders after cut'
     Fault { cluster: String, rule: String },
-    /// List the rules with their hits
+    /// List the rules with their hit counts
     Faults { cluster: String },
-    /// Remove a rule, or all
+    /// Remove one rule, or all rules
     Clear { cluster: String, rule: Option<u64> },
-    /// Let requests go that a rule with hold=NAME holds
+    /// Release the requests held by a rule with hold=NAME
     Release { cluster: String, name: String },
-    /// Do something to a cluster: lab do main 'delete-records topic=orders before=100'
+    /// Trigger an event in a cluster: lab do main 'delete-records topic=orders before=100'
     Do { cluster: String, event: String },
-    /// Wait until something is true: lab wait main 'group billing has no lag'
+    /// Wait for a condition: lab wait main 'group billing has no lag'
     Wait {
         cluster: String,
         condition: String,
-        /// Longest wait
+        /// Timeout
         #[arg(long, default_value = "30s")]
         timeout: String,
     },
@@ -73,7 +73,7 @@ enum Action {
         #[arg(value_name = "TOPIC")]
         name: String,
     },
-    /// Write records: lab produce main orders '{"key": "o-1", "value": {"total": 9.50}}'
+    /// Produce records: lab produce main orders '{"key": "o-1", "value": {"total": 9.50}}'
     Produce {
         cluster: String,
         #[arg(value_name = "TOPIC")]
@@ -82,14 +82,14 @@ enum Action {
         #[arg(required = true)]
         records: Vec<String>,
     },
-    /// Keep the state of a cluster under a name [default: that of the cluster]
+    /// Take a named snapshot of a cluster [default: the cluster's name]
     Snapshot { cluster: String, name: Option<String> },
-    /// Put a cluster back to a snapshot. Its clients go on
+    /// Restore a cluster from a snapshot. Its clients keep running
     Reset {
         cluster: String,
-        /// Name of the snapshot [default: that of the cluster]
+        /// Name of the snapshot [default: the cluster's name]
         snapshot: Option<String>,
-        /// Let ids and epochs go back, too, as if a backup had been restored
+        /// Also roll back ids and epochs, as if a backup had been restored
         #[arg(long)]
         like_a_restore: bool,
     },
@@ -107,10 +107,10 @@ enum Action {
     Save { snapshot: String, file: PathBuf },
     /// Read a snapshot from a file
     Load { snapshot: String, file: PathBuf },
-    /// List the last requests of clients
+    /// List recent client requests
     Requests {
         cluster: String,
-        /// Only those of this client.id
+        /// Only requests with this client.id
         #[arg(long)]
         client: Option<String>,
         /// Number of requests
@@ -239,7 +239,7 @@ fn config(pairs: &[String]) -> Result<Map<String, Value>, ConfigError> {
 fn new_records(records: &[String]) -> Result<String, ConfigError> {
     for (number, record) in (1..).zip(records) {
         serde_json::from_str::<&RawValue>(record).map_err(|error| {
-            ConfigError(format!("record {number} is no JSON ({error}): write '{{\"value\": \"text\"}}'"))
+            ConfigError(format!("record {number} is not valid JSON ({error}): expected an object such as '{{\"value\": \"text\"}}'"))
         })?;
     }
     Ok(format!("{{\"records\":[{}]}}", records.join(",")))
@@ -248,7 +248,7 @@ fn new_records(records: &[String]) -> Result<String, ConfigError> {
 /// Sentence of the broker.
 fn refusal(status: StatusCode, answer: &Value) -> String {
     let reason = answer["error"].as_str().map(str::to_owned);
-    reason.unwrap_or_else(|| format!("status {status}: is klamm started with --lab?"))
+    reason.unwrap_or_else(|| format!("status {status}: was klamm started with --lab?"))
 }
 
 /// Sends a request whose body or answer is a file, which may take long.

@@ -161,7 +161,7 @@ fn warns_about_keys_without_effect_and_unknown_keys() {
     let cases = [
         (
             "zookeeper.connect=localhost",
-            "zookeeper.connect has no effect: klamm keeps its metadata itself, as Kafka does since 4.0",
+            "zookeeper.connect has no effect: klamm stores its own metadata, as Kafka does since 4.0",
         ),
         (
             "log.index.interval.bytes=5",
@@ -197,7 +197,7 @@ fn dangerous_and_invalid_settings_are_errors() {
     }
     let arguments: &[(&[&str], &str)] = &[
         (&["--config", "/no/such"], "cannot read configuration file /no/such"),
-        (&["--override", "x"], "--override x: write KEY=VALUE"),
+        (&["--override", "x"], "--override x: expected KEY=VALUE"),
         (&["--listen", "9092"], "--listen: invalid address \"9092\": expected HOST:PORT"),
         (&["--admin-listen", "here"], "--admin-listen: invalid address \"here\""),
         (&["--topic", "a:x"], "--topic a:x: \"x\" is not a number of partitions"),
@@ -242,7 +242,7 @@ fn join_sets_the_bootstrap_servers() {
     let refused: &[(&[&str], &str)] = &[
         (&["--join", "h"], "--join: invalid address \"h\": expected HOST:PORT"),
         (&["--join", "h:1"], "add --listen 0.0.0.0:9092"),
-        (&["--join", "localhost:1", "--override", "controller.quorum.voters=1@h:1"], "exclude each other"),
+        (&["--join", "localhost:1", "--override", "controller.quorum.voters=1@h:1"], "mutually exclusive"),
     ];
     for (arguments, expected) in refused {
         let error = settings_with(arguments, &[]).unwrap_err();
@@ -279,11 +279,11 @@ fn format_follows_the_rules_of_kafkas_tool() {
             &["format", "--cluster-id", "x"],
             "add --standalone, --initial-controllers or --no-initial-controllers",
         ),
-        (&["format", "--no-initial-controllers"], "--cluster-id is needed"),
+        (&["format", "--no-initial-controllers"], "--cluster-id is required"),
         (&["format", "--standalone", "--cluster-id", ""], "--cluster-id is empty"),
         (
             &["format", "--standalone", "-S", "PLAIN=[name=a,password=b]"],
-            "--add-scram: there is no mechanism PLAIN",
+            "--add-scram: unknown mechanism PLAIN",
         ),
         (&["format", "--standalone", "--feature", "kraft.version=0"], "needs controller.quorum.voters"),
         (

@@ -41,7 +41,7 @@ pub(crate) fn parse(text: &str) -> Result<SeedTopic, ConfigError> {
     let partitions = match parts.next() {
         None => 1,
         Some(count) => count.parse::<i32>().ok().filter(|count| *count > 0).ok_or_else(|| {
-            problem(format!("\"{count}\" is not a number of partitions: write NAME:PARTITIONS"))
+            problem(format!("\"{count}\" is not a number of partitions: expected NAME:PARTITIONS"))
         })?,
     };
     let mut configs = BTreeMap::new();

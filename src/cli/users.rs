@@ -114,7 +114,7 @@ fn parse(text: &str) -> Result<Vec<User>, String> {
         users.push(user);
     }
     if users.is_empty() {
-        return Err("no users: write one NAME:PASSWORD a line".to_owned());
+        return Err("no users: write one NAME:PASSWORD per line".to_owned());
     }
     Ok(users)
 }

@@ -102,7 +102,7 @@ fn key_status(name: &str, value: &str) -> KeyStatus {
             .map_or(KeyStatus::Supported, KeyStatus::NoEffect);
     }
     if name.starts_with("zookeeper.") {
-        return KeyStatus::NoEffect("klamm keeps its metadata itself, as Kafka does since 4.0");
+        return KeyStatus::NoEffect("klamm stores its own metadata, as Kafka does since 4.0");
     }
     if unused::covers(name) || providers::is_provider_key(name) {
         return KeyStatus::Supported;

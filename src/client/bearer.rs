@@ -111,7 +111,7 @@ impl TokenSource {
                 format!("{TOKEN_URL} is not used: {SET_HANDLER}")
             } else {
                 format!(
-                    "the name of the user is missing: add unsecuredLoginStringClaim_{subject}=\"NAME\" to sasl.jaas.config"
+                    "the user name is missing: add unsecuredLoginStringClaim_{subject}=\"NAME\" to sasl.jaas.config"
                 )
             });
         }

@@ -66,7 +66,7 @@ pub(super) async fn connect(
     tokio::select! {
         secured = options.security.secure(stream, address, options) => secured,
         () = options.clock.sleep_until(deadline_ms) => {
-            Err(io::Error::new(io::ErrorKind::TimedOut, "handshake or login timed out"))
+            Err(io::Error::new(io::ErrorKind::TimedOut, "handshake or authentication timed out"))
         }
     }
 }

@@ -100,7 +100,7 @@ impl Account {
             let answer = timeout(ANSWER, exchange(kdc, &asked.message)).await;
             match answer.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
                 Ok(answer) => return Ok(answer),
-                Err(reason) => error = failed(format!("the KDC {kdc} does not answer: {reason}")),
+                Err(reason) => error = failed(format!("the KDC {kdc} does not respond: {reason}")),
             }
         }
         Err(error)
@@ -115,13 +115,13 @@ pub fn principal(options: &BTreeMap<String, String>, realms: &Realms) -> Result<
     let option = |name: &str| {
         let value = options.get(name).filter(|value| !value.is_empty());
         value.ok_or_else(|| {
-            format!("GSSAPI needs {name}=\"…\": klamm logs in by keytab, not by a cache of tickets")
+            format!("GSSAPI needs {name}=\"…\": klamm authenticates with a keytab, not a ticket cache")
         })
     };
     let text = option("principal")?;
     let principal = Name::parse(text, realms.default_realm.as_deref());
-    let principal =
-        principal.ok_or_else(|| format!("{text} is no principal: write NAME@REALM or SERVICE/HOST@REALM"))?;
+    let principal = principal
+        .ok_or_else(|| format!("invalid principal {text}: expected NAME@REALM or SERVICE/HOST@REALM"))?;
     let keytab = option("keyTab")?;
     Ok((principal, keytab.strip_prefix("FILE:").unwrap_or(keytab).into()))
 }
@@ -132,7 +132,7 @@ async fn exchange(kdc: &str, message: &[u8]) -> io::Result<Vec<u8>> {
     stream.write_all(&[&length.to_be_bytes(), message].concat()).await?;
     let length = stream.read_u32().await?;
     if length > ANSWER_BYTES_MAX {
-        return Err(invalid(format!("answer of {length} bytes")));
+        return Err(invalid(format!("response of {length} bytes")));
     }
     let mut answer = vec![0; usize::try_from(length).unwrap_or(0)];
     stream.read_exact(&mut answer).await?;

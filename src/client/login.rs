@@ -55,7 +55,9 @@ impl PeerLogin {
         let invalid = |problem: String| ConfigError(format!("listener {listener}: {problem}"));
         let known = Mechanism::ALL.map(Mechanism::name).join(", ");
         let mechanism = Mechanism::from_name(mechanism).ok_or_else(|| {
-            invalid(format!("klamm logs in at other nodes with {known}, and not with {mechanism}"))
+            invalid(format!(
+                "unsupported mechanism {mechanism} for outgoing connections (supported: {known})"
+            ))
         })?;
         if mechanism == Mechanism::OAuthBearer {
             let source = TokenSource::new(&config.oauth_of(listener)?);
@@ -152,9 +154,9 @@ impl PeerLogin {
         if answer.error_code != 0 {
             let names: Vec<_> = answer.mechanisms.iter().map(|name| name.as_str()).collect();
             return Err(failed(if names.is_empty() {
-                "the other node takes no logins: set security.protocol to PLAINTEXT or SSL".to_owned()
+                "the other node does not use SASL: set security.protocol to PLAINTEXT or SSL".to_owned()
             } else {
-                format!("{mechanism} is not enabled there, but {}", names.join(", "))
+                format!("{mechanism} is not enabled on the other node (enabled: {})", names.join(", "))
             }));
         }
         let now_ms = options.clock.now_ms();
@@ -216,5 +218,5 @@ pub(super) async fn call<R: Request>(
     let mut answer = Bytes::from(answer);
     decode_response_header(&mut answer, R::KEY, version).map_err(|error| invalid(error.to_string()))?;
     let response = R::Response::decode(&mut answer, version).map_err(|error| invalid(error.to_string()))?;
-    if answer.has_remaining() { Err(invalid("response has a remainder")) } else { Ok(response) }
+    if answer.has_remaining() { Err(invalid("response has trailing bytes")) } else { Ok(response) }
 }

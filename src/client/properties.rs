@@ -105,7 +105,7 @@ fn check(name: &str, text: &str) -> Result<Option<String>, ConfigError> {
         return key.parse(text).map(|_| None);
     }
     match unsupported::find(name) {
-        None => Err(ConfigError(format!("{name} is no key of Kafka's clients: correct or remove it"))),
+        None => Err(ConfigError(format!("{name} is not a Kafka client property: correct or remove it"))),
         Some(key) if key.is_default(text) => Ok(None),
         Some(_) if unsupported::is_refused(name, text) => Err(ConfigError(format!(
             "{name} is not supported by klamm's tools: remove it, or use Apache Kafka's tool"
@@ -174,8 +174,8 @@ mod tests {
         let login = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;";
         let cases: [(&[(&str, &str)], &str); 11] = [
             (&[("security.protocol", "TLS")], "expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"),
-            (&[("security.protcol", "SSL")], "security.protcol is no key of Kafka's clients"),
-            (&[ssl, ("ssl.trustore.location", "/a")], "ssl.trustore.location is no key of Kafka's clients"),
+            (&[("security.protcol", "SSL")], "security.protcol is not a Kafka client property"),
+            (&[ssl, ("ssl.trustore.location", "/a")], "ssl.trustore.location is not a Kafka client property"),
             (&[ssl, ("ssl.engine.factory.class", "a.B")], "remove it, or use Apache Kafka's tool"),
             (&[ssl, ("ssl.truststore.location", "/missing.jks")], "cannot read /missing.jks"),
             (&[sasl], "Krb5LoginModule required keyTab="),

@@ -324,7 +324,7 @@ impl StoryClock {
     /// Sets the clock forward. Returns when everything that was due on the way is done.
     pub async fn forward(&self, by_ms: i64, keeps_sessions: bool) {
         if let Err(reason) = self.jump(by_ms, keeps_sessions, || async { Ok(()) }).await {
-            tracing::warn!(reason, "jump of the clock is incomplete");
+            tracing::warn!(reason, "clock advance is incomplete");
         }
     }
 
@@ -380,7 +380,7 @@ impl Moved {
         };
         tokio::time::timeout(WORK_MAX, idle).await.map_err(|_| {
             self.state.lock().workers.retain(|_, works| !*works);
-            format!("work that was due has not ended within {} s", WORK_MAX.as_secs())
+            format!("due tasks did not finish within {} s", WORK_MAX.as_secs())
         })
     }
 }

@@ -20,7 +20,7 @@ config_keys! {
     "node.id" node_id: i32 = "1", ReadOnly, AtLeast(0), "Id of this node in the cluster." differs "none" "a single node needs no chosen id, and --join chooses a free one";
     "broker.id" broker_id: i32 = "-1", ReadOnly, Any, "Old name of node.id. If both are set, they must be equal.";
     "broker.rack" broker_rack: Option<String> = null, ReadOnly, Any, "Rack of this broker, used for spreading replicas and by replica.selector.class.";
-    "config.providers" config_providers: Vec<String> = "", ReadOnly, Distinct, "Names of config providers, which replace ${name:path:key} in other values at the start. config.providers.NAME.class is Kafka's EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider, with the parameters config.providers.NAME.param.*.";
+    "config.providers" config_providers: Vec<String> = "", ReadOnly, Distinct, "Names of config providers, which replace ${name:path:key} in other values at startup. config.providers.NAME.class is Kafka's EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider, with the parameters config.providers.NAME.param.*.";
     "process.roles" process_roles: Vec<String> = "broker,controller", ReadOnly, ListOf(&["broker", "controller"]), "Roles of this process: broker, controller, or both." differs "none" "one process is a complete cluster";
 
     // Listeners.
@@ -40,35 +40,35 @@ config_keys! {
     "controller.quorum.fetch.timeout.ms" controller_quorum_fetch_timeout_ms: i32 = "2000", ReadOnly, AtLeast(0), "Time in milliseconds without a response from the active controller after which a voter starts an election, and without fetches from a majority after which the active controller resigns.";
     "controller.quorum.append.linger.ms" controller_quorum_append_linger_ms: i32 = "25", ReadOnly, AtLeast(0), "Time in milliseconds for which the active controller collects records before it writes them." idle reason::LINGER;
     "controller.quorum.request.timeout.ms" controller_quorum_request_timeout_ms: i32 = "2000", ReadOnly, AtLeast(0), "Timeout in milliseconds of requests between controllers.";
-    "controller.quorum.retry.backoff.ms" controller_quorum_retry_backoff_ms: i32 = "20", ReadOnly, AtLeast(0), "Pause in milliseconds before a controller repeats a failed request.";
+    "controller.quorum.retry.backoff.ms" controller_quorum_retry_backoff_ms: i32 = "20", ReadOnly, AtLeast(0), "Backoff in milliseconds before a controller retries a failed request.";
     "controller.quorum.fetch.max.bytes" controller_quorum_fetch_max_bytes: i32 = "1048576", ReadOnly, AtLeast(1), "Maximum bytes of the metadata log in one fetch; one batch is always returned.";
     "controller.quorum.fetch.snapshot.max.bytes" controller_quorum_fetch_snapshot_max_bytes: i32 = "1048576", ReadOnly, AtLeast(1), "Maximum bytes of a metadata snapshot in one fetch.";
     "metadata.log.max.record.bytes.between.snapshots" metadata_log_max_record_bytes_between_snapshots: i64 = "20971520", ReadOnly, AtLeast(1), "Bytes of new metadata records after which a snapshot is written.";
     "metadata.log.max.snapshot.interval.ms" metadata_log_max_snapshot_interval_ms: i64 = "3600000", ReadOnly, AtLeast(0), "Maximum time in milliseconds between snapshots if there are new metadata records; 0 means no limit.";
     "metadata.max.retention.bytes" metadata_max_retention_bytes: i64 = "104857600", ReadOnly, Any, "Bytes of the metadata log and its snapshots that are kept; -1 means no limit." idle reason::METADATA_RETENTION;
     "metadata.max.retention.ms" metadata_max_retention_ms: i64 = "604800000", ReadOnly, Any, "Time in milliseconds for which the metadata log and its snapshots are kept; -1 means no limit." idle reason::METADATA_RETENTION;
-    "metadata.max.idle.interval.ms" metadata_max_idle_interval_ms: i32 = "500", ReadOnly, AtLeast(0), "Interval in milliseconds in which the active controller writes a no-op record, so that the high watermark advances; 0 disables it." idle reason::METADATA_IDLE;
+    "metadata.max.idle.interval.ms" metadata_max_idle_interval_ms: i32 = "500", ReadOnly, AtLeast(0), "Interval in milliseconds at which the active controller writes a no-op record, so that the high watermark advances; 0 disables it." idle reason::METADATA_IDLE;
 
     // Brokers and their controllers.
     "broker.heartbeat.interval.ms" broker_heartbeat_interval_ms: i32 = "2000", ReadOnly, Any, "Interval in milliseconds of heartbeats from a broker to the active controller.";
     "broker.session.timeout.ms" broker_session_timeout_ms: i32 = "9000", ReadOnly, Any, "Time in milliseconds without heartbeats after which the controller fences a broker.";
     "initial.broker.registration.timeout.ms" initial_broker_registration_timeout_ms: i32 = "60000", ReadOnly, Any, "Timeout in milliseconds of the registration of a starting broker.";
-    "controlled.shutdown.enable" controlled_shutdown_enable: bool = "true", ReadOnly, Any, "Moves the leaderships of a broker to other brokers before it stops.";
+    "controlled.shutdown.enable" controlled_shutdown_enable: bool = "true", ReadOnly, Any, "Controlled shutdown: transfers partition leadership to other brokers before the broker stops.";
     "controller.socket.timeout.ms" controller_socket_timeout_ms: i32 = "30000", ReadOnly, Any, "Timeout in milliseconds of requests to the controller.";
     "request.timeout.ms" request_timeout_ms: i32 = "30000", ReadOnly, Any, "Timeout in milliseconds of requests from a coordinator to other brokers.";
     "socket.connection.setup.timeout.ms" socket_connection_setup_timeout_ms: i64 = "10000", ReadOnly, Any, "Timeout in milliseconds for connecting to another node.";
     "socket.connection.setup.timeout.max.ms" socket_connection_setup_timeout_max_ms: i64 = "30000", ReadOnly, Any, "Upper limit in milliseconds of socket.connection.setup.timeout.ms, which grows with failed attempts." idle reason::CONNECTING;
 
     // Replication.
-    "num.replica.fetchers" num_replica_fetchers: i32 = "1", ClusterWide, AtLeast(1), "Number of connections that fetch from each other broker.";
+    "num.replica.fetchers" num_replica_fetchers: i32 = "1", ClusterWide, AtLeast(1), "Number of replica fetcher connections to each other broker.";
     "replica.lag.time.max.ms" replica_lag_time_max_ms: i64 = "30000", ReadOnly, Any, "Time in milliseconds after which a follower that has not caught up leaves the ISR.";
     "replica.fetch.wait.max.ms" replica_fetch_wait_max_ms: i32 = "500", ReadOnly, Any, "Maximum time in milliseconds that a leader delays the response to a follower when there are no new records.";
     "replica.fetch.min.bytes" replica_fetch_min_bytes: i32 = "1", ReadOnly, Any, "Minimum bytes in the response to a follower's fetch; the leader waits for them.";
     "replica.fetch.max.bytes" replica_fetch_max_bytes: i32 = "1048576", ReadOnly, AtLeast(0), "Maximum bytes per partition in a follower's fetch; one batch is always returned.";
     "replica.fetch.response.max.bytes" replica_fetch_response_max_bytes: i32 = "10485760", ReadOnly, AtLeast(0), "Maximum bytes in the response to a follower's fetch; one batch is always returned.";
-    "replica.fetch.backoff.ms" replica_fetch_backoff_ms: i32 = "1000", ReadOnly, AtLeast(0), "Pause in milliseconds before a follower fetches a partition again after an error.";
+    "replica.fetch.backoff.ms" replica_fetch_backoff_ms: i32 = "1000", ReadOnly, AtLeast(0), "Backoff in milliseconds before a follower fetches a partition again after an error.";
     "replica.socket.timeout.ms" replica_socket_timeout_ms: i32 = "30000", ReadOnly, Any, "Timeout in milliseconds of a follower's requests.";
-    "replica.socket.receive.buffer.bytes" replica_socket_receive_buffer_bytes: i32 = "65536", ReadOnly, Any, "Receive buffer (SO_RCVBUF) in bytes of a follower's connection; -1 for the default of the operating system.";
+    "replica.socket.receive.buffer.bytes" replica_socket_receive_buffer_bytes: i32 = "65536", ReadOnly, Any, "Receive buffer (SO_RCVBUF) in bytes of a follower's connection; -1 for the OS default.";
     "replica.selector.class" replica_selector_class: Option<String> = null, ReadOnly, Any, "Selects the replica that consumers fetch from: with org.apache.kafka.common.replica.RackAwareReplicaSelector one in their rack (KIP-392), otherwise the leader.";
     "replication.quota.window.num" replication_quota_window_num: i32 = "11", ReadOnly, AtLeast(1), "Number of windows over which the rate of throttled replication is measured.";
     "replication.quota.window.size.seconds" replication_quota_window_size_seconds: i32 = "1", ReadOnly, AtLeast(1), "Length in seconds of a window for the rate of throttled replication.";
@@ -76,18 +76,18 @@ config_keys! {
     "quota.window.size.seconds" quota_window_size_seconds: i32 = "1", ReadOnly, AtLeast(1), "Length in seconds of a window for the rates of clients and of new connections.";
     "controller.quota.window.num" controller_quota_window_num: i32 = "11", ReadOnly, AtLeast(1), "Number of windows whose unused quota of partition changes a client can accumulate.";
     "controller.quota.window.size.seconds" controller_quota_window_size_seconds: i32 = "1", ReadOnly, AtLeast(1), "Length in seconds of a window for the quota of partition changes.";
-    "auto.leader.rebalance.enable" auto_leader_rebalance_enable: bool = "true", ReadOnly, Any, "Moves leaderships back to the preferred replicas.";
-    "leader.imbalance.check.interval.seconds" leader_imbalance_check_interval_seconds: i64 = "300", ReadOnly, AtLeast(1), "Interval in seconds in which the controller checks for partitions that are not led by their preferred replica.";
-    "unclean.leader.election.interval.ms" unclean_leader_election_interval_ms: i64 = "300000", ReadOnly, AtLeast(1), "Interval in milliseconds in which the controller elects leaders for offline partitions of topics with unclean.leader.election.enable.";
+    "auto.leader.rebalance.enable" auto_leader_rebalance_enable: bool = "true", ReadOnly, Any, "Preferred leader election: transfers leadership back to the preferred replicas automatically.";
+    "leader.imbalance.check.interval.seconds" leader_imbalance_check_interval_seconds: i64 = "300", ReadOnly, AtLeast(1), "Interval in seconds at which the controller checks for partitions that are not led by their preferred replica.";
+    "unclean.leader.election.interval.ms" unclean_leader_election_interval_ms: i64 = "300000", ReadOnly, AtLeast(1), "Interval in milliseconds at which the controller elects leaders for offline partitions of topics with unclean.leader.election.enable.";
 
     // Sockets, requests and connections.
     "socket.request.max.bytes" socket_request_max_bytes: i32 = "104857600", ReadOnly, AtLeast(1), "Maximum size of a request in bytes.";
-    "socket.receive.buffer.bytes" socket_receive_buffer_bytes: i32 = "-1", ReadOnly, Any, "Receive buffer (SO_RCVBUF) of connections in bytes; -1 for the default of the operating system." differs "102400" "buffers sized by the operating system reduce the broker's CPU time for large requests by about a tenth (the client's increases), and do not limit a round trip to 100 KB";
-    "socket.send.buffer.bytes" socket_send_buffer_bytes: i32 = "-1", ReadOnly, Any, "Send buffer (SO_SNDBUF) of connections in bytes; -1 for the default of the operating system." differs "102400" "buffers sized by the operating system reduce the broker's CPU time for large requests by about a tenth (the client's increases), and do not limit a round trip to 100 KB";
+    "socket.receive.buffer.bytes" socket_receive_buffer_bytes: i32 = "-1", ReadOnly, Any, "Receive buffer (SO_RCVBUF) of connections in bytes; -1 for the OS default." differs "102400" "buffers sized by the operating system reduce the broker's CPU time for large requests by about a tenth (the client's increases), and do not limit a round trip to 100 KB";
+    "socket.send.buffer.bytes" socket_send_buffer_bytes: i32 = "-1", ReadOnly, Any, "Send buffer (SO_SNDBUF) of connections in bytes; -1 for the OS default." differs "102400" "buffers sized by the operating system reduce the broker's CPU time for large requests by about a tenth (the client's increases), and do not limit a round trip to 100 KB";
     "socket.listen.backlog.size" socket_listen_backlog_size: i32 = "50", ReadOnly, AtLeast(1), "Maximum number of connections that wait to be accepted.";
     "max.connections" max_connections: i32 = "2147483647", ClusterWide, AtLeast(0), "Maximum number of open connections; further ones wait to be accepted.";
     "max.connections.per.ip" max_connections_per_ip: i32 = "2147483647", ClusterWide, AtLeast(0), "Maximum number of open connections from one address; further ones are closed.";
-    "max.connections.per.ip.overrides" max_connections_per_ip_overrides: String = "", ClusterWide, Checked(check_address_limits, "address:count,..."), "Connection limits of single addresses, as address:count pairs.";
+    "max.connections.per.ip.overrides" max_connections_per_ip_overrides: String = "", ClusterWide, Checked(check_address_limits, "address:count,..."), "Per-address connection limits, as address:count pairs.";
     "max.connection.creation.rate" max_connection_creation_rate: i32 = "2147483647", ClusterWide, AtLeast(0), "Maximum number of new connections per second; further ones wait to be accepted.";
     "connections.max.idle.ms" connections_max_idle_ms: i64 = "600000", ReadOnly, Any, "Time in milliseconds after which an idle connection is closed.";
     "queued.max.requests" queued_max_requests: i32 = "500", ReadOnly, AtLeast(1), "Maximum number of requests in progress; above it, no further ones are read." idle reason::QUEUE;
@@ -101,12 +101,12 @@ config_keys! {
     "auto.create.topics.enable" auto_create_topics_enable: bool = "true", ReadOnly, Any, "Creates missing topics when a client requests them.";
     "delete.topic.enable" delete_topic_enable: bool = "true", ReadOnly, Any, "Allows clients to delete topics.";
     "num.partitions" num_partitions: i32 = "1", ReadOnly, AtLeast(1), "Default number of partitions of a new topic.";
-    "default.replication.factor" default_replication_factor: i32 = "1", ReadOnly, Any, "Default number of replicas of a new topic.";
-    "min.insync.replicas" min_insync_replicas: i32 = "1", ClusterWide, AtLeast(1), "Number of replicas in the ISR that a write with acks=all requires.";
+    "default.replication.factor" default_replication_factor: i32 = "1", ReadOnly, Any, "Default replication factor of a new topic.";
+    "min.insync.replicas" min_insync_replicas: i32 = "1", ClusterWide, AtLeast(1), "Minimum number of in-sync replicas for a write with acks=all.";
     "unclean.leader.election.enable" unclean_leader_election_enable: bool = "false", ClusterWide, Any, "Allows a replica outside the ISR to become leader, which loses the records that it lacks.";
     "max.decompressed.message.bytes" max_decompressed_message_bytes: i32 = "2147483639", ClusterWide, Between(1, 2_147_483_639), "Maximum size in bytes of a record in a compressed batch, after decompression.";
     "message.max.bytes" message_max_bytes: i32 = "1048588", ClusterWide, AtLeast(0), "Maximum size of a record batch in bytes.";
-    "compression.type" compression_type: String = "producer", ClusterWide, OneOf(COMPRESSION_TYPES), "Compression of stored batches; producer keeps that of the producer.";
+    "compression.type" compression_type: String = "producer", ClusterWide, OneOf(COMPRESSION_TYPES), "Compression of stored batches; `producer` keeps the producer's codec.";
     "compression.gzip.level" compression_gzip_level: i32 = "-1", ClusterWide, Checked(check_gzip_level, "[1,...,9] or -1"), "Compression level for gzip.";
     "compression.lz4.level" compression_lz4_level: i32 = "9", ClusterWide, Between(1, 17), "Compression level for lz4." idle reason::LZ4_LEVELS;
     "compression.zstd.level" compression_zstd_level: i32 = "3", ClusterWide, Between(-131_072, 22), "Compression level for zstd.";
@@ -114,31 +114,31 @@ config_keys! {
     // Logs.
     "log.dir" log_dir: Option<Vec<String>> = null, ReadOnly, NonEmptyList, "Data directory, if neither log.dirs nor --data-dir is set." differs "/tmp/kafka-logs" "the user's data directory survives a restart of the machine";
     "log.dirs" log_dirs: Option<Vec<String>> = null, ReadOnly, NonEmptyList, "Data directory; klamm uses only one.";
-    "log.retention.ms" log_retention_ms: Option<i64> = null, ClusterWide, Any, "Time in milliseconds for which records are kept; -1 means no limit.";
-    "log.retention.minutes" log_retention_minutes: Option<i32> = null, ReadOnly, Any, "Time in minutes for which records are kept, if log.retention.ms is not set.";
-    "log.retention.hours" log_retention_hours: i32 = "168", ReadOnly, Any, "Time in hours for which records are kept, if neither log.retention.ms nor log.retention.minutes is set.";
+    "log.retention.ms" log_retention_ms: Option<i64> = null, ClusterWide, Any, "Retention time in milliseconds; -1 means no limit.";
+    "log.retention.minutes" log_retention_minutes: Option<i32> = null, ReadOnly, Any, "Retention time in minutes, if log.retention.ms is not set.";
+    "log.retention.hours" log_retention_hours: i32 = "168", ReadOnly, Any, "Retention time in hours, if neither log.retention.ms nor log.retention.minutes is set.";
     "log.retention.bytes" log_retention_bytes: i64 = "-1", ClusterWide, Any, "Maximum bytes of a partition's log; -1 means no limit.";
-    "log.retention.check.interval.ms" log_retention_check_interval_ms: i64 = "300000", ReadOnly, AtLeast(1), "Interval in milliseconds in which klamm checks for records to delete.";
-    "log.initial.task.delay.ms" log_initial_task_delay_ms: i64 = "30000", ReadOnly, AtLeast(0), "Delay in milliseconds after the start until the first check for records to delete.";
-    "log.cleanup.policy" log_cleanup_policy: Vec<String> = "delete", ClusterWide, ListOf(&["compact", "delete"]), "Policy for old records: delete, compact, or both.";
-    "log.message.timestamp.type" log_message_timestamp_type: String = "CreateTime", ClusterWide, OneOf(TIMESTAMP_TYPES), "Timestamp of records: CreateTime is that of the producer, LogAppendTime that of the broker.";
+    "log.retention.check.interval.ms" log_retention_check_interval_ms: i64 = "300000", ReadOnly, AtLeast(1), "Interval in milliseconds at which klamm checks for records to delete.";
+    "log.initial.task.delay.ms" log_initial_task_delay_ms: i64 = "30000", ReadOnly, AtLeast(0), "Delay in milliseconds after startup until the first check for records to delete.";
+    "log.cleanup.policy" log_cleanup_policy: Vec<String> = "delete", ClusterWide, ListOf(&["compact", "delete"]), "Cleanup policy: delete, compact, or both.";
+    "log.message.timestamp.type" log_message_timestamp_type: String = "CreateTime", ClusterWide, OneOf(TIMESTAMP_TYPES), "Timestamp type: CreateTime is set by the producer, LogAppendTime by the broker.";
     "log.message.timestamp.before.max.ms" log_message_timestamp_before_max_ms: i64 = "9223372036854775807", ClusterWide, AtLeast(0), "Maximum time in milliseconds by which a record's timestamp may be before the broker's time.";
     "log.message.timestamp.after.max.ms" log_message_timestamp_after_max_ms: i64 = "3600000", ClusterWide, AtLeast(0), "Maximum time in milliseconds by which a record's timestamp may be after the broker's time.";
-    "log.flush.interval.messages" log_flush_interval_messages: i64 = "9223372036854775807", ClusterWide, AtLeast(1), "Number of records after which the log is synced to disk; with 1, a write is acknowledged only after the sync.";
-    "log.flush.interval.ms" log_flush_interval_ms: Option<i64> = null, ClusterWide, Any, "Maximum time in milliseconds until a record is synced to disk; one sync covers all partitions.";
-    "log.flush.scheduler.interval.ms" log_flush_scheduler_interval_ms: i64 = "9223372036854775807", ReadOnly, Any, "Default of log.flush.interval.ms; klamm needs no separate scheduler for syncs.";
+    "log.flush.interval.messages" log_flush_interval_messages: i64 = "9223372036854775807", ClusterWide, AtLeast(1), "Number of records after which the log is fsynced; with 1, a write is acknowledged only after the fsync.";
+    "log.flush.interval.ms" log_flush_interval_ms: Option<i64> = null, ClusterWide, Any, "Maximum time in milliseconds until a record is fsynced; one fsync covers all partitions.";
+    "log.flush.scheduler.interval.ms" log_flush_scheduler_interval_ms: i64 = "9223372036854775807", ReadOnly, Any, "Default of log.flush.interval.ms; klamm needs no separate scheduler for fsyncs.";
     "log.segment.bytes" log_segment_bytes: i32 = "1073741824", ClusterWide, AtLeast(1_048_576), "Size of a log segment in bytes. Retention deletes whole segments, and a batch must fit into one.";
-    "log.roll.ms" log_roll_ms: Option<i64> = null, ClusterWide, Any, "Time in milliseconds after which a new log segment begins.";
-    "log.roll.hours" log_roll_hours: i32 = "168", ReadOnly, AtLeast(1), "Time in hours after which a new log segment begins, if log.roll.ms is not set.";
-    "log.roll.jitter.ms" log_roll_jitter_ms: Option<i64> = null, ClusterWide, Any, "Maximum random time in milliseconds that is subtracted from the roll time.";
-    "log.roll.jitter.hours" log_roll_jitter_hours: i32 = "0", ReadOnly, AtLeast(0), "Maximum random time in hours that is subtracted from the roll time, if log.roll.jitter.ms is not set.";
+    "log.roll.ms" log_roll_ms: Option<i64> = null, ClusterWide, Any, "Time in milliseconds after which a new log segment is rolled.";
+    "log.roll.hours" log_roll_hours: i32 = "168", ReadOnly, AtLeast(1), "Time in hours after which a new log segment is rolled, if log.roll.ms is not set.";
+    "log.roll.jitter.ms" log_roll_jitter_ms: Option<i64> = null, ClusterWide, Any, "Maximum jitter in milliseconds that is subtracted from the roll time.";
+    "log.roll.jitter.hours" log_roll_jitter_hours: i32 = "0", ReadOnly, AtLeast(0), "Maximum jitter in hours that is subtracted from the roll time, if log.roll.jitter.ms is not set.";
     "log.segment.delete.delay.ms" log_segment_delete_delay_ms: i64 = "60000", ClusterWide, AtLeast(0), "Delay in milliseconds before the file of a deleted segment is removed." idle reason::SEGMENTS;
     "log.index.size.max.bytes" log_index_size_max_bytes: i32 = "10485760", ClusterWide, AtLeast(4), "Maximum size of an index file in bytes." idle reason::SEGMENTS;
     "log.index.interval.bytes" log_index_interval_bytes: i32 = "4096", ClusterWide, AtLeast(0), "Bytes between two entries of an index." idle reason::SEGMENTS;
-    "log.preallocate" log_preallocate: bool = "false", ClusterWide, Any, "Allocates segment files before they are written." idle reason::SEGMENTS;
+    "log.preallocate" log_preallocate: bool = "false", ClusterWide, Any, "Preallocates segment files." idle reason::SEGMENTS;
     "log.cleaner.min.compaction.lag.ms" log_cleaner_min_compaction_lag_ms: i64 = "0", ClusterWide, AtLeast(0), "Minimum age in milliseconds at which a record may be compacted.";
     "log.cleaner.max.compaction.lag.ms" log_cleaner_max_compaction_lag_ms: i64 = "9223372036854775807", ClusterWide, AtLeast(1), "Maximum age in milliseconds at which a record must be compacted.";
-    "log.cleaner.min.cleanable.ratio" log_cleaner_min_cleanable_ratio: f64 = "0.5", ClusterWide, Between(0, 1), "Minimum fraction of a log that must be new before it is compacted.";
+    "log.cleaner.min.cleanable.ratio" log_cleaner_min_cleanable_ratio: f64 = "0.5", ClusterWide, Between(0, 1), "Minimum dirty ratio (uncompacted fraction) at which a log is compacted.";
     "log.cleaner.delete.retention.ms" log_cleaner_delete_retention_ms: i64 = "86400000", ClusterWide, AtLeast(0), "Time in milliseconds for which tombstones are kept after compaction.";
     "log.cleaner.enable" log_cleaner_enable: bool = "true", ReadOnly, Any, "Enables log compaction.";
     "log.cleaner.threads" log_cleaner_threads: i32 = "1", ClusterWide, AtLeast(0), "Number of logs that are compacted at the same time.";
@@ -146,7 +146,7 @@ config_keys! {
     "log.cleaner.io.buffer.load.factor" log_cleaner_io_buffer_load_factor: f64 = "0.9", ClusterWide, Any, "Fraction of log.cleaner.dedupe.buffer.size that may be used.";
     "log.cleaner.io.buffer.size" log_cleaner_io_buffer_size: i32 = "524288", ClusterWide, AtLeast(0), "Bytes, over all threads, that compaction reads between two checks of log.cleaner.io.max.bytes.per.second.";
     "log.cleaner.io.max.bytes.per.second" log_cleaner_io_max_bytes_per_second: f64 = "1.7976931348623157E308", ClusterWide, Any, "Maximum bytes per second that compaction reads and writes, over all threads.";
-    "log.cleaner.backoff.ms" log_cleaner_backoff_ms: i64 = "15000", ClusterWide, AtLeast(0), "Pause in milliseconds when there is nothing to compact.";
+    "log.cleaner.backoff.ms" log_cleaner_backoff_ms: i64 = "15000", ClusterWide, AtLeast(0), "Backoff in milliseconds when there is nothing to compact.";
     "log.local.retention.ms" log_local_retention_ms: i64 = "-2", ClusterWide, AtLeast(-2), "Time in milliseconds for which records stay on the broker after their copy to remote storage." idle reason::TIERED;
     "log.local.retention.bytes" log_local_retention_bytes: i64 = "-2", ClusterWide, AtLeast(-2), "Bytes per partition that stay on the broker after their copy to remote storage." idle reason::TIERED;
 
@@ -170,7 +170,7 @@ config_keys! {
     "errors.deadletterqueue.topic.name.prefix" errors_deadletterqueue_topic_name_prefix: String = "dlq.", ClusterWide, Any, "Prefix that the name of each dead-letter queue must have; empty for any name.";
     "group.consumer.assignors" group_consumer_assignors: Vec<String> = "uniform,range", ReadOnly, Checked(check_consumer_assignors, "[range, uniform], or Kafka's classes"), "Assignors that members of consumer groups can request; the first one is the default.";
     "group.consumer.migration.policy" group_consumer_migration_policy: String = "bidirectional", ReadOnly, Checked(check_migration_policy, "(case insensitive) [BIDIRECTIONAL, DISABLED, DOWNGRADE, UPGRADE]"), "Conversion of groups between the classic and the consumer protocol: an upgrade with the first member that uses the new protocol, a downgrade when the last one leaves.";
-    "group.consumer.regex.refresh.interval.ms" group_consumer_regex_refresh_interval_ms: i32 = "600000", ReadOnly, AtLeast(10_000), "Interval in milliseconds in which the regular expressions of consumer groups are resolved, even without new topics.";
+    "group.consumer.regex.refresh.interval.ms" group_consumer_regex_refresh_interval_ms: i32 = "600000", ReadOnly, AtLeast(10_000), "Interval in milliseconds at which the regular expressions of consumer groups are resolved, even without new topics.";
     "group.share.session.timeout.ms" group_share_session_timeout_ms: i32 = "45000", ReadOnly, AtLeast(1), "Default session timeout in milliseconds of members of share groups.";
     "group.share.min.session.timeout.ms" group_share_min_session_timeout_ms: i32 = "45000", ReadOnly, AtLeast(1), "Minimum value of share.session.timeout.ms in milliseconds.";
     "group.share.max.session.timeout.ms" group_share_max_session_timeout_ms: i32 = "60000", ReadOnly, AtLeast(1), "Maximum value of share.session.timeout.ms in milliseconds.";
@@ -207,7 +207,7 @@ config_keys! {
     "group.streams.max.standby.replicas" group_streams_max_standby_replicas: i32 = "2", ReadOnly, AtLeast(0), "Maximum value of streams.num.standby.replicas.";
     "group.streams.task.offset.interval.ms" group_streams_task_offset_interval_ms: i32 = "60000", ReadOnly, AtLeast(1), "Default interval in milliseconds in which members of streams groups report the offsets of their tasks.";
     "group.streams.min.task.offset.interval.ms" group_streams_min_task_offset_interval_ms: i32 = "15000", ReadOnly, AtLeast(1), "Minimum value of streams.task.offset.interval.ms in milliseconds.";
-    "group.streams.acceptable.recovery.lag" group_streams_acceptable_recovery_lag: i64 = "10000", ReadOnly, AtLeast(0), "Default number of records that a copy of a task's state may lack to count as restored.";
+    "group.streams.acceptable.recovery.lag" group_streams_acceptable_recovery_lag: i64 = "10000", ReadOnly, AtLeast(0), "Default maximum lag in records at which a task's state counts as caught up.";
     "group.streams.rack.aware.assignment.tags" group_streams_rack_aware_assignment_tags: Vec<String> = "", ReadOnly, Distinct, "Client tags that members of streams groups must have. Members without them get a warning. Kafka's assignor does not use the tags yet, and neither does klamm's.";
     "group.streams.assignors" group_streams_assignors: Vec<String> = "sticky", ReadOnly, Checked(check_streams_assignors, "[sticky]"), "Assignors of streams groups; there is only one.";
     "group.streams.topology.description.plugin.class" group_streams_topology_description_plugin_class: Option<ClassName> = null, ReadOnly, Checked(check_topology_store, "Kafka's class"), "Store of the topologies that streams applications describe: org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin keeps them until the broker stops. Without it none is stored.";
@@ -215,32 +215,32 @@ config_keys! {
     "offset.metadata.max.bytes" offset_metadata_max_bytes: i32 = "4096", ReadOnly, Any, "Maximum size in bytes of the metadata of a committed offset.";
     "offsets.commit.timeout.ms" offsets_commit_timeout_ms: i32 = "5000", ReadOnly, AtLeast(1), "Time in milliseconds that a change of a group, such as an offset commit, waits for its replicas.";
     "offsets.retention.minutes" offsets_retention_minutes: i32 = "10080", ReadOnly, AtLeast(1), "Time in minutes for which the offsets of a group without members are kept.";
-    "offsets.retention.check.interval.ms" offsets_retention_check_interval_ms: i64 = "600000", ReadOnly, AtLeast(1), "Interval in milliseconds in which klamm checks for expired offsets.";
+    "offsets.retention.check.interval.ms" offsets_retention_check_interval_ms: i64 = "600000", ReadOnly, AtLeast(1), "Interval in milliseconds at which klamm checks for expired offsets.";
     "offsets.topic.num.partitions" offsets_topic_num_partitions: i32 = "50", ReadOnly, AtLeast(1), "Number of partitions of __consumer_offsets.";
-    "offsets.topic.replication.factor" offsets_topic_replication_factor: i16 = "1", ReadOnly, AtLeast(1), "Number of replicas of __consumer_offsets. By default three, or as many as there are brokers." differs "3" "a single node can have only one replica";
+    "offsets.topic.replication.factor" offsets_topic_replication_factor: i16 = "1", ReadOnly, AtLeast(1), "Replication factor of __consumer_offsets. By default three, or as many as there are brokers." differs "3" "a single node can have only one replica";
     "offsets.topic.segment.bytes" offsets_topic_segment_bytes: i32 = "104857600", ReadOnly, AtLeast(1), "segment.bytes of __consumer_offsets.";
 
     // Producers and transactions.
     "producer.id.expiration.ms" producer_id_expiration_ms: i32 = "86400000", ClusterWide, AtLeast(1), "Time in milliseconds for which the state of an inactive idempotent producer is kept.";
-    "producer.id.expiration.check.interval.ms" producer_id_expiration_check_interval_ms: i32 = "600000", ReadOnly, AtLeast(1), "Interval in milliseconds in which klamm checks for expired producers.";
+    "producer.id.expiration.check.interval.ms" producer_id_expiration_check_interval_ms: i32 = "600000", ReadOnly, AtLeast(1), "Interval in milliseconds at which klamm checks for expired producers.";
     "transaction.max.timeout.ms" transaction_max_timeout_ms: i32 = "900000", ReadOnly, AtLeast(1), "Maximum transaction timeout in milliseconds that a producer can request.";
     "transactional.id.expiration.ms" transactional_id_expiration_ms: i32 = "604800000", ReadOnly, AtLeast(1), "Time in milliseconds for which an unused transactional id is kept.";
-    "transaction.abort.timed.out.transaction.cleanup.interval.ms" transaction_abort_timed_out_transaction_cleanup_interval_ms: i32 = "10000", ReadOnly, AtLeast(1), "Interval in milliseconds in which klamm aborts transactions that timed out.";
-    "transaction.remove.expired.transaction.cleanup.interval.ms" transaction_remove_expired_transaction_cleanup_interval_ms: i32 = "3600000", ReadOnly, AtLeast(1), "Interval in milliseconds in which klamm removes expired transactional ids.";
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms" transaction_abort_timed_out_transaction_cleanup_interval_ms: i32 = "10000", ReadOnly, AtLeast(1), "Interval in milliseconds at which klamm aborts transactions that timed out.";
+    "transaction.remove.expired.transaction.cleanup.interval.ms" transaction_remove_expired_transaction_cleanup_interval_ms: i32 = "3600000", ReadOnly, AtLeast(1), "Interval in milliseconds at which klamm removes expired transactional ids.";
     "transaction.partition.verification.enable" transaction_partition_verification_enable: bool = "true", ClusterWide, Any, "Verifies the first batch of a transaction in a partition with the transaction coordinator, if the producer adds partitions implicitly.";
-    "add.partitions.to.txn.retry.backoff.ms" add_partitions_to_txn_retry_backoff_ms: i32 = "20", ReadOnly, AtLeast(1), "Pause in milliseconds before a request checks again whether the previous transaction is complete, unless it is notified earlier.";
+    "add.partitions.to.txn.retry.backoff.ms" add_partitions_to_txn_retry_backoff_ms: i32 = "20", ReadOnly, AtLeast(1), "Backoff in milliseconds before a request checks again whether the previous transaction is complete, unless it is notified earlier.";
     "add.partitions.to.txn.retry.backoff.max.ms" add_partitions_to_txn_retry_backoff_max_ms: i32 = "100", ReadOnly, AtLeast(0), "Maximum time in milliseconds that a request waits for the previous transaction to complete.";
     "transaction.state.log.num.partitions" transaction_state_log_num_partitions: i32 = "50", ReadOnly, AtLeast(1), "Number of partitions of __transaction_state.";
-    "transaction.state.log.replication.factor" transaction_state_log_replication_factor: i16 = "1", ReadOnly, AtLeast(1), "Number of replicas of __transaction_state. By default three, or as many as there are brokers." differs "3" "a single node can have only one replica";
+    "transaction.state.log.replication.factor" transaction_state_log_replication_factor: i16 = "1", ReadOnly, AtLeast(1), "Replication factor of __transaction_state. By default three, or as many as there are brokers." differs "3" "a single node can have only one replica";
     "transaction.state.log.min.isr" transaction_state_log_min_isr: i32 = "1", ReadOnly, AtLeast(1), "min.insync.replicas of __transaction_state. By default 2 as soon as there are three brokers." differs "2" "a single node can have only one replica";
     "transaction.state.log.segment.bytes" transaction_state_log_segment_bytes: i32 = "104857600", ReadOnly, AtLeast(1), "segment.bytes of __transaction_state.";
 
     // Share groups.
     "share.coordinator.state.topic.num.partitions" share_coordinator_state_topic_num_partitions: i32 = "50", ReadOnly, AtLeast(1), "Number of partitions of __share_group_state.";
-    "share.coordinator.state.topic.replication.factor" share_coordinator_state_topic_replication_factor: i16 = "1", ReadOnly, AtLeast(1), "Number of replicas of __share_group_state. By default three, or as many as there are brokers." differs "3" "a single node can have only one replica";
+    "share.coordinator.state.topic.replication.factor" share_coordinator_state_topic_replication_factor: i16 = "1", ReadOnly, AtLeast(1), "Replication factor of __share_group_state. By default three, or as many as there are brokers." differs "3" "a single node can have only one replica";
     "share.coordinator.state.topic.min.isr" share_coordinator_state_topic_min_isr: i16 = "1", ReadOnly, AtLeast(1), "min.insync.replicas of __share_group_state. By default 2 as soon as there are three brokers." differs "2" "a single node can have only one replica";
     "share.coordinator.state.topic.segment.bytes" share_coordinator_state_topic_segment_bytes: i32 = "104857600", ReadOnly, AtLeast(1), "segment.bytes of __share_group_state.";
-    "share.coordinator.state.topic.prune.interval.ms" share_coordinator_state_topic_prune_interval_ms: i32 = "300000", ReadOnly, AtLeast(1), "Interval in milliseconds in which obsolete records of __share_group_state are deleted.";
+    "share.coordinator.state.topic.prune.interval.ms" share_coordinator_state_topic_prune_interval_ms: i32 = "300000", ReadOnly, AtLeast(1), "Interval in milliseconds at which obsolete records of __share_group_state are deleted.";
     "share.coordinator.cold.partition.snapshot.interval.ms" share_coordinator_cold_partition_snapshot_interval_ms: i32 = "300000", ReadOnly, AtLeast(1), "Time in milliseconds after which an unchanged share partition gets a snapshot, so that older records can be deleted.";
     "share.coordinator.snapshot.update.records.per.snapshot" share_coordinator_snapshot_update_records_per_snapshot: i32 = "500", ReadOnly, Between(0, 500), "Number of updates of a share partition after which a snapshot of its state is written.";
     "share.coordinator.write.timeout.ms" share_coordinator_write_timeout_ms: i32 = "5000", ReadOnly, AtLeast(1), "Time in milliseconds that a state change of a share partition waits for its replicas.";

@@ -214,7 +214,7 @@ impl BrokerConfig {
         };
         let Roles { broker, controller } = self.roles();
         require(broker || controller, &|| {
-            "Configuration 'process.roles' must not be empty: write broker, controller, or both".to_owned()
+            "Configuration 'process.roles' must not be empty: expected broker, controller, or both".to_owned()
         })?;
         let voters = self.quorum_voters();
         let listed = voters.iter().any(|voter| voter.id == self.node_id);

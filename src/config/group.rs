@@ -18,7 +18,7 @@ config_keys! {
     "consumer.assignor.offload.enable" consumer_assignor_offload_enable: bool = "true", Resource, Any, "Computes assignments of a consumer group on another thread." idle reason::COORDINATOR;
     "consumer.heartbeat.interval.ms" consumer_heartbeat_interval_ms: i32 = "5000", Resource, AtLeast(1), "Heartbeat interval in milliseconds of members of a consumer group.";
     "consumer.session.timeout.ms" consumer_session_timeout_ms: i32 = "45000", Resource, AtLeast(1), "Session timeout in milliseconds of members of a consumer group.";
-    "errors.deadletterqueue.copy.record.enable" errors_deadletterqueue_copy_record_enable: bool = "false", Resource, Any, "Copies key and value of a record to the dead-letter queue of a share group; without it, the queue gets only where the record is.";
+    "errors.deadletterqueue.copy.record.enable" errors_deadletterqueue_copy_record_enable: bool = "false", Resource, Any, "Copies key and value of a record to the dead-letter queue of a share group; without it, the queue gets only the record's location.";
     "errors.deadletterqueue.topic.name" errors_deadletterqueue_topic_name: String = "", Resource, Checked(check_dead_letter_topic, ""), "Topic for records that a share group cannot process: rejected, or delivered too often. Without it they are dropped.";
     "share.assignment.interval.ms" share_assignment_interval_ms: i32 = "1000", Resource, AtLeast(0), "Minimum time in milliseconds between two assignments of a share group.";
     "share.assignor.offload.enable" share_assignor_offload_enable: bool = "true", Resource, Any, "Computes assignments of a share group on another thread." idle reason::COORDINATOR;
@@ -30,24 +30,24 @@ config_keys! {
     "share.record.lock.duration.ms" share_record_lock_duration_ms: i32 = "30000", Resource, AtLeast(1000), "Time in milliseconds for which a member of a share group locks a record.";
     "share.renew.acknowledge.enable" share_renew_acknowledge_enable: bool = "true", Resource, Any, "Allows members of a share group to renew the lock of a record.";
     "share.session.timeout.ms" share_session_timeout_ms: i32 = "45000", Resource, AtLeast(1), "Session timeout in milliseconds of members of a share group.";
-    "streams.acceptable.recovery.lag" streams_acceptable_recovery_lag: i64 = "10000", Resource, AtLeast(0), "Number of records that a copy of a task's state may lack to count as restored.";
+    "streams.acceptable.recovery.lag" streams_acceptable_recovery_lag: i64 = "10000", Resource, AtLeast(0), "Maximum lag in records at which a task's state counts as caught up.";
     "streams.assignment.interval.ms" streams_assignment_interval_ms: i32 = "1000", Resource, AtLeast(0), "Minimum time in milliseconds between two assignments of a streams group.";
     "streams.assignor.name" streams_assignor_name: Option<String> = null, Resource, Any, "Assignor of a streams group; there is only sticky.";
     "streams.assignor.offload.enable" streams_assignor_offload_enable: bool = "true", Resource, Any, "Computes assignments of a streams group on another thread." idle reason::COORDINATOR;
     "streams.heartbeat.interval.ms" streams_heartbeat_interval_ms: i32 = "5000", Resource, AtLeast(1), "Heartbeat interval in milliseconds of members of a streams group.";
     "streams.initial.rebalance.delay.ms" streams_initial_rebalance_delay_ms: i32 = "3000", Resource, AtLeast(0), "Time in milliseconds that an empty streams group waits for more members.";
     "streams.num.standby.replicas" streams_num_standby_replicas: i32 = "0", Resource, AtLeast(0), "Number of standby replicas of each task of a streams group.";
-    "streams.num.warmup.replicas" streams_num_warmup_replicas: i32 = "2", Resource, AtLeast(0), "Maximum number of tasks that restore their state before they move." idle reason::WARMUPS;
+    "streams.num.warmup.replicas" streams_num_warmup_replicas: i32 = "2", Resource, AtLeast(0), "Maximum number of warm-up replicas, which restore a task's state before it moves." idle reason::WARMUPS;
     "streams.rack.aware.assignment.tags" streams_rack_aware_assignment_tags: Vec<String> = "", Resource, Distinct, "Client tags that members of a streams group must have.";
     "streams.session.timeout.ms" streams_session_timeout_ms: i32 = "45000", Resource, AtLeast(1), "Session timeout in milliseconds of members of a streams group.";
-    "streams.task.offset.interval.ms" streams_task_offset_interval_ms: i32 = "60000", Resource, AtLeast(1), "Interval in milliseconds in which members of a streams group report the offsets of their tasks.";
+    "streams.task.offset.interval.ms" streams_task_offset_interval_ms: i32 = "60000", Resource, AtLeast(1), "Interval in milliseconds at which members of a streams group report the offsets of their tasks.";
 }
 
 config_keys! {
     /// Configuration of a client metrics subscription (Kafka's `ClientMetricsConfigs`).
     pub struct ClientMetricsConfig, table CLIENT_METRICS_KEYS;
 
-    "interval.ms" interval_ms: i32 = "300000", Resource, Between(100, 3_600_000), "Interval in milliseconds in which clients push their metrics.";
+    "interval.ms" interval_ms: i32 = "300000", Resource, Between(100, 3_600_000), "Interval in milliseconds at which clients push their metrics.";
     "match" matching: Vec<String> = "", Resource, Distinct, "Clients that the subscription applies to, as selector=regex pairs that all have to match.";
     "metrics" metrics: Vec<String> = "", Resource, Distinct, "Prefixes of the metrics that clients push; * for all.";
 }

@@ -150,7 +150,7 @@ fn endpoints(key: &str, items: &[String]) -> Result<Vec<Endpoint>, ConfigError> 
     for (index, one) in found.iter().enumerate() {
         if found.iter().take(index).any(|other| other.name == one.name) {
             return Err(ConfigError(format!(
-                "{key}: two listeners are named {}; each needs a name of its own",
+                "{key}: two listeners are named {}; names must be unique",
                 one.name
             )));
         }
@@ -418,9 +418,7 @@ pub fn advertise_value(items: &[String], listeners: &[String]) -> Result<String,
         let (host, port) =
             parse_host_port(item).map_err(|error| ConfigError(format!("--advertise: {error}")))?;
         let name = free.next().ok_or_else(|| {
-            ConfigError(format!(
-                "--advertise {item} has no listener left to be for: give one --listen for each"
-            ))
+            ConfigError(format!("--advertise {item} has no matching listener: give one --listen for each"))
         })?;
         named.push(format!("{name}://{}", host_port(&host, port)));
     }

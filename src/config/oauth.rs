@@ -12,9 +12,9 @@ config_keys! {
     /// Settings for obtaining tokens.
     pub struct OAuthConfig, table OAUTH_KEYS;
 
-    "sasl.login.callback.handler.class" login_handler: Option<ClassName> = null, ReadOnly, Checked(check_login_handler, "Kafka's classes for OAUTHBEARER"), "For OAUTHBEARER between nodes: org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler obtains tokens from sasl.oauthbearer.token.endpoint.url. Without it, the node makes unsecured tokens.";
+    "sasl.login.callback.handler.class" login_handler: Option<ClassName> = null, ReadOnly, Checked(check_login_handler, "Kafka's classes for OAUTHBEARER"), "For OAUTHBEARER between nodes: org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler obtains tokens from sasl.oauthbearer.token.endpoint.url. Without it, the node creates unsecured tokens.";
     "sasl.oauthbearer.token.endpoint.url" token_url: Option<String> = null, ReadOnly, Any, "Token endpoint of the identity provider as an https or http URL, or the file URL of a token that another program renews.";
-    "sasl.oauthbearer.jwt.retriever.class" retriever: ClassName = "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever", ReadOnly, Checked(check_retriever, "Kafka's classes"), "Way to obtain tokens: ClientCredentialsJwtRetriever, JwtBearerJwtRetriever or FileJwtRetriever, in the package of the default, which chooses the first or the last by the URL.";
+    "sasl.oauthbearer.jwt.retriever.class" retriever: ClassName = "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever", ReadOnly, Checked(check_retriever, "Kafka's classes"), "Token retriever: ClientCredentialsJwtRetriever, JwtBearerJwtRetriever or FileJwtRetriever, in the package of the default, which chooses the first or the last by the URL.";
     "sasl.oauthbearer.jwt.validator.class" validator: ClassName = "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator", ReadOnly, Checked(check_validator, "Kafka's classes"), "Validator of tokens. A listener takes DefaultJwtValidator and BrokerJwtValidator, which both verify signatures.";
     "sasl.oauthbearer.client.credentials.client.id" client_id: Option<String> = null, ReadOnly, Any, "Client id at the identity provider. It takes precedence over the JAAS option `clientId`.";
     "sasl.oauthbearer.client.credentials.client.secret" client_secret: Option<Password> = null, ReadOnly, Any, "Client secret at the identity provider. It takes precedence over the JAAS option `clientSecret`.";
@@ -32,10 +32,10 @@ config_keys! {
     "sasl.oauthbearer.assertion.claim.jti.include" assertion_has_id: bool = "false", ReadOnly, Any, "Gives each assertion a unique id.";
     "sasl.login.connect.timeout.ms" connect_timeout_ms: Option<i32> = null, ReadOnly, Any, "Timeout in milliseconds for connecting to the identity provider; 10 seconds if it is not positive or not set.";
     "sasl.login.read.timeout.ms" read_timeout_ms: Option<i32> = null, ReadOnly, Any, "Additional time in milliseconds for the identity provider's response; 10 seconds if it is not positive or not set.";
-    "sasl.login.retry.backoff.ms" retry_backoff_ms: i64 = "100", ReadOnly, Any, "Pause in milliseconds before a failed token request is repeated. It doubles each time.";
-    "sasl.login.retry.backoff.max.ms" retry_backoff_max_ms: i64 = "10000", ReadOnly, Any, "Time in milliseconds during which a failed token request is repeated.";
-    "sasl.login.refresh.window.factor" refresh_factor: f64 = "0.8", PerBroker, Any, "Fraction of a token's lifetime after which the next one is requested. Like the other refresh keys, it is read from the static configuration at the start.";
-    "sasl.login.refresh.window.jitter" refresh_jitter: f64 = "0.05", PerBroker, Any, "Maximum random addition to that fraction.";
+    "sasl.login.retry.backoff.ms" retry_backoff_ms: i64 = "100", ReadOnly, Any, "Backoff in milliseconds before a failed token request is retried. It doubles each time.";
+    "sasl.login.retry.backoff.max.ms" retry_backoff_max_ms: i64 = "10000", ReadOnly, Any, "Time in milliseconds during which a failed token request is retried.";
+    "sasl.login.refresh.window.factor" refresh_factor: f64 = "0.8", PerBroker, Any, "Fraction of a token's lifetime after which the next one is requested. Like the other refresh keys, it is read from the static configuration at startup.";
+    "sasl.login.refresh.window.jitter" refresh_jitter: f64 = "0.05", PerBroker, Any, "Maximum jitter added to that fraction.";
     "sasl.login.refresh.min.period.seconds" refresh_min_period_seconds: i16 = "60", PerBroker, Any, "Minimum time in seconds before a token is refreshed, if its lifetime allows that.";
     "sasl.login.refresh.buffer.seconds" refresh_buffer_seconds: i16 = "300", PerBroker, Any, "Time in seconds before its expiry by which a token is refreshed, if its lifetime allows that.";
 }

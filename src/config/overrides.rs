@@ -21,7 +21,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<(String, String)>, ConfigError> {
                 let place = pairs
                     .last()
                     .map_or("the first entry".to_owned(), |(name, _)| format!("the entry after {name}"));
-                return Err(ConfigError(format!("KLAMM_OVERRIDE: {place} is no pair: write KEY=VALUE")));
+                return Err(ConfigError(format!("KLAMM_OVERRIDE: {place} is invalid: expected KEY=VALUE")));
             };
             let (value, after) = after.split_at(value_length(name.trim(), after));
             pairs.push((name.trim().to_owned(), value.trim_end().to_owned()));
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn errors_do_not_quote_the_rest_of_a_password() {
         let error = parse("ssl.key.password=a;secret;n=1").expect_err("no pair").0;
-        assert_eq!(error, "KLAMM_OVERRIDE: the entry after ssl.key.password is no pair: write KEY=VALUE");
+        assert_eq!(error, "KLAMM_OVERRIDE: the entry after ssl.key.password is invalid: expected KEY=VALUE");
         assert!(parse(" =1").expect_err("no key").0.contains("the first entry"));
     }
 }

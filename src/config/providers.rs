@@ -56,7 +56,7 @@ pub fn resolve(
                     // Text that looks like a variable may be part of a password.
                     let (provider, whole) = if is_secret { ("such provider", "its ${…}") } else { (provider, whole) };
                     unknown.insert(format!(
-                        "{name} is taken as it stands: {PROVIDERS} names no {provider}, so nothing replaces {whole}"
+                        "{name} is used literally: {PROVIDERS} names no {provider}, so nothing replaces {whole}"
                     ));
                 }
             }
@@ -174,7 +174,7 @@ impl Allowed {
 
     fn check(&self, path: &str) -> Result<PathBuf, String> {
         if path.is_empty() {
-            return Err("the path is missing: write ${provider:path:key}".to_owned());
+            return Err("the path is missing: expected ${provider:path:key}".to_owned());
         }
         let Some(allowed) = &self.0 else { return Ok(PathBuf::from(path)) };
         let path = normal(path);

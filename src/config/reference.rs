@@ -32,7 +32,7 @@ pub fn reference_markdown() -> String {
     }
     text.push_str("\n### Unsupported\n\n");
     text.push_str(
-        "A file may set these broker keys; klamm names them when it starts.\n\n| Why | Keys |\n|---|---|\n",
+        "A file may set these broker keys; klamm logs them at startup.\n\n| Why | Keys |\n|---|---|\n",
     );
     grouped(&mut text, unsupported::without_effect());
     text.push_str("\n### Refused\n\n");

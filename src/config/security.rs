@@ -18,10 +18,10 @@ config_keys! {
 
     // Access control.
     "authorizer.class.name" authorizer_class_name: String = "", ReadOnly, Checked(check_authorizer, "[org.apache.kafka.metadata.authorizer.StandardAuthorizer]"), "org.apache.kafka.metadata.authorizer.StandardAuthorizer checks every request against the ACLs of the cluster. It has to be set on all brokers and controllers.";
-    "delegation.token.secret.key" delegation_token_secret_key: Option<Password> = null, ReadOnly, Any, "Secret with which delegation tokens are made and checked, the same on all nodes. Without it there are no tokens.";
+    "delegation.token.secret.key" delegation_token_secret_key: Option<Password> = null, ReadOnly, Any, "Secret with which delegation tokens are signed and verified, the same on all nodes. Without it there are no tokens.";
     "delegation.token.max.lifetime.ms" delegation_token_max_lifetime_ms: i64 = "604800000", ReadOnly, AtLeast(1), "Maximum lifetime in milliseconds of a delegation token, which no renewal extends.";
     "delegation.token.expiry.time.ms" delegation_token_expiry_time_ms: i64 = "86400000", ReadOnly, AtLeast(1), "Time in milliseconds after which a delegation token has to be renewed.";
-    "delegation.token.expiry.check.interval.ms" delegation_token_expiry_check_interval_ms: i64 = "3600000", ReadOnly, AtLeast(1), "Interval in milliseconds in which expired delegation tokens are removed.";
+    "delegation.token.expiry.check.interval.ms" delegation_token_expiry_check_interval_ms: i64 = "3600000", ReadOnly, AtLeast(1), "Interval in milliseconds at which expired delegation tokens are removed.";
 
     // TLS.
     "ssl.keystore.location" ssl_keystore_location: Option<String> = null, PerBroker, Any, "File with the private key and the certificates of the broker: PEM, PKCS12 or JKS.";
@@ -30,7 +30,7 @@ config_keys! {
     "ssl.keystore.key" ssl_keystore_key: Option<Password> = null, PerBroker, Any, "Private key as PEM text, instead of a file.";
     "ssl.keystore.certificate.chain" ssl_keystore_certificate_chain: Option<Password> = null, PerBroker, Any, "Certificates for ssl.keystore.key as PEM text.";
     "ssl.keystore.type" ssl_keystore_type: String = "JKS", PerBroker, Any, "Type of the keystore. klamm recognizes it by the content.";
-    "ssl.truststore.location" ssl_truststore_location: Option<String> = null, PerBroker, Any, "File with the certificates of trusted authorities, clients and nodes: PEM, PKCS12 or JKS.";
+    "ssl.truststore.location" ssl_truststore_location: Option<String> = null, PerBroker, Any, "File with the certificates of trusted CAs, clients and nodes: PEM, PKCS12 or JKS.";
     "ssl.truststore.password" ssl_truststore_password: Option<Password> = null, PerBroker, Any, "Password of ssl.truststore.location.";
     "ssl.truststore.certificates" ssl_truststore_certificates: Option<Password> = null, PerBroker, Any, "Trusted certificates as PEM text, instead of a file.";
     "ssl.truststore.type" ssl_truststore_type: String = "JKS", PerBroker, Any, "Type of the truststore. klamm recognizes it by the content.";
@@ -42,16 +42,16 @@ config_keys! {
     // SASL.
     "sasl.enabled.mechanisms" sasl_enabled_mechanisms: Vec<String> = "GSSAPI", PerBroker, Distinct, "Mechanisms that clients may use: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI (Kerberos).";
     "sasl.jaas.config" sasl_jaas_config: Option<Password> = null, PerBroker, Any, "Login module with its options, set as `listener.name.<name>.<mechanism>.sasl.jaas.config`: `user_NAME=\"PASSWORD\"` for the clients of PLAIN, username and password for connections to other nodes; `keyTab` and `principal` for GSSAPI.";
-    "sasl.mechanism.inter.broker.protocol" sasl_mechanism_inter_broker_protocol: String = "GSSAPI", PerBroker, Any, "Mechanism with which this broker logs in at other brokers.";
-    "sasl.mechanism.controller.protocol" sasl_mechanism_controller_protocol: String = "GSSAPI", ReadOnly, Any, "Mechanism with which this node logs in at controllers.";
+    "sasl.mechanism.inter.broker.protocol" sasl_mechanism_inter_broker_protocol: String = "GSSAPI", PerBroker, Any, "Mechanism with which this broker authenticates to other brokers.";
+    "sasl.mechanism.controller.protocol" sasl_mechanism_controller_protocol: String = "GSSAPI", ReadOnly, Any, "Mechanism with which this node authenticates to controllers.";
     "sasl.kerberos.service.name" sasl_kerberos_service_name: Option<String> = null, PerBroker, Any, "First part of the principals of other brokers, for connections to them by GSSAPI: `kafka` for `kafka/HOST@REALM`.";
     "sasl.kerberos.principal.to.local.rules" sasl_kerberos_principal_to_local_rules: Vec<String> = "DEFAULT", PerBroker, Distinct, "Rules that turn Kerberos principals into user names, as `RULE:[n:format](pattern)s/from/to/` or `DEFAULT`, which takes the first part of principals of the default realm.";
-    "sasl.server.max.receive.size" sasl_server_max_receive_size: i32 = "524288", ReadOnly, AtLeast(1), "Maximum bytes of a request before the login is complete.";
-    "connections.max.reauth.ms" connections_max_reauth_ms: i64 = "0", ReadOnly, Any, "Maximum time in milliseconds until a client has to log in again; 0 means no limit.";
-    "connection.failed.authentication.delay.ms" connection_failed_authentication_delay_ms: i32 = "100", ReadOnly, AtLeast(0), "Delay in milliseconds before the response to a failed login.";
+    "sasl.server.max.receive.size" sasl_server_max_receive_size: i32 = "524288", ReadOnly, AtLeast(1), "Maximum bytes of a request before authentication is complete.";
+    "connections.max.reauth.ms" connections_max_reauth_ms: i64 = "0", ReadOnly, Any, "Maximum time in milliseconds until a client has to re-authenticate; 0 means no limit.";
+    "connection.failed.authentication.delay.ms" connection_failed_authentication_delay_ms: i32 = "100", ReadOnly, AtLeast(0), "Delay in milliseconds before the response to a failed authentication.";
     "sasl.server.callback.handler.class" sasl_server_callback_handler_class: Option<ClassName> = null, ReadOnly, Any, "For OAUTHBEARER: org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler accepts signed tokens. Without it, unsecured tokens are accepted, which are for development only.";
     "sasl.oauthbearer.jwks.endpoint.url" sasl_oauthbearer_jwks_endpoint_url: Option<String> = null, ReadOnly, Any, "Public keys of the identity provider: an https, http or file URL of a JSON Web Key Set.";
-    "sasl.oauthbearer.jwks.endpoint.refresh.ms" sasl_oauthbearer_jwks_endpoint_refresh_ms: i64 = "3600000", ReadOnly, AtLeast(1), "Interval in milliseconds in which the public keys are read again.";
+    "sasl.oauthbearer.jwks.endpoint.refresh.ms" sasl_oauthbearer_jwks_endpoint_refresh_ms: i64 = "3600000", ReadOnly, AtLeast(1), "Interval in milliseconds at which the public keys are read again.";
     "sasl.oauthbearer.expected.audience" sasl_oauthbearer_expected_audience: Vec<String> = "", ReadOnly, Distinct, "Audiences of which a token has to name one.";
     "sasl.oauthbearer.expected.issuer" sasl_oauthbearer_expected_issuer: Option<String> = null, ReadOnly, Any, "Issuer that a token has to name.";
     "sasl.oauthbearer.allow.unverified.audience" sasl_oauthbearer_allow_unverified_audience: bool = "false", ReadOnly, Any, "Accepts tokens for any audience, if none is expected.";
@@ -59,13 +59,13 @@ config_keys! {
     "sasl.oauthbearer.clock.skew.seconds" sasl_oauthbearer_clock_skew_seconds: i32 = "30", ReadOnly, AtLeast(0), "Difference in seconds between the clocks of the identity provider and the broker that is tolerated for signed tokens.";
     "sasl.oauthbearer.scope.claim.name" sasl_oauthbearer_scope_claim_name: String = "scope", ReadOnly, Any, "Claim of a token with its scopes.";
     "sasl.oauthbearer.sub.claim.name" sasl_oauthbearer_sub_claim_name: String = "sub", ReadOnly, Any, "Claim of a token with the user name.";
-    "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_ms: i64 = "100", ReadOnly, Any, "Pause in milliseconds before the public keys are requested again after an error. It doubles each time.";
-    "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms: i64 = "10000", ReadOnly, Any, "Time in milliseconds during which that request is repeated. A broker that gets no keys at its start exits after it.";
+    "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_ms: i64 = "100", ReadOnly, Any, "Backoff in milliseconds before the public keys are requested again after an error. It doubles each time.";
+    "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms: i64 = "10000", ReadOnly, Any, "Time in milliseconds during which that request is retried. A broker that gets no keys at startup exits after this time.";
 
     without fields:
     "ssl.cipher.suites": Vec<String> = "", PerBroker, Distinct, "Enabled cipher suites, by their IANA names; empty for all. Those that klamm lacks are skipped, and one has to remain.";
     "ssl.allow.dn.changes": bool = "false", ReadOnly, Any, "Lets AlterConfigs set a keystore whose certificate has another subject.";
-    "ssl.allow.san.changes": bool = "false", ReadOnly, Any, "Lets AlterConfigs set a keystore whose certificate lacks subject alternative names of the present one.";
+    "ssl.allow.san.changes": bool = "false", ReadOnly, Any, "Lets AlterConfigs set a keystore whose certificate lacks subject alternative names of the current one.";
 }
 
 /// Keys of the keystore and of the truststore: as a file, and as PEM text.

@@ -12,16 +12,16 @@ config_keys! {
     /// Configuration of a topic (Kafka's `LogConfig`).
     pub struct TopicConfig, table TOPIC_KEYS;
 
-    "cleanup.policy" cleanup_policy: Vec<String> = "delete", Resource, ListOf(&["compact", "delete"]), "Policy for old records: delete, compact, or both.";
+    "cleanup.policy" cleanup_policy: Vec<String> = "delete", Resource, ListOf(&["compact", "delete"]), "Cleanup policy: delete, compact, or both.";
     "compression.gzip.level" compression_gzip_level: i32 = "-1", Resource, Checked(check_gzip_level, "[1,...,9] or -1"), "Compression level for gzip.";
     "compression.lz4.level" compression_lz4_level: i32 = "9", Resource, Between(1, 17), "Compression level for lz4." idle reason::LZ4_LEVELS;
-    "compression.type" compression_type: String = "producer", Resource, OneOf(COMPRESSION_TYPES), "Compression of stored batches; producer keeps that of the producer.";
+    "compression.type" compression_type: String = "producer", Resource, OneOf(COMPRESSION_TYPES), "Compression of stored batches; `producer` keeps the producer's codec.";
     "compression.zstd.level" compression_zstd_level: i32 = "3", Resource, Between(-131_072, 22), "Compression level for zstd.";
     "delete.retention.ms" delete_retention_ms: i64 = "86400000", Resource, AtLeast(0), "Time in milliseconds for which tombstones are kept after compaction.";
     "errors.deadletterqueue.group.enable" errors_deadletterqueue_group_enable: bool = "false", Resource, Any, "Lets share groups use the topic as dead-letter queue.";
     "file.delete.delay.ms" file_delete_delay_ms: i64 = "60000", Resource, AtLeast(0), "Delay in milliseconds before the file of a deleted segment is removed." idle reason::SEGMENTS;
-    "flush.messages" flush_messages: i64 = "9223372036854775807", Resource, AtLeast(1), "Number of records after which the log is synced to disk; with 1, a write is acknowledged only after the sync.";
-    "flush.ms" flush_ms: i64 = "9223372036854775807", Resource, AtLeast(0), "Maximum time in milliseconds until a record is synced to disk; one sync covers all partitions.";
+    "flush.messages" flush_messages: i64 = "9223372036854775807", Resource, AtLeast(1), "Number of records after which the log is fsynced; with 1, a write is acknowledged only after the fsync.";
+    "flush.ms" flush_ms: i64 = "9223372036854775807", Resource, AtLeast(0), "Maximum time in milliseconds until a record is fsynced; one fsync covers all partitions.";
     "follower.replication.throttled.replicas" follower_replication_throttled_replicas: Vec<String> = "", Resource, Checked(check_throttled, THROTTLED), "Replicas whose replication is throttled on the follower.";
     "index.interval.bytes" index_interval_bytes: i32 = "4096", Resource, AtLeast(0), "Bytes between two entries of an index." idle reason::SEGMENTS;
     "internal.segment.bytes" internal_segment_bytes: Option<i32> = null, Resource, AtLeast(1), "Segment size for tests, which may be smaller than segment.bytes allows and takes precedence over it.";
@@ -33,22 +33,22 @@ config_keys! {
     "max.message.bytes" max_message_bytes: i32 = "1048588", Resource, AtLeast(0), "Maximum size of a record batch in bytes.";
     "message.timestamp.after.max.ms" message_timestamp_after_max_ms: i64 = "3600000", Resource, AtLeast(0), "Maximum time in milliseconds by which a record's timestamp may be after the broker's time.";
     "message.timestamp.before.max.ms" message_timestamp_before_max_ms: i64 = "9223372036854775807", Resource, AtLeast(0), "Maximum time in milliseconds by which a record's timestamp may be before the broker's time.";
-    "message.timestamp.type" message_timestamp_type: String = "CreateTime", Resource, OneOf(TIMESTAMP_TYPES), "Timestamp of records: CreateTime is that of the producer, LogAppendTime that of the broker.";
-    "min.cleanable.dirty.ratio" min_cleanable_dirty_ratio: f64 = "0.5", Resource, Between(0, 1), "Minimum fraction of a log that must be new before it is compacted.";
+    "message.timestamp.type" message_timestamp_type: String = "CreateTime", Resource, OneOf(TIMESTAMP_TYPES), "Timestamp type: CreateTime is set by the producer, LogAppendTime by the broker.";
+    "min.cleanable.dirty.ratio" min_cleanable_dirty_ratio: f64 = "0.5", Resource, Between(0, 1), "Minimum dirty ratio (uncompacted fraction) at which a log is compacted.";
     "min.compaction.lag.ms" min_compaction_lag_ms: i64 = "0", Resource, AtLeast(0), "Minimum age in milliseconds at which a record may be compacted.";
-    "min.insync.replicas" min_insync_replicas: i32 = "1", Resource, AtLeast(1), "Number of replicas in the ISR that a write with acks=all requires.";
-    "preallocate" preallocate: bool = "false", Resource, Any, "Allocates segment files before they are written." idle reason::SEGMENTS;
+    "min.insync.replicas" min_insync_replicas: i32 = "1", Resource, AtLeast(1), "Minimum number of in-sync replicas for a write with acks=all.";
+    "preallocate" preallocate: bool = "false", Resource, Any, "Preallocates segment files." idle reason::SEGMENTS;
     "remote.copy.lag.bytes" remote_copy_lag_bytes: i64 = "-1", Resource, AtLeast(-1), "Bytes per partition that are not copied to remote storage yet." idle reason::TIERED;
     "remote.copy.lag.ms" remote_copy_lag_ms: i64 = "0", Resource, AtLeast(-1), "Age in milliseconds at which records are copied to remote storage." idle reason::TIERED;
     "remote.log.copy.disable" remote_log_copy_disable: bool = "false", Resource, Any, "Stops copying records to remote storage." idle reason::TIERED;
     "remote.log.delete.on.disable" remote_log_delete_on_disable: bool = "false", Resource, Any, "Deletes remote data when remote storage is disabled." idle reason::TIERED;
     "remote.storage.enable" remote_storage_enable: bool = "false", Resource, Any, "Copies old records to remote storage; true is rejected." idle reason::TIERED;
     "retention.bytes" retention_bytes: i64 = "-1", Resource, Any, "Maximum bytes of a partition's log; -1 means no limit.";
-    "retention.ms" retention_ms: i64 = "604800000", Resource, AtLeast(-1), "Time in milliseconds for which records are kept; -1 means no limit.";
+    "retention.ms" retention_ms: i64 = "604800000", Resource, AtLeast(-1), "Retention time in milliseconds; -1 means no limit.";
     "segment.bytes" segment_bytes: i32 = "1073741824", Resource, AtLeast(1_048_576), "Size of a log segment in bytes. Retention deletes whole segments, and a batch must fit into one.";
     "segment.index.bytes" segment_index_bytes: i32 = "10485760", Resource, AtLeast(4), "Maximum size of an index file in bytes." idle reason::SEGMENTS;
-    "segment.jitter.ms" segment_jitter_ms: i64 = "0", Resource, AtLeast(0), "Maximum random time in milliseconds that is subtracted from segment.ms.";
-    "segment.ms" segment_ms: i64 = "604800000", Resource, AtLeast(1), "Time in milliseconds after which a new log segment begins.";
+    "segment.jitter.ms" segment_jitter_ms: i64 = "0", Resource, AtLeast(0), "Maximum jitter in milliseconds that is subtracted from segment.ms.";
+    "segment.ms" segment_ms: i64 = "604800000", Resource, AtLeast(1), "Time in milliseconds after which a new log segment is rolled.";
     "unclean.leader.election.enable" unclean_leader_election_enable: bool = "false", Resource, Any, "Allows a replica outside the ISR to become leader, which loses the records that it lacks.";
 }
 

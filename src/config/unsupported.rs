@@ -12,7 +12,7 @@ pub mod reason {
     pub const JAVA: &str = "klamm cannot run Java classes";
     pub const LINGER: &str =
         "klamm's controller writes at once, and batches the records that arrive during a write";
-    pub const LISTENERS: &str = "klamm opens each listener as soon as the parts behind it are ready";
+    pub const LISTENERS: &str = "klamm opens each listener as soon as its components are ready";
     pub const LZ4_LEVELS: &str = "klamm's lz4 library has only one level";
     pub const METADATA_IDLE: &str =
         "klamm's controller needs no no-op records: other nodes get the high watermark with their fetches";
@@ -23,7 +23,7 @@ pub mod reason {
     pub const PURGATORY: &str = "klamm wakes waiting requests directly and has no purgatory";
     pub const QUEUE: &str = "klamm has no request queue: each connection has its own limit";
     pub const SECURITY: &str = "klamm does not support this kind of protection yet, and does not start without it; remove the key to start";
-    pub const KERBEROS: &str = "klamm gets tickets by keytab, when it needs them";
+    pub const KERBEROS: &str = "klamm obtains tickets from the keytab on demand";
     pub const TLS: &str = "klamm's TLS is not part of a Java runtime";
     pub const SEGMENTS: &str = "klamm stores batches in RocksDB and has no segment or index files";
     pub const STARTUP: &str = "klamm waits for its cluster without a time limit, and logs the reason";

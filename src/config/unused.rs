@@ -66,7 +66,7 @@ fn unaccepted_mechanisms(draft: &Draft) -> Vec<String> {
         let (mechanism, enabled) = (draft.outgoing(channel)?, draft.get_for(channel, MECHANISMS));
         enabled.unwrap_or("GSSAPI").split(',').all(|name| name.trim() != mechanism.name()).then(|| {
             format!(
-                "listener {} does not accept {mechanism} of {key}, so nodes cannot log in there: add it to {}",
+                "listener {} does not accept {mechanism} of {key}, so nodes cannot authenticate on it: add it to {}",
                 channel.name,
                 channel.key(MECHANISMS)
             )

@@ -393,7 +393,7 @@ pub(super) fn api(text: &str) -> Result<&'static str, String> {
     known.clone().find(|api| api.eq_ignore_ascii_case(text)).ok_or_else(|| {
         let mut known: Vec<_> = known.collect();
         known.sort_unstable();
-        format!("there is no API {text} for rules: write * or one of {}", known.join(", "))
+        format!("unknown API {text}: expected * or one of {}", known.join(", "))
     })
 }
 
@@ -401,22 +401,20 @@ pub(super) fn api(text: &str) -> Result<&'static str, String> {
 pub(super) fn error(text: &str, apis: &[String]) -> Result<ErrorCode, String> {
     let code = (-1..300).filter_map(ErrorCode::try_from_code).find(|code| name(*code) == text);
     let code = code.ok_or_else(|| {
-        format!(
-            "there is no error {text}: write its name as Apache Kafka does, such as NOT_LEADER_OR_FOLLOWER"
-        )
+        format!("unknown error {text}: expected an Apache Kafka error name, such as NOT_LEADER_OR_FOLLOWER")
     })?;
     if apis.is_empty() {
-        return Err("each API has its own errors: write an API in place of *".to_owned());
+        return Err("error codes are specific to an API: name one instead of *".to_owned());
     }
     for api in apis {
         let Some((_, coordinator, own)) = APIS.iter().find(|(known, ..)| known == api) else {
-            return Err(format!("rules cannot answer {api} with an error: use cut, hang or delay"));
+            return Err(format!("cannot inject an error into {api}: use cut, hang or delay"));
         };
         let mut known = own.to_vec();
         known.extend(COORDINATOR.iter().filter(|_| *coordinator));
         if !known.contains(&text) {
             known.sort_unstable();
-            return Err(format!("{api} never answers with {text}: write {}", known.join(", ")));
+            return Err(format!("{api} never returns {text}: expected {}", known.join(", ")));
         }
     }
     Ok(code)

@@ -202,10 +202,10 @@ impl Faults {
                 let events = self.events.lock().clone();
                 let done = match events {
                     Some(events) => events.run(event.clone()).await,
-                    None => Err("the cluster has no events".to_owned()),
+                    None => Err("the cluster does not support events".to_owned()),
                 };
                 if let Err(reason) = done {
-                    tracing::warn!(rule = decision.id, %reason, "event of rule failed");
+                    tracing::warn!(rule = decision.id, %reason, "rule event failed");
                     self.change(|rules, _| rules.failed(decision.id, reason));
                 }
                 self.change(|rules, _| rules.end_event(decision.id));

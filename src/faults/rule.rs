@@ -132,23 +132,23 @@ impl Event {
         let name = words.next().map(|(name, _)| name).unwrap_or_default();
         let Some((name, needed, others)) = EVENTS.iter().find(|(known, ..)| *known == name) else {
             let known: Vec<_> = EVENTS.iter().map(|(known, ..)| *known).collect();
-            return Err(format!("there is no event {name}: write {}", known.join(", ")));
+            return Err(format!("unknown event {name}: expected {}", known.join(", ")));
         };
         let mut values = Vec::new();
         for (key, value) in words {
             if !needed.contains(&&*key) && !others.contains(&&*key) {
                 let known = [*needed, *others].concat().join(", ");
-                return Err(format!("{name} does not know {key}: write {known}"));
+                return Err(format!("{name} has no parameter {key}: expected {known}"));
             }
             if values.iter().any(|(given, _)| *given == key) {
-                return Err(format!("{name} has {key} twice: make two events"));
+                return Err(format!("{name} has {key} twice: use two events"));
             }
             let value = value.filter(|value| !value.is_empty());
-            let value = value.ok_or_else(|| format!("{name}: {key} needs a value: write {key}=…"))?;
+            let value = value.ok_or_else(|| format!("{name}: {key} needs a value: expected {key}=…"))?;
             values.push((key, value));
         }
         if let Some(missing) = needed.iter().find(|key| !values.iter().any(|(given, _)| given == *key)) {
-            return Err(format!("{name} needs {missing}: write {name} {missing}=…"));
+            return Err(format!("{name} needs {missing}: expected {name} {missing}=…"));
         }
         let event = Self { name, values, caller: Caller::Node };
         event.check()?;
@@ -160,19 +160,21 @@ impl Event {
         let name = self.name;
         for (key, value) in &self.values {
             let fix = match &**key {
-                "topic" if value.contains('*') => "name one topic, as events have no patterns",
+                "topic" if value.contains('*') => "expected one topic, as events do not support patterns",
                 "topic" => {
                     scope::check_pattern(key, value)?;
                     continue;
                 }
-                "node" | "partition" if self.number::<i32>(key)? < Some(0) => "write a number from 0 on",
-                "before" if self.number::<i64>(key)?.is_some_and(|before| before < 1 && before != -1) => {
-                    "write an offset from 1 on, or -1 for all records"
+                "node" | "partition" if self.number::<i32>(key)? < Some(0) => {
+                    "expected a non-negative integer"
                 }
-                "for" if duration(value)?.is_zero() => "write a longer time",
+                "before" if self.number::<i64>(key)?.is_some_and(|before| before < 1 && before != -1) => {
+                    "expected a positive offset, or -1 for all records"
+                }
+                "for" if duration(value)?.is_zero() => "expected a positive duration",
                 _ => continue,
             };
-            return Err(format!("{name} does nothing with {key}={value}: {fix}"));
+            return Err(format!("{name} has no effect with {key}={value}: {fix}"));
         }
         if name == "move-coordinator" && self.values.len() != 1 {
             return Err("move-coordinator needs either group= or txn=".to_owned());
@@ -195,7 +197,7 @@ impl Event {
         if value.is_empty() {
             return Ok(None);
         }
-        value.parse().map(Some).map_err(|_| format!("{}: {key}={value} is no number", self.name))
+        value.parse().map(Some).map_err(|_| format!("{}: {key}={value} is not a number", self.name))
     }
 }
 
@@ -239,7 +241,7 @@ fn words(text: &str) -> Result<Vec<Word>, String> {
             }
         }
         if quote.is_some() {
-            return Err("a quote is not closed".to_owned());
+            return Err("unterminated quote".to_owned());
         }
         found.push(match word.split_once('=') {
             Some((key, value)) => (key.to_owned(), Some(value.to_owned())),
@@ -301,7 +303,7 @@ impl Rule {
             return Self::parse(text);
         }
         if !value.is_object() {
-            return Err("a rule is a text or an object".to_owned());
+            return Err("a rule must be a string or an object".to_owned());
         }
         let (apis, words) = json::parse(value)?;
         Self::new(value.to_string(), apis.iter().map(String::as_str), words)
@@ -314,7 +316,7 @@ impl Rule {
     ) -> Result<Self, String> {
         let apis: Vec<_> = apis.into_iter().map(str::trim).collect();
         if apis.len() > 1 && apis.contains(&"*") {
-            return Err("* stands for all APIs: write it alone".to_owned());
+            return Err("* matches all APIs and cannot be combined with others".to_owned());
         }
         let names = apis.into_iter().filter(|api| *api != "*").map(|api| errors::api(api).map(str::to_owned));
         let names = names.collect::<Result<Vec<_>, _>>()?;
@@ -327,11 +329,11 @@ impl Rule {
             let is_filter = SELECTORS.iter().any(|(name, _)| *name == key);
             let now = value.as_deref().unwrap_or_default();
             if earlier.any(|earlier| if is_filter { !overlap(earlier, now) } else { earlier != now }) {
-                return Err(format!("the rule has {key} twice: write it once, or make two rules"));
+                return Err(format!("the rule has {key} twice: remove one, or use two rules"));
             }
             seen.push((key.clone(), value.clone()));
             if let Some((_, selector)) = SELECTORS.iter().find(|(name, _)| *name == key) {
-                let value = value.ok_or_else(|| format!("{key} needs a value: write {key}=…"))?;
+                let value = value.ok_or_else(|| format!("{key} needs a value: expected {key}=…"))?;
                 scope::check_pattern(&key, &value)?;
                 selectors.push((*selector, glob(&value)?));
                 continue;
@@ -341,13 +343,13 @@ impl Rule {
             let given = match (has_value, value) {
                 (true, Some(value)) => value,
                 (false, None) => String::new(),
-                (true, None) => return Err(format!("{key} needs a value: write {key}=…")),
+                (true, None) => return Err(format!("{key} needs a value: expected {key}=…")),
                 (false, Some(_)) if WORDS.contains(&&*key) => {
-                    return Err(format!("{key} has no value: write only {key}"));
+                    return Err(format!("{key} takes no value: use only {key}"));
                 }
                 (false, Some(_)) => String::new(),
             };
-            let number = || given.parse().map_err(|_| format!("{key}={given} is no number"));
+            let number = || given.parse().map_err(|_| format!("{key}={given} is not a number"));
             match &*key {
                 "skip" => skip = number()?,
                 "times" => limits.push(Limit::Times(number()?)),
@@ -370,24 +372,22 @@ impl Rule {
                 _ => {
                     let selectors = SELECTORS.iter().map(|(name, _)| *name);
                     let known: Vec<_> = selectors.chain(WORDS).collect();
-                    return Err(format!("there is no word {key} in rules: write {}", known.join(", ")));
+                    return Err(format!("unknown keyword {key}: expected {}", known.join(", ")));
                 }
             }
         }
         let action = match <[Action; 1]>::try_from(actions) {
             Ok([action]) => action,
             Err(actions) if actions.is_empty() => {
-                return Err(
-                    "the rule does not say what happens: add cut, hang, error=NAME, delay=2s, …".to_owned()
-                );
+                return Err("the rule has no action: add cut, hang, error=NAME, delay=2s, …".to_owned());
             }
-            Err(_) => return Err("the rule says more than one thing that happens: make two rules".to_owned()),
+            Err(_) => return Err("the rule has more than one action: use two rules".to_owned()),
         };
         let limit = match limits.as_slice() {
             [] if share.is_some() => Limit::Always,
             [] => Limit::Times(1),
             [limit] => *limit,
-            _ => return Err("times, always and for exclude each other".to_owned()),
+            _ => return Err("times, always and for are mutually exclusive".to_owned()),
         };
         let rule = Self { text, apis: names, selectors, skip, limit, share, after, action };
         rule.check()?;
@@ -400,7 +400,7 @@ impl Rule {
         let checked = self.apis.iter().map(|api| scope::check_filters(api, &filters));
         checked.reduce(Result::or).unwrap_or(Ok(()))?;
         if self.action == Action::Corrupt && self.apis != ["Fetch"] {
-            return Err("corrupt damages fetched records: write Fetch".to_owned());
+            return Err("corrupt applies only to Fetch".to_owned());
         }
         let zero = [
             ("times", self.limit == Limit::Times(0)),
@@ -410,10 +410,10 @@ impl Rule {
             ("throttle", self.action == Action::Throttle(Duration::ZERO)),
         ];
         if let Some((word, _)) = zero.iter().find(|(_, is_zero)| *is_zero) {
-            return Err(format!("the rule does nothing with {word}=0: write more than 0"));
+            return Err(format!("the rule has no effect with {word}=0: expected a positive value"));
         }
         if self.action == Action::Hold(String::new()) {
-            return Err("hold needs a name to release it by: write hold=NAME".to_owned());
+            return Err("hold needs a name: expected hold=NAME".to_owned());
         }
         Ok(())
     }
@@ -542,30 +542,27 @@ mod tests {
         for (text, expected) in [
             ("", "a rule begins with an API"),
             ("topic=o cut", "a rule begins with an API"),
-            ("Prodce cut", "there is no API Prodce"),
-            ("Produce", "does not say what happens"),
-            ("Produce cut hang", "more than one thing"),
-            ("Produce topci=o cut", "there is no word topci"),
+            ("Prodce cut", "unknown API Prodce"),
+            ("Produce", "has no action"),
+            ("Produce cut hang", "more than one action"),
+            ("Produce topci=o cut", "unknown keyword topci"),
             ("Produce topic cut", "topic needs a value"),
-            ("Produce cut=1", "cut has no value"),
-            ("Produce delay=2", "is no duration"),
-            ("Produce always times=2 cut", "exclude each other"),
+            ("Produce cut=1", "cut takes no value"),
+            ("Produce delay=2", "invalid duration"),
+            ("Produce always times=2 cut", "mutually exclusive"),
             ("Produce share=2 cut", "between 0 and 1"),
-            ("Produce error=NO_ERROR", "there is no error NO_ERROR"),
-            (
-                "Produce error=REBALANCE_IN_PROGRESS",
-                "Produce never answers with REBALANCE_IN_PROGRESS: write ",
-            ),
-            ("Produce corrupt", "write Fetch"),
-            ("Produce event=explode", "there is no event explode"),
-            ("Produce event='fence group=g'", "fence does not know group"),
+            ("Produce error=NO_ERROR", "unknown error NO_ERROR"),
+            ("Produce error=REBALANCE_IN_PROGRESS", "Produce never returns REBALANCE_IN_PROGRESS: expected "),
+            ("Produce corrupt", "only to Fetch"),
+            ("Produce event=explode", "unknown event explode"),
+            ("Produce event='fence group=g'", "fence has no parameter group"),
             ("Produce event=fence", "fence needs txn"),
-            ("Produce hold='a", "a quote is not closed"),
+            ("Produce hold='a", "unterminated quote"),
             ("Fetch group=g cut", "cannot select Fetch by group: filter by topic, partition or client"),
             ("Fetch,Produce group=g cut", "cannot select Produce by group"),
             ("Heartbeat topic=o cut", "cannot select Heartbeat by topic"),
             ("FindCoordinator group=g txn=t cut", "by group and txn"),
-            ("*,Produce cut", "write it alone"),
+            ("*,Produce cut", "cannot be combined"),
             ("Produce topic=a,b cut", "matches no request"),
             ("Produce topic= cut", "matches no request"),
             ("Produce topic=a topic=b cut", "topic twice"),
@@ -576,19 +573,19 @@ mod tests {
             ("Produce partition=x cut", "matches no request"),
             ("Produce partition=01 cut", "matches no request"),
             ("Produce node=-1 cut", "matches no request"),
-            ("Produce user=User:alice cut", "without User:"),
+            ("Produce user=User:alice cut", "omit the prefix User:"),
             ("Produce client=klamm-lab cut", "the lab's own requests"),
-            ("Produce times=0 cut", "nothing with times=0"),
-            ("Produce for=0s cut", "nothing with for=0"),
-            ("Produce share=0 cut", "nothing with share=0"),
-            ("Produce delay=0s", "nothing with delay=0"),
-            ("Produce throttle=0s", "nothing with throttle=0"),
+            ("Produce times=0 cut", "no effect with times=0"),
+            ("Produce for=0s cut", "no effect with for=0"),
+            ("Produce share=0 cut", "no effect with share=0"),
+            ("Produce delay=0s", "no effect with delay=0"),
+            ("Produce throttle=0s", "no effect with throttle=0"),
             ("Produce hold=", "hold needs a name"),
-            ("Produce event='stop-node node=x'", "node=x is no number"),
+            ("Produce event='stop-node node=x'", "node=x is not a number"),
             ("Produce event='stop-node node='", "node needs a value"),
-            ("Produce event='disk-full for=soon'", "is no duration"),
-            ("Produce event='delete-records topic=o before=0'", "nothing with before=0"),
-            ("Produce event='compact topic=o*'", "no patterns"),
+            ("Produce event='disk-full for=soon'", "invalid duration"),
+            ("Produce event='delete-records topic=o before=0'", "no effect with before=0"),
+            ("Produce event='compact topic=o*'", "do not support patterns"),
             ("Produce event='compact topic=a topic=b'", "topic twice"),
             ("Produce event='move-coordinator group=g txn=t'", "either group= or txn="),
         ] {

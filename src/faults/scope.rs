@@ -53,16 +53,16 @@ pub(super) fn check_pattern(filter: &str, pattern: &str) -> Result<(), String> {
         "client" if pattern == super::OWN_CLIENT_ID => "rules do not apply to the lab's own requests",
         "client" if super::is_of_node(pattern) => "rules do not apply to requests between nodes",
         "client" => return Ok(()),
-        _ if pattern.is_empty() => "write a value, or * for any",
+        _ if pattern.is_empty() => "expected a value, or * for any",
         "topic" if !is_all(|character| character.is_ascii_alphanumeric() || "._-".contains(character)) => {
             "a topic name consists of letters, digits, dots, underscores and dashes; for several topics, use * or several rules"
         }
         "partition" | "node"
             if !is_all(|character| character.is_ascii_digit()) || !can_be_number(pattern) =>
         {
-            "write one number without leading zeros, or *"
+            "expected one number without leading zeros, or *"
         }
-        "user" if pattern.starts_with("User:") => "write the name without User:",
+        "user" if pattern.starts_with("User:") => "omit the prefix User:",
         _ => return Ok(()),
     };
     Err(format!("{filter}={pattern} matches no request: {fix}"))

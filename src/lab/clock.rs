@@ -53,13 +53,14 @@ impl ClockChange {
             ["go"] if !sessions_expire => Ok(Self::Go),
             ["forward", by] => Ok(Self::Forward { by_ms: parse_duration_ms(by)?, sessions_expire }),
             ["to", at] => {
-                let at_ms = parse_date_time(at)
-                    .ok_or_else(|| format!("{at} is no time: write it as 2027-01-31T12:00:00Z"))?;
+                let at_ms = parse_date_time(at).ok_or_else(|| {
+                    format!("invalid time {at}: expected a timestamp such as 2027-01-31T12:00:00Z")
+                })?;
                 Ok(Self::To { at_ms, sessions_expire })
             }
             _ => Err(format!(
-                "{text:?} does nothing to a clock: write 'stop', 'go', 'forward 7d' or 'to 2027-01-31T12:00:00Z', the last two also with \
-                 'sessions=expire'"
+                "invalid clock command {text:?}: expected 'stop', 'go', 'forward 7d' or 'to 2027-01-31T12:00:00Z', \
+                 the last two also with 'sessions=expire'"
             )),
         }
     }
@@ -94,7 +95,10 @@ impl VirtualCluster {
             ClockChange::Stop | ClockChange::Go => 0,
         };
         if by_ms < 0 {
-            return Err(format!("it is {} already, and a clock does not go back: use reset", self.now().0));
+            return Err(format!(
+                "the time is already {}, and the clock cannot move backward: use reset",
+                self.now().0
+            ));
         }
         self.keep_timestamps().await;
         // The marker of an aborted transaction has to get the time of the timeout, as retention depends on it.
@@ -102,7 +106,7 @@ impl VirtualCluster {
         let settle =
             || async move { if has_transactions { self.transactions_ended().await } else { Ok(()) } };
         let jumped = self.clock.jump(by_ms, !sessions_expire, settle).await;
-        jumped.map_err(|reason| format!("the clock was set forward, but {reason}"))?;
+        jumped.map_err(|reason| format!("the clock was advanced, but {reason}"))?;
         // Otherwise the result would depend on when the periodic check ran last.
         for broker in self.running().await {
             let (logs, now_ms) = (Arc::clone(&broker.logs), self.clock.now_ms());

@@ -404,7 +404,7 @@ impl VirtualCluster {
         let mut nodes = self.nodes.lock().await;
         let node = own_node(&mut nodes, id)?;
         if !node.is_started() {
-            return Err(format!("node {id} does not run"));
+            return Err(format!("node {id} is not running"));
         }
         let broker = node.take_broker().await;
         // The shutdown waits for requests, whose events may need the nodes.
@@ -453,7 +453,7 @@ impl VirtualCluster {
             let home = node
                 .home
                 .as_ref()
-                .ok_or_else(|| format!("node {node_id} has a real disk: use a cluster of the lab"))?;
+                .ok_or_else(|| format!("node {node_id} has a real disk: use a lab cluster"))?;
             node.full_until = node.full_until.max(full_for.and_then(|time| now.checked_add(time)));
             home.memory.set_full(node.full_until.is_some_and(|until| now < until));
             node.handles.upgrade().iter().for_each(|handles| handles.logs.store().look_at_space());
@@ -475,16 +475,14 @@ fn check_node(nodes: &BTreeMap<NodeId, Node>, id: NodeId) -> Result<(), String> 
         return Ok(());
     }
     let known: Vec<_> = nodes.keys().map(ToString::to_string).collect();
-    Err(format!("there is no node {id}, but {}", known.join(", ")))
+    Err(format!("unknown node {id} (available: {})", known.join(", ")))
 }
 
 /// Finds a node that the lab may stop and start.
 fn own_node(nodes: &mut BTreeMap<NodeId, Node>, id: NodeId) -> Result<&mut Node, String> {
     check_node(nodes, id)?;
     let node = nodes.get_mut(&id).filter(|node| node.home.is_some());
-    node.ok_or_else(|| {
-        "this is the broker of the process: make a cluster in the lab to stop nodes".to_owned()
-    })
+    node.ok_or_else(|| "this is the main broker: create a lab cluster to stop nodes".to_owned())
 }
 
 /// Stops nodes for good, all at once: nobody needs the leaderships any more.

@@ -76,7 +76,7 @@ impl Condition {
     /// A sentence that lists those that exist.
     pub fn parse(text: &str) -> Result<Self, String> {
         let words: Vec<&str> = text.split_whitespace().collect();
-        let number = |text: &str| text.parse::<usize>().map_err(|_| format!("{text} is no number"));
+        let number = |text: &str| text.parse::<usize>().map_err(|_| format!("{text} is not a number"));
         Ok(match words.as_slice() {
             ["topic", topic, "has", "exactly", count, "record" | "records"] => {
                 Self::ExactRecords { topic: (*topic).to_owned(), count: number(count)? }
@@ -97,8 +97,9 @@ impl Condition {
             ["transaction", id, "is", "over"] => Self::TransactionOver { id: (*id).to_owned() },
             _ => {
                 return Err(format!(
-                    "{text:?} is nothing to wait for: write 'topic NAME has exactly N records', 'topic NAME has at least N \
-                     records', 'group NAME has no lag', 'group NAME has N members', 'group NAME is stable' or 'transaction ID is over'"
+                    "invalid condition {text:?}: expected 'topic NAME has exactly N records', 'topic NAME has at \
+                     least N records', 'group NAME has no lag', 'group NAME has N members', 'group NAME is stable' \
+                     or 'transaction ID is over'"
                 ));
             }
         })
@@ -112,7 +113,7 @@ impl Condition {
         let end = Instant::now() + timeout;
         // Even a short wait looks once, so that its error is about the condition.
         let mut left = timeout.max(FIRST_ANSWER);
-        let mut missing = "the cluster does not answer".to_owned();
+        let mut missing = "the cluster does not respond".to_owned();
         loop {
             match tokio::time::timeout(left, self.missing(cluster)).await {
                 Ok(Ok(None)) => return Ok(()),
@@ -163,9 +164,10 @@ pub(super) async fn transaction_state(cluster: &Cluster, id: &str) -> Result<Str
     let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![key]);
     let described = cluster.ask_coordinator(Coordinator::Transaction, id, request, |response| {
         let state = response.transaction_states.into_iter().next();
-        let state = state.ok_or_else(|| Failure::Failed("the answer lacks the transaction".to_owned()))?;
+        let state = state
+            .ok_or_else(|| Failure::Failed("the response does not contain the transaction".to_owned()))?;
         if state.error_code == ErrorCode::TransactionalIdNotFound.code() {
-            return Err(Failure::Failed(format!("there is no transactional id {id}")));
+            return Err(Failure::Failed(format!("unknown transactional id {id}")));
         }
         check(state.error_code, None)?;
         Ok(state.transaction_state.to_string())
@@ -185,7 +187,7 @@ pub(super) async fn partitions(cluster: &Cluster, topic: &str) -> Result<Option<
 
 /// Like [`partitions`], for a topic that has to exist.
 pub(super) async fn existing(cluster: &Cluster, topic: &str) -> Result<Vec<Extent>, Failure> {
-    partitions(cluster, topic).await?.ok_or_else(|| Failure::Failed(format!("there is no topic {topic}")))
+    partitions(cluster, topic).await?.ok_or_else(|| Failure::Failed(format!("unknown topic {topic}")))
 }
 
 async fn exact_records(cluster: &Arc<Cluster>, topic: &str, count: usize) -> Result<Option<String>, Failure> {
@@ -217,7 +219,7 @@ async fn lag(cluster: &Arc<Cluster>, group: &str) -> Result<Option<String>, Fail
     let mut topics = found.topics;
     topics.extend(positions.keys().map(|partition| partition.topic.to_string()));
     if topics.is_empty() {
-        return Ok(Some(format!("group {group} has committed nothing")));
+        return Ok(Some(format!("group {group} has no committed offsets")));
     }
     let mut lags = Vec::new();
     for topic in topics {
@@ -229,12 +231,12 @@ async fn lag(cluster: &Arc<Cluster>, group: &str) -> Result<Option<String>, Fail
             if start < rest.end
                 && (rest.stable < rest.end || Reader::open(cluster, &rest).await?.next().await?.is_some())
             {
-                lags.push(format!("{} of {topic}-{}", rest.end - start, rest.partition.partition));
+                lags.push(format!("{} in {topic}-{}", rest.end - start, rest.partition.partition));
             }
         }
     }
     lags.sort();
-    Ok((!lags.is_empty()).then(|| format!("group {group} lacks {}", lags.join(", "))))
+    Ok((!lags.is_empty()).then(|| format!("group {group} lags by {}", lags.join(", "))))
 }
 
 #[cfg(test)]

@@ -146,7 +146,7 @@ impl VirtualCluster {
             "recreate-topic" => self.recreate(&*client().await?, event.value("topic")).await,
             "start-node" => self.start_node(node.unwrap_or_default()).await,
             "stop-node" => self.stop_node(node.unwrap_or_default()).await,
-            other => Err(format!("there is no event {other}")),
+            other => Err(format!("unknown event {other}")),
         };
         self.metadata_applied().await;
         done
@@ -159,7 +159,7 @@ impl VirtualCluster {
         extents.retain(|extent| only.is_none_or(|only| only == extent.partition.partition));
         match only {
             Some(only) if extents.is_empty() => {
-                Err(format!("topic {topic} has no partition {only}: write less than {count}"))
+                Err(format!("topic {topic} has no partition {only}: expected less than {count}"))
             }
             _ => Ok(extents),
         }
@@ -173,7 +173,7 @@ impl VirtualCluster {
         {
             let failed = |reason: &str| format!("cannot compact {topic}-{}: {reason}", partition.partition);
             if stable < end {
-                return Err(failed("it has an open transaction: wait until that is over"));
+                return Err(failed("it has an open transaction: wait for it to complete"));
             }
             for broker in self.running().await {
                 let id = broker.metadata.image().topics.get(topic).map(|topic| topic.id);
@@ -247,14 +247,16 @@ impl VirtualCluster {
                 result => return result.map_err(told),
             }
         }
-        Err(format!("the transaction of {id} does not end"))
+        Err(format!("the transaction of {id} did not complete"))
     }
 
     /// Makes a classic group rebalance.
     async fn rebalance(&self, client: &Cluster, group: &str) -> Result<(), String> {
         let found = Group::find(client, group).await.map_err(told)?;
         if found.kind != Kind::Consumer {
-            return Err(format!("{group} is no classic group, and only those rebalance: use expire-member"));
+            return Err(format!(
+                "{group} is not a classic group and cannot be forced to rebalance: use expire-member"
+            ));
         }
         if found.members.is_empty() {
             return Err(format!("group {group} has no member"));
@@ -268,7 +270,7 @@ impl VirtualCluster {
                 Err(ErrorCode::NotCoordinator) => {}
                 Err(ErrorCode::UnsupportedVersion) => {
                     return Err(format!(
-                        "{group} uses the protocol consumer, whose members keep what they have: use expire-member"
+                        "{group} uses the consumer protocol, whose members keep their assignments: use expire-member"
                     ));
                 }
                 Err(code) => refusal = Some(code),
@@ -282,7 +284,7 @@ impl VirtualCluster {
     /// Deletes a topic and makes it again, empty and with a new id.
     async fn recreate(&self, client: &Cluster, name: &str) -> Result<(), String> {
         let partitions = i32::try_from(Self::partitions(client, name, None).await?.len()).unwrap_or(i32::MAX);
-        let image = self.running().await.first().ok_or("no node runs")?.metadata.image();
+        let image = self.running().await.first().ok_or("no node is running")?.metadata.image();
         let replicas = image.topics.get(name).and_then(|topic| Some(topic.partition(0)?.replicas.len()));
         let configs = image.config(&ConfigResource::topic(name)).cloned();
         let configs = configs.iter().flat_map(|values| values.iter()).map(|(key, value)| {
@@ -316,7 +318,7 @@ impl VirtualCluster {
     /// Makes another node the coordinator of a group or of a transactional id.
     async fn move_coordinator(&self, client: &Cluster, group: &str, txn: &str) -> Result<(), String> {
         let running = self.running().await;
-        let broker = running.first().ok_or("no node runs")?;
+        let broker = running.first().ok_or("no node is running")?;
         match (group, txn) {
             ("", txn) => {
                 client.find_coordinator(Coordinator::Transaction, txn).await.map_err(told)?;
@@ -356,7 +358,9 @@ impl VirtualCluster {
         for partition in partitions.filter(|one| only.is_none_or(|only| only == one.partition_index)) {
             let next = partition.isr_nodes.iter().copied().find(|id| *id != partition.leader_id);
             let next = next.ok_or_else(|| {
-                format!("{name} has no other replica in sync to lead it: make the cluster with nodes=3")
+                format!(
+                    "{name} has no other in-sync replica to become leader: create the cluster with nodes=3"
+                )
             })?;
             // The first replica is the preferred leader.
             let others = partition.replica_nodes.iter().copied().filter(|id| *id != next);

@@ -113,13 +113,14 @@ async fn only_own_pages(request: Request, next: Next) -> Response {
     if !Sender::of(request.headers()).may_be_foreign_page() {
         return next.run(request).await;
     }
-    Refusal(StatusCode::FORBIDDEN, "pages of other sites cannot use the lab".to_owned()).into_response()
+    Refusal(StatusCode::FORBIDDEN, "cross-origin requests to the lab are not allowed".to_owned())
+        .into_response()
 }
 
 fn find(lab: &Lab, name: &str) -> Result<Arc<VirtualCluster>, Refusal> {
     lab.get(name).ok_or_else(|| {
         let known: Vec<_> = lab.list().iter().map(|cluster| cluster.name.clone()).collect();
-        Refusal(StatusCode::NOT_FOUND, format!("there is no cluster {name}, but {}", known.join(", ")))
+        Refusal(StatusCode::NOT_FOUND, format!("unknown cluster {name} (available: {})", known.join(", ")))
     })
 }
 
@@ -166,7 +167,9 @@ enum Setting {
 fn plan(lab: &Lab, wishes: &NewCluster) -> Result<Plan, Refusal> {
     let from = wishes.from.as_ref().map(|name| lab.find_snapshot(name)).transpose()?;
     let nodes = match wishes.nodes {
-        Some(_) if from.is_some() => return Err(invalid("a snapshot has its own nodes: leave nodes out")),
+        Some(_) if from.is_some() => {
+            return Err(invalid("the snapshot determines the number of nodes: omit nodes"));
+        }
         None => from.as_ref().map_or(1, |snapshot| i32::try_from(snapshot.nodes.len()).unwrap_or(i32::MAX)),
         Some(nodes) => nodes,
     };
@@ -212,7 +215,7 @@ async fn remove(State(lab): State<Arc<Lab>>, Path(name): Path<String>) -> Answer
     if !lab.delete(&cluster.name).await {
         return Err(Refusal(
             StatusCode::CONFLICT,
-            format!("{name} is the broker of this process: stop klamm"),
+            format!("{name} is the main broker and cannot be deleted: stop klamm instead"),
         ));
     }
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -252,7 +255,7 @@ async fn remove_faults(State(lab): State<Arc<Lab>>, Path(name): Path<String>) ->
 }
 
 fn no_rule(id: u64) -> Refusal {
-    Refusal(StatusCode::NOT_FOUND, format!("there is no rule {id}"))
+    Refusal(StatusCode::NOT_FOUND, format!("unknown rule {id}"))
 }
 
 async fn remove_fault(State(lab): State<Arc<Lab>>, Path((name, id)): Path<(String, u64)>) -> Answer {
@@ -290,14 +293,14 @@ async fn hits(
                 Err(Refusal(StatusCode::CONFLICT, format!("the event of rule {id} failed: {reason}")))
             }
             Err(_) => {
-                Err(Refusal(StatusCode::REQUEST_TIMEOUT, format!("the event of rule {id} has not ended")))
+                Err(Refusal(StatusCode::REQUEST_TIMEOUT, format!("the event of rule {id} has not finished")))
             }
         },
         Ok(None) => Err(no_rule(id)),
         Err(_) => {
             let hits =
                 cluster.faults.list().into_iter().find(|rule| rule.id == id).map_or(0, |rule| rule.hits);
-            Err(Refusal(StatusCode::REQUEST_TIMEOUT, format!("rule {id} has {hits} hits and not {wanted}")))
+            Err(Refusal(StatusCode::REQUEST_TIMEOUT, format!("rule {id} has {hits} hits, expected {wanted}")))
         }
     }
 }
@@ -447,7 +450,7 @@ mod tests {
             (json!({"seed": "orders.yaml"}), "seed: invalid type"),
             (json!(["orders"]), "must be a JSON object"),
             (json!({"topics": ["a b"]}), "a topic name consists of letters"),
-            (json!({"from": "base"}), "there is no snapshot base: make one first"),
+            (json!({"from": "base"}), "unknown snapshot base: create one first"),
         ] {
             let planned = body::object(&wishes.to_string().into()).and_then(|wishes| plan(&lab, &wishes));
             let Err(Refusal(status, reason)) = planned else { panic!("{wishes} is wrong") };

@@ -135,11 +135,13 @@ impl Lab {
     fn check(clusters: &BTreeMap<String, Arc<VirtualCluster>>, name: &str) -> Result<(), LabError> {
         if clusters.contains_key(name) {
             return Err(LabError::Exists(format!(
-                "there is a cluster {name}: delete it, or use another name"
+                "cluster {name} already exists: delete it, or use another name"
             )));
         }
         if clusters.len() >= CLUSTERS_MAX {
-            return Err(LabError::Failed(format!("there are {CLUSTERS_MAX} clusters: delete some")));
+            return Err(LabError::Failed(format!(
+                "the limit of {CLUSTERS_MAX} clusters is reached: delete some"
+            )));
         }
         Ok(())
     }
@@ -185,11 +187,11 @@ impl Lab {
         found.ok_or_else(|| {
             let known: Vec<_> = self.snapshots().into_iter().map(|(name, _)| name).collect();
             let known = if known.is_empty() {
-                "make one first".to_owned()
+                "create one first".to_owned()
             } else {
                 format!("but {}", known.join(", "))
             };
-            LabError::Missing(format!("there is no snapshot {name}: {known}"))
+            LabError::Missing(format!("unknown snapshot {name}: {known}"))
         })
     }
 
@@ -197,7 +199,9 @@ impl Lab {
     fn keep(&self, name: &str, snapshot: ClusterSnapshot) -> Result<(), LabError> {
         let mut snapshots = self.snapshots.lock();
         if snapshots.len() >= CLUSTERS_MAX && !snapshots.contains_key(name) {
-            return Err(LabError::Failed(format!("there are {CLUSTERS_MAX} snapshots: delete some")));
+            return Err(LabError::Failed(format!(
+                "the limit of {CLUSTERS_MAX} snapshots is reached: delete some"
+            )));
         }
         let snapshot = Arc::new(snapshot);
         snapshots.insert(name.to_owned(), Arc::clone(&snapshot));
@@ -242,5 +246,7 @@ fn check_name(name: &str) -> Result<(), LabError> {
     if !name.is_empty() && name.chars().all(is_plain) {
         return Ok(());
     }
-    Err(LabError::Invalid(format!("{name:?} is no name: use letters, digits, dots, underscores and dashes")))
+    Err(LabError::Invalid(format!(
+        "invalid name {name:?}: use letters, digits, dots, underscores and dashes"
+    )))
 }

@@ -52,7 +52,7 @@ impl VirtualCluster {
         self.note_start_queries(readers).await;
         let _ = tokio::time::timeout(START_TIMEOUT, self.await_start_queries(readers)).await;
         if tokio::time::timeout(DESCRIBE_TIMEOUT, self.note_share_groups(readers)).await.is_err() {
-            tracing::warn!("cannot describe share groups, a reset leaves them no position");
+            tracing::warn!("cannot describe share groups, a reset will not restore their positions");
         }
     }
 
@@ -120,7 +120,7 @@ impl VirtualCluster {
                 let Ok(Ok(described)) = tokio::time::timeout(DESCRIBE_TIMEOUT, described).await else {
                     tracing::warn!(
                         group = &*group.group_id,
-                        "cannot describe group, a reset leaves it no position"
+                        "cannot describe group, a reset will not restore its position"
                     );
                     continue;
                 };
@@ -176,9 +176,8 @@ impl VirtualCluster {
                         failure.code(),
                         Some(ErrorCode::NonEmptyGroup | ErrorCode::GroupIdNotFound)
                     ) => {}
-                result => {
-                    result.map_err(|failure| format!("cannot give group {group} a position: {failure}"))?
-                }
+                result => result
+                    .map_err(|failure| format!("cannot set the position of group {group}: {failure}"))?,
             }
         }
         if readers.groups.is_empty() {
@@ -194,7 +193,7 @@ impl VirtualCluster {
         let logs = self.leader_offsets().await;
         let client = &self.client().await?;
         for (group, topics) in &readers.groups {
-            let failed = |failure| format!("cannot give group {group} a position: {failure}");
+            let failed = |failure| format!("cannot set the position of group {group}: {failure}");
             let committed = groups::committed(client, group).await.map_err(failed)?;
             let mut positions = BTreeMap::new();
             for (partition, offsets) in

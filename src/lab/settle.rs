@@ -45,7 +45,7 @@ impl VirtualCluster {
     pub(super) async fn transactions_ended(&self) -> Result<(), String> {
         poll(|| async {
             let ending = self.transactions_in(&ENDING).await?;
-            ending.first().map_or(Ok(()), |id| Err(format!("transaction {id} does not end")))
+            ending.first().map_or(Ok(()), |id| Err(format!("transaction {id} did not complete")))
         })
         .await
     }

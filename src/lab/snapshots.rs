@@ -41,7 +41,7 @@ impl VirtualCluster {
         let nodes = self.nodes.lock().await;
         let running = |(id, node): (&NodeId, &Node)| {
             let handles =
-                node.handles.upgrade().ok_or_else(|| format!("node {id} does not run: start it first"))?;
+                node.handles.upgrade().ok_or_else(|| format!("node {id} is not running: start it first"))?;
             Ok((*id, handles.logs.store().clone()))
         };
         let stores = nodes.iter().map(running).collect::<Result<Vec<_>, String>>()?;
@@ -86,16 +86,14 @@ impl VirtualCluster {
         if !nodes.keys().eq(snapshot.nodes.keys()) {
             let (has, wants) = (nodes.len(), snapshot.nodes.len());
             return Err(format!(
-                "the cluster has {has} nodes, and the snapshot {wants}: make a cluster from it"
+                "the cluster has {has} nodes, and the snapshot {wants}: create a cluster from it"
             ));
         }
         let mut homes = BTreeMap::new();
         let mut cluster_id = None;
         for (id, node) in nodes.iter() {
-            let home = node
-                .home
-                .clone()
-                .ok_or("this is the broker of the process: make a cluster from the snapshot")?;
+            let home =
+                node.home.clone().ok_or("this is the main broker: create a cluster from the snapshot")?;
             if let Some(handles) = node.handles.upgrade() {
                 known.add(&handles.metadata.image());
                 cluster_id = Some(handles.cluster_id.to_string());
@@ -247,7 +245,7 @@ impl ClusterSnapshot {
     /// # Errors
     /// When it is not complete.
     pub fn read_from(reader: impl Read, directory: &Path) -> Result<Self, String> {
-        let foreign = |reason: &str| format!("this is no file of 'klamm lab save': {reason}");
+        let foreign = |reason: &str| format!("not a snapshot file from 'klamm lab save': {reason}");
         let decoder = zstd::Decoder::new(reader).map_err(|error| foreign(&error.to_string()))?;
         let mut reader = BufReader::new(decoder);
         let mut line = || {
@@ -257,7 +255,7 @@ impl ClusterSnapshot {
         };
         let (magic, header) = (line()?, line()?);
         if magic != MAGIC {
-            return Err(foreign("its first line differs"));
+            return Err(foreign("invalid header"));
         }
         let header: serde_json::Value =
             serde_json::from_str(&header).map_err(|error| foreign(&error.to_string()))?;
@@ -277,7 +275,7 @@ impl ClusterSnapshot {
         // Reads the checksum, too.
         match reader.read(&mut [0]) {
             Ok(0) if !nodes.is_empty() => Ok(Self { config, ahead_ms, nodes }),
-            Ok(_) => Err(foreign("it has no end")),
+            Ok(_) => Err(foreign("it is truncated")),
             Err(error) => Err(foreign(&error.to_string())),
         }
     }

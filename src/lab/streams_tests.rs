@@ -101,11 +101,11 @@ async fn conditions_and_events_see_members_state_and_lag() {
     }
     let record = Record { partition: Some(1), ..Record::default() };
     write::produce(client, "in", vec![record]).await.expect("a record");
-    assert_eq!(holds(&cluster, "group app has no lag").await, Err("group app lacks 1 of in-1".to_owned()));
+    assert_eq!(holds(&cluster, "group app has no lag").await, Err("group app lags by 1 in in-1".to_owned()));
     join(&cluster, "b", "in").await;
     for (event, expected) in [
         ("expire-member group=app client=other", "no member with the client id"),
-        ("rebalance group=app", "no classic group"),
+        ("rebalance group=app", "not a classic group"),
     ] {
         assert!(run(&cluster, event).await.expect_err(event).contains(expected));
     }

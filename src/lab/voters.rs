@@ -37,7 +37,8 @@ async fn change(nodes: &BTreeMap<NodeId, Node>, wanted: &[NodeId]) -> Result<(),
         let brokers: Vec<_> = nodes.values().filter_map(|node| node.handles.upgrade()).collect();
         let described =
             |broker: &Arc<BrokerHandles>| Some((Arc::clone(broker), broker.metadata.quorum().describe()?));
-        let (leader, state) = brokers.iter().find_map(described).ok_or("the controllers have no leader")?;
+        let (leader, state) =
+            brokers.iter().find_map(described).ok_or("the controller quorum has no leader")?;
         let quorum = leader.metadata.quorum();
         if let Some(request) = next_change(nodes, wanted, &state)? {
             let answer = quorum.ask(request).await.map_err(|error| error.to_string())?;
@@ -68,9 +69,9 @@ fn next_change(
         return Ok(extra.min_by_key(|voter| voter.id == state.leader).map(Request::RemoveVoter));
     };
     let observer = state.observers.iter().find(|observer| observer.key.id == *id);
-    let key = observer.ok_or_else(|| format!("node {id} does not fetch the metadata"))?.key;
+    let key = observer.ok_or_else(|| format!("node {id} is not fetching metadata"))?.key;
     let broker = nodes.get(id).and_then(|node| node.broker.as_ref());
-    let port = broker.ok_or_else(|| format!("node {id} does not run"))?.kafka_addr().port();
+    let port = broker.ok_or_else(|| format!("node {id} is not running"))?.kafka_addr().port();
     let endpoints = vec![VoterEndpoint { listener: LISTENER.to_owned(), host: HOST.to_owned(), port }];
     let voter = Voter { key, endpoints, kraft_versions: VersionRange::SUPPORTED };
     Ok(Some(Request::AddVoter(AddVoterRequest { voter, ack_when_committed: true })))

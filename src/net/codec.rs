@@ -35,7 +35,7 @@ pub(super) fn other_protocol(length: i32) -> &'static str {
     match length.to_be_bytes() {
         [0x16, 3, ..] => ": the client speaks TLS, and this listener does not",
         [b'G', b'E', b'T', b' '] | [b'H', b'E', b'A', b'D'] | [b'P', b'O', b'S', b'T'] => {
-            ": the client speaks HTTP, for which there is the port of --admin-listen"
+            ": the client speaks HTTP, which is served on the --admin-listen port"
         }
         _ => "",
     }

@@ -107,7 +107,7 @@ fn remove_abandoned(parent: &Path) {
         let is_ours = entry.file_name().to_str().is_some_and(|name| name.starts_with(PREFIX))
             && entry.metadata().is_ok_and(|found| found.is_dir() && found.uid() == user);
         if is_ours && let Some(_lock) = lock(&entry.path(), false) {
-            tracing::info!(directory = %entry.path().display(), "removing temporary directory of an ended process");
+            tracing::info!(directory = %entry.path().display(), "removing temporary directory of an exited process");
             remove(&entry.path());
         }
     }

@@ -134,7 +134,7 @@ fn log_problem(problem: VoterProblem) {
     match problem {
         VoterProblem::Absent(voter) => {
             let advice = "it counts for the majority: start it again, or remove it from the voters";
-            tracing::warn!(voter, advice, "voter does not fetch metadata");
+            tracing::warn!(voter, advice, "voter is not fetching metadata");
         }
         VoterProblem::NotVoter => {
             let advice = "add it to the voters: kafka-metadata-quorum.sh add-controller";

@@ -286,7 +286,7 @@ impl SnapshotReader {
         let whole = matches!(batch_length(&bytes), Ok(Some(found)) if found == length);
         let batch = BatchView::first(&bytes).map_err(|error| self.damaged(&error))?;
         if !whole || !batch.crc_matches() {
-            return Err(self.damaged(&"a checksum is wrong"));
+            return Err(self.damaged(&"checksum mismatch"));
         }
         Ok(Some(batch))
     }

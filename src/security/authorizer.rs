@@ -172,7 +172,7 @@ impl Authorizer {
                 Err(format!("super.users: separate users by ';', not ',': {part}"))
             }
             Some(principal) => Ok(principal),
-            None => Err(format!("super.users: {part} is no principal, write User:{part}")),
+            None => Err(format!("super.users: invalid principal {part}, expected User:{part}")),
         };
         Ok(Self { super_users: parts.map(parse).collect::<Result<_, _>>()?, allow_everyone })
     }

@@ -40,11 +40,13 @@ pub struct Right {
 /// Reason why a text is no grant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GrantError {
-    #[error("write USER: RIGHT, RIGHT, for example 'alice: read orders, group app'")]
+    #[error("expected USER: RIGHT, RIGHT, for example 'alice: read orders, group app'")]
     NoUser,
-    #[error("{0} is no right: write an operation and a topic, for example 'read orders' or 'create cluster'")]
+    #[error(
+        "invalid permission {0}: expected an operation and a topic, for example 'read orders' or 'create cluster'"
+    )]
     Right(String),
-    #[error("{0} is no operation: use {operations}", operations = operations())]
+    #[error("unknown operation {0}: expected {operations}", operations = operations())]
     Operation(String),
 }
 
@@ -188,7 +190,7 @@ mod tests {
             assert!(Grant::parse(text).is_err(), "{text}");
         }
         let error = Grant::parse("alice: reed orders").expect_err("no operation").to_string();
-        assert!(error.contains("reed is no operation: use all, read, write"), "{error}");
+        assert!(error.contains("unknown operation reed: expected all, read, write"), "{error}");
     }
 
     proptest! {

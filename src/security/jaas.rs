@@ -29,16 +29,16 @@ impl fmt::Debug for LoginModule {
 /// Reason why a text is no login module. No reason quotes the text: any word may be part of an unquoted secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JaasError {
-    #[error("no login module: write 'MODULE required option=\"value\";'")]
+    #[error("no login module: expected 'MODULE required option=\"value\";'")]
     NoModule,
-    #[error("{0} is no control flag: write 'required' behind the module")]
+    #[error("invalid control flag {0}: expected 'required' after the module")]
     ControlFlag(String),
     /// Has the position of the option, from 1.
     #[error(
         "option number {0} or the one before is malformed: write each as name=\"value\", with the quotes"
     )]
     NoValue(String),
-    #[error("a quote is not closed")]
+    #[error("unterminated quote")]
     OpenQuote,
     #[error("the semicolon at the end is missing")]
     NoSemicolon,

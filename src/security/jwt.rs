@@ -18,7 +18,7 @@ pub use keys::KeySet;
 const TOKEN_BYTES_MAX: usize = 64 * 1024;
 /// Later times are reduced to this one, in seconds since 1970, so that sums of milliseconds cannot overflow.
 const SECONDS_MAX: f64 = 1e12;
-const MALFORMED: &str = "token is no JWT";
+const MALFORMED: &str = "token is not a JWT";
 /// Reason for which a valid token without a required scope is refused. Clients get a status of its own for it.
 pub(crate) const INSUFFICIENT_SCOPE: &str = "token lacks a required scope";
 
@@ -162,7 +162,7 @@ impl TokenRules {
 
     /// Returns the expiry time.
     fn check_times(&self, token: &Jwt<'_>, now_ms: i64) -> Result<i64, &'static str> {
-        let expires_ms = token.time_ms("exp")?.ok_or("token has no end")?;
+        let expires_ms = token.time_ms("exp")?.ok_or("token has no expiration time")?;
         if expires_ms.saturating_add(self.clock_skew_ms) <= now_ms {
             return Err("token has expired");
         }
@@ -171,7 +171,7 @@ impl TokenRules {
         let starts_ms = if self.is_unsecured {
             issued_ms
         } else {
-            issued_ms.ok_or("token has no time of issue")?;
+            issued_ms.ok_or("token has no issued-at time")?;
             token.time_ms("nbf")?
         };
         if starts_ms.is_some_and(|starts_ms| starts_ms > now_ms.saturating_add(self.clock_skew_ms)) {

@@ -90,7 +90,7 @@ impl MetaProperties {
             && *expected != self.cluster_id
         {
             return mismatch(format!(
-                "belongs to cluster {}, not to {expected}: set CLUSTER_ID to the first, or choose another directory",
+                "belongs to cluster {}, not to {expected}: set CLUSTER_ID to the former, or choose another directory",
                 self.cluster_id
             ));
         }

@@ -183,7 +183,7 @@ impl DiskSpace {
         let before = self.level.swap(level, Ordering::AcqRel);
         self.status.set_full((level > OPEN).then(|| self.shortage()));
         if before == OPEN && level > OPEN {
-            tracing::error!(free, reserve, "disk nearly full, refusing records");
+            tracing::error!(free, reserve, "disk nearly full, rejecting writes");
         } else if before > OPEN && level == OPEN {
             tracing::info!(free, "disk has space again, accepting records");
         }

@@ -22,16 +22,16 @@ pub(super) fn unusable(path: &Path, error: &io::Error) -> StorageError {
         Some(Errno::ROFS) => "mount the file system read-write, or choose another directory".to_owned(),
         Some(Errno::NOSPC | Errno::DQUOT) => "free space on the disk, or choose another directory".to_owned(),
         Some(Errno::MFILE) => {
-            "raise the limit of open files for the process (ulimit -n, or LimitNOFILE in systemd)".to_owned()
+            "raise the process's open file limit (ulimit -n, or LimitNOFILE in systemd)".to_owned()
         }
-        Some(Errno::NFILE) => "raise the limit of open files for the system (sysctl fs.file-max)".to_owned(),
+        Some(Errno::NFILE) => "raise the system-wide open file limit (sysctl fs.file-max)".to_owned(),
         Some(Errno::IO) => {
             "the disk is failing: check the kernel log, replace the disk, and restore a copy".to_owned()
         }
         Some(Errno::NOLCK) => {
             "the file system does not support locks: keep the data on a local disk".to_owned()
         }
-        Some(Errno::NOTDIR) => "a part of the path is a file: choose a directory".to_owned(),
+        Some(Errno::NOTDIR) => "a path component is a file: choose a directory".to_owned(),
         _ => "repair it, or choose another directory".to_owned(),
     };
     let text = error.to_string();

@@ -121,7 +121,7 @@ fn last_commit(directory: &Path, db: &DB) -> Result<u64, StorageError> {
     match value.map_or(Some(Tally::default()), |value| Tally::decode(&value)) {
         Some(Tally { last, count }) if last == count => Ok(last),
         Some(Tally { last, count }) => Err(damaged(directory, &format!("it has {count} of {last} commits"))),
-        None => Err(damaged(directory, "its count of commits is invalid")),
+        None => Err(damaged(directory, "its commit count is invalid")),
     }
 }
 

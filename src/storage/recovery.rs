@@ -158,14 +158,14 @@ impl Recoverer {
         let limit = Duration::from_millis(self.stall_ms.load(Ordering::Relaxed));
         let stalled = self.writer.busy_for().filter(|busy_for| *busy_for > limit);
         let reason = stalled.map(|busy_for| {
-            format!("the disk does not respond, a write has been running for {} s", busy_for.as_secs())
+            format!("the disk is not responding, a write has been running for {} s", busy_for.as_secs())
         });
         let reason = reason.or_else(|| self.piled_up_tables());
         self.is_stalled.store(reason.is_some(), Ordering::Relaxed);
         if self.status.set_stalled(reason.clone()) {
             match reason {
                 Some(reason) => tracing::error!(reason, "refusing records"),
-                None => tracing::info!("disk responds again, accepting records"),
+                None => tracing::info!("disk is responding again, accepting records"),
             }
         }
     }
@@ -173,8 +173,9 @@ impl Recoverer {
     /// Without compactions, each flush adds a table that every read has to open. Reads must not run out of descriptors.
     fn piled_up_tables(&self) -> Option<String> {
         let tables = self.database.rocks().ok().filter(|_| !self.database.compacts())?.level_0_tables();
-        (tables > options::index_descriptors())
-            .then(|| format!("a corrupt table prevents the compaction of {tables} others: replace the disk"))
+        (tables > options::index_descriptors()).then(|| {
+            format!("a corrupt SST file prevents the compaction of {tables} others: replace the disk")
+        })
     }
 
     /// True while records are refused for one of these reasons.

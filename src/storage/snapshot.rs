@@ -202,7 +202,7 @@ fn files(directory: &Path) -> io::Result<Vec<(PathBuf, Vec<u8>)>> {
 }
 
 fn damaged(reason: &str) -> StorageError {
-    StorageError::Damaged(format!("this is no snapshot of klamm: {reason}"))
+    StorageError::Damaged(format!("not a klamm snapshot: {reason}"))
 }
 
 /// Reads bytes with their length before them; `None` at the end. Takes no more memory than there are bytes.
@@ -219,7 +219,7 @@ fn read(reader: &mut impl Read, bytes_max: u32) -> Result<Option<Vec<u8>>, Stora
     }
     let mut bytes = Vec::new();
     reader.take(length.into()).read_to_end(&mut bytes).map_err(failed)?;
-    if bytes.len() == length as usize { Ok(Some(bytes)) } else { Err(damaged("its end is missing")) }
+    if bytes.len() == length as usize { Ok(Some(bytes)) } else { Err(damaged("it is truncated")) }
 }
 
 /// Copies entries in batches.
@@ -239,7 +239,7 @@ impl Copy {
     fn count(&mut self, bytes: usize) -> Result<(), StorageError> {
         self.bytes += u64::try_from(bytes).unwrap_or(u64::MAX);
         if self.bytes > self.bytes_max {
-            let (limit, cure) = (self.bytes_max >> 20, "delete topics that it need not have");
+            let (limit, cure) = (self.bytes_max >> 20, "delete unneeded topics");
             return Err(StorageError::Write(format!("the state has more than {limit} MiB: {cure}")));
         }
         Ok(())

@@ -52,7 +52,7 @@ impl fmt::Display for Health {
             (Some(failure), _) if self.is_broken => {
                 write!(f, "{failure}; the process must restart")
             }
-            (Some(failure), _) => write!(f, "{failure}; retrying until it works"),
+            (Some(failure), _) => write!(f, "{failure}; retrying until it succeeds"),
             (None, Some(reason)) => write!(f, "records are refused: {reason}"),
             (None, None) => match &self.damage {
                 Some(damage) => {

@@ -55,7 +55,7 @@ impl BackgroundThreads {
                 std::thread::sleep(POLL_INTERVAL);
             }
             if !thread.is_finished() {
-                tracing::error!(thread = name, "store thread does not end");
+                tracing::error!(thread = name, "store thread did not exit");
             } else if thread.join().is_err() {
                 tracing::error!(thread = name, "store thread panicked");
             }

@@ -64,13 +64,13 @@ type Acls = BTreeMap<Resource, BTreeSet<Entry>>;
 pub(super) struct Options {
     #[command(flatten)]
     connect: ConnectAny,
-    /// List ACLs, of all resources or of those that are named
+    /// List the ACLs of all resources, or of the given ones
     #[arg(long, conflicts_with_all = ["producer", "consumer", "allow_principal", "deny_principal"])]
     list: bool,
     /// Add ACLs
     #[arg(long)]
     add: bool,
-    /// Remove ACLs; without principals all of the resource
+    /// Remove ACLs; without principals, all ACLs of the resource
     #[arg(long)]
     remove: bool,
     /// A topic, or '*' for all; repeatable
@@ -103,10 +103,10 @@ pub(super) struct Options {
     /// Denied principal; repeatable
     #[arg(long, value_name = "TYPE:NAME")]
     deny_principal: Vec<String>,
-    /// The address from which it is allowed; repeatable [default: all]
+    /// Host from which access is allowed; repeatable [default: all]
     #[arg(long, value_name = "ADDRESS", requires = "allow_principal", conflicts_with = "list")]
     allow_host: Vec<String>,
-    /// The address from which it is denied; repeatable [default: all]
+    /// Host from which access is denied; repeatable [default: all]
     #[arg(long, value_name = "ADDRESS", requires = "deny_principal", conflicts_with = "list")]
     deny_host: Vec<String>,
     /// List only the ACLs of a principal; repeatable
@@ -115,13 +115,13 @@ pub(super) struct Options {
     /// All operations that a producer needs for the topic
     #[arg(long, requires = "topic", conflicts_with_all = ["operation", "deny_principal", "deny_host"])]
     producer: bool,
-    /// The operation that an idempotent producer needs too
+    /// Also the operation that an idempotent producer needs
     #[arg(long, requires = "producer")]
     idempotent: bool,
     /// All operations that a consumer needs for the topic and the group
     #[arg(long, requires_all = ["topic", "group"], conflicts_with_all = ["operation", "deny_principal", "deny_host"])]
     consumer: bool,
-    /// Do not ask before ACLs are removed
+    /// Do not prompt before removing ACLs
     #[arg(long)]
     force: bool,
 }
@@ -143,7 +143,7 @@ impl Tool for Options {
 impl Options {
     async fn act(&self, output: Output<'_>) -> Result<(), Failure> {
         if self.cluster && self.resource_pattern_type == PatternType::Prefixed {
-            return Err(Failure::Usage("--cluster has no prefix: give it a command of its own".to_owned()));
+            return Err(Failure::Usage("--cluster cannot be prefixed: use a separate command".to_owned()));
         }
         // Without a principal --remove deletes every entry of the resource, whatever its operation.
         let has_operations = !self.operation.is_empty() || self.producer || self.consumer;
@@ -208,7 +208,7 @@ impl Options {
                 let supported = resource.kind.operations();
                 if let Some(wrong) = operations.iter().find(|op| **op != O::All && !supported.contains(op)) {
                     return Err(Failure::Usage(format!(
-                        "{wrong} is no operation on {}, only ALL, {}",
+                        "{wrong} is not an operation on {}: expected ALL, {}",
                         resource.kind,
                         join(supported, ", ")
                     )));
@@ -258,7 +258,7 @@ impl Options {
                 let principal = principal.trim();
                 if !principal.contains(':') {
                     return Err(Failure::Usage(format!(
-                        "{principal} is no principal: write TYPE:NAME, as in User:alice"
+                        "invalid principal {principal}: expected TYPE:NAME, as in User:alice"
                     )));
                 }
                 for (host, operation) in
@@ -335,7 +335,7 @@ fn operation(name: &str) -> Result<Operation, Failure> {
     let plain = |name: &str| name.trim().replace('_', "").to_lowercase();
     let found = Operation::ALL.iter().find(|operation| plain(operation.name()) == plain(name));
     found.copied().ok_or_else(|| {
-        Failure::Usage(format!("there is no operation {name}, only {}", join(Operation::ALL, ", ")))
+        Failure::Usage(format!("unknown operation {name}: expected one of {}", join(Operation::ALL, ", ")))
     })
 }
 

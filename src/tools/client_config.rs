@@ -43,7 +43,7 @@ impl ClientConfig {
         if value(properties, keys::DNS_LOOKUP).is_some_and(|lookup| lookup != "use_all_dns_ips") {
             writeln!(
                 io::stderr(),
-                "Warning: {} has no effect: klamm does not canonicalize host names, so write the canonical ones",
+                "Warning: {} has no effect: klamm does not canonicalize host names, so use the canonical ones",
                 keys::DNS_LOOKUP
             )?;
         }
@@ -88,13 +88,13 @@ pub(crate) fn number<T: FromStr>(properties: &Properties, name: &str) -> Result<
 pub(crate) fn flag(properties: &Properties, name: &str, default: bool) -> Result<bool, Failure> {
     let Some(value) = properties.get(name) else { return Ok(default) };
     let flag = value.trim().to_ascii_lowercase().parse();
-    flag.map_err(|_| ConfigError(format!("{name}={value}: write true or false")).into())
+    flag.map_err(|_| ConfigError(format!("{name}={value}: expected true or false")).into())
 }
 
 /// A boolean property of a reader or formatter. As in Kafka, any value but `true` is false.
 pub(super) fn lenient_flag(properties: &Properties, name: &str, default: bool) -> io::Result<bool> {
     flag(properties, name, default)
-        .or_else(|failure| writeln!(io::stderr(), "Warning: {failure}; it counts as false").map(|()| false))
+        .or_else(|failure| writeln!(io::stderr(), "Warning: {failure}; treating it as false").map(|()| false))
 }
 
 /// The value of a property in milliseconds.
@@ -137,7 +137,7 @@ fn resolve(properties: &mut Properties, environment: &Properties) -> Result<Vec<
 /// Rejects interceptors, which could change any record.
 pub(super) fn reject_interceptors(properties: &Properties) -> Result<(), Failure> {
     let Some(classes) = value(properties, keys::INTERCEPTORS) else { return Ok(()) };
-    let fix = "klamm runs no Java classes: remove it, or use Apache Kafka's tool";
+    let fix = "klamm cannot load Java classes: remove it, or use Apache Kafka's tool";
     Err(ConfigError(format!("{}={classes} is not supported: {fix}", keys::INTERCEPTORS)).into())
 }
 

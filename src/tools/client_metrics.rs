@@ -28,17 +28,17 @@ pub(super) struct Options {
     /// The name of the subscription
     #[arg(long, group = "named", conflicts_with = "list")]
     name: Option<String>,
-    /// Choose a name by chance
+    /// Generate a random name
     #[arg(long, group = "named", requires = "alter")]
     generate_name: bool,
-    /// Milliseconds between two pushes; an empty value resets them
+    /// Push interval in milliseconds; an empty value resets it
     #[arg(long, value_name = "MS", requires = "alter")]
     interval: Option<String>,
-    /// The clients, by their properties: client_id, client_instance_id, client_software_name,
-    /// client_software_version, client_source_address, client_source_port
+    /// Client selectors: client_id, client_instance_id, client_software_name, client_software_version,
+    /// client_source_address, client_source_port
     #[arg(long = "match", value_name = "NAME=REGEX,…", requires = "alter")]
     matches: Vec<String>,
-    /// Prefixes of the names of metrics
+    /// Metric name prefixes
     #[arg(long, value_name = "PREFIX,…", requires = "alter")]
     metrics: Vec<String>,
 }

@@ -115,13 +115,13 @@ impl Cluster {
                 }
             }
             let Some(failure) = failure else {
-                return Err(Failure::Usage(format!("\"{servers}\" names no server: write HOST:PORT")));
+                return Err(Failure::Usage(format!("\"{servers}\" names no server: expected HOST:PORT")));
             };
             if !failure.is_temporary() || Instant::now() + pause > deadline {
                 return Err(failure);
             }
             if !is_reported {
-                writeln!(io::stderr(), "{failure}; trying again for {} s", config.api_timeout.as_secs())?;
+                writeln!(io::stderr(), "{failure}; retrying for {} s", config.api_timeout.as_secs())?;
                 is_reported = true;
             }
             sleep(pause).await;
@@ -164,7 +164,9 @@ impl Cluster {
             // A broker that has just started would answer now.
             self.learn_nodes().await.err().filter(is_closed)?;
             let protocol = SecurityProtocol::of(has_tls, true).name();
-            format!("asks for a login: set security.protocol={protocol}, sasl.mechanism and sasl.jaas.config")
+            format!(
+                "requires authentication: set security.protocol={protocol}, sasl.mechanism and sasl.jaas.config"
+            )
         } else if matches!(failure, Failure::Client(ClientError::Unreachable { .. })) && has_tls {
             self.answers_versions(&Arc::default()).await.then_some(())?;
             "does not speak TLS: set security.protocol to PLAINTEXT or SASL_PLAINTEXT".to_owned()
@@ -492,7 +494,7 @@ async fn addresses(servers: &str) -> Result<Vec<Address>, Failure> {
         }
     }
     if resolved.is_empty() && !unresolved.is_empty() {
-        let text = format!("{} cannot be resolved: check the name of the host", unresolved.join(", "));
+        let text = format!("{} cannot be resolved: check the host name", unresolved.join(", "));
         return Err(Failure::Failed(text));
     }
     Ok(resolved)

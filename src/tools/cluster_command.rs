@@ -24,7 +24,7 @@ enum Action {
         #[command(flatten)]
         connect: ConnectAny,
     },
-    /// Remove the registration of a broker that is gone
+    /// Unregister a decommissioned broker
     Unregister {
         #[command(flatten)]
         connect: ConnectAny,
@@ -32,7 +32,7 @@ enum Action {
         #[arg(short, long)]
         id: NodeId,
     },
-    /// Remove the registration of a controller that is gone
+    /// Unregister a decommissioned controller
     UnregisterController {
         #[command(flatten)]
         connect: ConnectAny,

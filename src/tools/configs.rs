@@ -133,7 +133,7 @@ pub(super) struct Options {
     /// A group
     #[arg(long, value_name = "ID")]
     group: Option<String>,
-    /// A subscription to the metrics of clients
+    /// A client metrics subscription
     #[arg(long, value_name = "NAME")]
     client_metrics: Option<String>,
 }

@@ -22,7 +22,7 @@ use format::{Format, Formatter};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// Brokers to connect to first, separated by commas
+    /// Bootstrap brokers, comma-separated
     #[arg(long, value_name = "HOST:PORT,…")]
     bootstrap_server: String,
     /// The topic to read
@@ -31,41 +31,41 @@ pub(super) struct Options {
     /// Regular expression for the topics to read
     #[arg(long, alias = "whitelist", value_name = "REGEX")]
     include: Option<String>,
-    /// Read one partition, from its end on unless --offset says otherwise
+    /// Read one partition, from its end unless --offset is given
     #[arg(long, value_name = "ID", requires = "topic")]
     partition: Option<i32>,
     /// Start offset: a number, earliest or latest
     #[arg(long, requires = "partition", conflicts_with = "from_beginning")]
     offset: Option<String>,
-    /// Begin with the first record where the group has no offsets
+    /// Start at the earliest offset if the group has no committed offset
     #[arg(long)]
     from_beginning: bool,
     #[command(flatten)]
     limits: Limits,
-    /// The group to join [default: one of its own]
+    /// The group to join [default: a generated group id]
     #[arg(long, conflicts_with = "partition")]
     group: Option<String>,
-    /// read_committed leaves out records of transactions that are open or aborted
+    /// read_committed skips records of transactions that are open or aborted
     #[arg(long, value_name = "LEVEL")]
     isolation_level: Option<String>,
     #[command(flatten)]
     format: Format,
-    /// Go on after a record that cannot be printed
+    /// Skip records that cannot be printed
     #[arg(long)]
     skip_message_on_error: bool,
     /// Print a line at the end, for Kafka's system tests
     #[arg(long, hide = true)]
     enable_systest_events: bool,
-    /// A setting of the consumer; repeatable
+    /// Consumer property; repeatable
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "consumer_property")]
     command_property: Vec<String>,
-    /// The same; use --command-property
+    /// Deprecated alias of --command-property
     #[arg(long, value_name = "KEY=VALUE", hide = true)]
     consumer_property: Vec<String>,
-    /// Properties file with settings of the consumer
+    /// Consumer properties file
     #[arg(long, value_name = "FILE", conflicts_with = "consumer_config")]
     command_config: Option<PathBuf>,
-    /// The same; use --command-config
+    /// Deprecated alias of --command-config
     #[arg(long = "consumer.config", value_name = "FILE", hide = true)]
     consumer_config: Option<PathBuf>,
 }
@@ -73,10 +73,10 @@ pub(super) struct Options {
 /// The end of a console consumer.
 #[derive(Debug, clap::Args)]
 pub(super) struct Limits {
-    /// End after so many records; -1 for no limit
+    /// Exit after this many records; -1 for no limit
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(-1..))]
     max_messages: Option<i64>,
-    /// End when no record has come for so long
+    /// Exit if no record arrives for this long
     #[arg(long, value_name = "MS")]
     timeout_ms: Option<i64>,
 }
@@ -164,7 +164,9 @@ impl Options {
             "latest" => Ok(StartAt::Time(LATEST)),
             number => {
                 number.parse().ok().filter(|offset| *offset >= 0).map(StartAt::Offset).ok_or_else(|| {
-                    Failure::Usage(format!("--offset {offset}: write earliest, latest or a number from 0 on"))
+                    Failure::Usage(format!(
+                        "--offset {offset}: expected earliest, latest or a non-negative integer"
+                    ))
                 })
             }
         }

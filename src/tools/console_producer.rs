@@ -26,74 +26,74 @@ const READER: &str = "org.apache.kafka.tools.LineMessageReader";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// Brokers to connect to first, separated by commas
+    /// Bootstrap brokers, comma-separated
     #[arg(long, alias = "broker-list", value_name = "HOST:PORT,…")]
     bootstrap_server: String,
     /// The topic to write to
     #[arg(long)]
     topic: String,
-    /// Wait for the answer to each record before the next one is sent
+    /// Send synchronously: wait for each response before sending the next record
     #[arg(long)]
     sync: bool,
-    /// Compression of batches: none, gzip, snappy, lz4 or zstd; without a value gzip
+    /// Compression codec: none, gzip, snappy, lz4 or zstd; gzip if given without a value
     #[arg(long, value_name = "CODEC", num_args = 0..=1, default_missing_value = "gzip")]
     compression_codec: Option<String>,
-    /// Bytes of a batch
+    /// Batch size in bytes
     #[arg(long, value_name = "BYTES")]
     batch_size: Option<u32>,
-    /// Bytes of a batch; use --batch-size
+    /// Batch size in bytes; use --batch-size
     #[arg(long, value_name = "BYTES", hide = true)]
     max_partition_memory_bytes: Option<u32>,
-    /// Retries of a batch [default: 3]
+    /// Number of retries [default: 3]
     #[arg(long, value_name = "N")]
     message_send_max_retries: Option<u32>,
-    /// Pause before a batch is sent again [default: 100]
+    /// Backoff before a retry [default: 100]
     #[arg(long, value_name = "MS")]
     retry_backoff_ms: Option<u32>,
-    /// Time for which a batch waits to be filled [default: 1000]
+    /// Linger time: how long a batch waits for more records [default: 1000]
     #[arg(long, value_name = "MS")]
     timeout: Option<u32>,
-    /// Replicas that have to confirm a batch: all, 1 or 0 [default: all]
+    /// Required acknowledgements: all, 1 or 0 [default: all]
     #[arg(long, value_name = "ACKS")]
     request_required_acks: Option<String>,
-    /// Timeout of a request [default: 1500]
+    /// Request timeout [default: 1500]
     #[arg(long, value_name = "MS")]
     request_timeout_ms: Option<u32>,
-    /// Time for which a missing topic is waited for [default: 60000]
+    /// Maximum time to wait for a missing topic [default: 60000]
     #[arg(long, value_name = "MS")]
     max_block_ms: Option<u32>,
-    /// Bytes of records that may wait [default: 33554432]
+    /// Buffer memory in bytes for unsent records [default: 33554432]
     #[arg(long, value_name = "BYTES")]
     max_memory_bytes: Option<u64>,
-    /// Time after which new partitions of the topic are looked for [default: 300000]
+    /// Metadata refresh interval [default: 300000]
     #[arg(long, value_name = "MS")]
     metadata_expiry_ms: Option<u64>,
-    /// Changes no result: the operating system sizes the buffer
+    /// No effect: the operating system sizes the buffer
     #[arg(long, value_name = "BYTES", hide = true)]
     socket_buffer_size: Option<u32>,
-    /// The Java class that reads lines; there is only Kafka's
+    /// Line reader class; only Kafka's default is supported
     #[arg(long, value_name = "CLASS", default_value = READER, hide = true)]
     line_reader: String,
     /// Format of the lines: parse.key=true, key.separator=\t, parse.headers=true, headers.delimiter=\t,
     /// headers.separator=, headers.key.separator=:, null.marker=NULL, ignore.error=true; repeatable
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "property")]
     reader_property: Vec<String>,
-    /// The same; use --reader-property
+    /// Deprecated alias of --reader-property
     #[arg(long, value_name = "KEY=VALUE", hide = true)]
     property: Vec<String>,
     /// Properties file with the settings of --reader-property
     #[arg(long, value_name = "FILE")]
     reader_config: Option<PathBuf>,
-    /// A setting of the producer; repeatable
+    /// Producer property; repeatable
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "producer_property")]
     command_property: Vec<String>,
-    /// The same; use --command-property
+    /// Deprecated alias of --command-property
     #[arg(long, value_name = "KEY=VALUE", hide = true)]
     producer_property: Vec<String>,
-    /// Properties file with settings of the producer
+    /// Producer properties file
     #[arg(long, value_name = "FILE", conflicts_with = "producer_config")]
     command_config: Option<PathBuf>,
-    /// The same; use --command-config
+    /// Deprecated alias of --command-config
     #[arg(long = "producer.config", value_name = "FILE", hide = true)]
     producer_config: Option<PathBuf>,
 }
@@ -150,7 +150,7 @@ impl Options {
     fn line_reader(&self) -> Result<LineReader, Failure> {
         if !self.line_reader.ends_with("LineMessageReader") {
             let text = format!(
-                "--line-reader {}: klamm runs no Java classes; write the records with a program instead",
+                "--line-reader {}: klamm cannot load Java classes; write the records with a program instead",
                 self.line_reader
             );
             return Err(Failure::Usage(text));

@@ -21,7 +21,7 @@ const NAME: &str = "console-share-consumer";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// Brokers to connect to first, separated by commas
+    /// Bootstrap brokers, comma-separated
     #[arg(long, value_name = "HOST:PORT,…")]
     bootstrap_server: String,
     /// The topic to read
@@ -46,16 +46,16 @@ pub(super) struct Options {
     /// Print a line at the end, for Kafka's system tests
     #[arg(long, hide = true)]
     enable_systest_events: bool,
-    /// A setting of the consumer; repeatable
+    /// Consumer property; repeatable
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "consumer_property")]
     command_property: Vec<String>,
-    /// The same; use --command-property
+    /// Deprecated alias of --command-property
     #[arg(long, value_name = "KEY=VALUE", hide = true)]
     consumer_property: Vec<String>,
-    /// Properties file with settings of the consumer
+    /// Consumer properties file
     #[arg(long, value_name = "FILE", conflicts_with = "consumer_config")]
     command_config: Option<PathBuf>,
-    /// The same; use --command-config
+    /// Deprecated alias of --command-config
     #[arg(long, value_name = "FILE", hide = true)]
     consumer_config: Option<PathBuf>,
 }

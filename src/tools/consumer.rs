@@ -133,7 +133,7 @@ struct Membership {
 impl Membership {
     async fn next_event(membership: Option<&mut Self>) -> Event {
         let Some(membership) = membership else { return std::future::pending().await };
-        let ended = || Event::Failed(Failure::Failed("the member of the group has ended".to_owned()));
+        let ended = || Event::Failed(Failure::Failed("the group member has stopped".to_owned()));
         membership.events.recv().await.unwrap_or_else(ended)
     }
 }

@@ -32,7 +32,7 @@ const TYPES: [&str; 2] = ["classic", "consumer"];
 pub(super) struct Options {
     #[command(flatten)]
     connect: OptionalConnect,
-    /// List all groups of consumers
+    /// List all consumer groups
     #[arg(long)]
     list: bool,
     /// Describe groups: offsets, lag and members
@@ -41,29 +41,29 @@ pub(super) struct Options {
     /// Delete groups with their offsets
     #[arg(long, requires = "scope", conflicts_with = "topic")]
     delete: bool,
-    /// Reset the offsets of groups that have no members: where to is one of the --to-…, --by-…, --shift-by and
-    /// --from-file options, of which partitions --topic or --all-topics
+    /// Reset the offsets of inactive groups. Choose the target with --to-…, --by-…, --shift-by or --from-file, and the
+    /// partitions with --topic or --all-topics
     #[arg(long, requires = "scope")]
     reset_offsets: bool,
     /// Delete the offsets of a group for topics
     #[arg(long, requires_all = ["group", "topic"])]
     delete_offsets: bool,
-    /// Say whether a regular expression for a subscription is valid
+    /// Validate a subscription's regular expression
     #[arg(long, value_name = "REGEX")]
     validate_regex: Option<String>,
     /// The group; repeatable
     #[arg(long, group = "scope", conflicts_with = "list")]
     group: Vec<String>,
-    /// All groups of consumers
+    /// All consumer groups
     #[arg(long, group = "scope")]
     all_groups: bool,
     /// The topic, or some of its partitions as in orders:0,1,2; repeatable
     #[arg(long, value_name = "TOPIC[:PARTITION,…]", conflicts_with_all = ["list", "describe"])]
     topic: Vec<String>,
-    /// Milliseconds that the cluster may take
+    /// Timeout in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 30_000)]
     timeout: u32,
-    /// Show the lag of each partition, which is what --describe does by itself
+    /// Show the lag of each partition (the default for --describe)
     #[arg(long, conflicts_with_all = ["members", "state"])]
     offsets: bool,
     /// Show the members of the groups
@@ -236,9 +236,9 @@ fn chosen(option: Option<&Option<String>>, valid: &[&str]) -> Result<Vec<String>
     let Some(Some(list)) = option else { return Ok(Vec::new()) };
     let one = |value: &str| {
         let known = valid.iter().find(|known| known.eq_ignore_ascii_case(value.trim()));
-        known
-            .map(|known| (*known).to_owned())
-            .ok_or_else(|| Failure::Usage(format!("\"{}\" is none of: {}", value.trim(), join(valid, ", "))))
+        known.map(|known| (*known).to_owned()).ok_or_else(|| {
+            Failure::Usage(format!("\"{}\" is not one of: {}", value.trim(), join(valid, ", ")))
+        })
     };
     list.split(',').map(one).collect()
 }

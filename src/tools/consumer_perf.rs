@@ -18,7 +18,7 @@ const DATE_FORMAT: &str = "yyyy-MM-dd HH:mm:ss:SSS";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// Brokers to connect to first, separated by commas
+    /// Bootstrap brokers, comma-separated
     #[arg(long, alias = "broker-list", value_name = "HOST:PORT,…")]
     bootstrap_server: String,
     /// The topic to read
@@ -30,43 +30,43 @@ pub(super) struct Options {
     /// The number of records to read
     #[arg(long, value_name = "N", required_unless_present = "messages", conflicts_with = "messages")]
     num_records: Option<u64>,
-    /// The same; use --num-records
+    /// Deprecated alias of --num-records
     #[arg(long, value_name = "N", hide = true)]
     messages: Option<u64>,
-    /// The group to join [default: one of its own]
+    /// The group to join [default: a generated group id]
     #[arg(long)]
     group: Option<String>,
-    /// Begin at the end where the group has no offsets
+    /// Start at the latest offset if the group has no committed offset
     #[arg(long)]
     from_latest: bool,
-    /// End when no record has come for so long
+    /// Exit if no record arrives for this long
     #[arg(long, value_name = "MS", default_value_t = 10_000)]
     timeout: u64,
-    /// Bytes that a response has of a partition at most
+    /// Maximum bytes per partition in a fetch response
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 20)]
     fetch_size: u32,
-    /// Print figures for each interval
+    /// Print statistics for each interval
     #[arg(long)]
     show_detailed_stats: bool,
-    /// Milliseconds of an interval
+    /// Reporting interval in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(1..))]
     reporting_interval: u64,
-    /// Leave out the names of the columns
+    /// Omit the header line
     #[arg(long)]
     hide_header: bool,
-    /// A setting of the consumer; repeatable
+    /// Consumer property; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     command_property: Vec<String>,
-    /// Properties file with settings of the consumer
+    /// Consumer properties file
     #[arg(long, value_name = "FILE", conflicts_with = "consumer_config")]
     command_config: Option<PathBuf>,
-    /// The same; use --command-config
+    /// Deprecated alias of --command-config
     #[arg(long = "consumer.config", value_name = "FILE", hide = true)]
     consumer_config: Option<PathBuf>,
     /// Format of times, in UTC: yyyy, MM, dd, HH, mm, ss and SSS, punctuation, and text in single quotes
     #[arg(long, value_name = "FORMAT", default_value = DATE_FORMAT)]
     date_format: String,
-    /// Changes no result: the operating system sizes the buffer
+    /// No effect: the operating system sizes the buffer
     #[arg(long, value_name = "BYTES", hide = true)]
     socket_buffer_size: Option<u32>,
     /// Print the metrics of the consumer at the end

@@ -78,8 +78,8 @@ async fn delete(cluster: &Cluster, offsets: &BTreeMap<TopicPartition, Offset>) -
             let leader = cluster.leader(partition).await?;
             let response = cluster.ask_node(leader, request.clone()).await?;
             let result = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-            let result =
-                result.ok_or_else(|| Failure::Failed("the response lacks the partition".to_owned()))?;
+            let result = result
+                .ok_or_else(|| Failure::Failed("the response does not contain the partition".to_owned()))?;
             check(result.error_code, None)?;
             Ok(result.low_watermark)
         });

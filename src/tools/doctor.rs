@@ -42,10 +42,10 @@ const NAMES_MAX: usize = 5;
 #[derive(Debug, clap::Parser)]
 #[command(name = "doctor", bin_name = "klamm doctor")]
 pub(super) struct Doctor {
-    /// Address that clients connect to first
+    /// Bootstrap address that clients use
     #[arg(value_name = "HOST:PORT", default_value = "localhost:9092")]
     address: String,
-    /// Properties file with settings of the client, for TLS and logins
+    /// Client properties file, for TLS and SASL
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
 }
@@ -54,7 +54,11 @@ impl Tool for Doctor {
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         let (host, port) = parse_host_port(super::cluster::without_protocol(&self.address))?;
         if host.is_empty() || port == 0 {
-            return Err(ConfigError(format!("\"{}\" is no address: write HOST:PORT", self.address)).into());
+            return Err(ConfigError(format!(
+                "\"{}\" is not a valid address: expected HOST:PORT",
+                self.address
+            ))
+            .into());
         }
         let config = ClientConfig::new(&merged(self.command_config.as_ref(), &[])?, CLIENT_ID)?;
         let mut options =
@@ -222,14 +226,14 @@ enum Obstacle {
     UnknownHost,
     #[error("nothing listens there")]
     Refused,
-    #[error("no connection can be made ({0})")]
+    #[error("the connection fails ({0})")]
     Unreachable(String),
-    #[error("there is no answer within {} s", PATIENCE_MS / 1_000)]
+    #[error("there is no response within {} s", PATIENCE_MS / 1_000)]
     Silent,
-    #[error("it closes connections without an answer")]
+    #[error("it closes connections without a response")]
     Closed,
     /// Login with one of these mechanisms.
-    #[error("it wants a login")]
+    #[error("it requires authentication")]
     Login(String),
     #[error("{0}")]
     Denied(String),

@@ -73,7 +73,7 @@ impl Tool for Dump {
         let pattern = self.topic.as_deref().map(TopicPattern::new).transpose()?;
         let directory = self.directory.display();
         if fs::read_dir(&self.directory).is_ok_and(|mut files| files.next().is_some()) {
-            return Err(Failure::Failed(format!("{directory} has files: choose a new directory")));
+            return Err(Failure::Failed(format!("{directory} is not empty: choose a new directory")));
         }
         let cluster = self.connect.open().await?;
         fs::create_dir_all(&self.directory)

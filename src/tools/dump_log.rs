@@ -32,13 +32,13 @@ pub(super) struct Options {
     /// Print keys and values too
     #[arg(long)]
     print_data_log: bool,
-    /// Leave out the offset, time and sizes of each record
+    /// Omit the offset, time and sizes of each record
     #[arg(long)]
     skip_record_metadata: bool,
-    /// Read only so many bytes of each log
+    /// Read at most this many bytes of each log
     #[arg(long, value_name = "BYTES")]
     max_bytes: Option<u64>,
-    /// Changes no result: batches of any size are read
+    /// No effect: batches of any size are read
     #[arg(long, value_name = "BYTES", hide = true)]
     max_message_size: Option<u32>,
     /// Compare indexes with their log without printing them
@@ -86,7 +86,7 @@ impl Scalar {
             "StringDecoder" => Ok(Self::String),
             "IntegerDecoder" => Ok(Self::Integer),
             "LongDecoder" => Ok(Self::Long),
-            _ => Err("klamm runs no Java classes; it has StringDecoder, IntegerDecoder and LongDecoder"),
+            _ => Err("klamm cannot load Java classes; it has StringDecoder, IntegerDecoder and LongDecoder"),
         }
     }
 
@@ -110,9 +110,7 @@ impl Tool for Options {
             let shown = file.display();
             // RocksDB's write-ahead log ends with .log too.
             if file.is_dir() || file.with_file_name("CURRENT").exists() || !file.exists() {
-                return Err(Failure::Failed(format!(
-                    "{shown} is no file of an Apache Kafka log; {FOR_KLAMM}"
-                )));
+                return Err(Failure::Failed(format!("{shown} is not an Apache Kafka log file; {FOR_KLAMM}")));
             }
             writeln!(output, "Dumping {shown}")?;
             let mode =

@@ -26,34 +26,34 @@ const SIZE_MAX: i64 = 100 << 20;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// Brokers to connect to first, separated by commas
+    /// Bootstrap brokers, comma-separated
     #[arg(long, value_name = "HOST:PORT,…")]
     bootstrap_server: String,
-    /// The topic, to which nobody else may write; it is created if it does not exist
+    /// The topic, which must have no other producers; it is created if it does not exist
     #[arg(long)]
     topic: String,
     /// The number of records
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     num_records: u32,
-    /// Replicas that have to confirm a record
+    /// Required acknowledgements
     #[arg(long, value_name = "ACKS", value_parser = ["1", "all"])]
     producer_acks: String,
-    /// Bytes of a value
+    /// Value size in bytes
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(i32).range(0..=SIZE_MAX))]
     record_size: i32,
-    /// Bytes of a key
+    /// Key size in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 0, value_parser = clap::value_parser!(i32).range(0..=SIZE_MAX))]
     record_key_size: i32,
-    /// Headers of a record
+    /// Number of headers per record
     #[arg(long, value_name = "N", default_value_t = 0)]
     num_headers: u16,
-    /// Bytes of the name of a header
+    /// Header key size in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 0)]
     record_header_key_size: u16,
-    /// Bytes of the value of a header; -1 for null
+    /// Header value size in bytes; -1 for null
     #[arg(long, value_name = "BYTES", default_value_t = 0, value_parser = clap::value_parser!(i32).range(-1..=SIZE_MAX))]
     record_header_size: i32,
-    /// Properties file with settings of the producer and the consumer
+    /// Producer and consumer properties file
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
 }

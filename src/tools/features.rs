@@ -40,29 +40,29 @@ pub(super) struct Options {
 enum Action {
     /// Show the levels of the features
     Describe {
-        /// The node to ask [default: any]
+        /// The node to query [default: any]
         #[arg(long, value_name = "ID")]
         node_id: Option<NodeId>,
     },
-    /// Raise the level of features
+    /// Upgrade feature levels
     Upgrade(Change),
-    /// Lower the level of features
+    /// Downgrade feature levels
     Downgrade {
         #[command(flatten)]
         change: Change,
-        /// Even if metadata is lost
+        /// Allow a downgrade that loses metadata
         #[arg(long)]
         r#unsafe: bool,
     },
-    /// Lower features to level 0
+    /// Disable features (level 0)
     Disable {
         /// The feature; repeatable
         #[arg(long, value_name = "NAME")]
         feature: Vec<String>,
-        /// Even if metadata is lost
+        /// Allow a downgrade that loses metadata
         #[arg(long)]
         r#unsafe: bool,
-        /// Only say whether it could be done
+        /// Validate the change without applying it
         #[arg(long)]
         dry_run: bool,
     },
@@ -72,7 +72,7 @@ enum Action {
         #[arg(long, value_name = "RELEASE")]
         release_version: Option<String>,
     },
-    /// Print what a level of a feature needs
+    /// Print the dependencies of a feature level
     FeatureDependencies {
         /// The feature and its level; repeatable
         #[arg(long, value_name = "NAME=LEVEL", required = true)]
@@ -91,7 +91,7 @@ struct Change {
     /// The release whose metadata.version the cluster gets; use --release-version
     #[arg(long, value_name = "RELEASE", conflicts_with = "release_version", hide = true)]
     metadata: Option<String>,
-    /// Only say whether it could be done
+    /// Validate the change without applying it
     #[arg(long)]
     dry_run: bool,
 }
@@ -152,7 +152,7 @@ fn parse(feature: &str) -> Result<(String, i16), Failure> {
     let pair =
         feature.split_once('=').and_then(|(name, level)| Some((name.trim(), level.trim().parse().ok()?)));
     let (name, level) = pair.ok_or_else(|| {
-        Failure::Usage(format!("--feature {feature}: write NAME=LEVEL, as in {METADATA_VERSION}=30"))
+        Failure::Usage(format!("--feature {feature}: expected NAME=LEVEL, as in {METADATA_VERSION}=30"))
     })?;
     Ok((name.to_owned(), level))
 }

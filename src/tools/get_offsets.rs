@@ -32,11 +32,11 @@ pub(super) struct Options {
     /// The ids of partitions, separated by commas [default: all]
     #[arg(long, value_name = "ID,…")]
     partitions: Option<String>,
-    /// latest (-1), earliest (-2), max-timestamp (-3), earliest-local (-4), latest-tiered (-5), or the milliseconds of
-    /// the first record that is wanted
+    /// latest (-1), earliest (-2), max-timestamp (-3), earliest-local (-4), latest-tiered (-5), or a timestamp in
+    /// milliseconds
     #[arg(long, default_value = "latest", allow_hyphen_values = true)]
     time: String,
-    /// Leave internal topics out
+    /// Exclude internal topics
     #[arg(long)]
     exclude_internal_topics: bool,
 }
@@ -71,9 +71,7 @@ impl Rule {
     fn of_topic(topic: Option<&str>, partitions: Option<&str>) -> Result<Self, Failure> {
         let one = |id: &str| {
             let id: i32 = id.trim().parse().map_err(|_| {
-                Failure::Usage(format!(
-                    "--partitions expects a list of numbers separated by commas, not {id}"
-                ))
+                Failure::Usage(format!("--partitions expects a comma-separated list of numbers, not {id}"))
             })?;
             Ok((id, id.saturating_add(1)))
         };
@@ -94,7 +92,7 @@ fn timestamp(text: &str) -> Result<i64, Failure> {
     let named = TIMES.iter().find(|(name, _)| *name == text).map(|(_, time)| *time);
     named.or_else(|| text.parse().ok()).ok_or_else(|| {
         Failure::Usage(format!(
-            "--time {text}: write latest, earliest, max-timestamp, earliest-local, latest-tiered or milliseconds"
+            "--time {text}: expected latest, earliest, max-timestamp, earliest-local, latest-tiered or milliseconds"
         ))
     })
 }

@@ -131,7 +131,7 @@ pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Failu
 }
 
 fn no_group() -> Failure {
-    Failure::Failed("the response lacks the group".to_owned())
+    Failure::Failed("the response does not contain the group".to_owned())
 }
 
 async fn coordinator(cluster: &Cluster, id: &str) -> Result<(NodeId, Option<Address>), Failure> {

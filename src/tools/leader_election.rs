@@ -30,14 +30,14 @@ enum Election {
 pub(super) struct Options {
     #[command(flatten)]
     connect: Connect,
-    /// preferred makes the first replica leader again; unclean takes a replica that is not in sync where no other is left,
-    /// which may lose records
+    /// preferred elects the first replica; unclean elects an out-of-sync replica if no in-sync one is available, which
+    /// may lose records
     #[arg(long, value_name = "TYPE", value_enum, ignore_case = true)]
     election_type: Election,
     /// The topic of one partition
     #[arg(long, requires = "partition")]
     topic: Option<String>,
-    /// The number of the partition
+    /// The partition number
     #[arg(long, value_name = "ID", requires = "topic")]
     partition: Option<i32>,
     /// All partitions that need an election

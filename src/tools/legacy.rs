@@ -61,7 +61,9 @@ pub(super) fn tool_of_class(arguments: &[OsString]) -> Result<(&'static str, &[O
             let found =
                 CLASSES.iter().find(|(name, _)| is_of_kafka && class.rsplit('.').next() == Some(*name));
             let unknown = || {
-                format!("klamm runs no Java classes, and {class} is none of Kafka's tools: run it with java")
+                format!(
+                    "klamm cannot load Java classes, and {class} is not one of Kafka's tools: run it with java"
+                )
             };
             Ok((found.ok_or_else(|| Failure::Failed(unknown()))?.1, rest))
         }
@@ -113,7 +115,7 @@ enum Retired {
 
 const ONE_THREAD: &str = "the test reads with one consumer, as Kafka's does";
 const ONE_OFFSET: &str = "one offset is printed for each partition, without waiting";
-const NO_PROMPT: &str = "the tool asks no questions";
+const NO_PROMPT: &str = "the tool does not prompt";
 const NO_OLD_CONSUMER: &str = "there is no other consumer";
 const NO_ZOOKEEPER: &str = "klamm has no ZooKeeper; put the TLS settings for brokers into --command-config";
 
@@ -127,9 +129,9 @@ const RETIRED: &[(&str, &str, Retired, &str)] = &[
     ("consumer-groups", "new-consumer", Retired::Flag, NO_OLD_CONSUMER),
     ("consumer-perf-test", "num-fetch-threads", Retired::Valued, ONE_THREAD),
     ("consumer-perf-test", "threads", Retired::Valued, ONE_THREAD),
-    ("features", "describe", Retired::Rejected, "write describe, after the other options"),
-    ("features", "downgrade-all", Retired::Rejected, "write downgrade --release-version RELEASE"),
-    ("features", "upgrade-all", Retired::Rejected, "write upgrade --release-version RELEASE"),
+    ("features", "describe", Retired::Rejected, "use describe, after the other options"),
+    ("features", "downgrade-all", Retired::Rejected, "use downgrade --release-version RELEASE"),
+    ("features", "upgrade-all", Retired::Rejected, "use upgrade --release-version RELEASE"),
     ("get-offsets", "max-wait-ms", Retired::Valued, ONE_OFFSET),
     ("get-offsets", "offsets", Retired::Valued, ONE_OFFSET),
     (
@@ -199,7 +201,7 @@ mod tests {
         assert_eq!(kept.expect("ignored options"), words("--topic t"));
         assert_eq!(without_retired("acls", &words("--force")).expect("an option of today"), words("--force"));
         let error = without_retired("features", &words("--upgrade-all")).expect_err("no equivalent");
-        assert!(error.to_string().contains("write upgrade --release-version"), "{error}");
+        assert!(error.to_string().contains("use upgrade --release-version"), "{error}");
     }
 
     #[test]

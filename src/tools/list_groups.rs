@@ -27,7 +27,7 @@ pub(super) struct Options {
     /// Only groups of this protocol type, such as consumer or connect
     #[arg(long, value_name = "PROTOCOL")]
     protocol: Option<String>,
-    /// Only groups of consumers, of either protocol
+    /// Only consumer groups, of either protocol
     #[arg(long, conflicts_with_all = ["group_type", "protocol", "share", "streams"])]
     consumer: bool,
     /// Only share groups

@@ -33,7 +33,7 @@ impl Tool for Options {
     /// Prints one line of JSON, and two lines for people before it.
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         let wanted = items(&self.broker_list).map(|id| {
-            id.parse().map_err(|_| Failure::Usage(format!("--broker-list: {id} is not the id of a broker")))
+            id.parse().map_err(|_| Failure::Usage(format!("--broker-list: {id} is not a broker id")))
         });
         let wanted = wanted.collect::<Result<BTreeSet<NodeId>, _>>()?;
         let topics: BTreeSet<_> = items(&self.topic_list).collect();

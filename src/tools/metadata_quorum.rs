@@ -42,7 +42,7 @@ enum Action {
     },
     /// Add a controller, described by its configuration file in --command-config
     AddController {
-        /// Only say what would be done
+        /// Show what would be done without doing it
         #[arg(long)]
         dry_run: bool,
     },
@@ -51,13 +51,13 @@ enum Action {
         /// The id of the controller
         #[arg(short = 'i', long, value_name = "ID")]
         controller_id: NodeId,
-        /// The id of its directory
+        /// Its directory id
         #[arg(short = 'd', long, value_name = "ID")]
         controller_directory_id: String,
-        /// Remove its registration too
+        /// Also unregister it
         #[arg(long)]
         unregister: bool,
-        /// Only say what would be done
+        /// Show what would be done without doing it
         #[arg(long)]
         dry_run: bool,
     },
@@ -152,8 +152,9 @@ async fn quorum(cluster: &Cluster) -> Result<(Quorum, Vec<Node>), Failure> {
             let response = cluster.ask_controller(request.clone()).await?;
             check(response.error_code, response.error_message.as_deref())?;
             let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-            let partition =
-                partition.ok_or_else(|| Failure::Failed("the response lacks the metadata log".to_owned()))?;
+            let partition = partition.ok_or_else(|| {
+                Failure::Failed("the response does not contain the metadata log".to_owned())
+            })?;
             check(partition.error_code, partition.error_message.as_deref())?;
             Ok((partition, response.nodes))
         })

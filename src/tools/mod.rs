@@ -102,39 +102,39 @@ const fn tool<T: Tool>(name: &'static str, about: &'static str) -> Entry {
 const TOOLS: &[Entry] = &[
     tool::<acls::Options>("acls", "List, add and remove access control entries"),
     tool::<broker_api_versions::Options>("broker-api-versions", "Print the APIs that each broker serves"),
-    tool::<client_metrics::Options>("client-metrics", "Subscribe to the metrics of clients"),
+    tool::<client_metrics::Options>("client-metrics", "Manage client metrics subscriptions"),
     tool::<cluster_command::Options>(
         "cluster",
         "Print the id and the endpoints of a cluster, or unregister a node",
     ),
     tool::<configs::Options>("configs", "Show and change configurations, quotas and SCRAM credentials"),
-    tool::<console_consumer::Options>("console-consumer", "Print the records of topics"),
-    tool::<console_producer::Options>("console-producer", "Write the lines of standard input as records"),
+    tool::<console_consumer::Options>("console-consumer", "Consume records and print them"),
+    tool::<console_producer::Options>("console-producer", "Produce records from standard input"),
     tool::<console_share_consumer::Options>(
         "console-share-consumer",
-        "Print the records that a share group delivers",
+        "Consume records as a member of a share group",
     ),
     tool::<consumer_groups::Options>(
         "consumer-groups",
-        "List, describe and delete groups of consumers, or reset their offsets",
+        "List, describe and delete consumer groups, or reset their offsets",
     ),
-    tool::<consumer_perf::Options>("consumer-perf-test", "Measure how fast records are read"),
+    tool::<consumer_perf::Options>("consumer-perf-test", "Measure consumer throughput"),
     tool::<delete_records::Options>("delete-records", "Delete the records of partitions up to an offset"),
     tool::<dump_log::Options>("dump-log", "Print Apache Kafka's segment and index files"),
-    tool::<e2e_latency::Options>("e2e-latency", "Measure the latency from producer to consumer"),
+    tool::<e2e_latency::Options>("e2e-latency", "Measure end-to-end latency"),
     tool::<features::Options>("features", "Show and change the feature levels of a cluster"),
-    tool::<get_offsets::Options>("get-offsets", "Print the offsets of partitions"),
+    tool::<get_offsets::Options>("get-offsets", "Print partition offsets"),
     tool::<list_groups::Options>("groups", "List groups of all types"),
-    tool::<leader_election::Options>("leader-election", "Elect leaders of partitions"),
+    tool::<leader_election::Options>("leader-election", "Trigger partition leader elections"),
     tool::<log_dirs::Options>("log-dirs", "Print the log directories of brokers"),
     tool::<metadata_quorum::Options>(
         "metadata-quorum",
-        "Show the quorum of controllers, and add or remove controllers",
+        "Describe the metadata quorum, and add or remove controllers",
     ),
-    tool::<producer_perf::Options>("producer-perf-test", "Measure how fast records are written"),
+    tool::<producer_perf::Options>("producer-perf-test", "Measure producer throughput and latency"),
     tool::<reassign_partitions::Options>(
         "reassign-partitions",
-        "Move partitions between brokers and log directories",
+        "Reassign partitions between brokers and log directories",
     ),
     tool::<share_groups::Options>(
         "share-groups",
@@ -143,10 +143,10 @@ const TOOLS: &[Entry] = &[
     tool::<storage::Options>("storage", "Print ids, log directories and the features of releases"),
     tool::<streams_reset::Options>("streams-application-reset", "Reset a Kafka Streams application"),
     tool::<topics::Options>("topics", "Create, delete, describe, or change a topic"),
-    tool::<transactions::Options>("transactions", "List transactions, and find and abort those that hang"),
+    tool::<transactions::Options>("transactions", "List transactions, and find and abort hanging ones"),
     tool::<verifiable_producer::Options>(
         "verifiable-producer",
-        "Write numbers and print the outcome of each as JSON",
+        "Produce increasing integers and print each result as JSON",
     ),
 ];
 
@@ -160,7 +160,7 @@ const MISSING: &[(&str, &str)] = &[
         "find lagging replicas with klamm topics --describe --under-replicated-partitions",
     ),
     ("server-start", "start a broker with klamm --config FILE"),
-    ("server-stop", "stop a broker with kill: it ends in order"),
+    ("server-stop", "stop a broker with kill: SIGTERM shuts it down gracefully"),
     ("share-consumer-perf-test", "use Apache Kafka's tool, which works with klamm"),
     ("streams-groups", "use Apache Kafka's tool, which works with klamm"),
     ("verifiable-consumer", "use Apache Kafka's tool, which works with klamm"),
@@ -257,7 +257,7 @@ fn command<T: Tool>(entry: &Entry) -> Command {
     let version = clap::Arg::new("version")
         .long("version")
         .action(clap::ArgAction::SetTrue)
-        .help("Print the release of Apache Kafka whose tool this is");
+        .help("Print the Apache Kafka version that this tool matches");
     T::augment_args(Command::new(entry.name).bin_name(format!("kafka-{}.sh", entry.name)))
         .about(entry.about)
         .arg(version)

@@ -69,7 +69,7 @@ pub(crate) async fn list_offsets_with(
     let offsets = offsets.into_inner();
     if offsets.len() < wanted.len() {
         found?;
-        return Err(Failure::Failed("a response lacks partitions".to_owned()));
+        return Err(Failure::Failed("a response is missing partitions".to_owned()));
     }
     Ok(offsets)
 }

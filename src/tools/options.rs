@@ -21,10 +21,10 @@ const CLIENT_ID: &str = "klamm-tools";
 /// The cluster to connect to.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Connect {
-    /// Brokers to connect to first, separated by commas
+    /// Bootstrap brokers, comma-separated
     #[arg(long, value_name = "HOST:PORT,…")]
     bootstrap_server: String,
-    /// Properties file with settings of the client
+    /// Client properties file
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
 }
@@ -50,10 +50,10 @@ impl Connect {
 /// The cluster to connect to, for a tool whose `--validate-regex` needs none.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct OptionalConnect {
-    /// Brokers to connect to first, separated by commas
+    /// Bootstrap brokers, comma-separated
     #[arg(long, value_name = "HOST:PORT,…", required_unless_present = "validate_regex")]
     bootstrap_server: Option<String>,
-    /// Properties file with settings of the client
+    /// Client properties file
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
 }
@@ -68,13 +68,13 @@ impl OptionalConnect {
 /// The cluster to connect to, by its brokers or its controllers.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct ConnectAny {
-    /// Brokers to connect to first, separated by commas
+    /// Bootstrap brokers, comma-separated
     #[arg(short = 'b', long, value_name = "HOST:PORT,…", conflicts_with = "bootstrap_controller")]
     bootstrap_server: Option<String>,
-    /// Controllers to connect to first, separated by commas
+    /// Bootstrap controllers, comma-separated
     #[arg(short = 'C', long, value_name = "HOST:PORT,…")]
     bootstrap_controller: Option<String>,
-    /// Properties file with settings of the client
+    /// Client properties file
     #[arg(short = 'c', long, value_name = "FILE")]
     pub(super) command_config: Option<PathBuf>,
 }

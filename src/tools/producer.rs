@@ -205,7 +205,7 @@ impl Producer {
         let partition = self.partition_of(&record, bytes);
         let permits = u32::try_from(bytes.min(self.config.buffer_bytes)).unwrap_or(u32::MAX);
         let memory = Arc::clone(&self.memory).acquire_many_owned(permits).await;
-        let gone = || Failure::Failed("the producer has ended".to_owned());
+        let gone = || Failure::Failed("the producer is closed".to_owned());
         let message =
             Message::Record { record, bytes, memory: memory.map_err(|_| gone())?, at: Instant::now() };
         let missing = || Failure::Failed(format!("topic {} has no partition {partition}", self.topic.name));
@@ -229,7 +229,7 @@ impl Producer {
 /// The metadata of a topic, which the broker creates if it may.
 async fn describe(cluster: &Cluster, topic: &str) -> Result<MetadataResponseTopic, Failure> {
     let found = cluster.metadata(Some(vec![topic.to_owned()]), true).await?.topics.into_iter().next();
-    let found = found.ok_or_else(|| Failure::Failed("the response lacks the topic".to_owned()))?;
+    let found = found.ok_or_else(|| Failure::Failed("the response does not contain the topic".to_owned()))?;
     check(found.error_code, None)?;
     Ok(found)
 }

@@ -26,7 +26,7 @@ use stats::Stats;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// Brokers to connect to first, separated by commas
+    /// Bootstrap brokers, comma-separated
     #[arg(long, value_name = "HOST:PORT,…")]
     bootstrap_server: Option<String>,
     /// The topic to write to
@@ -35,7 +35,7 @@ pub(super) struct Options {
     /// The number of records
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     num_records: u64,
-    /// Bytes of a record
+    /// Record size in bytes
     #[arg(
         long,
         value_name = "BYTES",
@@ -43,37 +43,37 @@ pub(super) struct Options {
         required_unless_present_any = ["payload_file", "payload_monotonic"]
     )]
     record_size: Option<u32>,
-    /// Text file with records, of which one is chosen by chance each time
+    /// Text file with records, one of which is chosen at random for each send
     #[arg(long, value_name = "FILE", conflicts_with = "payload_monotonic")]
     payload_file: Option<PathBuf>,
     /// Regular expression that separates the records in the file
     #[arg(long, value_name = "TEXT", default_value = "\\n")]
     payload_delimiter: String,
-    /// Write the numbers from 0 on
+    /// Send increasing integers from 0 as payloads
     #[arg(long)]
     payload_monotonic: bool,
     /// Records per second, or -1 for as many as possible
     #[arg(long, value_name = "N", value_parser = parse_throughput)]
     throughput: f64,
-    /// Settings of the producer
+    /// Producer properties
     #[arg(long, value_name = "KEY=VALUE", num_args = 1.., conflicts_with = "producer_props")]
     command_property: Vec<String>,
-    /// The same; use --command-property
+    /// Deprecated alias of --command-property
     #[arg(long, value_name = "KEY=VALUE", num_args = 1.., hide = true)]
     producer_props: Vec<String>,
-    /// Properties file with settings of the producer
+    /// Producer properties file
     #[arg(long, value_name = "FILE", conflicts_with = "producer_config")]
     command_config: Option<PathBuf>,
-    /// The same; use --command-config
+    /// Deprecated alias of --command-config
     #[arg(long = "producer.config", value_name = "FILE", hide = true)]
     producer_config: Option<PathBuf>,
-    /// Records that are left out of a second summary, with the steady state
+    /// Number of warm-up records, which the steady-state summary excludes
     #[arg(long, value_name = "N", default_value_t = 0)]
     warmup_records: u64,
-    /// Milliseconds between two reports
+    /// Reporting interval in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(1..))]
     reporting_interval: u64,
-    /// Keys of the records: none, the numbers below --record-key-range in turn, or random ones of them
+    /// Key distribution: none, or the numbers below --record-key-range in round-robin or random order
     #[arg(long, value_enum, default_value = "none")]
     key_distribution: KeyDistribution,
     /// The number of different keys
@@ -123,7 +123,7 @@ impl Options {
         let file = self.command_config.as_ref().or(self.producer_config.as_ref());
         let mut properties = merged(file, &[&self.command_property, &self.producer_props])?;
         if (self.key_distribution == KeyDistribution::None) == self.record_key_range.is_some() {
-            let text = "--record-key-range and --key-distribution range or random need each other";
+            let text = "--record-key-range and --key-distribution range or random must be used together";
             return Err(Failure::Usage(text.to_owned()));
         }
         if value(&properties, "acks") == Some("0") {
@@ -260,7 +260,7 @@ impl Options {
 /// Parses `--throughput`. With 0 Kafka's tools would wait for ever.
 pub(super) fn parse_throughput(text: &str) -> Result<f64, &'static str> {
     let throughput = text.parse().ok().filter(|rate: &f64| rate.is_normal());
-    throughput.ok_or("write a positive number, or -1 for no limit")
+    throughput.ok_or("expected a positive number, or -1 for no limit")
 }
 
 /// Waits until so many records are due, at a rate per second; a negative rate is unlimited.

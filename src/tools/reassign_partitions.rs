@@ -34,16 +34,16 @@ pub(super) struct Options {
     /// Propose new replicas for topics; changes nothing
     #[arg(long, requires_all = ["topics_to_move_json_file", "broker_list"])]
     generate: bool,
-    /// Start to move partitions
+    /// Start a reassignment
     #[arg(long, requires = "reassignment_json_file")]
     execute: bool,
     /// Show whether partitions have moved, and remove the throttles when all have
     #[arg(long, requires = "reassignment_json_file")]
     verify: bool,
-    /// Cancel moves that have not ended
+    /// Cancel active reassignments
     #[arg(long, requires = "reassignment_json_file")]
     cancel: bool,
-    /// List moves that have not ended
+    /// List active reassignments
     #[arg(long, conflicts_with = "reassignment_json_file")]
     list: bool,
     /// JSON file with the new replicas, as --generate prints it: {"version": 1, "partitions": [{"topic": "orders",
@@ -59,22 +59,22 @@ pub(super) struct Options {
     /// Ignore the racks of the brokers
     #[arg(long)]
     disable_rack_aware: bool,
-    /// Bytes per second that the brokers move at most
+    /// Inter-broker replication throttle in bytes per second
     #[arg(long, value_name = "BYTES")]
     throttle: Option<u64>,
-    /// Bytes per second that a broker moves between its directories at most
+    /// Throttle in bytes per second for moves between log directories
     #[arg(long, value_name = "BYTES")]
     replica_alter_log_dirs_throttle: Option<u64>,
-    /// Milliseconds until moves between directories have to begin
+    /// Timeout in milliseconds for moves between log directories to start
     #[arg(long, value_name = "MS", default_value_t = 10_000)]
     timeout: u64,
-    /// Also while other moves have not ended
+    /// Execute even if other reassignments are active
     #[arg(long)]
     additional: bool,
-    /// Leave the throttles as they are
+    /// Do not change the throttles
     #[arg(long, conflicts_with_all = ["generate", "execute", "list"])]
     preserve_throttles: bool,
-    /// Refuse moves that change the number of replicas
+    /// Reject reassignments that change the replication factor
     #[arg(long)]
     disallow_replication_factor_change: bool,
 }
@@ -132,7 +132,7 @@ impl Options {
         let topics = topics.map(|topic| string(topic, "topic").map(str::to_owned));
         let topics = topics.collect::<Result<BTreeSet<_>, _>>()?;
         if topics.is_empty() {
-            let text = r#"--topics-to-move-json-file names no topic: write {"topics":[{"topic":"NAME"}]}"#;
+            let text = r#"--topics-to-move-json-file names no topic: expected {"topics":[{"topic":"NAME"}]}"#;
             return Err(Failure::Failed(text.to_owned()));
         }
         let live = cluster.node_ids();

@@ -27,7 +27,7 @@ pub(super) struct Reset {
     /// Reset the partitions of all topics for which the group has offsets
     #[arg(long, conflicts_with_all = ["topic", "delete_offsets"])]
     all_topics: bool,
-    /// Only show the new offsets, which is what happens without --execute too
+    /// Only show the new offsets (the default without --execute)
     #[arg(long, conflicts_with_all = ["execute", "delete", "delete_offsets"])]
     dry_run: bool,
     /// Reset the offsets
@@ -43,28 +43,28 @@ pub(super) struct Reset {
 /// The offsets to reset to.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Target {
-    /// To this offset
+    /// Reset to this offset
     #[arg(long, value_name = "OFFSET", group = "reset_to")]
     pub(super) to_offset: Option<Offset>,
-    /// To the offsets in a file of CSV, as --export prints it
+    /// Reset to the offsets in a CSV file, as --export prints it
     #[arg(long, value_name = "FILE", group = "reset_to")]
     pub(super) from_file: Option<PathBuf>,
-    /// To the first records since a time, such as 2026-01-31T00:00:00.000
+    /// Reset to the first offsets at or after a time, such as 2026-01-31T00:00:00.000
     #[arg(long, value_name = "TIME", group = "reset_to")]
     pub(super) to_datetime: Option<String>,
-    /// To the first records of the latest time, such as PT1H30M or P7D
+    /// Reset to a duration before now, such as PT1H30M or P7D
     #[arg(long, value_name = "DURATION", group = "reset_to")]
     pub(super) by_duration: Option<String>,
-    /// To the first records
+    /// Reset to the earliest offsets
     #[arg(long, group = "reset_to")]
     pub(super) to_earliest: bool,
-    /// To the end
+    /// Reset to the latest offsets
     #[arg(long, group = "reset_to")]
     pub(super) to_latest: bool,
-    /// To the current offsets
+    /// Reset to the current offsets
     #[arg(long, group = "reset_to")]
     pub(super) to_current: bool,
-    /// By so many records forward, or backward with a negative number
+    /// Shift the offsets by this number, which may be negative
     #[arg(long, value_name = "N", group = "reset_to")]
     pub(super) shift_by: Option<i64>,
 }
@@ -186,12 +186,14 @@ impl Target {
     pub(super) fn time(&self) -> Result<TimestampMs, Failure> {
         if let Some(text) = &self.to_datetime {
             return parse_date_time(text).ok_or_else(|| {
-                Failure::Usage(format!("--to-datetime {text}: write a time such as 2026-01-31T00:00:00.000"))
+                Failure::Usage(format!(
+                    "--to-datetime {text}: expected a time such as 2026-01-31T00:00:00.000"
+                ))
             });
         }
         let text = self.by_duration.as_deref().unwrap_or_default();
         let duration_ms = parse_duration(text).ok_or_else(|| {
-            Failure::Usage(format!("--by-duration {text}: write a duration such as PT1H30M or P7D"))
+            Failure::Usage(format!("--by-duration {text}: expected a duration such as PT1H30M or P7D"))
         })?;
         Ok(Clock::system().now_ms() - duration_ms)
     }
@@ -266,7 +268,7 @@ pub(super) async fn partitions_of_topics(
         };
         for id in ids.split(',') {
             let partition = id.trim().parse().map_err(|_| {
-                Failure::Usage(format!("--topic {topic}: \"{id}\" is not the number of a partition"))
+                Failure::Usage(format!("--topic {topic}: \"{id}\" is not a partition number"))
             })?;
             partitions.push(TopicPartition { topic: name.into(), partition });
         }
@@ -341,7 +343,7 @@ fn parse_csv(text: &str, groups: &[String]) -> Result<Planned, String> {
             ([group, topic, partition, offset], _) => (*group, topic, partition, offset),
             _ => {
                 return Err(wrong(
-                    "write GROUP,TOPIC,PARTITION,OFFSET, or TOPIC,PARTITION,OFFSET for one group",
+                    "expected GROUP,TOPIC,PARTITION,OFFSET, or TOPIC,PARTITION,OFFSET for one group",
                 ));
             }
         };
@@ -351,10 +353,10 @@ fn parse_csv(text: &str, groups: &[String]) -> Result<Planned, String> {
                 "the lines differ in their number of fields; write offsets without separators",
             ));
         }
-        let number =
-            partition.parse().map_err(|_| wrong("the partition is not a whole number; write no header"))?;
-        let offset =
-            offset.parse().map_err(|_| wrong("the offset is not a whole number; write only digits"))?;
+        let number = partition
+            .parse()
+            .map_err(|_| wrong("the partition is not an integer; remove any header line"))?;
+        let offset = offset.parse().map_err(|_| wrong("the offset is not an integer; use only digits"))?;
         let partition = TopicPartition { topic: (*topic).into(), partition: number };
         if plans
             .entry(group.to_owned())
@@ -439,7 +441,7 @@ mod tests {
     fn no_line_of_csv_is_dropped() {
         let parse = |text| parse_csv(text, &["g".to_owned()]);
         for (text, expected) in [
-            ("orders,1,7\norders,0,\"1,200\"\n", "line 2 (orders,0,1,200): the offset is not a whole number"),
+            ("orders,1,7\norders,0,\"1,200\"\n", "line 2 (orders,0,1,200): the offset is not an integer"),
             ("orders,1,7\norders,0,1,200\n", "line 2 (orders,0,1,200): the lines differ"),
             ("orders,0,7\norders,0,8\n", "another offset for this partition"),
         ] {

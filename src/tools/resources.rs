@@ -63,7 +63,8 @@ pub(super) async fn describe(
         None => cluster.ask(request).await?,
     };
     let result = response.results.into_iter().next();
-    let result = result.ok_or_else(|| Failure::Failed("the response lacks the resource".to_owned()))?;
+    let result =
+        result.ok_or_else(|| Failure::Failed("the response does not contain the resource".to_owned()))?;
     check(result.error_code, result.error_message.as_deref())?;
     Ok(result.configs)
 }

@@ -49,7 +49,7 @@ pub(crate) const CLIENT_ID: &str = "klamm-seed";
 pub(super) struct Seed {
     #[command(flatten)]
     connect: Connect,
-    /// Time of the cluster, from which times such as -2h count [default: that of this machine]
+    /// Reference time for relative times such as -2h [default: this machine's clock]
     #[arg(long, value_name = "TIME", value_parser = time)]
     now: Option<TimestampMs>,
     /// YAML file with topics, groups, users and acls
@@ -57,7 +57,7 @@ pub(super) struct Seed {
 }
 
 fn time(text: &str) -> Result<TimestampMs, &'static str> {
-    parse_date_time(text).ok_or("write a time such as 2026-01-31T12:00:00Z")
+    parse_date_time(text).ok_or("expected a time such as 2026-01-31T12:00:00Z")
 }
 
 impl Tool for Seed {

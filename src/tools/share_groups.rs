@@ -67,7 +67,7 @@ pub(super) struct Options {
     /// Show the members of the groups
     #[arg(long, conflicts_with_all = ["offsets", "state"])]
     members: bool,
-    /// Show the offsets, which is what --describe does by itself
+    /// Show the offsets (the default for --describe)
     #[arg(long, conflicts_with = "state")]
     offsets: bool,
     /// With --describe show the state of the groups; with --list too, or only groups in these states
@@ -203,7 +203,7 @@ fn state(name: &str) -> Result<String, Failure> {
     let known = STATES.iter().find(|known| known.eq_ignore_ascii_case(name.trim()));
     known
         .map(|known| (*known).to_owned())
-        .ok_or_else(|| Failure::Usage(format!("\"{}\" is none of: {}", name.trim(), join(STATES, ", "))))
+        .ok_or_else(|| Failure::Usage(format!("\"{}\" is not one of: {}", name.trim(), join(STATES, ", "))))
 }
 
 async fn describe(cluster: &Cluster, id: &str) -> Result<DescribedGroup, Failure> {
@@ -211,7 +211,8 @@ async fn describe(cluster: &Cluster, id: &str) -> Result<DescribedGroup, Failure
     cluster
         .ask_coordinator(Coordinator::Group, id, request, |response| {
             let group = response.groups.into_iter().next();
-            let group = group.ok_or_else(|| Failure::Failed("the response lacks the group".to_owned()))?;
+            let group =
+                group.ok_or_else(|| Failure::Failed("the response does not contain the group".to_owned()))?;
             check(group.error_code, group.error_message.as_deref())?;
             Ok(group)
         })

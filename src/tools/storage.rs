@@ -34,7 +34,7 @@ enum Action {
         #[arg(short, long, value_name = "RELEASE")]
         release_version: Option<String>,
     },
-    /// Print what a level of a feature needs
+    /// Print the dependencies of a feature level
     FeatureDependencies {
         /// The feature and its level; repeatable
         #[arg(short, long, value_name = "NAME=LEVEL", required = true)]
@@ -48,7 +48,7 @@ impl Tool for Options {
             Action::RandomUuid => writeln!(output, "{}", kafka_id(random_kafka_id(&mut rand::rng())))?,
             Action::Info { config } => return info(&config, output),
             Action::Format => {
-                return Err(Failure::Failed("write klamm format, with the same options".to_owned()));
+                return Err(Failure::Failed("use klamm format, with the same options".to_owned()));
             }
             Action::VersionMapping { release_version } => {
                 return print_mapping(release_version.as_deref(), output);

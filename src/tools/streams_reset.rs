@@ -26,10 +26,10 @@ pub(super) struct Options {
     /// The application.id of the application, which has to be stopped
     #[arg(long, value_name = "ID")]
     application_id: String,
-    /// Brokers to connect to first, separated by commas
+    /// Bootstrap brokers, comma-separated
     #[arg(long, alias = "bootstrap-servers", value_name = "HOST:PORT,…", default_value = "localhost:9092")]
     bootstrap_server: String,
-    /// Topics whose offsets are reset, by default to the first records
+    /// Topics whose offsets are reset, by default to the earliest
     #[arg(long, value_name = "TOPIC,…", value_delimiter = ',')]
     input_topics: Vec<String>,
     /// Topics whose offsets are set to the end (deprecated)
@@ -46,10 +46,10 @@ pub(super) struct Options {
     /// Remove the members that the group still has
     #[arg(long)]
     force: bool,
-    /// Properties file with settings of the client
+    /// Client properties file
     #[arg(long, value_name = "FILE", conflicts_with = "config_file")]
     command_config: Option<PathBuf>,
-    /// The same; use --command-config
+    /// Deprecated alias of --command-config
     #[arg(long, value_name = "FILE", hide = true)]
     config_file: Option<PathBuf>,
 }
@@ -71,7 +71,7 @@ impl Tool for Options {
         let inferred: Vec<_> = all.iter().filter(|topic| self.is_internal(topic)).cloned().collect();
         if let Some(topic) = self.internal_topics.iter().find(|topic| !inferred.contains(topic)) {
             return Err(Failure::Failed(format!(
-                "--internal-topics: {topic} is no internal topic of the application; --dry-run without this option lists them"
+                "--internal-topics: {topic} is not an internal topic of the application; --dry-run without this option lists them"
             )));
         }
         self.remove_members(&cluster, output).await?;

@@ -71,7 +71,7 @@ pub(super) struct Options {
     /// The number of partitions [default: num.partitions of the cluster]
     #[arg(long, conflicts_with_all = ["list", "delete", "describe"])]
     partitions: Option<i32>,
-    /// The number of replicas [default: default.replication.factor of the cluster]
+    /// The replication factor [default: default.replication.factor of the cluster]
     #[arg(long, conflicts_with_all = ["list", "delete", "describe", "alter"])]
     replication_factor: Option<i32>,
     /// The brokers of each partition: 1:2,2:3 are two partitions with two replicas each
@@ -81,31 +81,31 @@ pub(super) struct Options {
         conflicts_with_all = ["list", "delete", "describe", "replication_factor"]
     )]
     replica_assignment: Option<String>,
-    /// Describe only partitions that lack replicas in sync
+    /// Describe only under-replicated partitions
     #[arg(long, requires = "describe")]
     under_replicated_partitions: bool,
     /// Describe only partitions without an available leader
     #[arg(long, requires = "describe")]
     unavailable_partitions: bool,
-    /// Describe only partitions with fewer replicas in sync than min.insync.replicas
+    /// Describe only partitions with fewer in-sync replicas than min.insync.replicas
     #[arg(long, requires = "describe")]
     under_min_isr_partitions: bool,
-    /// Describe only partitions with as many replicas in sync as min.insync.replicas
+    /// Describe only partitions with as many in-sync replicas as min.insync.replicas
     #[arg(long, requires = "describe")]
     at_min_isr_partitions: bool,
-    /// Describe only topics that have configurations of their own
+    /// Describe only topics with configuration overrides
     #[arg(long, requires = "describe")]
     topics_with_overrides: bool,
-    /// Do nothing where the topic does not exist
+    /// Do nothing if the topic does not exist
     #[arg(long, conflicts_with_all = ["create", "list"])]
     if_exists: bool,
-    /// Do nothing where the topic exists
+    /// Do nothing if the topic exists
     #[arg(long)]
     if_not_exists: bool,
-    /// Leave internal topics out
+    /// Exclude internal topics
     #[arg(long, conflicts_with_all = ["create", "alter", "delete"])]
     exclude_internal: bool,
-    /// The most partitions in one response of a broker
+    /// Maximum number of partitions per response
     #[arg(long, value_name = "N")]
     partition_size_limit_per_response: Option<i32>,
 }
@@ -163,16 +163,16 @@ async fn create(cluster: &Cluster, options: &Options, output: Output<'_>) -> Res
     let assignment = options.replica_assignment.as_deref().map(assignment).transpose()?.unwrap_or_default();
     let factor = match options.replication_factor {
         Some(factor) => i16::try_from(factor).ok().filter(|factor| *factor > 0).ok_or_else(|| {
-            Failure::Usage(format!("--replication-factor {factor}: write a number from 1 to {}", i16::MAX))
+            Failure::Usage(format!("--replication-factor {factor}: expected a number from 1 to {}", i16::MAX))
         })?,
         None => -1,
     };
     if let Some(partitions) = options.partitions.filter(|partitions| *partitions < 1) {
-        return Err(Failure::Usage(format!("--partitions {partitions}: write a number from 1 on")));
+        return Err(Failure::Usage(format!("--partitions {partitions}: expected a positive integer")));
     }
     let assigned = !assignment.is_empty();
     if assigned && options.partitions.is_some_and(|count| usize::try_from(count) != Ok(assignment.len())) {
-        let text = "--replica-assignment has another number of partitions: remove --partitions";
+        let text = "--replica-assignment has a different number of partitions: remove --partitions";
         return Err(Failure::Usage(text.to_owned()));
     }
     let assignments = (0..).zip(assignment).map(|(partition, brokers)| {
@@ -200,14 +200,15 @@ async fn create(cluster: &Cluster, options: &Options, output: Output<'_>) -> Res
 
 fn config(option: &str) -> Result<CreatableTopicConfig, Failure> {
     let pair = option.split_once('=').filter(|(_, value)| !value.is_empty() && !value.contains('='));
-    let (name, value) = pair.ok_or_else(|| Failure::Usage(format!("--config {option}: write NAME=VALUE")))?;
+    let (name, value) =
+        pair.ok_or_else(|| Failure::Usage(format!("--config {option}: expected NAME=VALUE")))?;
     Ok(CreatableTopicConfig::default().with_name(text(name.trim())).with_value(Some(text(value.trim()))))
 }
 
 /// The brokers of each partition.
 fn assignment(text: &str) -> Result<Vec<Vec<NodeId>>, Failure> {
     let wrong =
-        || Failure::Usage(format!("--replica-assignment {text}: write broker ids, for example 1:2,2:3"));
+        || Failure::Usage(format!("--replica-assignment {text}: expected broker ids, for example 1:2,2:3"));
     let brokers = |partition: &str| {
         let ids: Result<Vec<NodeId>, _> = partition.split(':').map(|id| id.trim().parse()).collect();
         ids.map_err(|_| wrong())
@@ -218,7 +219,9 @@ fn assignment(text: &str) -> Result<Vec<Vec<NodeId>>, Failure> {
             return Err(Failure::Usage(format!("partition {index} has a broker twice: {text}")));
         }
         if brokers.len() != partitions[0].len() {
-            return Err(Failure::Usage(format!("partition {index} has another number of replicas: {text}")));
+            return Err(Failure::Usage(format!(
+                "partition {index} has a different number of replicas: {text}"
+            )));
         }
     }
     Ok(partitions)
@@ -312,7 +315,7 @@ async fn describe(cluster: &Cluster, options: &Options, output: Output<'_>) -> R
             }
             named
         }
-        Some(Err(id)) => return Err(Failure::Usage(format!("--topic-id {id} is not the id of a topic"))),
+        Some(Err(id)) => return Err(Failure::Usage(format!("--topic-id {id} is not a topic id"))),
         Some(Ok(_)) | None => chosen(cluster, options).await?,
     };
     if names.is_empty() {

@@ -50,7 +50,7 @@ enum Action {
     },
     /// Show the producers that write to a partition
     DescribeProducers {
-        /// The replica to ask [default: the leader]
+        /// The replica to query [default: the leader]
         #[arg(long, value_name = "ID")]
         broker_id: Option<NodeId>,
         #[arg(long)]
@@ -58,7 +58,7 @@ enum Action {
         #[arg(long, value_name = "ID")]
         partition: i32,
     },
-    /// Abort a transaction that hangs: by its first offset, as find-hanging shows it, or by its producer
+    /// Abort a hanging transaction: by its first offset, as find-hanging shows it, or by its producer
     Abort {
         #[arg(long)]
         topic: String,
@@ -74,12 +74,12 @@ enum Action {
         #[arg(long, value_name = "EPOCH")]
         coordinator_epoch: Option<i32>,
     },
-    /// Find transactions that stay open although their coordinator does not know of them
+    /// Find hanging transactions: open in a partition, but unknown to their coordinator
     FindHanging {
         /// Search the partitions of a broker
         #[arg(long, value_name = "ID", required_unless_present = "topic")]
         broker_id: Option<NodeId>,
-        /// Minutes for which a transaction may be open
+        /// Maximum transaction timeout in minutes
         #[arg(long, value_name = "MINUTES", default_value_t = 15)]
         max_transaction_timeout: i64,
         /// Search a topic
@@ -201,7 +201,8 @@ async fn describe(cluster: &Cluster, id: &str) -> Result<(NodeId, TransactionSta
         DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(text(id))]);
     let state = cluster.ask_coordinator(Coordinator::Transaction, id, request, |response| {
         let state = response.transaction_states.into_iter().next();
-        let state = state.ok_or_else(|| Failure::Failed("the response lacks the id".to_owned()))?;
+        let state =
+            state.ok_or_else(|| Failure::Failed("the response does not contain the id".to_owned()))?;
         check(state.error_code, None)?;
         Ok(state)
     });
@@ -267,8 +268,8 @@ async fn producers(
             };
             let response = cluster.ask_node(broker, request.clone()).await?;
             let found = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-            let found =
-                found.ok_or_else(|| Failure::Failed("the response lacks the partition".to_owned()))?;
+            let found = found
+                .ok_or_else(|| Failure::Failed("the response does not contain the partition".to_owned()))?;
             check(found.error_code, found.error_message.as_deref())?;
             Ok(found.active_producers)
         })

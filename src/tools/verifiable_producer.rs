@@ -21,7 +21,7 @@ use crate::error::ErrorCode;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// Brokers to connect to first, separated by commas
+    /// Bootstrap brokers, comma-separated
     #[arg(long, alias = "broker-list", value_name = "HOST:PORT,…")]
     bootstrap_server: String,
     /// The topic to write to
@@ -33,22 +33,22 @@ pub(super) struct Options {
     /// Records per second; -1 for no limit
     #[arg(long, value_name = "N", default_value_t = -1)]
     throughput: i32,
-    /// Replicas that have to confirm a batch: -1 for all, 1 or 0
+    /// Required acknowledgements: -1 for all, 1 or 0
     #[arg(long, default_value = "-1", value_parser = ["-1", "0", "1"])]
     acks: String,
-    /// Timestamp of the first record, in milliseconds since 1970; -1 for now
+    /// Timestamp of the first record, as Unix time in milliseconds; -1 for now
     #[arg(long, value_name = "MS", default_value_t = -1, value_parser = clap::value_parser!(i64).range(-1..))]
     message_create_time: i64,
-    /// Put this number and a dot before each value
+    /// Prefix each value with this number and a dot
     #[arg(long, value_name = "N")]
     value_prefix: Option<i32>,
-    /// Give the records the keys from 0 to N-1 in turn
+    /// Cycle through the keys 0 to N-1
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     repeating_keys: Option<u64>,
-    /// Properties file with settings of the producer, which override the options
+    /// Producer properties file, which overrides the options
     #[arg(long, value_name = "FILE", conflicts_with = "producer_config")]
     command_config: Option<PathBuf>,
-    /// The same; use --command-config
+    /// Deprecated alias of --command-config
     #[arg(long = "producer.config", value_name = "FILE", hide = true)]
     producer_config: Option<PathBuf>,
 }
@@ -57,7 +57,7 @@ impl Tool for Options {
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         if self.throughput == 0 {
             return Err(Failure::Usage(
-                "--throughput 0: write a positive number, or -1 for no limit".to_owned(),
+                "--throughput 0: expected a positive number, or -1 for no limit".to_owned(),
             ));
         }
         if self.producer_config.is_some() {

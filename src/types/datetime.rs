@@ -69,7 +69,8 @@ pub(crate) fn format_iso(at_ms: TimestampMs) -> String {
 /// # Errors
 /// The text is no duration, or is negative, too long or not a whole number of milliseconds.
 pub(crate) fn parse_duration_ms(text: &str) -> Result<i64, String> {
-    let invalid = || format!("{text} is no duration: write 250ms, 1.5s, 5m, 1h30m or 7d");
+    let invalid =
+        || format!("invalid duration {text}: expected a value such as 250ms, 1.5s, 5m, 1h30m or 7d");
     // jiff would read the clock time 01:30:00 as a duration, and 1,000s as one second.
     let is_plain = text.ends_with(|last: char| last.is_ascii_alphabetic()) && !text.contains(',');
     let duration =

@@ -51,11 +51,9 @@ impl Fault {
     fn name(self) -> &'static str {
         match self {
             Self::LeaderKilled => "leader killed (`kill -9`), to the next acknowledgement",
-            Self::LeaderFrozen => "leader frozen (SIGSTOP), to the next acknowledgement",
+            Self::LeaderFrozen => "leader paused (SIGSTOP), to the next acknowledgement",
             Self::ControllerKilled => "active controller killed, to the next topic created",
-            Self::RollingRestart => {
-                "all three restarted in turn, the longest time without an acknowledgement"
-            }
+            Self::RollingRestart => "rolling restart, longest write unavailability",
         }
     }
 }
@@ -187,6 +185,9 @@ fn shown(times: &Times) -> String {
     let mut sorted = times.clone();
     sorted.sort_unstable();
     let seconds = |at: usize| sorted.get(at).map_or(0.0, Duration::as_secs_f64);
+    if sorted.len() == 1 {
+        return format!("{:.2} s", seconds(0));
+    }
     format!(
         "{:.2} s ({:.2}–{:.2})",
         seconds(sorted.len() / 2),
@@ -196,7 +197,7 @@ fn shown(times: &Times) -> String {
 }
 
 fn table(text: &mut String, options: &RecoveryOptions, quick: bool) {
-    text.push_str("\n| What happens | klamm | Apache Kafka |\n|---|---|---|\n");
+    text.push_str("\n| failure | klamm | Apache Kafka |\n|---|---|---|\n");
     let klamm = rounds(Kind::Klamm, quick, options.rounds);
     let kafka = (!options.klamm_only).then(|| rounds(Kind::Kafka, quick, options.rounds));
     for (index, fault) in FAULTS.iter().enumerate() {
@@ -210,20 +211,22 @@ fn table(text: &mut String, options: &RecoveryOptions, quick: bool) {
 /// # Errors
 /// If the report cannot be written.
 pub fn recovery(options: &RecoveryOptions) -> io::Result<String> {
+    let rounds = match options.rounds {
+        1 => "One round".to_owned(),
+        count => format!("Median of {count} rounds (minimum–maximum)"),
+    };
     let mut text = format!(
-        "# How long a cluster needs after a failure\n\n\
+        "# Failover time\n\n\
          Written by `make bench-recovery`: three nodes on one machine, each broker and controller, a topic with three replicas and\n\
-         `min.insync.replicas=2`, and a client that produces one record after the other with `acks=all`. It waits {} ms for an answer\n\
-         before it asks again who leads. Median of {} {} (minimum–maximum).\n\n\
+         `min.insync.replicas=2`, and a client that produces one record at a time with `acks=all`. It refreshes its metadata\n\
+         after a {} ms timeout. {rounds}.\n\n\
          With the defaults of each, {}:\n",
         ANSWER.as_millis(),
-        options.rounds,
-        if options.rounds == 1 { "round" } else { "rounds" },
         "`broker.session.timeout.ms=9000` and `controller.quorum.fetch.timeout.ms=2000`"
     );
     table(&mut text, options, false);
     text.push_str(
-        "\nWith both set to find failures sooner: `broker.session.timeout.ms=2000`, `broker.heartbeat.interval.ms=400`,\n\
+        "\nWith both tuned for faster failure detection: `broker.session.timeout.ms=2000`, `broker.heartbeat.interval.ms=400`,\n\
          `controller.quorum.fetch.timeout.ms=1000`, `controller.quorum.election.timeout.ms=500`,\n\
          `controller.quorum.election.backoff.max.ms=200`, `replica.lag.time.max.ms=4000`:\n",
     );

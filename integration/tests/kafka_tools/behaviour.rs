@@ -319,7 +319,7 @@ fn options_that_would_be_ignored_are_rejected() {
             "console-share-consumer --topic t --command-property auto.offset.reset=earliest",
             "share.auto.offset.reset",
         ),
-        ("features --upgrade-all", "write upgrade --release-version"),
+        ("features --upgrade-all", "use upgrade --release-version"),
     ] {
         let error = error(klamm.bootstrap(), line, "");
         assert!(error.contains(expected), "{line}: {error}");
@@ -337,7 +337,7 @@ fn harmless_options_get_a_warning() {
         ("topics --list --if-not-exists", "--if-not-exists has no effect without --create"),
         ("configs --alter --topic t --add-config retention.ms=-1 --all --force", "--force has no effect"),
         ("get-offsets --topic t --offsets 1", "--offsets has no effect"),
-        (format!("{consume} --formatter-property print.key=yes").as_str(), "it counts as false"),
+        (format!("{consume} --formatter-property print.key=yes").as_str(), "treating it as false"),
         (format!("{consume} --command-property group.id=g").as_str(), "without a group"),
         (
             format!(

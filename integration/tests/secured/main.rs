@@ -149,9 +149,13 @@ fn built_in_tools_log_in_or_say_at_once_what_is_wrong() {
         (other_name, plain.clone(), "the certificate is for another host name"),
         (secured, plain.replace("SASL_SSL", "SASL_PLAINTEXT"), "speaks TLS: set security.protocol"),
         (secured, String::new(), "speaks TLS: set security.protocol"),
-        (secured, plain.replace("SASL_SSL", "SSL"), "asks for a login: set security.protocol=SASL_SSL"),
+        (
+            secured,
+            plain.replace("SASL_SSL", "SSL"),
+            "requires authentication: set security.protocol=SASL_SSL",
+        ),
         (plaintext, plain.clone(), "does not speak TLS: set security.protocol"),
-        (plaintext, plain.replace("SASL_SSL", "SASL_PLAINTEXT"), "takes no logins: set security.protocol"),
+        (plaintext, plain.replace("SASL_SSL", "SASL_PLAINTEXT"), "does not use SASL: set security.protocol"),
     ];
     for (bootstrap, properties, reason) in wrong {
         let began = Instant::now();
@@ -191,8 +195,7 @@ fn the_http_port_speaks_https_with_the_certificates_of_a_listener() {
     assert_eq!(denied(http, None), "No request was refused since the start.\n");
     let untrusted = denied(&https, None);
     assert!(
-        untrusted.ends_with("name the authority that signed it with --ca FILE\n")
-            && untrusted.lines().count() == 1,
+        untrusted.ends_with("pass the CA that signed it with --ca FILE\n") && untrusted.lines().count() == 1,
         "{untrusted}"
     );
 }

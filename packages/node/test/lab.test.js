@@ -29,7 +29,7 @@ test('clusters know nothing of each other, and errors say what to write', async 
   const [one, other] = await Promise.all([kafka({ topics: ['orders'] }), kafka()])
   t.after(() => Promise.all([one.close(), other.close()]))
   assert.notEqual(one.bootstrapServers, other.bootstrapServers)
-  await assert.rejects(other.fault('Produce'), /does not say what happens/)
+  await assert.rejects(other.fault('Produce'), /has no action/)
   await assert.rejects(one.wait('topic orders has 1 record', 50), /topic orders has 0 records/)
 })
 
@@ -91,10 +91,10 @@ test('records come back as they were written', async (t) => {
   assert.deepEqual(await cluster.records('orders'), [
     { partition: 1, offset: 0, timestamp, key, value: Buffer.from('{"text":"ü"}'), headers: [['a', null]] },
   ])
-  await assert.rejects(cluster.produce('orders', { vaule: 'a' }), /a record has no vaule/)
+  await assert.rejects(cluster.produce('orders', { vaule: 'a' }), /unknown record field vaule/)
   await cluster.produce('prices', { key: 'a', value: '1' }, { key: 'a', value: '2' })
   await cluster.do('compact topic=prices')
   assert.deepEqual((await cluster.records('prices')).map((record) => String(record.value)), ['2'])
   await cluster.close()
-  await assert.rejects(cluster.requests(), /there is no cluster/)
+  await assert.rejects(cluster.requests(), /unknown cluster/)
 })

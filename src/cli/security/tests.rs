@@ -224,7 +224,7 @@ fn settings_that_the_options_do_not_apply_are_named() {
     let warnings = home.settings_with("--tls", &[], &[("KAFKA_OPTS", &option)]).unwrap().warnings.concat();
     assert!(warnings.contains("trustStore has no effect on listeners"), "{warnings}");
     let Invocation { options, environment, .. } = invocation("", &[("KLAMM_USER", "a:b")]).unwrap();
-    assert!(options.with_environment(&environment).unwrap_err().0.ends_with("write KLAMM_USERS"));
+    assert!(options.with_environment(&environment).unwrap_err().0.ends_with("use KLAMM_USERS"));
 }
 
 #[test]

@@ -216,7 +216,7 @@ async fn only_transient_failures_are_retried() {
             r"status 401 Unauthorized: invalid_client: a\nb",
         ),
         (response(200, "{}"), "response has no access_token"),
-        (response(200, r#"{"access_token":"opaque"}"#), "token is no JWT"),
+        (response(200, r#"{"access_token":"opaque"}"#), "token is not a JWT"),
         (issue(&Clock::virtual_at(0)), "token has already expired"),
         (redirect(&other.url), "credentials are not sent"),
     ] {

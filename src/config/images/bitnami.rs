@@ -191,7 +191,7 @@ fn stores(draft: &mut Draft, variables: &mut Variables) -> Result<(), ConfigErro
     let is_requested = !variables.unused(Subject::Tls).is_empty();
     let extension = variables.take("KAFKA_TLS_TYPE").map_or("jks".to_owned(), |kind| kind.to_lowercase());
     if !["jks", "pem"].contains(&extension.as_str()) {
-        return Err(ConfigError::value("KAFKA_TLS_TYPE", extension.to_uppercase(), "write JKS or PEM"));
+        return Err(ConfigError::value("KAFKA_TLS_TYPE", extension.to_uppercase(), "expected JKS or PEM"));
     }
     let keystore = format!("certs/kafka.keystore.{extension}");
     if !is_requested && variables.file(&keystore).is_none() {
@@ -258,7 +258,7 @@ fn client_auth(draft: &mut Draft, variables: &mut Variables) -> Result<(), Confi
             }
             Some(value @ ("requested" | "none")) => draft.fill(&key, value, &variable),
             Some(value) => {
-                return Err(ConfigError::value(&variable, value, "write required, requested or none"));
+                return Err(ConfigError::value(&variable, value, "expected required, requested or none"));
             }
         }
     }

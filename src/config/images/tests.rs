@@ -161,7 +161,7 @@ fn bitnami_stores_come_from_certs_and_require_client_certificates() {
         ["ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.truststore.location", "ssl.client.auth"];
     assert_eq!(keys.map(|key| pem.get(key)), ["keystore.key", "keystore.pem", "/t", "none"].map(Some));
     assert!(error(Files::new(&[]).bitnami(TLS, &variables)).ends_with("certs/kafka.keystore.pem"));
-    assert!(error(files.bitnami(TLS, &[("KAFKA_TLS_TYPE", "p12")])).contains("write JKS or PEM"));
+    assert!(error(files.bitnami(TLS, &[("KAFKA_TLS_TYPE", "p12")])).contains("expected JKS or PEM"));
 }
 
 #[test]

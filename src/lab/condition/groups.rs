@@ -40,7 +40,10 @@ fn is_not_found<T>(result: &Result<T, Failure>) -> bool {
 }
 
 fn only<T>(groups: Vec<T>) -> Result<T, Failure> {
-    groups.into_iter().next().ok_or_else(|| Failure::Failed("the response lacks the group".to_owned()))
+    groups
+        .into_iter()
+        .next()
+        .ok_or_else(|| Failure::Failed("the response does not contain the group".to_owned()))
 }
 
 impl Group {
@@ -53,7 +56,7 @@ impl Group {
         if is_not_found(&found) {
             found = Self::streams(cluster, id).await;
         }
-        if is_not_found(&found) { Err(Failure::Failed(format!("there is no group {id}"))) } else { found }
+        if is_not_found(&found) { Err(Failure::Failed(format!("unknown group {id}"))) } else { found }
     }
 
     async fn of_consumers(cluster: &Cluster, id: &str) -> Result<Self, Failure> {

@@ -13,11 +13,11 @@ impl VirtualCluster {
     pub(in crate::lab) async fn check_rule(&self, rule: &Rule) -> Result<(), String> {
         let nodes = self.node_ids().await;
         if !nodes.iter().any(|node| rule.accepts("node", node)) {
-            return Err(format!("node= matches no node: write one of {}", nodes.join(", ")));
+            return Err(format!("node= matches no node: expected one of {}", nodes.join(", ")));
         }
         if self.name != MAIN && !rule.accepts("user", "ANONYMOUS") {
             return Err(
-                "user= matches no request, as a cluster of the lab has no users: filter by client".to_owned()
+                "user= matches no request, as a lab cluster has no users: filter by client".to_owned()
             );
         }
         if let Action::Event(event) = &rule.action { self.check_event(event).await } else { Ok(()) }
@@ -28,16 +28,14 @@ impl VirtualCluster {
         if self.name == MAIN {
             // The broker of the process may have peers that the lab does not know.
             if matches!(name, "disk-full" | "start-node" | "stop-node") {
-                return Err(format!(
-                    "{name} does not apply to the broker of the process: make a cluster in the lab"
-                ));
+                return Err(format!("{name} does not apply to the main broker: create a lab cluster"));
             }
         } else if matches!(name, "move-coordinator" | "move-leader") && nodes.len() < 2 {
-            return Err(format!("{name} needs another node: make the cluster with nodes=3"));
+            return Err(format!("{name} needs another node: create the cluster with nodes=3"));
         }
         match event.number::<i32>("node")? {
             Some(node) if !nodes.contains(&node.to_string()) => {
-                Err(format!("there is no node {node}, but {}", nodes.join(", ")))
+                Err(format!("unknown node {node} (available: {})", nodes.join(", ")))
             }
             _ => Ok(()),
         }

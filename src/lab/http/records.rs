@@ -42,7 +42,7 @@ fn failed(failure: impl std::fmt::Display) -> Refusal {
 
 async fn partitions(client: &Cluster, topic: &str) -> Result<Vec<Extent>, Refusal> {
     let found = condition::partitions(client, topic).await.map_err(failed)?;
-    found.ok_or_else(|| Refusal(StatusCode::NOT_FOUND, format!("there is no topic {topic}")))
+    found.ok_or_else(|| Refusal(StatusCode::NOT_FOUND, format!("unknown topic {topic}")))
 }
 
 /// Returns the committed records, by partition and offset.

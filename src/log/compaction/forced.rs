@@ -38,7 +38,8 @@ impl LogManager {
     pub(crate) async fn compact(&self, partition: &Arc<Partition>, end: Offset) -> Result<(), String> {
         if !partition.log_config().compacts {
             return Err(
-                "its cleanup.policy lacks compact: create the topic as NAME:PARTITIONS:compact".to_owned()
+                "its cleanup.policy does not include compact: create the topic as NAME:PARTITIONS:compact"
+                    .to_owned(),
             );
         }
         let clock = &self.shared().clock;
@@ -57,9 +58,7 @@ impl LogManager {
         while first_dirty < end {
             let range = Dirtiness { first_dirty, ..partition.dirtiness(clock.now_ms()) };
             if range.first_uncleanable < end {
-                return Err(
-                    "it has records younger than min.compaction.lag.ms: move the clock forward".to_owned()
-                );
+                return Err("it has records newer than min.compaction.lag.ms: advance the clock".to_owned());
             }
             let pass = self.cleaner.settings.load().pass(Arc::clone(partition), range);
             let stats = self.run_pass(pass).await.map_err(|error| error.to_string())?;
@@ -67,7 +66,7 @@ impl LogManager {
             first_dirty = stats
                 .and(cleaned_to)
                 .filter(|offset| *offset > first_dirty)
-                .ok_or("the log changed during the cleaning: try again")?;
+                .ok_or("the log changed during compaction: try again")?;
         }
         Ok(())
     }

@@ -292,7 +292,7 @@ impl LogManager {
                 tracing::error!(
                     partition = partition.name(),
                     %error,
-                    "cannot clean log, skipping it until the next start"
+                    "cannot clean log, skipping it until restart"
                 );
             }
         }
@@ -308,7 +308,7 @@ impl LogManager {
                 (pass, step)
             })
             .await
-            .map_err(|error| StorageError::Read(format!("the cleaning panicked: {error}")))?;
+            .map_err(|error| StorageError::Read(format!("the log cleaner panicked: {error}")))?;
             pass = stepped;
             let step = step?;
             if let Some(stored) = step.committed {

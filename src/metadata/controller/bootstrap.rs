@@ -103,8 +103,8 @@ pub fn levels(requested: RequestedFeatures<'_>) -> Result<FeatureLevels, String>
     for text in requested.features {
         let pair =
             text.split_once('=').and_then(|(name, level)| Some((name.trim(), level.trim().parse().ok()?)));
-        let (name, level) =
-            pair.ok_or_else(|| format!("--feature {text}: write NAME=LEVEL, as in {METADATA_VERSION}=30"))?;
+        let (name, level) = pair
+            .ok_or_else(|| format!("--feature {text}: expected NAME=LEVEL, as in {METADATA_VERSION}=30"))?;
         wanted.insert(name.to_owned(), level);
     }
     let version = match (requested.release, wanted.get(METADATA_VERSION)) {
@@ -121,7 +121,7 @@ pub fn levels(requested: RequestedFeatures<'_>) -> Result<FeatureLevels, String>
         let ranges = supported();
         let Some(range) = ranges.iter().find(|range| *range.name == *name) else {
             let names: Vec<&str> = ranges.iter().map(|range| &*range.name).collect();
-            return Err(format!("there is no feature {name}; the features are {}", names.join(", ")));
+            return Err(format!("unknown feature {name} (available: {})", names.join(", ")));
         };
         if !(range.min..=range.max).contains(&level) {
             return Err(format!("{name} has the levels {} to {}, not {level}", range.min, range.max));
@@ -141,7 +141,7 @@ fn unknown_release(text: &str) -> String {
     let first = release_of(METADATA_VERSION_MIN).unwrap_or_default();
     let last = release_of(METADATA_VERSION_LATEST).unwrap_or_default();
     format!(
-        "there is no {METADATA_VERSION} {text}: it goes from {first} ({METADATA_VERSION_MIN}) to {last} ({METADATA_VERSION_LATEST})"
+        "unknown {METADATA_VERSION} {text}: the range is {first} ({METADATA_VERSION_MIN}) to {last} ({METADATA_VERSION_LATEST})"
     )
 }
 
@@ -226,14 +226,14 @@ mod tests {
         assert_eq!((early[ELR_VERSION], early[METADATA_VERSION]), (1, 25));
         assert!(levels(None, &["kraft.version=0"], false).is_ok());
         for (release, features, has_dynamic_quorum, why) in [
-            (Some("9.9"), &[][..], true, "no metadata.version 9.9"),
-            (Some("4"), &[], true, "no metadata.version 4"),
-            (None, &["metadata.version=6"], true, "no metadata.version 6"),
+            (Some("9.9"), &[][..], true, "unknown metadata.version 9.9"),
+            (Some("4"), &[], true, "unknown metadata.version 4"),
+            (None, &["metadata.version=6"], true, "unknown metadata.version 6"),
             (Some("4.3"), &["metadata.version=30"], true, "are mutually exclusive"),
-            (None, &["group.version"], true, "write NAME=LEVEL"),
-            (None, &["group.version=x"], true, "write NAME=LEVEL"),
+            (None, &["group.version"], true, "expected NAME=LEVEL"),
+            (None, &["group.version=x"], true, "expected NAME=LEVEL"),
             (None, &["group.version=2"], true, "the levels 0 to 1"),
-            (None, &["unit.test=1"], true, "no feature unit.test"),
+            (None, &["unit.test=1"], true, "unknown feature unit.test"),
             (None, &["kraft.version=0"], true, "needs controller.quorum.voters"),
             (None, &["kraft.version=1"], false, "remove controller.quorum.voters"),
             (Some("3.9"), &["eligible.leader.replicas.version=1"], true, "needs metadata.version 23"),

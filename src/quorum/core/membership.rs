@@ -42,7 +42,7 @@ impl QuorumCore {
         }
         let Role::Leader(leader) = &self.role else { return Err((ErrorCode::NotLeaderOrFollower, None)) };
         if leader.adding.is_some() || leader.removing.is_some() {
-            return Err(timed_out("another change of the voters is in progress"));
+            return Err(timed_out("another voter change is in progress"));
         }
         let Some(high_watermark) = self.high_watermark.filter(|offset| *offset > leader.epoch_start) else {
             return Err(timed_out("the leader has no committed record of its epoch yet"));
@@ -53,7 +53,7 @@ impl QuorumCore {
             return Err((ErrorCode::UnsupportedVersion, Some(text)));
         }
         if self.membership.voters_offset().is_none_or(|offset| offset >= high_watermark) {
-            return Err(timed_out("the previous change of the voters is not committed yet"));
+            return Err(timed_out("the previous voter change is not committed yet"));
         }
         Ok(self.membership.voters().clone())
     }

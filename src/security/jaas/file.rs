@@ -38,7 +38,7 @@ fn next(tokens: &mut Tokens<'_>) -> Result<Option<Token>, &'static str> {
     match tokens.next() {
         Ok(Some(Token::Symbol('#'))) => Err("# does not begin a comment: write //, or quote the value"),
         Ok(token) => Ok(token),
-        Err(_) => Err("a quote is not closed"),
+        Err(_) => Err("unterminated quote"),
     }
 }
 
@@ -167,7 +167,7 @@ mod tests {
             ("S {\nM required\nk=\"secret\"\n};", "line 4: expected option=\"value\", or ;"),
             ("S {\r\nM required\r\nk=\"secret\";\r\nl=\"secret\";\r\n};", "line 4: expected `required`"),
             ("S {\nM required k=my secret;};", "line 2: expected = after"),
-            ("S {\nM required k=\"secret;\n};", "line 2: a quote is not closed"),
+            ("S {\nM required k=\"secret;\n};", "line 2: unterminated quote"),
             ("S { M required k=\u{201c}secret\u{201d}; };", "line 1: expected a value in straight quotes"),
             ("S { M required; }\n", "line 1: expected ; after"),
             ("S { M required;", "line 1: expected a login module or }"),

@@ -25,7 +25,7 @@ const INTEGRITY: u32 = 32;
 const LIFETIME_MS: i64 = 24 * 3_600_000;
 /// Texts for what should not happen with valid names and keys.
 const UNWRITABLE: &str = "the names of principals have to be ASCII";
-const UNREADABLE: &str = "the KDC's answer is unreadable";
+const UNREADABLE: &str = "the KDC's response is unreadable";
 
 /// Ticket for a service, with the key that proves whose it is.
 #[derive(Clone)]
@@ -198,9 +198,9 @@ impl Asked {
     }
 
     fn ticket(self, reply: KdcRep, secret: Option<EncKdcRepPart>) -> Result<Ticket, String> {
-        let secret = secret.ok_or("the KDC's answer is not encrypted with the key of the keytab")?;
+        let secret = secret.ok_or("the KDC's response is not encrypted with the key of the keytab")?;
         if number(&secret.nonce.0) != Some(self.nonce) {
-            return Err("the KDC's answer is for another request".to_owned());
+            return Err("the KDC's response is for another request".to_owned());
         }
         let service = name(&secret.sname.0, &secret.srealm.0);
         if service != self.service {
@@ -222,7 +222,7 @@ impl Asked {
             24 | 31 => format!("the KDC has another key for {}: export the keytab again", self.client),
             37 => "the clocks of this machine and of the KDC differ by more than five minutes".to_owned(),
             68 => format!("{} is in another realm", self.service),
-            code => format!("the KDC answered with error {code} of RFC 4120"),
+            code => format!("the KDC returned error {code} of RFC 4120"),
         }
     }
 }

@@ -24,7 +24,7 @@ const VERSION: [u8; 2] = [5, 2];
 /// # Errors
 /// A sentence about what is wrong.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Entry>, &'static str> {
-    let mut rest = bytes.strip_prefix(&VERSION).ok_or("it is no keytab")?;
+    let mut rest = bytes.strip_prefix(&VERSION).ok_or("it is not a keytab")?;
     let mut entries = Vec::new();
     while rest.has_remaining() {
         let length = rest.try_get_i32().map_err(|_| "it ends in the middle of an entry")?;

@@ -92,7 +92,7 @@ impl UserNames {
             return Err("principal with more than two components");
         }
         let user = self.rules.iter().find_map(|rule| rule.apply(principal, &self.default_realm));
-        let user = user.ok_or("no rule of sasl.kerberos.principal.to.local.rules fits the principal")?;
+        let user = user.ok_or("no rule of sasl.kerberos.principal.to.local.rules matches the principal")?;
         if user.contains(['/', '@']) {
             return Err("sasl.kerberos.principal.to.local.rules leave a / or @ in the name of the user");
         }

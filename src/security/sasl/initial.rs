@@ -9,7 +9,7 @@ use super::Mechanism;
 use super::scram::{Credential, Hash, ITERATIONS_MAX, ITERATIONS_MIN};
 
 /// Hint in place of the text of an invalid option, which may be the rest of a password.
-const OPTIONS: &str = "write name, password, saltedpassword, salt or iterations as KEY=VALUE; a password cannot contain a comma";
+const OPTIONS: &str = "expected name, password, saltedpassword, salt or iterations as KEY=VALUE; a password cannot contain a comma";
 
 /// Credential of a user. Its text form, `hash:iterations:user:salt:stored key:server key` with base64 for all but the
 /// numbers, stands in `meta.properties` until the cluster has its first record.
@@ -30,7 +30,7 @@ impl InitialCredential {
         let (name, options) =
             argument.trim().split_once('=').ok_or("write MECHANISM=[name=USER,password=PASSWORD]")?;
         let Some(Mechanism::Scram(hash)) = Mechanism::from_name(name) else {
-            return Err(format!("there is no mechanism {name}: write SCRAM-SHA-256 or SCRAM-SHA-512"));
+            return Err(format!("unknown mechanism {name}: expected SCRAM-SHA-256 or SCRAM-SHA-512"));
         };
         let options = options.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
         let options = options.ok_or("write the options in brackets: [name=USER,password=PASSWORD]")?;
@@ -57,12 +57,12 @@ impl InitialCredential {
             |text: &String| BASE64_STANDARD.decode(text).map_err(|_| "salts and keys are base64".to_owned());
         let iterations = match iterations {
             None => ITERATIONS_MIN,
-            Some(text) => text.parse().map_err(|_| format!("iterations={text} is no number"))?,
+            Some(text) => text.parse().map_err(|_| format!("iterations={text} is not a number"))?,
         };
         let iterations = NonZeroU32::new(iterations)
             .filter(|number| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(&number.get()));
         let iterations = iterations
-            .ok_or_else(|| format!("iterations have to be {ITERATIONS_MIN} to {ITERATIONS_MAX}"))?;
+            .ok_or_else(|| format!("iterations must be from {ITERATIONS_MIN} to {ITERATIONS_MAX}"))?;
         let has_salt = salt.is_some();
         let salt = salt.as_ref().map(bytes).transpose()?.unwrap_or_else(|| random_salt.to_vec());
         let credential = match (password, salted) {

@@ -161,7 +161,7 @@ impl TlsSettings {
             (None, None) => None,
             _ => {
                 return Err(TlsError::Other(
-                    "ssl.keystore.key and ssl.keystore.certificate.chain need each other".to_owned(),
+                    "ssl.keystore.key and ssl.keystore.certificate.chain must be set together".to_owned(),
                 ));
             }
         };
@@ -170,7 +170,7 @@ impl TlsSettings {
             let password = set(&format!("ssl.{kind}.password"));
             match (&location, &text) {
                 (Some(_), Some(_)) => Err(TlsError::Other(format!(
-                    "ssl.{kind}.location and PEM text in the configuration exclude each other"
+                    "ssl.{kind}.location and PEM text in the configuration are mutually exclusive"
                 ))),
                 (None, None) if password.is_some() => Err(TlsError::Other(format!(
                     "ssl.{kind}.password is set, but ssl.{kind}.location is not"

@@ -118,7 +118,7 @@ impl TlsSource {
         let present = self.material();
         let mut errors = Vec::new();
         let keys = self.renewed_keys(&present, &settings, now_seconds).unwrap_or_else(|error| {
-            errors.push(format!("{error}; the present keys stay in use"));
+            errors.push(format!("{error}; the current keys stay in use"));
             present.keys.clone()
         });
         let trust = settings.read_trust(self.directions, Some(&present.trust)).unwrap_or_else(|error| {
@@ -126,7 +126,7 @@ impl TlsSource {
             if settings.truststore.is_same_place(&present.settings.truststore)
                 && !present.trust.digest.is_empty()
             {
-                errors.push(format!("{error}; the present trusted certificates stay in use"));
+                errors.push(format!("{error}; the current trusted certificates stay in use"));
                 return present.trust.clone();
             }
             errors.push(format!("{error}; no certificate is trusted until this is corrected"));
@@ -206,8 +206,8 @@ impl TlsSource {
             old.check_trusts(&new, now_seconds).and_then(|()| new.check_trusts(&old, now_seconds)).map_err(
                 |reason| {
                     format!(
-                        "nodes with the present and the new stores would not trust each other: {reason}. \
-                     Add a new CA to all truststores before using it, and remove the old one last"
+                        "nodes with the current and the new stores would not trust each other: {reason}. Add a new \
+                     CA to all truststores before using it, and remove the old one last"
                     )
                 },
             )?;

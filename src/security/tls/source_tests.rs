@@ -149,7 +149,7 @@ fn a_withdrawn_ca_stays_withdrawn_whatever_else_is_broken() {
     let (old, new) = (Identity::ca("old"), Identity::ca("new"));
     let (node, peer) = (Node::new(&old.issue("node"), &old), Node::new(&old.issue("peer"), &old));
     node.write("trust", "");
-    assert!(node.reload(&[]).1.contains("the present trusted certificates stay in use"));
+    assert!(node.reload(&[]).1.contains("the current trusted certificates stay in use"));
     assert!(peer.call(&node).is_ok());
 
     let trust = node.write("new", &new.certificate);

@@ -93,9 +93,9 @@ fn subject_of(path: &Path) -> Option<String> {
 #[test]
 fn settings_that_contradict_each_other_are_refused() {
     let cases: [(&[(&str, &str)], &str); 6] = [
-        (&[("ssl.keystore.key", "k")], "need each other"),
+        (&[("ssl.keystore.key", "k")], "must be set together"),
         (&[("ssl.keystore.password", "p")], "ssl.keystore.location is not"),
-        (&[("ssl.truststore.location", "a"), ("ssl.truststore.certificates", "b")], "exclude each other"),
+        (&[("ssl.truststore.location", "a"), ("ssl.truststore.certificates", "b")], "mutually exclusive"),
         (&[("ssl.client.auth", "yes")], "none, requested or required"),
         (&[("ssl.enabled.protocols", "TLSv1.1")], "older ones"),
         (&[("ssl.keystore.location", "/nowhere")], "cannot read /nowhere"),

@@ -148,7 +148,7 @@ struct Values {
 impl Values {
     fn batch(&mut self, record: &[u8]) -> io::Result<Result<Batch, End>> {
         let mut batch = Batch::default();
-        for change in changes(record).ok_or_else(|| invalid("the WAL has a change of an unknown kind"))? {
+        for change in changes(record).ok_or_else(|| invalid("the WAL has a record of an unknown type"))? {
             match change {
                 Change::Put(key, value) => batch.put(key, value),
                 Change::PutReference(key, reference @ [file, ..]) => match self.read(key, reference)? {

@@ -645,7 +645,7 @@ async fn records_are_refused_while_a_write_hangs() {
     store.set_stall_ms(100);
     let held = hold_up(&store);
     let stalled = health.wait_for(|health| !health.accepts_records()).await.unwrap().to_string();
-    assert!(stalled.contains("the disk does not respond"), "{stalled}");
+    assert!(stalled.contains("the disk is not responding"), "{stalled}");
     assert!(store.refusal(Purpose::Records).is_some());
     assert!(store.refusal(Purpose::State).is_none());
     drop(held);

@@ -59,7 +59,7 @@ fn parse(text: &str) -> Result<Vec<(String, String)>, Failure> {
         let (key, value) =
             parts.filter(|(_, value)| outside_brackets(value, '=').is_none()).ok_or_else(|| {
                 Failure::Usage(format!(
-                    "--add-config {pair}: write KEY=VALUE, or KEY=[VALUE,VALUE] for a value with commas"
+                    "--add-config {pair}: expected KEY=VALUE, or KEY=[VALUE,VALUE] for a value with commas"
                 ))
             })?;
         pairs.push((key.trim().to_owned(), value.replace(['[', ']'], "").trim().to_owned()));

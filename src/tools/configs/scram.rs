@@ -27,7 +27,7 @@ fn hash(mechanism: &str) -> Result<Hash, Failure> {
     match Mechanism::from_name(mechanism) {
         Some(Mechanism::Scram(hash)) => Ok(hash),
         Some(Mechanism::Plain | Mechanism::OAuthBearer | Mechanism::Gssapi) | None => {
-            usage(format!("there is no mechanism {mechanism}: write SCRAM-SHA-256 or SCRAM-SHA-512"))
+            usage(format!("unknown mechanism {mechanism}: expected SCRAM-SHA-256 or SCRAM-SHA-512"))
         }
     }
 }
@@ -52,7 +52,7 @@ pub(super) async fn alter(cluster: &Cluster, user: &str, changes: &Changes) -> R
         let hash = hash(name)?;
         let Some((iterations, password)) = parse(credential) else {
             return usage(format!(
-                "{name}={credential}: write {name}=[iterations=N,password=…], with {ITERATIONS_MIN} iterations or more"
+                "{name}={credential}: expected {name}=[iterations=N,password=…], with {ITERATIONS_MIN} iterations or more"
             ));
         };
         upsertions.push(upsertion(user, hash, iterations, password));

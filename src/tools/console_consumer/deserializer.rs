@@ -82,8 +82,8 @@ impl Deserializer {
             "Boolean" => Ok(Self::Boolean),
             "Bytes" => Ok(Self::Bytes),
             _ => Err(Failure::Usage(format!(
-                "{class}: klamm runs no Java classes; of Kafka's it has the deserializers for String, Short, Integer, Long, \
-                 Float, Double, Boolean, UUID, Bytes, TimeWindowed and SessionWindowed"
+                "{class}: klamm cannot load Java classes; of Kafka's it has the deserializers for String, Short, \
+                 Integer, Long, Float, Double, Boolean, UUID, Bytes, TimeWindowed and SessionWindowed"
             ))),
         }
     }

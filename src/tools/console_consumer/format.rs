@@ -39,7 +39,7 @@ pub(in crate::tools) struct Format {
     /// key.deserializer=, value.deserializer=, headers.deserializer=; repeatable
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "property")]
     formatter_property: Vec<String>,
-    /// The same; use --formatter-property
+    /// Deprecated alias of --formatter-property
     #[arg(long, value_name = "KEY=VALUE", hide = true)]
     property: Vec<String>,
     /// Properties file with the settings of --formatter-property
@@ -115,7 +115,7 @@ impl Formatter {
             "ShareGroupStateMessageFormatter" => Self::Internal(InternalRecords::SHARE_STATE),
             _ => {
                 return Err(Failure::Usage(format!(
-                    "--formatter {class}: klamm runs no Java classes; --help lists the formatters that it has"
+                    "--formatter {class}: klamm cannot load Java classes; --help lists the formatters that it has"
                 )));
             }
         };

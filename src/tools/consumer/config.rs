@@ -72,7 +72,7 @@ impl ConsumerConfig {
                 Some("read_committed") => true,
                 Some(other) => {
                     return invalid(format!(
-                        "isolation.level={other}: write read_committed or read_uncommitted"
+                        "isolation.level={other}: expected read_committed or read_uncommitted"
                     ));
                 }
             },
@@ -105,7 +105,7 @@ fn reset(text: &str) -> Result<Reset, Failure> {
         ("none", _) => Ok(Reset::Fail),
         (_, Some(ms)) => Ok(Reset::Ago(ms)),
         (_, None) => {
-            invalid(format!("auto.offset.reset={text}: write earliest, latest, none or by_duration:PT1H"))
+            invalid(format!("auto.offset.reset={text}: expected earliest, latest, none or by_duration:PT1H"))
         }
     }
 }
@@ -120,7 +120,7 @@ fn protocol(properties: &Properties) -> Result<Protocol, Failure> {
             let assignors: Vec<_> = classes.split(',').filter_map(Assignor::of_class).collect();
             if assignors.is_empty() {
                 return invalid(format!(
-                    "{STRATEGY}={classes} is not supported: write org.apache.kafka.clients.consumer.RangeAssignor, \
+                    "{STRATEGY}={classes} is not supported: use org.apache.kafka.clients.consumer.RangeAssignor, \
                      RoundRobinAssignor, StickyAssignor or CooperativeStickyAssignor"
                 ));
             }
@@ -130,7 +130,7 @@ fn protocol(properties: &Properties) -> Result<Protocol, Failure> {
             invalid(format!("{STRATEGY} cannot be set with group.protocol=consumer: set {REMOTE_ASSIGNOR}"))
         }
         "consumer" => Ok(Protocol::Consumer(remote.map(str::to_owned))),
-        other => invalid(format!("group.protocol={other}: write classic or consumer")),
+        other => invalid(format!("group.protocol={other}: expected classic or consumer")),
     }
 }
 
@@ -154,8 +154,8 @@ mod tests {
             (&[(STRATEGY, "com.example.Own")], "RangeAssignor"),
             (&[(STRATEGY, "RangeAssignor"), ("group.protocol", "consumer")], "set group.remote.assignor"),
             (&[(REMOTE_ASSIGNOR, "range")], "needs group.protocol=consumer"),
-            (&[("enable.auto.commit", "1")], "write true or false"),
-            (&[("interceptor.classes", "com.example.Own")], "runs no Java classes"),
+            (&[("enable.auto.commit", "1")], "expected true or false"),
+            (&[("interceptor.classes", "com.example.Own")], "cannot load Java classes"),
         ];
         for (pairs, expected) in cases {
             let error = ConsumerConfig::new(&from_pairs(pairs)).expect_err(expected).to_string();

@@ -83,14 +83,14 @@ impl ShareConfig {
                 Some("record_limit") => true,
                 Some(other) => {
                     return Err(ConfigError(format!(
-                        "share.acquire.mode={other}: write batch_optimized or record_limit"
+                        "share.acquire.mode={other}: expected batch_optimized or record_limit"
                     ))
                     .into());
                 }
             };
         let records_max = number(properties, "max.poll.records")?.unwrap_or(500);
         if records_max < 1 {
-            return Err(ConfigError(format!("max.poll.records={records_max}: write 1 or more")).into());
+            return Err(ConfigError(format!("max.poll.records={records_max}: expected 1 or more")).into());
         }
         Ok(Self { consumer: ConsumerConfig::new(properties)?, records_max, is_limit_strict })
     }

@@ -86,11 +86,13 @@ impl ProducerConfig {
             "all" | "-1" => -1,
             // The client waits for a response to every request, so acks=0 is sent as 1.
             "0" | "1" => 1,
-            other => return invalid(format!("acks={other}: write all, 1 or 0")),
+            other => return invalid(format!("acks={other}: expected all, 1 or 0")),
         };
         let codec = value(properties, "compression.type").unwrap_or("none");
         let Some(compression) = Compression::from_name(codec) else {
-            return invalid(format!("{codec} is no compression: write gzip, snappy, lz4, zstd or none"));
+            return invalid(format!(
+                "unknown compression type {codec}: expected gzip, snappy, lz4, zstd or none"
+            ));
         };
         let retries = number(properties, "retries")?.unwrap_or(u32::MAX);
         let in_flight = "max.in.flight.requests.per.connection";
@@ -101,7 +103,7 @@ impl ProducerConfig {
             return invalid("enable.idempotence=true needs acks=all and at least one retry".to_owned());
         }
         if in_flight_max == 0 {
-            return invalid(format!("{in_flight}=0: write at least 1"));
+            return invalid(format!("{in_flight}=0: expected at least 1"));
         }
         let linger = duration(properties, "linger.ms", 5)?;
         let delivery_timeout = match number(properties, "delivery.timeout.ms")? {
@@ -145,7 +147,7 @@ impl ProducerConfig {
 fn level(properties: &Properties, name: &str, range: RangeInclusive<i32>) -> Result<Option<i32>, Failure> {
     match number(properties, name)? {
         Some(level) if !range.contains(&level) => {
-            invalid(format!("{name}={level}: write {} to {}", range.start(), range.end()))
+            invalid(format!("{name}={level}: expected {} to {}", range.start(), range.end()))
         }
         level => Ok(level),
     }
@@ -161,7 +163,7 @@ fn partitioner(properties: &Properties) -> Result<Partitioner, Failure> {
         "UniformStickyPartitioner" => Ok(Partitioner::Sticky),
         "internals.DefaultPartitioner" => Ok(Partitioner::Keyed),
         _ => invalid(format!(
-            "partitioner.class={class} is not supported: klamm runs no Java classes; remove it, or write org.apache.kafka.clients.producer.RoundRobinPartitioner"
+            "partitioner.class={class} is not supported: klamm cannot load Java classes; remove it, or use org.apache.kafka.clients.producer.RoundRobinPartitioner"
         )),
     }
 }
@@ -182,12 +184,12 @@ mod tests {
     fn properties_that_cannot_be_honoured_are_rejected() {
         let cases: [(&[(&str, &str)], &str); 7] = [
             (&[("partitioner.class", "com.example.Own")], "RoundRobinPartitioner"),
-            (&[("interceptor.classes", "com.example.Own")], "runs no Java classes"),
+            (&[("interceptor.classes", "com.example.Own")], "cannot load Java classes"),
             (&[("transactional.id", "t")], "no transactions"),
-            (&[("enable.idempotence", "yes")], "write true or false"),
+            (&[("enable.idempotence", "yes")], "expected true or false"),
             (&[("enable.idempotence", "true"), ("acks", "1")], "needs acks=all"),
-            (&[("max.in.flight.requests.per.connection", "0")], "write at least 1"),
-            (&[("compression.type", "gzip"), ("compression.gzip.level", "10")], "write -1 to 9"),
+            (&[("max.in.flight.requests.per.connection", "0")], "expected at least 1"),
+            (&[("compression.type", "gzip"), ("compression.gzip.level", "10")], "expected -1 to 9"),
         ];
         for (pairs, expected) in cases {
             let error = ProducerConfig::new(&from_pairs(pairs)).expect_err(expected).to_string();

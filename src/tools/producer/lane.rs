@@ -334,8 +334,9 @@ impl Lane {
             let result = cluster.call(&leader, request).await.and_then(|response| {
                 let partition =
                     response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
-                let partition = partition
-                    .ok_or_else(|| Failure::Failed("the response lacks the partition".to_owned()))?;
+                let partition = partition.ok_or_else(|| {
+                    Failure::Failed("the response does not contain the partition".to_owned())
+                })?;
                 check(partition.error_code, partition.error_message.as_deref())?;
                 Ok(partition.base_offset)
             });

@@ -43,7 +43,7 @@ pub(super) async fn plan<'a>(
             let last = i32::try_from(bounds.len()).unwrap_or(i32::MAX) - 1;
             for partition in seed.partition.map_or(0..=last, |partition| partition..=partition) {
                 let (start, end) = *bounds.get(partition.unsigned_abs() as usize).ok_or_else(|| {
-                    Failure::Failed(at(&format!(" has no partition {partition}: write 0 to {last}")))
+                    Failure::Failed(at(&format!(" has no partition {partition}: expected 0 to {last}")))
                 })?;
                 let offset = match seed.position {
                     Position::Start => start,

@@ -81,7 +81,7 @@ pub(super) fn read(path: &Path) -> Result<Tree, Failure> {
 }
 
 fn unknown(node: Node<'_>, key: &str, known: &str) -> String {
-    node.at(format!("unknown key {key}: write {known}"))
+    node.at(format!("unknown key {key}: expected {known}"))
 }
 
 /// Interprets the documents of a file. Files of records are relative to `folder`.
@@ -163,11 +163,11 @@ fn topic<'a>(name: &'a str, node: Node<'a>, folder: &Path) -> Result<TopicSeed<'
         source: None,
     };
     if !node.is_map() && !node.is_null() {
-        topic.partitions = Some(positive(node, "a topic is a number of partitions, or a map")?);
+        topic.partitions = Some(positive(node, "a topic must be a partition count or a map")?);
         return Ok(topic);
     }
     for (key, value) in node.entries("a topic")? {
-        let not_positive = || format!("{key} must be an integer from 1 on, without quotes");
+        let not_positive = || format!("{key} must be a positive integer, without quotes");
         match key {
             "partitions" => topic.partitions = Some(positive(value, &not_positive())?),
             "replication_factor" => topic.replication_factor = Some(positive(value, &not_positive())?),
@@ -179,7 +179,7 @@ fn topic<'a>(name: &'a str, node: Node<'a>, folder: &Path) -> Result<TopicSeed<'
                     "crc32" => Partitioner::Crc32,
                     other => {
                         return Err(value.at(format!(
-                            "unknown partitioner {other}: write murmur2 (Java) or crc32 (librdkafka)"
+                            "unknown partitioner {other}: expected murmur2 (Java) or crc32 (librdkafka)"
                         )));
                     }
                 }
@@ -224,7 +224,7 @@ fn source<'a>(node: Node<'a>, folder: &Path) -> Result<Source<'a>, String> {
     if file.is_file() {
         Ok(Source::File(file))
     } else {
-        Err(node.at(format!("there is no file {}", file.display())))
+        Err(node.at(format!("file {} does not exist", file.display())))
     }
 }
 
@@ -233,9 +233,8 @@ fn offsets(group: Node<'_>) -> Result<Vec<OffsetSeed<'_>>, String> {
     for (topic, node) in group.entries("a group")? {
         if !node.is_map() {
             let Some(position @ (Position::Start | Position::End)) = position(node).ok() else {
-                return Err(
-                    node.at("write start, end, or an offset for each partition, such as { 0: 10, 1: end }")
-                );
+                return Err(node
+                    .at("expected start, end, or an offset for each partition, such as { 0: 10, 1: end }"));
             };
             offsets.push(OffsetSeed { node, topic, partition: None, position, metadata: "" });
             continue;
@@ -243,8 +242,9 @@ fn offsets(group: Node<'_>) -> Result<Vec<OffsetSeed<'_>>, String> {
         let mut partitions = BTreeSet::new();
         for (key, node) in node.entries("a topic of a group")? {
             let partition = key.parse().ok().filter(|partition: &i32| *partition >= 0);
-            let partition = partition
-                .ok_or_else(|| node.at(format!("{key} is no partition: write an integer from 0 on")))?;
+            let partition = partition.ok_or_else(|| {
+                node.at(format!("invalid partition {key}: expected a non-negative integer"))
+            })?;
             if !partitions.insert(partition) {
                 return Err(node.at(format!("duplicate partition {partition}")));
             }
@@ -276,7 +276,7 @@ fn position(node: Node<'_>) -> Result<Position, String> {
             let offset = node.integer().or_else(|| text.parse().ok()).filter(|offset| *offset >= 0);
             offset
                 .map(Position::Offset)
-                .ok_or_else(|| node.at(format!("{text} is no offset: write a number, start or end")))
+                .ok_or_else(|| node.at(format!("invalid offset {text}: expected a number, start or end")))
         }
     }
 }

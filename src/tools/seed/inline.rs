@@ -38,7 +38,7 @@ fn is_json(text: &str) -> bool {
 fn key_or_value(node: Node<'_>, json: &mut String) -> Result<(), String> {
     if let Some(typed) = node.typed().filter(|_| is_ambiguous(node)) {
         let other = if is_json(typed) { format!(", or {{json: {typed}}}") } else { String::new() };
-        return Err(node.at(format!("{typed} may be a text or a number: write \"{typed}\"{other}")));
+        return Err(node.at(format!("{typed} may be a string or a number: write \"{typed}\"{other}")));
     }
     if node.is_map()
         && let [("base64", encoded)] = node.entries("a value")?[..]

@@ -33,7 +33,7 @@ pub(crate) async fn extents(cluster: &Cluster, topic: &str) -> Result<Vec<Extent
     let wanted: Vec<_> = ends.keys().map(|partition| (partition.clone(), LATEST)).collect();
     let mut stable = list_offsets_with(cluster, wanted, true).await?;
     let extent = |(partition, (start, end)): (TopicPartition, (Offset, Offset))| {
-        let missing = || Failure::Failed("a response lacks partitions".to_owned());
+        let missing = || Failure::Failed("a response is missing partitions".to_owned());
         let stable = stable.remove(&partition).ok_or_else(missing)??.offset.min(end);
         Ok(Extent { partition, start, stable, end })
     };

@@ -83,7 +83,7 @@ impl<'de> Visitor<'de> for Pairs {
 }
 
 fn unknown(field: &str) -> String {
-    format!("a record has no {field}: write {FIELDS}")
+    format!("unknown record field {field}: expected {FIELDS}")
 }
 
 impl Record {
@@ -117,7 +117,7 @@ impl Record {
         let partition = partition.map(|raw| {
             parse(raw)
                 .filter(|partition: &i32| *partition >= 0)
-                .ok_or("partition must be an integer from 0 on")
+                .ok_or("partition must be a non-negative integer")
         });
         Ok(Self {
             key: key.map_or(Ok(None), bytes)?,
@@ -162,7 +162,7 @@ fn bytes(raw: &RawValue) -> Result<Option<Bytes>, String> {
             let start = || text.chars().take(40).collect::<String>();
             BASE64_STANDARD
                 .decode(&text)
-                .map_err(|error| format!("{:?} is no base64: {error}", start()))?
+                .map_err(|error| format!("{:?} is not valid base64: {error}", start()))?
                 .into()
         }
         Some(Encoded::Text(text)) => text.into(),
@@ -210,7 +210,7 @@ fn timestamp(raw: &RawValue, now_ms: TimestampMs) -> Result<TimestampMs, String>
     };
     at_ms.ok_or_else(|| {
         format!(
-            "{raw} is no time: write 2026-01-31, 2026-01-31T12:00:00+02:00, -2h, or milliseconds since 1970"
+            "invalid time {raw}: expected 2026-01-31, 2026-01-31T12:00:00+02:00, -2h, or Unix time in milliseconds"
         )
     })
 }

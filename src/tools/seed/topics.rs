@@ -170,7 +170,7 @@ async fn request(
         let mut response = cluster.ask_controller(request).await?.topics;
         for topic in chunk {
             let index = response.iter().position(|result| result.name.as_str() == topic.name);
-            let missing = || refused(topic, &Failure::Failed("the response lacks it".to_owned()));
+            let missing = || refused(topic, &Failure::Failed("the response does not contain it".to_owned()));
             let result = response.swap_remove(index.ok_or_else(missing)?);
             if result.error_code != ErrorCode::TopicAlreadyExists.code() {
                 check(result.error_code, result.error_message.as_deref())

@@ -47,7 +47,7 @@ impl Placer {
         Ok(match (record.partition, record.key.as_deref(), self.partitioner) {
             (Some(partition), ..) if (0..count).contains(&partition) => partition,
             (Some(partition), ..) => {
-                return Err(format!("the topic has no partition {partition}: write 0 to {}", count - 1));
+                return Err(format!("the topic has no partition {partition}: expected 0 to {}", count - 1));
             }
             (None, Some(key), Partitioner::Murmur2) => partition_for_key(key, count),
             // librdkafka treats an empty key as none.

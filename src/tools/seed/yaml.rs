@@ -217,7 +217,7 @@ fn core_tag(tag: Option<&Tag>) -> Result<Option<&str>, String> {
         return Ok(Some(name));
     }
     Err(format!(
-        "the tag {name} is not supported: quote a text that begins with !, and write bytes as {{base64: …}}"
+        "the tag {name} is not supported: quote a string that begins with !, and write bytes as {{base64: …}}"
     ))
 }
 

@@ -43,10 +43,10 @@ pub(super) fn section(outcomes: &[Outcome]) -> String {
         return rows;
     }
     format!(
-        "## Growth\n\n\
+        "## Scaling\n\n\
         Cost of the same work with 10 and 100 times the partitions, connections or groups: klamm's CPU from the tables below, then\n\
-        `klamm / Apache Kafka`, each as a multiple of its own CPU with the fewest. klamm's are bold above {MULTIPLE_MAX} ×.\n\n\
-        | more | broker CPU | 1 × | 10 × | 100 × |\n|---|---|---:|---:|---:|\n{rows}\n"
+        `klamm / Apache Kafka`, each as a multiple of its own CPU at 1 ×. klamm's are bold above {MULTIPLE_MAX} ×.\n\n\
+        | dimension | broker CPU | 1 × | 10 × | 100 × |\n|---|---|---:|---:|---:|\n{rows}\n"
     )
 }
 

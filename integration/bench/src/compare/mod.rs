@@ -111,7 +111,7 @@ pub fn compare(options: &Options, registry: &Registry) -> io::Result<String> {
         registry: registry.clone(),
     };
     let mut circumstances = Circumstances::at_start(&setup, &options.root);
-    eprintln!("the machine's floor");
+    eprintln!("baseline");
     let allowed = selected.iter().filter(|workload| check_open_files(workload).is_ok());
     let floors = Floors::measure(allowed.filter_map(|workload| workload.floor()), &setup.scratch)?;
     eprint!("{floors}");

@@ -54,7 +54,7 @@ impl Circumstances {
         let scratch = setup.scratch.to_string_lossy();
         let commit = said("git", &["-C", &root, "log", "-1", "--format=%h"]);
         let changed =
-            if said("git", &["-C", &root, "status", "--porcelain"]).is_empty() { "" } else { ", changed" };
+            if said("git", &["-C", &root, "status", "--porcelain"]).is_empty() { "" } else { " (dirty)" };
         let cores = std::thread::available_parallelism().map_or(0, usize::from);
         let disk = said("sh", &["-c", &format!("df --output=fstype,source '{scratch}' | tail -1")]);
         Self {
@@ -111,7 +111,7 @@ impl Circumstances {
     /// Adds the properties that are known after the run.
     pub fn at_end(&mut self, took: Duration, notes: Vec<(&'static str, String)>) {
         self.lines.push(("load average after", load()));
-        self.lines.push(("took", format!("{} min {} s", took.as_secs() / 60, took.as_secs() % 60)));
+        self.lines.push(("duration", format!("{} min {} s", took.as_secs() / 60, took.as_secs() % 60)));
         self.lines.extend(notes);
     }
 }
@@ -240,11 +240,10 @@ impl Report<'_> {
     #[must_use]
     pub fn text(&self) -> String {
         let mut text = self.circumstances.list();
+        let rounds = self.outcomes.iter().map(|outcome| outcome.rounds.len()).max().unwrap_or_default();
+        let _ = writeln!(text, "- measured rounds per workload: at most {rounds}");
         let [ours, theirs] = self.highest_peaks().map(|peak| peak.map_or_else(|| "–".to_owned(), number));
-        let _ = writeln!(
-            text,
-            "- highest peak of resident memory under all loads: klamm {ours} MB, Apache Kafka {theirs} MB\n"
-        );
+        let _ = writeln!(text, "- peak RSS over all workloads: klamm {ours} MB, Apache Kafka {theirs} MB\n");
         if !self.floors.is_empty() {
             let _ = writeln!(text, "{}", Floors::METHOD);
         }
@@ -278,7 +277,7 @@ impl Report<'_> {
     }
 
     fn goals(&self, text: &mut String) {
-        text.push_str("## Goals\n\n| work | figure | klamm | Apache Kafka | ratio | goal | |\n|---|---|---:|---:|---:|---:|---|\n");
+        text.push_str("## Goals\n\n| workload | figure | klamm | Apache Kafka | ratio | goal | |\n|---|---|---:|---:|---:|---:|---|\n");
         for outcome in self.outcomes {
             for goal in outcome.workload.goals {
                 let compared = Compared::of(outcome, goal.figure);
@@ -300,7 +299,7 @@ impl Report<'_> {
         let show = |peak: Option<f64>| peak.map_or_else(|| "–".to_owned(), number);
         let _ = writeln!(
             text,
-            "| all of them | highest peak of resident memory, MB | {} | {} | | ≤ {PEAK_GOAL_MB} MB | {} |\n",
+            "| all of them | peak RSS, MB | {} | {} | | ≤ {PEAK_GOAL_MB} MB | {} |\n",
             show(ours),
             show(theirs),
             verdict(ours.map(|ours| ours <= PEAK_GOAL_MB))
@@ -319,7 +318,7 @@ impl Report<'_> {
                 self.floors.cell(floor, compared.ours)
             };
             let cells = outcomes.iter().zip(&compared).map(|pair| floor(pair).unwrap_or_default()).collect();
-            columns.push((format!("machine's floor, {}", figure.unit()), cells));
+            columns.push((format!("baseline, {}", figure.unit()), cells));
         }
         columns.retain(|(_, cells)| cells.iter().any(|cell| !cell.is_empty()));
         columns
@@ -332,7 +331,7 @@ impl Report<'_> {
         if columns.is_empty() {
             return;
         }
-        let _ = write!(text, "## {}\n\n| work |", section.title());
+        let _ = write!(text, "## {}\n\n| workload |", section.title());
         for (head, _) in &columns {
             let _ = write!(text, " {head} |");
         }
@@ -356,7 +355,7 @@ impl Report<'_> {
 
     fn details(&self, text: &mut String) {
         text.push_str("## All figures: median (minimum–maximum)\n\n");
-        text.push_str("| work | figure | klamm | Apache Kafka | ratio |\n|---|---|---:|---:|---:|\n");
+        text.push_str("| workload | figure | klamm | Apache Kafka | ratio |\n|---|---|---:|---:|---:|\n");
         for outcome in self.outcomes {
             let figures: BTreeSet<Figure> =
                 outcome.rounds.iter().flatten().flatten().flat_map(|sample| sample.keys().copied()).collect();
@@ -415,7 +414,7 @@ fn document(figures: &str, old: &str) -> String {
     format!(
         "# klamm and Apache Kafka, side by side\n\n\
         Written by `make bench`, which builds klamm, fetches Apache Kafka from Maven Central and puts both under the same\n\
-        load in turn, several rounds each. In the tables a cell reads `klamm / Apache Kafka = ratio`, medians of all rounds;\n\
+        workloads, alternating between them. A cell reads `klamm / Apache Kafka = ratio`, the medians of the measured rounds;\n\
         a ratio is taken within a round. GB and MB are 10⁹ and 10⁶ bytes of record values.\n\n\
         {}{kept}{}\n\n{figures}",
         BY_HAND[0], BY_HAND[1]
@@ -492,16 +491,16 @@ mod tests {
             |floors: &Floors| Report { outcomes: &outcomes, circumstances: &circumstances, floors }.text();
         let with = text(&Floors([(Floor::Produce, floor)].into()));
         assert!(
-            with.contains("| work | broker CPU, s/GB | machine's floor, s/GB |\n|---|---:|---:|\n"),
+            with.contains("| workload | broker CPU, s/GB | baseline, s/GB |\n|---|---:|---:|\n"),
             "{with}"
         );
         assert!(
-            with.contains("| produce-12 | 1.40 / 2.80 = **0.50** | floor 0.45, klamm 3.1 × |\n"),
+            with.contains("| produce-12 | 1.40 / 2.80 = **0.50** | baseline 0.45, klamm 3.1 × |\n"),
             "{with}"
         );
         assert!(with.contains("| produce-12-lz4 | 1.40 / 2.80 = **0.50** |  |\n"), "{with}");
         assert!(with.contains(Floors::METHOD));
-        assert!(!text(&Floors::default()).contains("floor"));
+        assert!(!text(&Floors::default()).contains("baseline"));
     }
 
     #[test]

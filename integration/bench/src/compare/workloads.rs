@@ -93,7 +93,7 @@ impl Section {
             Self::Requests => "Small requests",
             Self::Latency => "Latency, open loop",
             Self::Logins => "Failing logins",
-            Self::Life => "Connections, groups, partitions, starts",
+            Self::Life => "Connections, groups, partitions, startup",
             Self::Cluster => "Many nodes on this machine, klamm alone",
         }
     }
@@ -398,31 +398,31 @@ workloads! {
         produce(1_200, 700, BASE), [];
     "java-producer" Produce whole "Kafka's producer with its defaults, 1 KB, 12 partitions"
         Work::Load(Load::JavaProducer { records: 200_000, is_secured: false }), [];
-    "java-producer-tls" Produce whole "the same over TLS with a login (SASL_SSL)"
+    "java-producer-tls" Produce whole "the same with SASL_SSL"
         Work::Load(Load::JavaProducer { records: 200_000, is_secured: true }), [at_most(Figure::CpuPerGb, 0.6)];
-    "requests-100" Requests quick "one 100 B record a request, 100 connections, 12 partitions, acks=all"
+    "requests-100" Requests quick "one 100 B record per request, 100 connections, 12 partitions, acks=all"
         requests(100, 12), [at_most(Figure::CpuPerRequest, 0.5), at_least(Figure::RequestsPerS, 2.0)];
     "requests-1000" Requests whole "the same with 1,000 connections"
         requests(1_000, 12), [];
     "requests-10000" Requests whole "the same with 10,000 connections"
         requests(10_000, 12), [];
-    "requests-1" Requests quick "one 100 B record a request, 1 connection, acks=all"
+    "requests-1" Requests quick "one 100 B record per request, 1 connection, acks=all"
         requests(1, 1), [at_most(Figure::CpuPerRequest, 0.35)];
-    "requests-fsync-16" Requests quick "one 1 KB record a request, flush.messages=1, 16 connections, 1 partition"
+    "requests-fsync-16" Requests quick "one 1 KB record per request, flush.messages=1, 16 connections, 1 partition"
         requests_synced(1), [at_least(Figure::RequestsPerS, 10.0)];
-    "requests-fsync-16-spread" Requests quick "the same into 16 partitions, whose files Kafka syncs side by side"
+    "requests-fsync-16-spread" Requests quick "the same into 16 partitions, whose files Kafka fsyncs in parallel"
         requests_synced(16), [at_least(Figure::RequestsPerS, 8.0)];
     "consume-tail" Consume quick "1 consumer that keeps up with 100 MB/s in 12 partitions"
         Work::Load(Load::Tail { consumers: 1, rate_mb_s: 100.0 }), [at_most(Figure::ReadCpuPerGb, 0.8)];
     "consume-fanout-10" Consume whole "10 consumers that keep up with 20 MB/s in 12 partitions (GB read)"
         Work::Load(Load::Tail { consumers: 10, rate_mb_s: 20.0 }), [];
-    "consume-catchup" Consume quick "12 partitions from their start, right after they were written"
+    "consume-catchup" Consume quick "12 partitions from the beginning, right after they were written"
         catch_up(12), [at_most(Figure::CpuPerGb, 0.7)];
     "consume-catchup-120" Consume whole "the same with 120 partitions" catch_up(120), [];
     "consume-catchup-1200" Consume whole "the same with 1,200 partitions" catch_up(1_200), [];
     "java-consumer" Consume whole "Kafka's consumer with its defaults, 1 KB, 12 partitions"
         Work::Load(Load::JavaConsumer { records: 200_000, is_secured: false }), [at_least(Figure::MbPerS, 1.2)];
-    "java-consumer-tls" Consume whole "the same over TLS with a login (SASL_SSL)"
+    "java-consumer-tls" Consume whole "the same with SASL_SSL"
         Work::Load(Load::JavaConsumer { records: 200_000, is_secured: true }), [at_most(Figure::CpuPerGb, 0.6)];
     "latency-1k" Latency whole "1,000 records/s of 100 B" latency(4, 1_000, None), [];
     "latency-10k" Latency quick "10,000 records/s of 100 B" latency(4, 10_000, None),
@@ -433,13 +433,13 @@ workloads! {
     "latency-50k-100" Latency whole "the same into 100 partitions" latency(100, 50_000, None), [];
     "latency-100k" Latency whole "100,000 records/s of 100 B"
         latency(4, 100_000, None), [];
-    "latency-1k-busy" Latency whole "1,000 records/s beside 20 MB/s"
+    "latency-1k-busy" Latency whole "1,000 records/s with 20 MB/s of background load"
         latency(4, 1_000, Some(20.0)), [];
-    "latency-10k-busy" Latency quick "10,000 records/s beside 20 MB/s"
+    "latency-10k-busy" Latency quick "10,000 records/s with 20 MB/s of background load"
         latency(4, 10_000, Some(20.0)), [];
-    "latency-20k-busy" Latency whole "20,000 records/s beside 20 MB/s"
+    "latency-20k-busy" Latency whole "20,000 records/s with 20 MB/s of background load"
         latency(4, 20_000, Some(20.0)), [];
-    "latency-100k-busy" Latency whole "100,000 records/s beside 20 MB/s"
+    "latency-100k-busy" Latency whole "100,000 records/s with 20 MB/s of background load"
         latency(4, 100_000, Some(20.0)), [];
     "group-50" Life whole "50 members join a new group of the classic protocol" Work::Load(Load::Group { members: 50 }), [];
     "group-500" Life whole "500 members join a new group" Work::Load(Load::Group { members: 500 }), [];
@@ -447,12 +447,12 @@ workloads! {
         Work::Load(Load::Groups { count: 10 }), [];
     "groups-100" Life whole "the same with 100 groups" Work::Load(Load::Groups { count: 100 }), [];
     "groups-1000" Life whole "the same with 1,000 groups" Work::Load(Load::Groups { count: 1_000 }), [];
-    "idle-1000" Life quick "1,000 connections that ask for nothing" Work::Life(Life::Idle { connections: 1_000 }), [];
+    "idle-1000" Life quick "1,000 idle connections" Work::Life(Life::Idle { connections: 1_000 }), [];
     "login-flood" Logins whole "1,000 records/s while 64 clients retry a wrong PLAIN password on another listener; only klamm hashes it (SCRAM-SHA-512, 8,192 iterations)"
         Work::Life(Life::LoginFlood { connections: 64 }), [own(Figure::FloodFactor, 2.0)];
     "produce-stop" Produce quick "1 KB, 12 partitions, acks=all: new broker, produce, SIGTERM"
         Work::Life(Life::ProduceAndStop { megabytes: 1_200 }), [own(Figure::WrittenThroughStop, 2.1)];
-    "consume-cold" Consume quick "12 partitions from their start, after a restart, page cache dropped"
+    "consume-cold" Consume quick "12 partitions from the beginning, after a restart, page cache dropped"
         Work::Life(Life::Cold { megabytes: 400 }), [at_most(Figure::CpuPerGb, 0.6)];
     "start" Life quick "start in a new directory" Work::Life(Life::Start { megabytes: None }),
         [own(Figure::SpawnToMetadata, 60.0), own(Figure::SpawnToRecord, 150.0)];
@@ -465,7 +465,7 @@ workloads! {
     "kill-10000" Life whole "restart after kill -9 with 10,000 partitions and 5 GB (to Metadata, to the first record)"
         Work::Life(Life::Kill { partitions: 10_000, megabytes: 5_000 }),
         [own(Figure::SpawnToRecord, 1_000.0)];
-    "cluster-100" Cluster whole "100 nodes, 3 of them controllers: start, rest, 50 topics with 3 replicas, restart of 10 in turn"
+    "cluster-100" Cluster whole "100 nodes, 3 of them controllers: start, idle, 50 topics with 3 replicas, rolling restart of 10"
         Work::Cluster { nodes: 100 }, [];
 }
 

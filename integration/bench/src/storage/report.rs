@@ -154,13 +154,13 @@ fn method() -> String {
     format!(
         "## Method\n\n\
          - One broker with the default configuration, except `{}`.\n\
-         - An idempotent producer with `acks=all` writes two topics in turn, with {PARTITIONS} partitions in all. A request has one batch for\n  \
-         each partition of its topic, and a partition never has two batches in flight, so the broker cannot join them. A batch has one record\n  \
+         - An idempotent producer with `acks=all` alternates between two topics, with {PARTITIONS} partitions in all. A request has one batch for\n  \
+         each partition of its topic, and a partition never has two batches in flight, so the broker cannot merge them. A batch has one record\n  \
          with a random value and the current time.\n\
          - Written bytes come from `/proc/PID/io`. *To disk* is `write_bytes` minus `cancelled_write_bytes`: it leaves out a WAL file that is\n  \
          deleted before writeback, and so depends on the machine's memory. *`wchar`* counts every write call, responses included. The larger\n  \
          of the two must meet the target.\n\
-         - Counting ends when the store is quiet: it has written next to nothing for {} s.\n\
+         - Counting ends when the store is idle: it has written almost nothing for {} s.\n\
          - Disk use is the allocated blocks of the data directory, including deleted files that are still open. Live data is the size of the\n  \
          surviving batches. MB and GB are 10⁶ and 10⁹ bytes; a KB of a batch is 1,024 bytes.\n\
          - After each measurement the surviving records are fetched, and those with a valid CRC are counted. A row with a missing record fails.\n\
@@ -211,7 +211,7 @@ pub(super) fn document(
          `retention.ms` is lowered to one second, so that all of it expires. The target is the same.\n\n\
          {retention}\n\
          ## Deleting a topic on a full disk\n\n\
-         A producer without idempotence fills a tmpfs of {} MB until the broker keeps refusing it. Then the topic with {FULL_DISK_DELETED_PERCENT} % of the data\n\
+         A producer without idempotence fills a tmpfs of {} MB until the broker keeps rejecting its writes. Then the topic with {FULL_DISK_DELETED_PERCENT} % of the data\n\
          is deleted. The time runs from that request to the first acknowledged write after which none is refused for {} s.\n\n\
          {full_disk}\n{}",
         FULL_DISK_BYTES / MB,

@@ -73,7 +73,7 @@ impl Floor {
         let measured = self.measure_server(&mut server);
         server.kill()?;
         server.wait()?;
-        measured.map_err(|error| io::Error::new(error.kind(), format!("no floor of {self}: {error}")))
+        measured.map_err(|error| io::Error::new(error.kind(), format!("no baseline for {self}: {error}")))
     }
 
     fn measure_server(self, server: &mut Child) -> io::Result<f64> {
@@ -135,7 +135,7 @@ pub struct Floors(pub(super) BTreeMap<Floor, Spread>);
 impl Floors {
     /// Explanation for the report.
     pub(super) const METHOD: &str = "\
-        The machine's floor is the CPU of a process that does only the bare work of a broker: it receives requests of 600 KB,\n\
+        The baseline is the CPU time of a process that does only the minimum work of a broker: it receives requests of 600 KB,\n\
         computes their CRC32C and writes them to a file; copies a file from the page cache to a connection; or answers requests\n\
         of 200 bytes. klamm's CPU is given as a multiple of it, in the rows whose work is the same.\n";
 
@@ -161,14 +161,14 @@ impl Floors {
     /// Cell of the report: the floor, and klamm's figure as a multiple of it. `None` if there is nothing to compare.
     pub(super) fn cell(&self, floor: Floor, klamm: Option<Spread>) -> Option<String> {
         let (floor, klamm) = (self.0.get(&floor)?.median, klamm?.median);
-        (floor > 0.0).then(|| format!("floor {}, klamm {:.1} ×", number(floor), klamm / floor))
+        (floor > 0.0).then(|| format!("baseline {}, klamm {:.1} ×", number(floor), klamm / floor))
     }
 }
 
 impl fmt::Display for Floors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (floor, spread) in &self.0 {
-            writeln!(f, "floor of {floor}: {} {}", range(Some(*spread)), floor.figure().unit())?;
+            writeln!(f, "baseline for {floor}: {} {}", range(Some(*spread)), floor.figure().unit())?;
         }
         Ok(())
     }

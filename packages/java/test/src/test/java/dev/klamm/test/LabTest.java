@@ -76,6 +76,6 @@ class LabTest {
         var missing = assertThrows(IllegalStateException.class, () -> kafka.await("topic orders has 1 record", Duration.ofMillis(50)));
         assertEquals("topic orders has 0 records", missing.getMessage());
         var wrong = assertThrows(IllegalStateException.class, () -> kafka.run("explode"));
-        assertTrue(wrong.getMessage().startsWith("there is no event explode"), wrong.getMessage());
+        assertTrue(wrong.getMessage().startsWith("unknown event explode"), wrong.getMessage());
     }
 }
