@@ -1,7 +1,7 @@
-//! Wires the parts into a broker, and starts and stops it.
+//! Wires the components into a broker, and starts and stops it.
 //!
-//! Listeners are bound first, so that a second broker on the same port fails before it touches any data.
-//! Connections are accepted last, when everything behind the listeners works. Many brokers can run in one process.
+//! Listeners are bound first, so that a second broker on the same port fails before it touches any data. Connections
+//! are accepted last, when all components are ready. Many brokers can run in one process.
 
 #[cfg(test)]
 mod address_tests;
@@ -92,12 +92,12 @@ pub struct Settings {
     pub data: DataDirectory,
     /// Cluster id of a new data directory; `None` for a random one.
     pub cluster_id: Option<String>,
-    /// Topics that are created at the start unless they exist.
+    /// Topics to create at startup if they do not exist.
     pub topics: Vec<NewTopic>,
-    /// Users with their passwords, who get SCRAM credentials at the start. Credentials and ACLs that an earlier
-    /// start of this node created are removed if they are no longer listed.
+    /// Users and passwords for which SCRAM credentials are created at startup. Credentials and ACLs that this node
+    /// created on an earlier startup are removed if they are no longer listed.
     pub users: Vec<(String, String)>,
-    /// ACLs that are created at the start unless they exist.
+    /// ACLs to create at startup if they do not exist.
     pub acls: Vec<AclParts>,
     /// Address of the HTTP server for metrics and health.
     pub admin: AdminListen,
@@ -105,18 +105,18 @@ pub struct Settings {
     pub levels: LogLevels,
 }
 
-/// Parts of a broker for tests.
+/// Test hooks for a broker.
 #[derive(Clone, Debug, Default)]
 pub struct Extension {
-    /// Rules about requests.
+    /// Fault injection rules.
     pub faults: Option<Arc<Faults>>,
-    /// Memory for the data, in place of the disk.
+    /// In-memory file system to use instead of the disk.
     pub memory: Option<Memory>,
-    /// Routes of the HTTP server.
+    /// Additional routes for the HTTP server.
     pub routes: Option<axum::Router>,
-    /// True if the data is an earlier state of a cluster whose clients live on.
+    /// True if the data was rewound to an earlier state while the cluster's clients kept running.
     pub is_rewound: bool,
-    /// Clock of what is stored and awaited, if a test can move it.
+    /// Virtual clock for timestamps, retention and timeouts, if a test controls time.
     pub story: Option<StoryClock>,
 }
 
@@ -134,16 +134,16 @@ pub enum AdminListen {
 /// Data directory of a broker.
 #[derive(Clone, Debug)]
 pub enum DataDirectory {
-    /// Directory that stays when the broker stops.
+    /// Directory that persists after shutdown.
     Kept(PathBuf),
-    /// Parent of a directory that is made for this broker and removed with it.
+    /// Parent of a temporary directory that is created for this broker and removed on shutdown.
     Temporary(PathBuf),
 }
 
 /// Reason why a broker did not start, worded for the user who started it.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// A stop was requested during the start.
+    /// Shutdown was requested during startup.
     #[error("stopped while starting")]
     Stopped,
     /// The store in the data directory cannot be used.
@@ -155,7 +155,7 @@ pub enum StartError {
     /// A listener cannot be bound.
     #[error("cannot listen on {address}: {error}")]
     Bind { address: String, error: std::io::Error },
-    /// The cluster to join was not found, or did not answer.
+    /// The cluster to join was not found, or did not respond.
     #[error("cannot join the cluster: {0}")]
     Join(String),
     /// No controller accepted the registration in time.
@@ -191,7 +191,7 @@ pub struct Broker {
     progress: Arc<Progress>,
 }
 
-/// Results of the steps before the store is opened, which may wait for other nodes.
+/// Results of the startup steps that precede opening the store. These steps may wait for other nodes.
 struct Prepared {
     settings: Settings,
     is_new: bool,
@@ -245,7 +245,7 @@ impl Broker {
         Box::pin(Self::start_with(stopped, settings, Extension::default(), clock)).await
     }
 
-    /// Starts a broker with parts for tests unless `stopped` completes first.
+    /// Starts a broker with test hooks, unless `stopped` completes first.
     ///
     /// # Errors
     /// See [`Self::start_unless`].
@@ -315,13 +315,13 @@ impl Broker {
         let handles = open(store, &config, endpoints, environment).await?;
         let leads_alone = handles.metadata.is_active();
         let mut topics = settings.topics;
-        // A node with other controllers creates the topics once it serves: only then the active controller is
+        // With other controllers, topics are created once this node is serving: only then is the active controller
         // known.
         if leads_alone && let Err(error) = create_topics(&handles, std::mem::take(&mut topics)).await {
             handles.metadata.shutdown().await;
             return Err(error);
         }
-        // Clients may log in as soon as they can connect.
+        // Clients may authenticate as soon as they can connect.
         let mut grants = Some(Grants { users: settings.users, acls: settings.acls });
         if let Some(grants) = grants.take_if(|_| leads_alone)
             && let Err(error) = Box::pin(grants::store(&handles, grants)).await
@@ -369,7 +369,7 @@ impl Broker {
     async fn join(&mut self, topics: Vec<NewTopic>, grants: Option<Grants>) -> Result<(), StartError> {
         let handles = &self.handles;
         handles.metadata.loaded().await?;
-        // Before the registration, after which clients are served.
+        // Must precede registration, after which clients are served.
         if let Some(grants) = grants {
             Box::pin(grants::store(handles, grants)).await?;
         }
@@ -389,7 +389,7 @@ impl Broker {
         create_topics(handles, topics).await
     }
 
-    /// Waits until the store has failed for good, which only a restart can repair.
+    /// Waits until the store has failed permanently and needs a restart.
     pub fn broken(&self) -> impl Future<Output = StorageError> + Send + use<> {
         self.handles.logs.store().broken()
     }
@@ -417,17 +417,17 @@ impl Broker {
         })
     }
 
-    /// Entry for in-process clients.
+    /// Entry point for in-process clients.
     pub(crate) fn node(&self) -> Node {
         self.node.clone()
     }
 
-    /// Parts of the broker, as long as it runs.
+    /// Weak reference to the broker's components, valid while it runs.
     pub(crate) fn handles(&self) -> Weak<BrokerHandles> {
         Arc::downgrade(&self.handles)
     }
 
-    /// Clock of what is stored and awaited.
+    /// Virtual clock for timestamps, retention and timeouts.
     pub(crate) fn story(&self) -> StoryClock {
         self.handles.logs.clock().clone()
     }
@@ -450,19 +450,19 @@ impl Broker {
         format!("klamm ready: kafka={kafka}{admin} data={data} in {milliseconds} ms")
     }
 
-    /// Shuts down: moves leaderships to other brokers, stops accepting connections, finishes the requests in
-    /// flight, closes the store, and removes a temporary data directory.
+    /// Shuts down gracefully: moves leaderships to other brokers, stops accepting connections, finishes in-flight
+    /// requests, closes the store, and removes a temporary data directory.
     pub async fn shutdown(self) {
         if let Some(lifecycle) = &self.lifecycle {
             lifecycle::move_leaderships(&self.handles, lifecycle).await;
         }
-        // The next controller may need this node's vote, so this comes before it stops to answer.
+        // The next controller may need this node's vote, so hand over while it still responds.
         self.handles.metadata.quorum().hand_over_leadership().await;
         let is_kept = self.temporary.is_none();
         self.stop(is_kept).await;
     }
 
-    /// Ends at once, with all other brokers of the cluster and its data.
+    /// Stops without handing over leadership, for when the whole cluster and its data are being discarded.
     pub(crate) async fn end(self) {
         self.handles.metadata.quorum().skip_hand_over();
         self.stop(false).await;
@@ -488,7 +488,7 @@ impl Broker {
     }
 }
 
-/// Closes the store and flushes its write-ahead log, so that the next start has nothing to replay.
+/// Closes the store and flushes its write-ahead log, so that the next startup has nothing to replay.
 async fn close(store: Store) {
     let failure = match tokio::task::spawn_blocking(move || store.close()).await {
         Ok(Ok(())) => return,
@@ -509,7 +509,7 @@ struct Environment<'a> {
     certificates: Arc<Certificates>,
 }
 
-/// Opens the parts in the order of their dependencies.
+/// Opens the components in dependency order.
 async fn open(
     store: Store,
     config: &Arc<BrokerConfig>,

@@ -1,7 +1,7 @@
-//! Clock that is always passed in: that of the system, or a virtual one for tests.
+//! Injectable clock: the system clock, or a manually advanced one for tests.
 //!
-//! A clock has two readings. The wall clock dates records. It may jump, when somebody sets it or a laptop wakes up.
-//! The steady clock measures durations and deadlines, so that no jump expires all sessions at once.
+//! A clock has two readings. The wall clock timestamps records, and may jump when it is set or a laptop resumes from
+//! sleep. The monotonic clock measures durations and deadlines, so that such a jump does not expire all sessions.
 
 mod story;
 
@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use crate::types::TimestampMs;
 
-/// Client id of a seed that takes its timestamps from the cluster's clock, so that a lab cluster does not move them.
+/// Client id of a seed that takes its timestamps from the cluster's clock. A lab cluster does not shift them again.
 pub(crate) const DATED_CLIENT_ID: &str = "klamm-seed-dated";
 
 /// Clock with timers. Clones show the same time.
@@ -24,7 +24,7 @@ pub struct Clock(Source);
 
 #[derive(Clone, Debug)]
 enum Source {
-    /// Zero of the steady clock.
+    /// Origin of the monotonic clock.
     System(Instant),
     Virtual(Arc<Virtual>),
 }
@@ -32,7 +32,7 @@ enum Source {
 #[derive(Debug)]
 struct Virtual {
     steady: watch::Sender<i64>,
-    /// Difference between the wall clock and the steady clock.
+    /// Difference between the wall clock and the monotonic clock.
     ahead_ms: AtomicI64,
 }
 
@@ -60,7 +60,7 @@ impl Clock {
         }
     }
 
-    /// Steady clock: milliseconds since an arbitrary moment, never set back or forward.
+    /// Monotonic clock: milliseconds since an arbitrary origin, unaffected by changes to the wall clock.
     pub fn steady_ms(&self) -> i64 {
         match &self.0 {
             Source::System(start) => milliseconds(start.elapsed()),
@@ -79,7 +79,7 @@ impl Clock {
         }
     }
 
-    /// Sets the wall clock of a virtual clock forward or back, as an administrator does. No time passes.
+    /// Shifts the wall clock of a virtual clock forward or back, as an administrator might. No monotonic time passes.
     ///
     /// # Panics
     /// On the system clock.
@@ -92,7 +92,7 @@ impl Clock {
         }
     }
 
-    /// Waits until the steady clock reaches `deadline_ms`. Safe to cancel.
+    /// Waits until the monotonic clock reaches `deadline_ms`. Cancel safe.
     pub async fn sleep_until(&self, deadline_ms: i64) {
         match &self.0 {
             Source::System(_) => {

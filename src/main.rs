@@ -18,14 +18,14 @@ use klamm::process::{descriptors, notify, output, signals};
 use klamm::quorum::export::export_directory;
 use klamm::storage::{MetaProperties, Store, StoreOptions};
 
-/// Allocator for RocksDB, too. A small request costs a fifth less CPU than with that of the C library.
+/// Also used by RocksDB. A small request costs a fifth less CPU than with the C library's allocator.
 #[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Number of tasks that a busy thread runs before it asks the system for events. One question returns up to 1,024
-/// events, and with the usual 61 tasks between two the queue would grow: of a thousand busy connections some would wait
-/// much longer than the others.
+/// Number of tasks that a busy worker runs between polls for I/O events. One `epoll_wait` call returns up to 1,024
+/// events, so with tokio's default of 61 the run queue would grow: of a thousand busy connections, some would wait much
+/// longer than others.
 const TASKS_PER_POLL: u32 = 1024;
 
 fn main() {
@@ -92,7 +92,7 @@ fn block_on<T, E: Into<Box<dyn Error>>>(
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().event_interval(TASKS_PER_POLL).build()?;
     let ended = runtime.block_on(work);
-    // Remaining tasks end with the process.
+    // Remaining tasks are dropped when the process exits.
     runtime.shutdown_background();
     ended.map_err(Into::into)
 }
@@ -208,16 +208,16 @@ fn broker_settings(settings: cli::Settings, levels: LogLevels) -> Settings {
     }
 }
 
-/// Options beside the settings of the broker.
+/// Options that are not part of the broker's settings.
 struct Extras {
-    /// Settings to show.
+    /// Client settings to print.
     clients: Option<ClientSettings>,
-    /// File that fills the broker.
+    /// Seed file to load into the broker.
     seed: Option<PathBuf>,
     has_lab: bool,
 }
 
-/// Serves until the process is asked to stop.
+/// Serves until shutdown is requested.
 async fn run(settings: Settings, extras: Extras) -> Result<(), Box<dyn Error>> {
     let Extras { clients, seed, has_lab } = extras;
     let listeners = settings.listeners.clone();

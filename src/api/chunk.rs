@@ -11,7 +11,7 @@ use crate::log::FilePart;
 pub(crate) enum Chunk {
     /// Bytes in memory.
     Memory(Bytes),
-    /// Record batches that the system can send from a file.
+    /// Record batches that can be sent from a file with sendfile.
     File(FilePart),
 }
 

@@ -230,14 +230,14 @@ pub(crate) struct Connection {
     session: OnceLock<Session>,
     /// User and address that replace those of the client in all requests.
     impersonated: OnceLock<(Principal, IpAddr)>,
-    /// End of the session on the steady clock; `i64::MAX` for no end.
+    /// End of the session on the monotonic clock; `i64::MAX` for no end.
     session_ends_ms: AtomicI64,
     /// True once the client has logged in with a delegation token, also in a re-authentication.
     has_used_token: AtomicBool,
     /// True for requests of this node to itself, which need no authorization.
     is_internal: bool,
     allowed: Mutex<Allowed>,
-    /// Time of the last activity on the steady clock.
+    /// Time of the last activity on the monotonic clock.
     active_ms: AtomicI64,
     /// Latest share session of this connection, which ends with it.
     share_session: Mutex<Option<SessionTicket>>,
@@ -308,7 +308,7 @@ impl Connection {
         Ok(())
     }
 
-    /// End of the session on the steady clock; `None` if it has none.
+    /// End of the session on the monotonic clock; `None` if it has none.
     pub(crate) fn session_ends_ms(&self) -> Option<i64> {
         Some(self.session_ends_ms.load(Ordering::Relaxed)).filter(|ends_ms| *ends_ms < i64::MAX)
     }
@@ -346,12 +346,12 @@ impl Connection {
         &self.allowed
     }
 
-    /// Records activity at this time of the steady clock.
+    /// Records activity at this time of the monotonic clock.
     pub(crate) fn touch(&self, now_ms: i64) {
         self.active_ms.store(now_ms, Ordering::Relaxed);
     }
 
-    /// Time of the last activity on the steady clock.
+    /// Time of the last activity on the monotonic clock.
     pub(crate) fn active_ms(&self) -> i64 {
         self.active_ms.load(Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! UnregisterController (94): removes the registration of a controller that is gone for good (KIP-1312).
+//! UnregisterController (94): removes the registration of a controller that is permanently gone (KIP-1312).
 
 use super::context::{Context, Disconnect};
 use crate::error::{ApiError, wire_code};

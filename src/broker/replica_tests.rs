@@ -300,7 +300,7 @@ async fn partitions_that_cannot_be_replicated_count_as_failed() {
     let (broker, _kept) = leader().await;
     register(&broker, &peer(&broker)).await;
     create(&broker, "healthy", &[]).await;
-    // The leader answers with an error for good, as the follower never learns of the deletion.
+    // The leader keeps responding with an error, as the follower never learns of the deletion.
     let deleted = create(&broker, "deleted", &[]).await;
     let image = broker.handles.metadata.image();
     let deletion = crate::protocol::messages::DeleteTopicsRequest::default()

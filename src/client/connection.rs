@@ -32,7 +32,7 @@ pub(super) type EncodeBody = Box<dyn FnOnce(&mut BytesMut, i16) -> Result<(), St
 pub(super) struct Call {
     pub(super) api_key: i16,
     pub(super) versions: RangeInclusive<i16>,
-    /// Deadline on the steady clock.
+    /// Deadline on the monotonic clock.
     pub(super) deadline_ms: i64,
     pub(super) encode: EncodeBody,
     /// Receives the version and the body of the response.
@@ -106,7 +106,7 @@ pub(super) struct Connection<'a, S> {
     unwritten: BytesMut,
     /// True if written bytes have to be flushed.
     unflushed: bool,
-    /// Time on the steady clock after which no further request is sent.
+    /// Time on the monotonic clock after which no further request is sent.
     replaced_ms: i64,
 }
 

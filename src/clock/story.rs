@@ -1,13 +1,16 @@
-//! Clock of what is stored and awaited: the time of records, groups, transactions and locks. Tests can stop it and set it forward.
+//! Virtual clock for record timestamps, retention, and group, transaction and lock timeouts. Tests can pause it and
+//! advance it.
 //!
-//! Everything between programs runs on a [`Clock`] that nobody moves: fetches that wait, throttled and idle connections, replication, the
-//! quorum. With one clock for both, a jump of a week would cut all connections and fence all brokers. The two types keep them apart.
+//! Networking runs on a real-time [`Clock`] instead: long polls, throttling, idle connections, replication and the
+//! quorum. With one clock for both, a jump of a week would close all connections and fence all brokers. Separate types
+//! keep the two apart.
 //!
-//! A jump goes from deadline to deadline, in their order: the clock shows the time of the next one, its task works and comes back to wait,
-//! then the next one is due. So a week passes in milliseconds and each time in the same way.
+//! A jump steps through the pending deadlines in order: it sets the clock to the next one, wakes its task, and waits
+//! until that task sleeps again. A week thus passes in milliseconds, deterministically.
 //!
-//! Each task that sleeps has a clone of the clock for itself. The task counts as working from the end of one sleep, whatever ended it, until
-//! the next one begins or the clone is dropped. A jump moves on only while no task works, so that it knows all deadlines.
+//! Each task that sleeps owns a clone of the clock. The task counts as busy from the end of one sleep, completed or
+//! cancelled, until the next one begins or the clone is dropped. A jump only proceeds while all tasks are idle, so that
+//! it knows every deadline.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,16 +23,16 @@ use tokio::sync::Notify;
 use super::Clock;
 use crate::types::TimestampMs;
 
-/// Number of times that periodic work is done in a jump. Each time finds what all the times before it would have found.
+/// Maximum number of runs of a periodic task during a jump. Each run catches up on the ones that were skipped.
 const ROUNDS: i64 = 100;
-/// Time that a jump waits for the work at one deadline, before it continues without it.
+/// How long a jump waits for the work at one deadline before it continues without it.
 const WORK_MAX: Duration = Duration::from_secs(30);
 
-/// Clock with two readings, like [`Clock`], and timers. Clones show the same time.
+/// Virtual clock with wall and monotonic readings and timers, like [`Clock`]. Clones show the same time.
 #[derive(Debug)]
 pub struct StoryClock {
     pace: Clock,
-    /// `None` if nobody can move it.
+    /// `None` if the clock cannot be paused or advanced.
     moved: Option<Arc<Moved>>,
     /// Identifies this clone.
     id: u64,
@@ -49,7 +52,7 @@ impl Drop for StoryClock {
 }
 
 impl From<Clock> for StoryClock {
-    /// A clock that nobody moves.
+    /// Creates a clock that follows `pace` and cannot be paused or advanced.
     fn from(pace: Clock) -> Self {
         Self { pace, moved: None, id: 0 }
     }
@@ -59,7 +62,7 @@ impl From<Clock> for StoryClock {
 struct Moved {
     state: Mutex<State>,
     clones: AtomicU64,
-    /// Notified when a task comes back to wait.
+    /// Notified when a task becomes idle.
     rests: Notify,
     /// Held during a jump.
     jumping: tokio::sync::Mutex<()>,
@@ -67,11 +70,11 @@ struct Moved {
 
 #[derive(Debug)]
 struct State {
-    /// Wall clock when the steady one shows 0.
+    /// Wall-clock time at monotonic time 0.
     epoch_ms: TimestampMs,
-    /// Distance from the clock that nobody moves.
+    /// Offset from the real-time clock.
     ahead_ms: i64,
-    /// Present time while it stands still.
+    /// Current time while the clock is paused.
     stands_at: Option<i64>,
     jump: Option<Jump>,
     /// See [`Reading::skipped_ms`].
@@ -81,18 +84,18 @@ struct State {
     /// Waiting tasks by number.
     sleepers: BTreeMap<u64, Sleeper>,
     last_number: u64,
-    /// Clones that tasks sleep on: true while the task works.
+    /// Clones that tasks sleep on: true while the task is busy.
     workers: BTreeMap<u64, bool>,
 }
 
-/// One moment on the wall clock and the steady clock.
+/// Consistent reading of the wall clock and the monotonic clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reading {
     pub(crate) wall_ms: TimestampMs,
     pub(crate) steady_ms: i64,
-    /// Total length of the jumps that sessions do not count, including all of one in progress.
+    /// Total length of the jumps that do not count toward session timeouts, including the whole of one in progress.
     pub(crate) skipped_ms: i64,
-    /// End of such a jump on the steady clock, while it is in progress.
+    /// Monotonic time at which such a jump ends, while it is in progress.
     pub(crate) skips_until_ms: Option<i64>,
 }
 
@@ -107,7 +110,7 @@ struct Jump {
 struct Sleeper {
     worker: u64,
     deadline_ms: i64,
-    /// Time of work that a jump does less often.
+    /// Next run of periodic work, which a jump may postpone.
     round_ms: i64,
     is_due: bool,
     woken: Arc<Notify>,
@@ -137,7 +140,7 @@ impl State {
         self.sleepers.values().for_each(|sleeper| sleeper.woken.notify_one());
     }
 
-    /// Wakes the next sleeper of a jump, at its time. Returns false if there is none.
+    /// Advances to the next sleeper's deadline and wakes it. Returns false if the jump has no more sleepers.
     fn wake_next(&mut self, jump: Jump) -> bool {
         let due = self.sleepers.iter().filter(|(_, sleeper)| !sleeper.is_due);
         let next = due.map(|(number, sleeper)| (jump.due_ms(sleeper), *number)).min();
@@ -153,7 +156,7 @@ impl State {
 }
 
 impl StoryClock {
-    /// Returns a clock that can be moved.
+    /// Returns a clock that can be paused and advanced.
     pub fn movable(pace: Clock) -> Self {
         let state = State {
             epoch_ms: pace.now_ms() - pace.steady_ms(),
@@ -175,7 +178,7 @@ impl StoryClock {
         Self { pace, moved: Some(Arc::new(moved)), id: 0 }
     }
 
-    /// Returns a clone whose task counts as working already, so that no jump passes a task that has yet to start.
+    /// Returns a clone that is already marked busy, so that a jump cannot skip a task that has yet to start.
     pub(crate) fn worker(&self) -> Self {
         let worker = self.clone();
         if let Some(moved) = &self.moved {
@@ -184,7 +187,7 @@ impl StoryClock {
         worker
     }
 
-    /// The clock that nobody moves.
+    /// The underlying real-time clock.
     pub fn pace(&self) -> &Clock {
         &self.pace
     }
@@ -200,7 +203,7 @@ impl StoryClock {
         }
     }
 
-    /// Steady clock: milliseconds since an arbitrary moment. Only a test sets it forward.
+    /// Monotonic clock: milliseconds since an arbitrary origin. It jumps only when a test advances it.
     pub fn steady_ms(&self) -> i64 {
         match &self.moved {
             None => self.pace.steady_ms(),
@@ -208,7 +211,7 @@ impl StoryClock {
         }
     }
 
-    /// Milliseconds by which this clock is ahead of that of clients.
+    /// Milliseconds by which this clock is ahead of real time, which clients use.
     pub fn ahead_ms(&self) -> i64 {
         self.moved.as_ref().map_or(0, |moved| {
             let state = moved.state.lock();
@@ -216,7 +219,7 @@ impl StoryClock {
         })
     }
 
-    /// Reads both clocks at once, so that no jump comes between them.
+    /// Reads both clocks atomically with respect to jumps.
     pub(crate) fn read(&self) -> Reading {
         let Some(moved) = &self.moved else {
             let (wall_ms, steady_ms) = (self.pace.now_ms(), self.pace.steady_ms());
@@ -232,7 +235,8 @@ impl StoryClock {
         }
     }
 
-    /// Declares that a timestamp up to this one is from before a jump, even if it is near the real present.
+    /// Marks timestamps up to this one as predating a jump, so that they are not shifted even if they are close to real
+    /// time.
     pub(crate) fn keep_timestamps_until(&self, timestamp: TimestampMs) {
         if let Some(moved) = &self.moved {
             let mut state = moved.state.lock();
@@ -245,23 +249,24 @@ impl StoryClock {
         self.moved.as_ref().map_or(-1, |moved| moved.state.lock().kept_until_ms)
     }
 
-    /// Waits until the steady clock reaches `deadline_ms`. Safe to cancel.
+    /// Waits until the monotonic clock reaches `deadline_ms`. Cancel safe.
     pub fn sleep_until(&self, deadline_ms: i64) -> impl Future<Output = ()> + Send + use<> {
         self.sleep_until_next(deadline_ms, i64::MAX)
     }
 
-    /// Waits for the next round of work that finds at any later time what it would have found now. Safe to cancel.
+    /// Waits for the next run of periodic work that can catch up later, so that a jump may skip runs. Cancel safe.
     pub fn sleep_until_round(&self, deadline_ms: i64) -> impl Future<Output = ()> + Send + use<> {
         self.sleep_until_next(i64::MAX, deadline_ms)
     }
 
-    /// Waits for a deadline like [`Self::sleep_until`], or for a round like [`Self::sleep_until_round`].
+    /// Waits for a deadline like [`Self::sleep_until`] or a periodic run like [`Self::sleep_until_round`], whichever is
+    /// first.
     pub fn sleep_until_next(
         &self,
         deadline_ms: i64,
         round_ms: i64,
     ) -> impl Future<Output = ()> + Send + use<> {
-        // At once, as `select!` never polls the future of a branch without a deadline.
+        // Register eagerly: `select!` never polls the future of a disabled branch.
         let sleeping =
             self.moved.as_ref().map(|moved| Sleeping::begin(moved, self.id, deadline_ms, round_ms));
         let pace = self.pace.clone();
@@ -276,7 +281,7 @@ impl StoryClock {
         }
     }
 
-    /// Tells jumps that the task of this clone has no work and no deadline. Dropping the clone tells it, too.
+    /// Marks this clone's task as idle with no deadline, as dropping the clone does.
     pub fn rest(&self) {
         if let Some(moved) = &self.moved
             && moved.state.lock().workers.remove(&self.id) == Some(true)
@@ -285,12 +290,12 @@ impl StoryClock {
         }
     }
 
-    /// End of a jump in which clients keep their places, as they cannot send a heartbeat during it; `None` at other times.
+    /// End of the current jump if it keeps sessions alive, since clients cannot heartbeat during it; otherwise `None`.
     pub fn sessions_stay_until_ms(&self) -> Option<i64> {
         self.read().skips_until_ms
     }
 
-    /// Stops the clock, or lets it go on from where it stands.
+    /// Pauses the clock, or resumes it from the paused time.
     pub fn set_running(&self, runs: bool) {
         let Some(moved) = &self.moved else { return };
         let mut state = moved.state.lock();
@@ -300,7 +305,7 @@ impl StoryClock {
         state.wake_all();
     }
 
-    /// Stops the clock at a time of the wall clock, also an earlier one. Nothing may depend on it at that time.
+    /// Pauses the clock at a wall-clock time, which may be in the past. Nothing may be using the clock.
     pub(crate) fn stop_at(&self, at_ms: TimestampMs) {
         if let Some(moved) = &self.moved {
             let mut state = moved.state.lock();
@@ -308,7 +313,7 @@ impl StoryClock {
         }
     }
 
-    /// Sets the distance from the clock of clients, also back, and lets the clock go on. Nothing may depend on it at that time.
+    /// Sets the offset from real time, which may move the clock back, and resumes it. Nothing may be using the clock.
     pub fn set_ahead(&self, ahead_ms: i64) {
         if let Some(moved) = &self.moved {
             let mut state = moved.state.lock();
@@ -316,22 +321,23 @@ impl StoryClock {
         }
     }
 
-    /// True unless it stands still.
+    /// True unless the clock is paused.
     pub fn runs(&self) -> bool {
         self.moved.as_ref().is_none_or(|moved| moved.state.lock().stands_at.is_none())
     }
 
-    /// Sets the clock forward. Returns when everything that was due on the way is done.
+    /// Advances the clock. Returns once all work that became due has finished.
     pub async fn forward(&self, by_ms: i64, keeps_sessions: bool) {
         if let Err(reason) = self.jump(by_ms, keeps_sessions, || async { Ok(()) }).await {
             tracing::warn!(reason, "clock advance is incomplete");
         }
     }
 
-    /// Like [`Self::forward`], and awaits `settle` after each deadline, for work that runs in tasks that never sleep.
+    /// Like [`Self::forward`], but awaits `settle` after each deadline, for work in tasks that never sleep on this
+    /// clock.
     ///
     /// # Errors
-    /// If some work did not end. The clock shows the new time all the same.
+    /// If some work did not finish. The clock still advances to the new time.
     pub(crate) async fn jump<F: Future<Output = Result<(), String>>>(
         &self,
         by_ms: i64,
@@ -352,7 +358,7 @@ impl StoryClock {
             }
             (runs, jump)
         };
-        // Also ends the jump if the caller goes away.
+        // Ends the jump even if this future is dropped.
         let _end = EndOfJump { clock: self, jump, runs };
         loop {
             moved.when_idle(|_| ()).await?;
@@ -365,7 +371,7 @@ impl StoryClock {
 }
 
 impl Moved {
-    /// Runs `step` at a moment when no task works.
+    /// Runs `step` once all tasks are idle.
     async fn when_idle<T>(&self, step: impl FnOnce(&mut State) -> T) -> Result<T, String> {
         let idle = async {
             loop {
@@ -401,7 +407,7 @@ impl Drop for EndOfJump<'_> {
     }
 }
 
-/// Entry of a waiting task, removed with it.
+/// Registration of a sleeping task, removed on drop.
 struct Sleeping {
     moved: Arc<Moved>,
     number: u64,
@@ -421,7 +427,7 @@ impl Sleeping {
         Self { moved: Arc::clone(moved), number, woken }
     }
 
-    /// Time on the other clock at which this one may reach the deadline; `None` if the task is due.
+    /// Time on the real-time clock at which this clock may reach the deadline; `None` if the task is due.
     fn wakes_at(&self, pace: &Clock) -> Option<i64> {
         let state = self.moved.state.lock();
         let sleeper = state.sleepers.get(&self.number)?;
@@ -429,7 +435,7 @@ impl Sleeping {
         if sleeper.is_due || (state.jump.is_none() && left_ms <= 0) {
             return None;
         }
-        // A clock that stands still, or jumps, wakes the task itself.
+        // A paused or jumping clock wakes the task explicitly.
         Some(if state.stands_at.is_some() { i64::MAX } else { pace.steady_ms().saturating_add(left_ms) })
     }
 }
@@ -449,7 +455,7 @@ mod tests {
 
     const HOUR_MS: i64 = 3_600_000;
 
-    /// Task that notes the time each `every_ms`.
+    /// Spawns a task that records the time every `every_ms`.
     fn noting(
         clock: &StoryClock,
         name: &'static str,
@@ -460,7 +466,7 @@ mod tests {
         tokio::spawn(async move {
             loop {
                 clock.sleep_until(clock.steady_ms() + every_ms).await;
-                // Work that yields is waited for.
+                // The jump must wait for work that yields.
                 tokio::task::yield_now().await;
                 notes.lock().push((name, clock.steady_ms() / HOUR_MS));
             }
@@ -485,7 +491,7 @@ mod tests {
         let (own, woken_at) = (clock.worker(), Arc::new(Mutex::new(Vec::new())));
         let noted = Arc::clone(&woken_at);
         tokio::spawn(async move {
-            // A request ends the first sleep.
+            // Cancel the first sleep, as an incoming request would.
             drop(own.sleep_until(HOUR_MS));
             tokio::task::yield_now().await;
             for hours in 1..=2 {

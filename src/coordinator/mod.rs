@@ -345,7 +345,7 @@ impl<C: Persistent> Coordinator<C> {
         state.count = 0;
     }
 
-    /// Stops all runtimes for good because the broker stops. Waiting requests are answered with `NOT_COORDINATOR`.
+    /// Stops all runtimes permanently because the broker stops. Waiting requests are answered with `NOT_COORDINATOR`.
     pub fn stop(&self) {
         self.stopped.cancel();
         let mut state = self.state.lock();

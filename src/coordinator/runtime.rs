@@ -361,7 +361,7 @@ impl<C: Core> Task<C> {
     }
 }
 
-/// Cores get the wall clock, which dates their records; timers run on the steady clock.
+/// Cores get the wall clock, which dates their records; timers run on the monotonic clock.
 fn on_steady_clock<C: Core>(now: Reading, change: TimerChange<C::Timer>) -> TimerChange<C::Timer> {
     match change {
         TimerChange::Arm { timer, deadline_ms } => {
@@ -384,7 +384,7 @@ async fn oldest_append<C: Core>(in_flight: &mut VecDeque<InFlight<C>>) -> Result
 /// Append in flight, with the requests that are answered when it is committed.
 struct InFlight<C: Core> {
     pending: PendingAppend,
-    /// Deadline of these requests on the steady clock.
+    /// Deadline of these requests on the monotonic clock.
     deadline_ms: i64,
     answered: Vec<Box<dyn Request<C>>>,
 }

@@ -1,12 +1,12 @@
-//! Errors with which Apache Kafka answers each API. A test that saw another one would rely on what no broker does.
+//! Errors that Apache Kafka returns for each API. Injecting any other would test behavior that no real broker has.
 
 use crate::error::{ErrorCode, name};
 
-/// Errors of any broker: it is not the right one, is starting, or is too busy.
+/// Errors common to all coordinators: wrong broker, still loading, or unavailable.
 const COORDINATOR: &[&str] =
     &["COORDINATOR_LOAD_IN_PROGRESS", "COORDINATOR_NOT_AVAILABLE", "NOT_COORDINATOR"];
 
-/// APIs with their own errors, and whether those of coordinators are added.
+/// Each API, whether it also returns the coordinator errors, and its own errors.
 const APIS: &[(&str, bool, &[&str])] = &[
     (
         "AddOffsetsToTxn",
@@ -352,7 +352,7 @@ const APIS: &[(&str, bool, &[&str])] = &[
     ),
 ];
 
-/// APIs for which rules can do all but errors.
+/// APIs that support every action except `error`.
 const OTHERS: &[&str] = &[
     "AlterConfigs",
     "AlterPartitionReassignments",
@@ -382,12 +382,12 @@ const OTHERS: &[&str] = &[
     "StreamsGroupDescribe",
 ];
 
-/// APIs that rules can be about.
+/// APIs that rules can match.
 pub fn apis() -> impl Iterator<Item = &'static str> + Clone {
     APIS.iter().map(|(api, ..)| *api).chain(OTHERS.iter().copied())
 }
 
-/// Kafka's name of an API, in any case.
+/// Returns Kafka's name for an API, matched case-insensitively.
 pub(super) fn api(text: &str) -> Result<&'static str, String> {
     let known = apis();
     known.clone().find(|api| api.eq_ignore_ascii_case(text)).ok_or_else(|| {
@@ -397,7 +397,7 @@ pub(super) fn api(text: &str) -> Result<&'static str, String> {
     })
 }
 
-/// Error of this name, which all of the APIs can answer.
+/// Looks up an error by name, and checks that all of the APIs can return it.
 pub(super) fn error(text: &str, apis: &[String]) -> Result<ErrorCode, String> {
     let code = (-1..300).filter_map(ErrorCode::try_from_code).find(|code| name(*code) == text);
     let code = code.ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! The last requests of a cluster, for the report of a test that failed.
+//! Journal of a cluster's most recent requests, for diagnosing a failed test.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ const REQUESTS_MAX: usize = 500;
 /// Request with its outcome.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// Wall clock at its end.
+    /// Wall-clock time at which it completed.
     pub at_ms: i64,
     pub took_us: u64,
     pub client: String,
@@ -16,16 +16,16 @@ pub struct Entry {
     pub version: i16,
     /// Its topics, partitions, groups and transactions.
     pub about: String,
-    /// Errors in its response, by their names; or what a rule did to it.
+    /// Names of the errors in the response, or the fault that a rule injected.
     pub errors: Vec<String>,
 }
 
-/// Ring of the last requests.
+/// Ring buffer of the most recent requests.
 #[derive(Debug, Default)]
 pub struct Journal(VecDeque<Entry>);
 
 impl Journal {
-    /// Adds a request and forgets the oldest one.
+    /// Adds a request, evicting the oldest one if the journal is full.
     pub fn add(&mut self, entry: Entry) {
         if self.0.len() >= REQUESTS_MAX {
             self.0.pop_front();
@@ -33,7 +33,7 @@ impl Journal {
         self.0.push_back(entry);
     }
 
-    /// The last requests, the oldest first: of one client, or of all.
+    /// Returns the most recent requests, oldest first, optionally filtered by client.
     pub fn last(&self, client: Option<&str>, limit: usize) -> Vec<Entry> {
         let fitting = self.0.iter().filter(|entry| client.is_none_or(|client| entry.client == client));
         let mut last: Vec<_> = fitting.rev().take(limit).cloned().collect();

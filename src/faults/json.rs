@@ -1,4 +1,4 @@
-//! A rule as a JSON object, with the words of the line as fields.
+//! JSON form of a rule. Its fields are the keywords of the one-line form.
 
 use serde::Deserialize;
 
@@ -17,7 +17,7 @@ enum Apis {
 enum Scalar {
     Text(String),
     Number(serde_json::Number),
-    /// `false` leaves a word out.
+    /// `false` omits the keyword.
     Flag(bool),
 }
 
@@ -31,7 +31,7 @@ impl Scalar {
     }
 }
 
-/// Declares the fields: words with a value, and words without one.
+/// Declares the fields: keywords that take a value, then flags.
 macro_rules! rule_fields {
     ($($value:ident)*; $($flag:ident)*) => {
         #[derive(Deserialize)]
@@ -60,14 +60,14 @@ rule_fields! {
     always after cut hang corrupt observe
 }
 
-/// Refuses `null`: a filter that is dropped would widen the rule.
+/// Rejects `null`: silently dropping a filter would widen the rule.
 fn present<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {
     T::deserialize(deserializer).map(Some)
 }
 
-/// Returns the APIs and the other words of a rule.
+/// Returns the APIs and the remaining keywords of a rule.
 pub(super) fn parse(object: &serde_json::Value) -> Result<(Vec<String>, Vec<Word>), String> {
     let fields: Fields =
         serde_path_to_error::deserialize(object).map_err(|error| format!("invalid rule: {error}"))?;

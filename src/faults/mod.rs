@@ -1,13 +1,13 @@
-//! Faults that a test injects into a broker: rules about requests, and a journal of the last ones.
+//! Fault injection for tests: rules that match requests, and a journal of recent requests.
 //!
-//! A rule says which requests, when, where and what:
+//! A rule specifies which requests it matches, how often, at which stage, and the fault to inject:
 //!
 //! ```text
 //! Produce topic=orders after cut
 //! OffsetCommit group=billing times=3 error=COORDINATOR_LOAD_IN_PROGRESS
 //! ```
-//! [`rule`] reads and matches them, [`rules`] decides about a request. Both know neither time nor chance. [`Faults`] has the
-//! clock, and lets callers wait. `api::faults` puts the decisions into effect, `lab` is the interface for tests.
+//! [`rule`] parses and matches rules, and [`rules`] picks the one to apply. Both are deterministic. [`Faults`] owns the
+//! clock and lets callers wait. `api::faults` applies the decisions, and `lab` is the interface for tests.
 
 pub mod errors;
 pub mod journal;
@@ -27,22 +27,22 @@ use journal::Journal;
 use rule::{Action, Call, Event, Rule, Target};
 use rules::{Decision, Hits, Rules};
 
-/// Client id of the lab's own requests, which no rule matches and no journal has.
+/// Client id of the lab's own requests, which bypass the rules and the journal.
 pub const OWN_CLIENT_ID: &str = "klamm-lab";
 
-/// True for client ids that nodes use among each other, as in Apache Kafka: `broker-1-fetcher-0`, `raft-client`.
+/// True for inter-node client ids, as in Apache Kafka: `broker-1-fetcher-0`, `raft-client`.
 pub(crate) fn is_of_node(client: &str) -> bool {
     let number = client.strip_prefix("broker-").and_then(|rest| rest.split_once('-'));
     client == "raft-client" || number.is_some_and(|(id, _)| id.parse::<u32>().is_ok())
 }
 
-/// Cluster to which a test can do something.
+/// Cluster on which a test can trigger events.
 pub trait Events: Send + Sync {
-    /// Does it, and returns when it is done.
+    /// Runs the event to completion.
     fn run(&self, event: Event) -> BoxFuture<'_, Result<(), String>>;
 }
 
-/// Faults of a cluster. Its brokers share them.
+/// Fault injection state, shared by all brokers of a cluster.
 pub struct Faults {
     began: Instant,
     rules: Mutex<Rules>,
@@ -53,13 +53,13 @@ pub struct Faults {
     gate: watch::Sender<Gate>,
 }
 
-/// Treatment of all requests of clients.
+/// Gate that all client requests pass through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gate {
     Open,
-    /// They wait until it is open.
+    /// Requests wait until the gate opens.
     Closed,
-    /// Their connections are cut, also where a request is being carried out.
+    /// Connections are closed, even with a request in flight.
     Cut,
 }
 
@@ -70,7 +70,7 @@ impl std::fmt::Debug for Faults {
 }
 
 impl Faults {
-    /// Without rules. The seed decides about rules with a share.
+    /// Creates an empty rule set. `seed` seeds the sampling for rules with a `share`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self {
@@ -83,19 +83,19 @@ impl Faults {
         }
     }
 
-    /// Sets what happens to all requests of clients.
+    /// Sets the gate for all client requests.
     pub fn set_gate(&self, gate: Gate) {
         self.gate.send_replace(gate);
     }
 
-    /// Waits while the gate is closed. Returns false if the connection is to be cut.
+    /// Waits while the gate is closed. Returns false if the connection must be closed.
     pub async fn enter(&self) -> bool {
         let mut gate = self.gate.subscribe();
         // The sender lives in `self`.
         gate.wait_for(|gate| *gate != Gate::Closed).await.is_ok_and(|gate| *gate == Gate::Open)
     }
 
-    /// Sets who carries out events.
+    /// Sets the handler that runs events.
     pub fn set_events(&self, events: Option<Arc<dyn Events>>) {
         *self.events.lock() = events;
     }
@@ -110,56 +110,56 @@ impl Faults {
         changed
     }
 
-    /// Adds a rule. Returns its number.
+    /// Adds a rule and returns its id.
     pub fn add(&self, rule: Rule) -> u64 {
         self.change(|rules, now_ms| rules.add(rule, now_ms))
     }
 
-    /// Removes a rule, or all. Requests that it holds go on. Returns false if there is no such rule.
+    /// Removes one rule, or all, and releases the requests it holds. Returns false if there is no such rule.
     pub fn remove(&self, id: Option<u64>) -> bool {
         self.change(|rules, _| rules.remove(id))
     }
 
-    /// Lets go the requests that are held under this name, and all later ones. Returns false if no rule has the name.
+    /// Releases the requests held under this name and stops holding new ones. Returns false if no rule has the name.
     pub fn release(&self, name: &str) -> bool {
         self.change(|rules, _| rules.release(name))
     }
 
-    /// All rules with their hits.
+    /// Lists all rules with their hit counts.
     pub fn list(&self) -> Vec<Hits> {
         self.rules.lock().list()
     }
 
-    /// True if a rule about this API names a topic.
+    /// True if a rule for this API needs the request's topics.
     pub fn names_topics_of(&self, api: &str) -> bool {
         self.rules.lock().names_topics_of(api)
     }
 
-    /// Decides about a request.
+    /// Returns the fault to inject into a request, if any.
     pub fn decide(&self, call: &Call<'_>, targets: &[Target]) -> Option<Decision> {
         self.decide_among(|_| true, call, targets)
     }
 
-    /// Decides about a request by the rules with some actions.
+    /// Like [`Self::decide`], but only considers rules whose action satisfies `is_asked`.
     pub(crate) fn decide_among(
         &self,
         is_asked: fn(&Action) -> bool,
         call: &Call<'_>,
         targets: &[Target],
     ) -> Option<Decision> {
-        // Most of the time there are no rules.
+        // Fast path: usually there are no rules.
         if self.rules.lock().is_empty() {
             return None;
         }
         self.change(|rules, now_ms| rules.decide_among(is_asked, call, targets, now_ms))
     }
 
-    /// True if a rule may still damage records.
+    /// True if a rule may still corrupt records.
     pub(crate) fn corrupts(&self) -> bool {
         self.rules.lock().corrupts(self.now_ms())
     }
 
-    /// Waits until the events of a rule's first hits have ended. Returns the last failure of one.
+    /// Waits for the events of a rule's first `hits` hits to finish. Returns the last failure, if any.
     pub(crate) async fn failure(&self, id: u64, hits: u64) -> Option<String> {
         self.until(|rules| (!rules.awaits_events(id, hits)).then_some(())).await;
         self.list().into_iter().find(|rule| rule.id == id)?.failure
@@ -186,7 +186,7 @@ impl Faults {
         }
     }
 
-    /// Carries out what comes before the answer: a pause, or an event.
+    /// Runs the part of an action that precedes the response: a wait or an event.
     pub async fn pause(&self, decision: &Decision) {
         match &decision.action {
             Action::Delay(time) => tokio::time::sleep(*time).await,
@@ -194,7 +194,7 @@ impl Faults {
                 self.until(|rules| (!rules.holds(decision.id, name)).then_some(())).await;
             }
             Action::Hang => {
-                // Until the rule is removed, but not for ever: the client may be long gone.
+                // Hang until the rule is removed, but with a timeout: the client may be long gone.
                 let removed = self.until(|rules| (!rules.has(decision.id)).then_some(()));
                 let _ = tokio::time::timeout(HANG_MAX, removed).await;
             }
@@ -214,11 +214,11 @@ impl Faults {
         }
     }
 
-    /// Access to the journal.
+    /// Calls `access` with the journal locked.
     pub fn journal<T>(&self, access: impl FnOnce(&mut Journal) -> T) -> T {
         access(&mut self.journal.lock())
     }
 }
 
-/// Longest time without an answer.
+/// Maximum time that `hang` withholds a response.
 const HANG_MAX: Duration = Duration::from_secs(600);

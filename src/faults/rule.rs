@@ -1,10 +1,10 @@
-//! A rule in one line, or as JSON with the same words.
+//! Rule syntax: one line of text, or JSON with the same keywords.
 //!
-//! | part | words |
+//! | part | keywords |
 //! |---|---|
-//! | which | the APIs, separated by commas, or `*`; `topic` `partition` `group` `txn` `client` `user` `node`, where `*` stands for any text |
+//! | which | APIs (comma-separated, or `*`); `topic` `partition` `group` `txn` `client` `user` `node` (`*` globs) |
 //! | when | `skip=N`, `times=N` or `always` or `for=5s`, `share=0.1`; once by default, always with `share` |
-//! | where | `after` the work; without it before |
+//! | where | `after` the request is processed; by default before |
 //! | what | `error=NAME` `cut` `hang` `delay=2s` `throttle=2s` `hold=NAME` `corrupt` `observe` `event="…"` |
 
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub struct Call<'a> {
     pub node: i32,
 }
 
-/// Subject of a request. One about several partitions has a target for each.
+/// Resource that a request addresses. A request for several partitions has one target for each.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Target {
     pub topic: Option<String>,
@@ -34,7 +34,7 @@ pub struct Target {
     pub transaction: Option<String>,
 }
 
-/// Word that selects requests.
+/// Keyword that filters requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Selector {
     Topic,
@@ -62,7 +62,7 @@ impl Selector {
     }
 }
 
-/// All other words.
+/// All other keywords.
 const WORDS: [&str; 15] = [
     "skip", "times", "always", "for", "share", "after", "error", "cut", "hang", "delay", "throttle", "hold",
     "corrupt", "observe", "event",
@@ -76,37 +76,37 @@ pub enum Limit {
     For(Duration),
 }
 
-/// Fate of a request.
+/// Fault to inject into a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Error(ErrorCode),
-    /// Closes the connection without an answer.
+    /// Closes the connection without a response.
     Cut,
-    /// Never answers.
+    /// Never responds.
     Hang,
     Delay(Duration),
-    /// Tells the client that it is throttled, and reads nothing more for that time.
+    /// Reports a throttle time to the client, and stops reading from the connection for that long.
     Throttle(Duration),
     /// Waits until the name is released.
     Hold(String),
-    /// Damages the records of the answer.
+    /// Corrupts the records in the response.
     Corrupt,
-    /// Only counts.
+    /// Only counts matching requests.
     Observe,
-    /// Does something to the cluster first.
+    /// Triggers a cluster event first.
     Event(Event),
 }
 
-/// Something that happens to a cluster: a name with values, such as `delete-records topic=orders before=100`.
+/// Cluster event: a name with arguments, such as `delete-records topic=orders before=100`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     pub name: &'static str,
     values: Vec<(String, String)>,
-    /// Identity with which it runs: that of whoever requested it or added its rule.
+    /// Identity that the event runs as: the caller that requested it or added its rule.
     pub(crate) caller: Caller,
 }
 
-/// Events with the values that each takes. The first list is required, the second optional.
+/// Each event with its required and its optional arguments.
 const EVENTS: [(&str, &[&str], &[&str]); 12] = [
     ("compact", &["topic"], &["partition"]),
     ("delete-records", &["topic", "before"], &["partition"]),
@@ -123,10 +123,10 @@ const EVENTS: [(&str, &[&str], &[&str]); 12] = [
 ];
 
 impl Event {
-    /// Reads an event.
+    /// Parses an event.
     ///
     /// # Errors
-    /// A sentence that says what to write.
+    /// A message that describes the expected syntax.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut words = words(text)?.into_iter();
         let name = words.next().map(|(name, _)| name).unwrap_or_default();
@@ -155,7 +155,7 @@ impl Event {
         Ok(event)
     }
 
-    /// Refuses values with which the event can do nothing.
+    /// Rejects arguments with which the event could have no effect.
     fn check(&self) -> Result<(), String> {
         let name = self.name;
         for (key, value) in &self.values {
@@ -182,16 +182,16 @@ impl Event {
         Ok(())
     }
 
-    /// Value of a word; empty if it was not given.
+    /// Returns an argument's value; empty if it was not given.
     #[must_use]
     pub fn value(&self, key: &str) -> &str {
         self.values.iter().find(|(name, _)| name == key).map_or("", |(_, value)| value)
     }
 
-    /// Number behind a word.
+    /// Parses a numeric argument; `None` if it was not given.
     ///
     /// # Errors
-    /// A value that is no number.
+    /// If the value is not a number.
     pub fn number<T: std::str::FromStr>(&self, key: &str) -> Result<Option<T>, String> {
         let value = self.value(key);
         if value.is_empty() {
@@ -201,7 +201,7 @@ impl Event {
     }
 }
 
-/// A rule.
+/// A fault injection rule.
 #[derive(Clone, Debug)]
 pub struct Rule {
     /// The rule as it was given.
@@ -211,17 +211,17 @@ pub struct Rule {
     selectors: Vec<(Selector, Regex)>,
     pub skip: u64,
     pub limit: Limit,
-    /// Part of the requests, from 0 to 1.
+    /// Fraction of the matching requests to affect, from 0 to 1.
     pub share: Option<f64>,
-    /// True if the work is done first.
+    /// True if the fault is injected after the request is processed.
     pub after: bool,
     pub action: Action,
 }
 
-/// A word, with its value if it has one.
+/// A keyword with its optional value.
 pub(super) type Word = (String, Option<String>);
 
-/// Splits a line at blanks. Quotes keep blanks in a value, as in a shell.
+/// Splits a line at whitespace. Quotes preserve whitespace in a value, as in a shell.
 fn words(text: &str) -> Result<Vec<Word>, String> {
     let mut found = Vec::new();
     let mut rest = text.trim_start();
@@ -252,21 +252,21 @@ fn words(text: &str) -> Result<Vec<Word>, String> {
     Ok(found)
 }
 
-/// Reads `250ms`, `1.5s`, `5m`, `1h30m` or `7d`.
+/// Parses `250ms`, `1.5s`, `5m`, `1h30m` or `7d`.
 ///
 /// # Errors
-/// A text that is no duration.
+/// If the string is not a duration.
 pub fn duration(text: &str) -> Result<Duration, String> {
     crate::types::datetime::parse_duration_ms(text).map(|ms| Duration::from_millis(ms.unsigned_abs()))
 }
 
-/// Pattern in which `*` stands for any text.
+/// Compiles a glob in which `*` matches any string.
 fn glob(text: &str) -> Result<Regex, String> {
     let pattern = regex::escape(text).replace("\\*", ".*");
     Regex::new(&format!("^(?s:{pattern})$")).map_err(|error| error.to_string())
 }
 
-/// True if some text matches both patterns.
+/// True if some string matches both patterns.
 fn overlap(one: &str, other: &str) -> bool {
     fn ends(pattern: &str) -> Option<(&str, &str)> {
         Some((pattern.split_once('*')?.0, pattern.rsplit_once('*')?.1))
@@ -282,10 +282,10 @@ fn overlap(one: &str, other: &str) -> bool {
 }
 
 impl Rule {
-    /// Reads a rule in one line.
+    /// Parses the one-line form of a rule.
     ///
     /// # Errors
-    /// A sentence that says what to write.
+    /// A message that describes the expected syntax.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut words = words(text)?.into_iter();
         let Some((apis, None)) = words.next() else {
@@ -294,10 +294,10 @@ impl Rule {
         Self::new(text.trim().to_owned(), apis.split(','), words)
     }
 
-    /// Reads a rule in JSON: `{"api": ["Produce"], "topic": "orders", "after": true, "cut": true}`.
+    /// Parses the JSON form of a rule: `{"api": ["Produce"], "topic": "orders", "after": true, "cut": true}`.
     ///
     /// # Errors
-    /// A sentence that says what to write.
+    /// A message that describes the expected syntax.
     pub fn from_json(value: &Value) -> Result<Self, String> {
         if let Value::String(text) = value {
             return Self::parse(text);
@@ -394,7 +394,7 @@ impl Rule {
         Ok(rule)
     }
 
-    /// Refuses a rule that can match no request, or that does nothing to it.
+    /// Rejects a rule that can never match or would have no effect.
     fn check(&self) -> Result<(), String> {
         let filters: Vec<_> = self.selectors.iter().map(|(selector, _)| selector.name()).collect();
         let checked = self.apis.iter().map(|api| scope::check_filters(api, &filters));
@@ -423,19 +423,19 @@ impl Rule {
         self.selectors.iter().all(|(selector, pattern)| selector.name() != filter || pattern.is_match(value))
     }
 
-    /// True if the rule is about this API.
+    /// True if the rule applies to this API.
     #[must_use]
     pub fn is_about(&self, api: &str) -> bool {
         self.apis.is_empty() || self.apis.iter().any(|name| name == api)
     }
 
-    /// True if the rule is about single topics or partitions.
+    /// True if the rule filters by topic or partition.
     #[must_use]
     pub fn names_topics(&self) -> bool {
         self.selectors.iter().any(|(selector, _)| matches!(selector, Selector::Topic | Selector::Partition))
     }
 
-    /// True if the request is one of those that the rule is about.
+    /// True if the rule matches the request.
     #[must_use]
     pub fn fits(&self, call: &Call<'_>, targets: &[Target]) -> bool {
         let fits = |(selector, pattern): &(Selector, Regex)| match selector {
@@ -444,7 +444,7 @@ impl Rule {
             Selector::Node => pattern.is_match(&call.node.to_string()),
             Selector::Topic | Selector::Partition | Selector::Group | Selector::Transaction => true,
         };
-        // Errors go into the parts of a response, and a request without targets has none.
+        // Errors are injected per target, so a request without targets cannot get one.
         let needs_target = self.has_targets() || matches!(self.action, Action::Error(_));
         self.is_about(call.api)
             && self.selectors.iter().all(fits)
@@ -456,7 +456,7 @@ impl Rule {
         self.selectors.iter().any(|(selector, _)| !is_of_request(*selector))
     }
 
-    /// True if the rule is about this target of a request.
+    /// True if the rule matches this target of a request.
     #[must_use]
     pub fn hits(&self, target: &Target) -> bool {
         let is =

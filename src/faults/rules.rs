@@ -1,11 +1,11 @@
-//! The rules of a cluster, and the decision about a request. Time and the seed come from outside.
+//! A cluster's rule set, which picks the fault for each request. Deterministic: the caller supplies the time and seed.
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::rule::{Action, Call, Limit, Rule, Target};
 
-/// Rules in the order in which they were added: the first one that applies decides.
+/// Rules in insertion order. The first one that applies wins.
 #[derive(Debug)]
 pub struct Rules {
     entries: Vec<Entry>,
@@ -18,11 +18,11 @@ struct Entry {
     id: u64,
     rule: Rule,
     added_ms: u64,
-    /// Requests that fit, also those that the rule let through.
+    /// Number of matching requests, including those that the rule let through.
     matched: u64,
     hits: u64,
     is_released: bool,
-    /// Events of its hits that have ended, with or without success.
+    /// Number of triggered events that have finished, successfully or not.
     events_ended: u64,
     failure: Option<String>,
 }
@@ -35,15 +35,15 @@ pub struct Decision {
     pub action: Action,
 }
 
-/// A rule with the number of requests that it changed.
+/// A rule with the number of requests that it affected.
 #[derive(Clone, Debug)]
 pub struct Hits {
     pub id: u64,
     pub text: String,
     pub hits: u64,
-    /// True once the rule changes nothing any more.
+    /// True once the rule is exhausted or released.
     pub is_over: bool,
-    /// Reason why its last event did not happen.
+    /// Error of the last event that failed.
     pub failure: Option<String>,
 }
 
@@ -98,7 +98,7 @@ impl Rules {
         held.map(|entry| entry.is_released = true).count() > 0
     }
 
-    /// Notes why an event did not happen.
+    /// Records the error of a failed event.
     pub fn failed(&mut self, id: u64, reason: String) {
         if let Some(entry) = self.entries.iter_mut().find(|entry| entry.id == id) {
             entry.failure = Some(reason);
@@ -109,13 +109,13 @@ impl Rules {
         self.entries.iter_mut().filter(|entry| entry.id == id).for_each(|entry| entry.events_ended += 1);
     }
 
-    /// True while the events of a rule's first hits have not all ended.
+    /// True until the events of a rule's first `hits` hits have all finished.
     pub(super) fn awaits_events(&self, id: u64, hits: u64) -> bool {
         let has_event = |entry: &Entry| matches!(entry.rule.action, Action::Event(_));
         self.entries.iter().any(|entry| entry.id == id && has_event(entry) && entry.events_ended < hits)
     }
 
-    /// True if a rule may still damage records.
+    /// True if a rule may still corrupt records.
     pub(super) fn corrupts(&self, now_ms: u64) -> bool {
         self.entries.iter().any(|entry| entry.rule.action == Action::Corrupt && !entry.is_over(Some(now_ms)))
     }
@@ -131,7 +131,7 @@ impl Rules {
     }
 
     pub fn names_topics_of(&self, api: &str) -> bool {
-        // An error needs the partitions of a fetch too, as it takes the place of their results.
+        // Injecting an error also needs a fetch's partitions, because it replaces their results.
         let needs_topics = |entry: &Entry| {
             entry.rule.names_topics() || matches!(entry.rule.action, Action::Error(_)) && !entry.is_over(None)
         };
@@ -149,12 +149,12 @@ impl Rules {
         self.entries.iter().map(hits).collect()
     }
 
-    /// Finds the first rule that changes this request. Rules that only observe are counted, and others are asked too.
+    /// Finds the first rule that affects this request. `observe` rules count a hit and do not end the search.
     pub fn decide(&mut self, call: &Call<'_>, targets: &[Target], now_ms: u64) -> Option<Decision> {
         self.decide_among(|_| true, call, targets, now_ms)
     }
 
-    /// Like [`Self::decide`], among the rules with some actions.
+    /// Like [`Self::decide`], but only considers rules whose action satisfies `is_asked`.
     pub(super) fn decide_among(
         &mut self,
         is_asked: fn(&Action) -> bool,

@@ -1,4 +1,4 @@
-//! The clock of a cluster: it stands still, goes on or is set forward, and says what happened on the way.
+//! Control of a cluster's virtual clock: pauses, resumes or advances it, and reports the effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,12 +10,12 @@ use crate::coordinator::group::any_group::GroupFilter;
 use crate::types::datetime::{format_iso, parse_date_time, parse_duration_ms};
 use crate::types::{TimestampMs, is_internal_topic};
 
-/// Change of a clock.
+/// Clock command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockChange {
     Stop,
     Go,
-    /// Members of groups keep their places unless their sessions expire, too.
+    /// Group members keep their sessions unless `sessions_expire` is set.
     Forward {
         by_ms: i64,
         sessions_expire: bool,
@@ -26,22 +26,22 @@ pub enum ClockChange {
     },
 }
 
-/// Facts that a jump can change.
+/// Cluster state that a jump can change.
 #[derive(Default)]
 struct Facts {
-    /// First offsets of all partitions, added up for each topic.
+    /// Sum of the log start offsets of each topic's partitions.
     starts: BTreeMap<String, i64>,
-    /// Members of groups.
+    /// Number of members in each group.
     groups: BTreeMap<String, usize>,
     /// Open transactions.
     transactions: BTreeSet<String>,
 }
 
 impl ClockChange {
-    /// Reads a change such as `forward 7d`.
+    /// Parses a command such as `forward 7d`.
     ///
     /// # Errors
-    /// A sentence that lists those that exist.
+    /// A message that lists the valid commands.
     pub fn parse(text: &str) -> Result<Self, String> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let (words, sessions_expire) = match words.as_slice() {
@@ -67,13 +67,13 @@ impl ClockChange {
 }
 
 impl VirtualCluster {
-    /// Present time in the notation of ISO 8601 and as milliseconds since the Unix epoch.
+    /// Returns the current time in ISO 8601 format and as milliseconds since the Unix epoch.
     pub(super) fn now(&self) -> (String, TimestampMs) {
         let now_ms = self.clock.now_ms();
         (format_iso(now_ms), now_ms)
     }
 
-    /// Changes the clock, and returns what happened by that.
+    /// Applies a clock command and returns a description of its effects.
     pub(super) async fn change_clock(&self, change: ClockChange) -> Result<Vec<String>, String> {
         let _one_at_a_time = self.known.lock().await;
         let sessions_expire = match change {
@@ -101,13 +101,13 @@ impl VirtualCluster {
             ));
         }
         self.keep_timestamps().await;
-        // The marker of an aborted transaction has to get the time of the timeout, as retention depends on it.
+        // An aborted transaction's marker must be timestamped at the timeout, because retention depends on it.
         let has_transactions = !before.transactions.is_empty();
         let settle =
             || async move { if has_transactions { self.transactions_ended().await } else { Ok(()) } };
         let jumped = self.clock.jump(by_ms, !sessions_expire, settle).await;
         jumped.map_err(|reason| format!("the clock was advanced, but {reason}"))?;
-        // Otherwise the result would depend on when the periodic check ran last.
+        // Apply retention now, so that the result does not depend on when the periodic check last ran.
         for broker in self.running().await {
             let (logs, now_ms) = (Arc::clone(&broker.logs), self.clock.now_ms());
             let applied = tokio::task::spawn_blocking(move || logs.apply_retention_at(now_ms));
@@ -116,15 +116,15 @@ impl VirtualCluster {
         Ok(before.changes(&poll(|| self.facts()).await?))
     }
 
-    /// Keeps later copies of the stored timestamps from being moved, as those of Kafka Streams. Matters only while the clock is not
-    /// ahead, as the stored ones are near the real present then.
+    /// Prevents shifting timestamps that are later copied from stored records, as Kafka Streams does. Only needed while
+    /// the clock is not ahead, when stored timestamps are close to real time.
     async fn keep_timestamps(&self) {
         if self.clock.ahead_ms() > 0 {
             return;
         }
         let logs = self.running().await.into_iter().flat_map(|broker| broker.logs.all());
         let stored = logs.filter(|log| !is_internal_topic(log.topic())).map(|log| log.largest_timestamp());
-        // The present alone would also cover the next records of a producer whose clock is late.
+        // Using the current time alone would also cover the next records of a producer whose clock is behind.
         self.clock.keep_timestamps_until(stored.max().unwrap_or(-1).min(self.clock.pace().now_ms()));
         // Records from after the jump need a later timestamp.
         tokio::time::sleep(Duration::from_millis(1)).await;

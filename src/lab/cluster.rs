@@ -1,4 +1,4 @@
-//! Brokers of one cluster, in this process and with their data in memory.
+//! In-process cluster whose brokers keep their data in memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -35,21 +35,21 @@ pub(super) const HOST: &str = "127.0.0.1";
 pub(super) const LISTENER: &str = "PLAINTEXT";
 /// Maximum number of nodes.
 pub const NODES_MAX: i32 = 5;
-/// Attempts to get the port of a stopped node back, and the pause between them.
+/// Number of attempts to rebind a stopped node's port, and the delay between them.
 const BIND_ATTEMPTS: usize = 40;
 const BIND_AGAIN: Duration = Duration::from_millis(50);
-/// Memory for the data of a node.
+/// Memory limit for a node's data.
 pub(super) const DATA_BYTES_MAX: u64 = 1 << 30;
 
-/// Wishes for a new cluster.
+/// Specification of a new cluster.
 #[derive(Clone, Default)]
 pub struct Plan {
     pub nodes: i32,
     pub config: BTreeMap<String, String>,
     pub topics: Vec<NewTopic>,
-    /// Decides about rules with a share.
+    /// Random seed for rules with a `share`.
     pub seed: u64,
-    /// State to begin with. It has its own nodes.
+    /// Snapshot to start from. It determines the nodes.
     pub from: Option<Arc<ClusterSnapshot>>,
 }
 
@@ -57,19 +57,19 @@ pub struct Plan {
 pub struct VirtualCluster {
     pub name: String,
     pub faults: Arc<Faults>,
-    /// Addresses for clients, separated by commas.
+    /// Comma-separated bootstrap addresses.
     pub bootstrap: String,
     pub(super) nodes: Mutex<BTreeMap<NodeId, Node>>,
-    /// Broker of the process, if this is its cluster.
+    /// The process's own broker, if this is its cluster.
     main: Option<broker::Node>,
-    /// Client of the lab itself, with the node that it enters through.
+    /// The lab's own client, and the node that it connects through.
     client: parking_lot::Mutex<Option<(broker::Node, Arc<Cluster>)>>,
-    /// Time of its records, groups and transactions.
+    /// Virtual clock for records, groups and transactions.
     pub(super) clock: StoryClock,
     /// Configuration that the test asked for.
     pub(super) config: BTreeMap<String, String>,
-    /// Facts that clients may have learnt before the cluster was put back.
-    /// Held during a snapshot, a reset or a change of the clock, so that there is one at a time.
+    /// Metadata that clients may have seen before a reset. The lock also serializes snapshots, resets and clock
+    /// changes.
     pub(super) known: Mutex<Known>,
     pub(super) readers: Mutex<Readers>,
 }
@@ -79,9 +79,9 @@ pub(super) struct Node {
     pub(super) home: Option<Home>,
     pub(super) broker: Option<Broker>,
     pub(super) handles: Weak<BrokerHandles>,
-    /// Start that waits for a majority of the voters.
+    /// Startup that is waiting for a majority of the voters.
     starting: Option<Starting>,
-    /// End of the time in which its disk looks full.
+    /// Time at which the simulated full disk ends.
     full_until: Option<Instant>,
 }
 
@@ -102,7 +102,7 @@ impl Node {
         Self { home: Some(home), broker, handles, starting: None, full_until: None }
     }
 
-    /// Takes the broker, and cancels a start that is under way.
+    /// Takes the broker, cancelling any startup in progress.
     async fn take_broker(&mut self) -> Option<Broker> {
         self.handles = Weak::new();
         let Some(starting) = self.starting.take() else { return self.broker.take() };
@@ -115,7 +115,7 @@ impl Node {
     }
 }
 
-/// Settings of a node and the place of its data.
+/// Settings and data location of a node.
 #[derive(Clone)]
 pub(super) struct Home {
     pub(super) settings: Settings,
@@ -125,8 +125,8 @@ pub(super) struct Home {
     _port: Option<Arc<TcpSocket>>,
 }
 
-/// Binds a socket that never listens. On Linux the node can listen on its port all the same, and while the node is stopped, the system
-/// gives the port to nobody else.
+/// Reserves a port by binding a socket that never listens. On Linux the node can still listen on that port, and the
+/// kernel does not assign it to another socket while the node is stopped.
 fn reserve_port() -> Option<(u16, Arc<TcpSocket>)> {
     let socket = TcpSocket::new_v4().ok().filter(|_| cfg!(target_os = "linux"))?;
     socket.set_reuseaddr(true).ok()?;
@@ -135,7 +135,8 @@ fn reserve_port() -> Option<(u16, Arc<TcpSocket>)> {
 }
 
 impl Home {
-    /// Starts the node on a thread that may block, as opening a store does. A rewound one has the state of an earlier time.
+    /// Starts the node on a blocking thread, because opening a store blocks. `is_rewound` means that its data was reset
+    /// to an earlier state.
     pub(super) async fn start(
         &mut self,
         faults: &Arc<Faults>,
@@ -160,21 +161,21 @@ impl Home {
             let started = tokio::task::spawn_blocking(move || runtime.block_on(broker)).await;
             attempts += 1;
             match started.map_err(|error| error.to_string())? {
-                // Clients that reconnect may have the port themselves for a moment.
+                // A reconnecting client may briefly hold the port as its ephemeral port.
                 Err(StartError::Bind { .. }) if attempts < BIND_ATTEMPTS => {
                     tokio::time::sleep(BIND_AGAIN).await
                 }
                 started => break started.map_err(|error| error.to_string())?,
             }
         };
-        // It comes back at the same address.
+        // Keep the same address across restarts.
         let port = broker.kafka_addr().port();
         self.settings.listeners.iter_mut().for_each(|listener| listener.port = port);
         Ok(broker)
     }
 }
 
-/// Facts that are common to the nodes of a new cluster.
+/// State shared by the nodes of a new cluster.
 struct Place<'a> {
     directory: &'a Path,
     levels: &'a LogLevels,
@@ -182,14 +183,14 @@ struct Place<'a> {
     clock: StoryClock,
 }
 
-/// Configuration of each node. Keys of the test replace defaults.
+/// Builds a node's configuration. The test's keys override the defaults.
 fn config(plan: &Plan, node_id: NodeId) -> Result<BrokerConfig, String> {
     let replicas = plan.nodes.min(3).to_string();
     let in_sync = if plan.nodes < 3 { "1" } else { "2" };
     let id = node_id.to_string();
     let defaults = [
         ("node.id", &*id),
-        // A test waits for each of these.
+        // Keep these short, because tests wait for them.
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.consumer.min.heartbeat.interval.ms", "100"),
         ("group.consumer.heartbeat.interval.ms", "300"),
@@ -197,7 +198,7 @@ fn config(plan: &Plan, node_id: NodeId) -> Result<BrokerConfig, String> {
         ("group.share.heartbeat.interval.ms", "300"),
         ("group.streams.min.heartbeat.interval.ms", "100"),
         ("group.streams.heartbeat.interval.ms", "300"),
-        // With a stopped clock, these would never pass.
+        // These would never elapse while the clock is paused.
         ("group.consumer.assignment.interval.ms", "0"),
         ("group.share.assignment.interval.ms", "0"),
         ("group.streams.assignment.interval.ms", "0"),
@@ -232,7 +233,7 @@ fn config(plan: &Plan, node_id: NodeId) -> Result<BrokerConfig, String> {
 }
 
 impl VirtualCluster {
-    /// The broker of this process.
+    /// Wraps the process's own broker.
     pub(super) fn of_broker(name: &str, broker: &Broker, faults: Arc<Faults>) -> Arc<Self> {
         let node =
             Node { home: None, broker: None, handles: broker.handles(), starting: None, full_until: None };
@@ -320,7 +321,7 @@ impl VirtualCluster {
         Ok(cluster)
     }
 
-    /// Starts a node that joins those at the addresses.
+    /// Starts a node that joins the nodes at `addresses`.
     async fn start_new(
         plan: &Plan,
         node_id: NodeId,
@@ -384,7 +385,7 @@ impl VirtualCluster {
         Ok(client)
     }
 
-    /// Client with the permissions of the caller. Only `main` has users: the other clusters are open to everybody.
+    /// Client with the permissions of the caller. Only `main` has users: the other clusters are unauthenticated.
     pub(super) async fn client_of(&self, caller: &Caller) -> Result<Arc<Cluster>, String> {
         match (&self.main, caller) {
             (Some(node), Caller::User { .. }) => {
@@ -394,12 +395,12 @@ impl VirtualCluster {
         }
     }
 
-    /// Parts of all running brokers.
+    /// Handles of all running brokers.
     pub(super) async fn running(&self) -> Vec<Arc<BrokerHandles>> {
         self.nodes.lock().await.values().filter_map(|node| node.handles.upgrade()).collect()
     }
 
-    /// Stops a node in order. Its data stays.
+    /// Shuts a node down gracefully and keeps its data.
     pub(super) async fn stop_node(&self, id: NodeId) -> Result<(), String> {
         let mut nodes = self.nodes.lock().await;
         let node = own_node(&mut nodes, id)?;
@@ -407,7 +408,7 @@ impl VirtualCluster {
             return Err(format!("node {id} is not running"));
         }
         let broker = node.take_broker().await;
-        // The shutdown waits for requests, whose events may need the nodes.
+        // Release the lock: shutdown waits for in-flight requests, whose events may need it.
         drop(nodes);
         if let Some(broker) = broker {
             broker.shutdown().await;
@@ -415,7 +416,8 @@ impl VirtualCluster {
         Ok(())
     }
 
-    /// Starts a stopped node again. Without a majority of the voters it cannot serve, so its start is completed by that of a later node.
+    /// Restarts a stopped node. It cannot serve without a majority of the voters, so its startup may only complete when
+    /// another node starts.
     pub(super) async fn start_node(&self, id: NodeId) -> Result<(), String> {
         let mut nodes = self.nodes.lock().await;
         let node = own_node(&mut nodes, id)?;
@@ -440,7 +442,8 @@ impl VirtualCluster {
         Ok(())
     }
 
-    /// Makes the disks of all nodes, or of one, look full for at least `full_for`. Frees those whose time is over.
+    /// Simulates a full disk on one node, or on all, for at least `full_for`. Also ends the simulations that have
+    /// expired.
     pub(super) async fn update_disks(
         &self,
         id: Option<NodeId>,
@@ -461,7 +464,7 @@ impl VirtualCluster {
         Ok(())
     }
 
-    /// Stops all nodes. Their data goes with them.
+    /// Stops all nodes and discards their data.
     pub(super) async fn shutdown(&self) {
         self.faults.remove(None);
         self.faults.set_events(None);
@@ -485,7 +488,7 @@ fn own_node(nodes: &mut BTreeMap<NodeId, Node>, id: NodeId) -> Result<&mut Node,
     node.ok_or_else(|| "this is the main broker: create a lab cluster to stop nodes".to_owned())
 }
 
-/// Stops nodes for good, all at once: nobody needs the leaderships any more.
+/// Stops nodes permanently and concurrently, without handing over leadership.
 pub(super) async fn stop(mut nodes: BTreeMap<NodeId, Node>) {
     let ended = nodes.values_mut().map(|node| async {
         if let Some(broker) = node.take_broker().await {
@@ -495,9 +498,9 @@ pub(super) async fn stop(mut nodes: BTreeMap<NodeId, Node>) {
     futures_util::future::join_all(ended).await;
     for home in nodes.values().filter_map(|node| node.home.as_ref()) {
         home.memory.remove(&home.directory);
-        // The few files beside the store. What cannot be removed ends with the process.
+        // Remove the few files outside the store. Anything left is removed when the process exits.
         let _ = std::fs::remove_dir_all(&home.directory);
-        // Fails until it is that of the last node.
+        // Only succeeds for the last node, when the parent is empty.
         let _ = home.directory.parent().map(std::fs::remove_dir);
     }
 }

@@ -1,4 +1,4 @@
-//! Conditions that a test can wait for, in a sentence.
+//! Conditions that a test can wait for, written as sentences.
 //!
 //! ```text
 //! topic orders has exactly 10 records
@@ -23,20 +23,20 @@ use crate::tools::failure::{Failure, check};
 use crate::tools::seed::read::{Extent, Reader, extents};
 use groups::Group;
 
-/// Pause between two looks.
+/// Polling interval.
 const INTERVAL: Duration = Duration::from_millis(10);
-/// Time for the first answer.
+/// Minimum timeout for the first check.
 const FIRST_ANSWER: Duration = Duration::from_secs(5);
 
-/// Something that becomes true.
+/// Condition that a test can wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// At least so many offsets, including those of transaction markers and of aborted or compacted records.
+    /// At least `count` offsets, including those of transaction markers and of aborted or compacted records.
     Records {
         topic: String,
         count: i64,
     },
-    /// So many committed records, and no open transaction.
+    /// Exactly `count` committed records, and no open transaction.
     ExactRecords {
         topic: String,
         count: usize,
@@ -70,10 +70,10 @@ const STATES: [&str; 8] = [
 ];
 
 impl Condition {
-    /// Reads a sentence.
+    /// Parses a condition.
     ///
     /// # Errors
-    /// A sentence that lists those that exist.
+    /// A message that lists the valid conditions.
     pub fn parse(text: &str) -> Result<Self, String> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let number = |text: &str| text.parse::<usize>().map_err(|_| format!("{text} is not a number"));
@@ -108,10 +108,10 @@ impl Condition {
     /// Waits until the condition holds.
     ///
     /// # Errors
-    /// A sentence about the missing part when the time is over.
+    /// On timeout, a message that describes what is still unmet.
     pub async fn wait(&self, cluster: &Arc<Cluster>, timeout: Duration) -> Result<(), String> {
         let end = Instant::now() + timeout;
-        // Even a short wait looks once, so that its error is about the condition.
+        // Check at least once, even with a short timeout, so that the error describes the condition.
         let mut left = timeout.max(FIRST_ANSWER);
         let mut missing = "the cluster does not respond".to_owned();
         loop {
@@ -129,7 +129,7 @@ impl Condition {
         }
     }
 
-    /// Text about the missing part; `None` if the condition holds.
+    /// Describes what is still unmet; `None` if the condition holds.
     async fn missing(&self, cluster: &Arc<Cluster>) -> Result<Option<String>, Failure> {
         match self {
             Self::Records { topic, count } => {
@@ -204,7 +204,7 @@ async fn exact_records(cluster: &Arc<Cluster>, topic: &str, count: usize) -> Res
     Ok((found != count).then(|| format!("topic {topic} has {found} records")))
 }
 
-/// Partitions whose records the group has not committed, in the topics that it reads or has offsets for.
+/// Describes the group's lag in the topics that it consumes or has offsets for; `None` if there is none.
 async fn lag(cluster: &Arc<Cluster>, group: &str) -> Result<Option<String>, Failure> {
     let found = Group::find(cluster, group).await?;
     if found.is_rebalancing() {
@@ -224,10 +224,10 @@ async fn lag(cluster: &Arc<Cluster>, group: &str) -> Result<Option<String>, Fail
     let mut lags = Vec::new();
     for topic in topics {
         for extent in partitions(cluster, &topic).await?.unwrap_or_default() {
-            // Without a commit, the group has everything before it.
+            // Without a committed offset, the whole partition is lag.
             let start = positions.get(&extent.partition).map_or(extent.start, |next| extent.start.max(*next));
             let rest = Extent { start, ..extent };
-            // Transaction markers and aborted records are no lag, but an open transaction is.
+            // Transaction markers and aborted records do not count as lag, but an open transaction does.
             if start < rest.end
                 && (rest.stable < rest.end || Reader::open(cluster, &rest).await?.next().await?.is_some())
             {

@@ -1,4 +1,4 @@
-//! Events of a cluster: by themselves, or before a request that a rule is about.
+//! Cluster events, triggered directly or by a rule before a matching request.
 
 mod check;
 
@@ -36,9 +36,9 @@ use crate::tools::seed::read::Extent;
 use crate::types::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 
 const TIMEOUT_MS: i32 = 30_000;
-/// Time for the compaction of one replica.
+/// Timeout for compacting one replica.
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(20);
-/// Attempts to create a deleted topic before a client does.
+/// Number of attempts to recreate a deleted topic before a client auto-creates it.
 const RECREATE_ATTEMPTS: usize = 50;
 /// Member epoch of a heartbeat that leaves the group.
 const LEAVE_EPOCH: i32 = -1;
@@ -101,17 +101,17 @@ impl Events for Weak<VirtualCluster> {
 }
 
 impl VirtualCluster {
-    /// Does what an event says, and returns when it is done.
+    /// Runs an event to completion.
     ///
     /// # Errors
-    /// A sentence about what is missing in the cluster.
+    /// A message that names what the cluster lacks for the event.
     pub(super) async fn run_event(self: &Arc<Self>, event: &Event) -> Result<(), String> {
         self.check_event(event).await?;
         let node = event.number::<i32>("node")?;
         if matches!(event.name, "compact" | "delete-records") {
             self.settle().await;
         }
-        // Events of nodes need no client, and there may be no node to connect to.
+        // Connect lazily: node events need no client, and no node may be running.
         let client = || self.client_of(&event.caller);
         let done = match event.name {
             "compact" => self.compact(&*client().await?, event).await,
@@ -228,14 +228,14 @@ impl VirtualCluster {
         Ok(())
     }
 
-    /// Gives a transactional id a new epoch, so that its producer is fenced.
+    /// Bumps the epoch of a transactional id to fence its producer.
     pub(super) async fn fence(client: &Cluster, id: &str) -> Result<(), String> {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(TransactionalId(text(id))))
             .with_transaction_timeout_ms(60_000)
             .with_producer_id((-1).into())
             .with_producer_epoch(-1);
-        // The transaction that is aborted by it takes a moment.
+        // Retry while the open transaction is being aborted.
         for _ in 0..100 {
             let fenced = client.ask_coordinator(Coordinator::Transaction, id, request.clone(), |response| {
                 check(response.error_code, None)
@@ -281,7 +281,7 @@ impl VirtualCluster {
         Err(format!("group {group} cannot rebalance: {refusal}"))
     }
 
-    /// Deletes a topic and makes it again, empty and with a new id.
+    /// Deletes and recreates a topic, empty and with a new id.
     async fn recreate(&self, client: &Cluster, name: &str) -> Result<(), String> {
         let partitions = i32::try_from(Self::partitions(client, name, None).await?.len()).unwrap_or(i32::MAX);
         let image = self.running().await.first().ok_or("no node is running")?.metadata.image();
@@ -307,7 +307,7 @@ impl VirtualCluster {
                 .iter()
                 .try_for_each(|topic| check(topic.error_code, topic.error_message.as_deref()))
             {
-                // A client has created it in between, with the default partitions and configuration.
+                // A client auto-created it in the meantime, with the default partitions and configuration.
                 Err(failure) if failure.code() == Some(ErrorCode::TopicAlreadyExists) => {}
                 result => return result.map_err(told),
             }

@@ -1,6 +1,6 @@
-//! The lab's interface: JSON over HTTP below `/lab`, described by `/lab/openapi.json`.
+//! The lab's HTTP API: JSON under `/lab`, described by `/lab/openapi.json`.
 //!
-//! The HTTP server asks for the permission. Besides, pages of other sites are refused, also on other machines.
+//! The HTTP server handles authorization. Cross-origin browser requests are also rejected, even from other machines.
 
 mod body;
 mod records;
@@ -35,13 +35,13 @@ use body::{Body, Parameters};
 
 /// Description of all routes.
 const OPENAPI: &str = include_str!("openapi.json");
-/// Longest time that a request waits.
+/// Maximum timeout of a request that waits.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 const WAIT_DEFAULT: Duration = Duration::from_secs(30);
-/// Requests in an answer, unless it is asked for more.
+/// Default number of journal entries in a response.
 const REQUESTS_SHOWN: usize = 50;
 
-/// Error with its sentence.
+/// Error response: status and message.
 struct Refusal(StatusCode, String);
 
 impl IntoResponse for Refusal {
@@ -102,7 +102,8 @@ pub(super) fn routes(lab: Arc<Lab>) -> Router {
         .with_state(lab)
 }
 
-/// Lets a change end that has begun, also when nobody waits for it any more: a cluster would be left without some of its nodes.
+/// Runs a request to completion even if the client disconnects. Cancelling it could leave a cluster without some of its
+/// nodes.
 async fn to_the_end(request: Request, next: Next) -> Response {
     let answered = tokio::spawn(next.run(request)).await;
     answered
@@ -142,7 +143,7 @@ async fn list(State(lab): State<Arc<Lab>>) -> Response {
     ok(&lab.list().iter().map(|cluster| described(cluster)).collect())
 }
 
-/// Body of a request for a cluster.
+/// Body of a request to create a cluster.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct NewCluster {
@@ -278,7 +279,7 @@ struct HitsQuery {
     timeout: Option<String>,
 }
 
-/// Waits until a rule has changed so many requests, and the events of these hits have ended.
+/// Waits until a rule has the requested number of hits and their events have finished.
 async fn hits(
     State(lab): State<Arc<Lab>>,
     Path((name, id)): Path<(String, u64)>,
@@ -384,7 +385,7 @@ async fn wait(
     let (cluster, condition) = (find(&lab, &name)?, body::line(&bytes, |body: WaitBody| body.r#for)?);
     let condition = Condition::parse(&condition).map_err(invalid)?;
     let timeout = timeout(body::query(parameters)?.timeout.as_deref())?;
-    // These could be true until the last acknowledged records are visible.
+    // These could hold spuriously until the last acknowledged records become visible.
     if matches!(condition, Condition::ExactRecords { .. } | Condition::NoLag { .. }) {
         cluster.settle().await;
     }
@@ -402,7 +403,7 @@ struct RequestsQuery {
     last: Option<usize>,
 }
 
-/// The last requests of clients, the oldest first.
+/// Returns the most recent client requests, oldest first.
 async fn requests(
     State(lab): State<Arc<Lab>>,
     Path(name): Path<String>,

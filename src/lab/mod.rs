@@ -1,12 +1,13 @@
-//! The lab: clusters for tests in one process, each with an address, topics and groups of its own, which tests can break and question.
+//! The lab: isolated in-process test clusters, each with its own address, topics and groups. Tests can inject faults
+//! and inspect state.
 //!
-//! - [`Lab`] makes clusters and removes them; [`cluster`]: their brokers, with data in memory; [`voters`]: their quorum;
-//! - [`clock`]: their time, which tests can move;
-//! - [`snapshots`]: their states, to go back to; [`readers`]: where consumers resume then;
-//! - [`events`]: what can happen to a cluster; [`condition`]: what a test can wait for;
-//! - [`http`]: the interface, `/lab/…` at the admin port.
+//! - [`Lab`] creates and deletes clusters; [`cluster`]: their in-memory brokers; [`voters`]: their quorum;
+//! - [`clock`]: their virtual clock;
+//! - [`snapshots`]: saved states to reset to; [`readers`]: where consumers resume after a reset;
+//! - [`events`]: events that a test can trigger; [`condition`]: conditions that it can wait for;
+//! - [`http`]: the HTTP API, under `/lab` on the admin port.
 //!
-//! Rules about requests are those of [`crate::faults`].
+//! Fault injection rules are in [`crate::faults`].
 
 mod clock;
 pub mod cluster;
@@ -41,7 +42,7 @@ use snapshots::ClusterSnapshot;
 pub const MAIN: &str = "main";
 /// Maximum number of clusters, and of snapshots. Each takes some open files, threads and megabytes.
 const CLUSTERS_MAX: usize = 1_000;
-/// Time that the lab waits for a step of a cluster, and the pause between two looks.
+/// Timeout and interval for polling a cluster.
 const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -49,31 +50,31 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub struct Lab {
     clusters: Mutex<BTreeMap<String, Arc<VirtualCluster>>>,
     snapshots: Mutex<BTreeMap<String, Arc<ClusterSnapshot>>>,
-    /// For the names of clusters without one, and for directories.
+    /// Counter for default cluster names and directory names.
     created: AtomicU64,
-    /// Files beside the data, which is in memory.
+    /// Holds the few files that are not in memory.
     directory: Temporary,
     levels: LogLevels,
 }
 
-/// Reason why a cluster cannot be made.
+/// Error of a lab operation.
 #[derive(Debug)]
 pub enum LabError {
-    /// A wrong wish, with the cure.
+    /// Invalid request. The message says how to fix it.
     Invalid(String),
-    /// Something that is not there, with what is.
+    /// Not found. The message lists what is available.
     Missing(String),
     Exists(String),
     Failed(String),
 }
 
 impl Lab {
-    /// Creates a lab. Its few small files end with the process.
+    /// Creates a lab. Its few small files are removed when the process exits.
     ///
     /// # Errors
-    /// Errors of the file system.
+    /// If the temporary directory cannot be created.
     pub fn new(levels: LogLevels) -> io::Result<Arc<Self>> {
-        // Other programs may keep the disk busy.
+        // Prefer tmpfs, because other programs may keep the disk busy.
         let directory =
             Temporary::create(Path::new("/dev/shm")).or_else(|_| Temporary::create(&std::env::temp_dir()))?;
         Ok(Arc::new(Self {
@@ -85,7 +86,7 @@ impl Lab {
         }))
     }
 
-    /// Routes below `/lab`.
+    /// Routes under `/lab`.
     pub fn routes(self: &Arc<Self>) -> axum::Router {
         http::routes(Arc::clone(self))
     }
@@ -108,10 +109,10 @@ impl Lab {
         self.clusters.lock().get(name).cloned()
     }
 
-    /// Makes a cluster and waits until it serves.
+    /// Creates a cluster and waits until it is serving.
     ///
     /// # Errors
-    /// A name that exists, a wrong configuration, or no port.
+    /// If the name is taken, the configuration is invalid, or no port is available.
     pub async fn create(&self, name: Option<String>, plan: Plan) -> Result<Arc<VirtualCluster>, LabError> {
         let number = self.created.fetch_add(1, Ordering::Relaxed) + 1;
         let name = name.unwrap_or_else(|| format!("c{number}"));
@@ -121,7 +122,7 @@ impl Lab {
         let cluster =
             VirtualCluster::start(&name, plan, &directory, &self.levels).await.map_err(LabError::Invalid)?;
         let added = {
-            // Another one may have got the name meanwhile.
+            // A concurrent request may have taken the name.
             let mut clusters = self.clusters.lock();
             Self::check(&clusters, &name).map(|()| clusters.insert(name, Arc::clone(&cluster)))
         };
@@ -146,13 +147,14 @@ impl Lab {
         Ok(())
     }
 
-    /// Removes a cluster with its data, and the snapshot of its name. Returns false if there is none, or it is that of the process.
+    /// Deletes a cluster, its data and the snapshot of the same name. Returns false if the cluster does not exist or is
+    /// the process's own.
     pub async fn delete(&self, name: &str) -> bool {
         let Some(cluster) = self.get(name).filter(|_| name != MAIN) else { return false };
         self.remove(&cluster).await
     }
 
-    /// Removes this cluster, and never a later one of its name.
+    /// Removes exactly this cluster, never a newer one with the same name.
     async fn remove(&self, cluster: &Arc<VirtualCluster>) -> bool {
         let snapshot = {
             let mut clusters = self.clusters.lock();
@@ -167,21 +169,21 @@ impl Lab {
         true
     }
 
-    /// Directory that was never used.
+    /// Returns an unused directory path.
     fn new_directory(&self) -> PathBuf {
         self.directory.path().join((self.created.fetch_add(1, Ordering::Relaxed) + 1).to_string())
     }
 
-    /// Names of all snapshots, with their numbers of nodes.
+    /// Lists the name and node count of each snapshot.
     fn snapshots(&self) -> Vec<(String, usize)> {
         let snapshots = self.snapshots.lock();
         snapshots.iter().map(|(name, snapshot)| (name.clone(), snapshot.nodes.len())).collect()
     }
 
-    /// Snapshot of this name.
+    /// Looks up a snapshot by name.
     ///
     /// # Errors
-    /// The names that exist.
+    /// If it does not exist. The message lists the available names.
     pub fn find_snapshot(&self, name: &str) -> Result<Arc<ClusterSnapshot>, LabError> {
         let found = self.snapshots.lock().get(name).cloned();
         found.ok_or_else(|| {
@@ -195,7 +197,7 @@ impl Lab {
         })
     }
 
-    /// Keeps a snapshot under a name, in place of another one.
+    /// Stores a snapshot under a name, replacing any existing one.
     fn keep(&self, name: &str, snapshot: ClusterSnapshot) -> Result<(), LabError> {
         let mut snapshots = self.snapshots.lock();
         if snapshots.len() >= CLUSTERS_MAX && !snapshots.contains_key(name) {
@@ -205,19 +207,19 @@ impl Lab {
         }
         let snapshot = Arc::new(snapshot);
         snapshots.insert(name.to_owned(), Arc::clone(&snapshot));
-        // Whoever uses it first gets the error, if there is one.
+        // Open it in the background. Any error is reported on first use.
         tokio::task::spawn_blocking(move || snapshot.nodes.values().try_for_each(Snapshot::prepare));
         Ok(())
     }
 
-    /// Keeps the present state of a cluster under a name.
+    /// Takes a named snapshot of a cluster.
     async fn snapshot(&self, cluster: &VirtualCluster, name: &str) -> Result<(), LabError> {
         check_name(name)?;
         let taken = cluster.snapshot(&self.new_directory()).await.map_err(LabError::Failed)?;
         self.keep(name, taken)
     }
 
-    /// Removes a cluster when the connection ends.
+    /// Deletes a cluster when the lease's connection closes.
     fn delete_with(self: &Arc<Self>, lease: &Lease, name: &str) {
         let Some(cluster) = self.get(name).as_ref().map(Arc::downgrade) else { return };
         let (ended, lab) = (lease.hold(), Arc::downgrade(self));
@@ -230,7 +232,7 @@ impl Lab {
     }
 }
 
-/// Repeats an attempt until it succeeds. Returns its last error after the timeout.
+/// Retries `attempt` until it succeeds. Returns its last error after the timeout.
 async fn poll<T, F: Future<Output = Result<T, String>>>(attempt: impl Fn() -> F) -> Result<T, String> {
     let began = Instant::now();
     loop {

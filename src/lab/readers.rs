@@ -1,8 +1,8 @@
 //! Positions for consumers that stay connected across a reset.
 //!
-//! A consumer without a committed offset joins its group again some time after the reset. With `auto.offset.reset=latest` it
-//! would skip what was written until then, so the reset commits the end of the snapshot for it. A consumer that starts at the
-//! earliest offset must not get that commit, or it would skip the records of the snapshot.
+//! A consumer without a committed offset rejoins its group some time after the reset. With `auto.offset.reset=latest`
+//! it would skip what was written until then, so the reset commits the end of the snapshot for it. A consumer that
+//! starts at the earliest offset must not get that commit, or it would skip the records of the snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,20 +18,21 @@ use crate::tools::groups::{self, Committed, Committer};
 use crate::tools::share_groups::alter_offsets;
 use crate::types::TopicPartition;
 
-/// Time for the description of a group. A test may have left its coordinator without enough replicas.
+/// Timeout for describing a group. A test may have left its coordinator without enough replicas.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time for a member that has just got its partitions to ask where it starts. One that seeks never does.
+/// How long to wait for a newly assigned member to look up its start offset. A member that seeks never does.
 const START_TIMEOUT: Duration = Duration::from_secs(3);
 const START_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Consumers that were connected at a snapshot or a reset. They are remembered, as one may not be back before the next reset.
+/// Consumers that were connected at a snapshot or a reset. They are remembered, as one may not reconnect before the
+/// next reset.
 #[derive(Default)]
 pub(super) struct Readers {
     /// Client ids of the members, by group and assigned topic.
     groups: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,
     /// By client id and topic: true if it has asked for the earliest offset, false if only for the latest.
     asked_earliest: BTreeMap<(String, String), bool>,
-    /// Groups and topics for which [`START_TIMEOUT`] applied already.
+    /// Groups and topics for which [`START_TIMEOUT`] has already been spent.
     awaited: BTreeSet<(String, String)>,
     /// Subscribed topics by share group.
     share_groups: BTreeMap<String, BTreeSet<String>>,
@@ -46,7 +47,7 @@ impl Readers {
 }
 
 impl VirtualCluster {
-    /// Adds the present members of classic, consumer and share groups.
+    /// Adds the current members of classic, consumer and share groups.
     pub(super) async fn note_readers(&self, readers: &mut Readers) {
         self.note_consumers(readers).await;
         self.note_start_queries(readers).await;
@@ -64,7 +65,7 @@ impl VirtualCluster {
         }
     }
 
-    /// Waits until groups without offsets have shown where they start in the topics that have records.
+    /// Waits until groups without committed offsets have looked up their start offsets in all non-empty topics.
     async fn await_start_queries(&self, readers: &mut Readers) -> Result<(), String> {
         let logs = self.leader_offsets().await;
         let filled = logs.iter().filter(|(_, offsets)| offsets.log_start < offsets.log_end);
@@ -137,7 +138,7 @@ impl VirtualCluster {
         }
     }
 
-    /// Offsets of all partitions: those of the leader, if it runs.
+    /// Returns the offsets of all partitions, from the leader if it is running.
     async fn leader_offsets(&self) -> BTreeMap<TopicPartition, Offsets> {
         let mut logs: Vec<_> = self.running().await.iter().flat_map(|broker| broker.logs.all()).collect();
         logs.sort_by_key(|log| log.is_leader());
@@ -145,7 +146,8 @@ impl VirtualCluster {
         logs.iter().map(|log| (name(log.topic(), log.index()), log.offsets())).collect()
     }
 
-    /// Sets the start offset of a share group to the end of each partition where it has none and would start at the end.
+    /// Sets the start offset of a share group to the end of each partition where it has none and would start at the
+    /// end.
     async fn position_share_group(&self, group: &str, topics: &BTreeSet<String>) -> Result<(), Failure> {
         let Some(image) = self.running().await.first().map(|broker| broker.metadata.image()) else {
             return Ok(());
@@ -170,7 +172,7 @@ impl VirtualCluster {
     pub(super) async fn position_readers(&self, readers: &Readers) -> Result<(), String> {
         for (group, topics) in &readers.share_groups {
             match self.position_share_group(group, topics).await {
-                // A tool of klamm is back already, or the snapshot has a group of another type with this id.
+                // A klamm tool has already rejoined, or the snapshot has a group of another type with this id.
                 Err(failure)
                     if matches!(
                         failure.code(),
@@ -183,7 +185,8 @@ impl VirtualCluster {
         if readers.groups.is_empty() {
             return Ok(());
         }
-        // kafkajs sends no leader epoch. It would continue at its old position, permanently if the reset has interrupted its join.
+        // kafkajs sends no leader epoch. It would continue at its old position, permanently if the reset has
+        // interrupted its join.
         for broker in self.running().await {
             for log in broker.logs.all() {
                 let clients = readers.groups.values().filter_map(|topics| topics.get(&**log.topic()));
@@ -211,7 +214,8 @@ impl VirtualCluster {
                 continue;
             }
             match groups::commit(client, group, &Committer::without_member(), &positions).await {
-                // A tool of klamm is back already, as it need not wait for the reset; or this is a share group in the snapshot.
+                // A klamm tool has already rejoined, as it does not wait for the reset, or the snapshot has a share
+                // group with this id.
                 Err(failure)
                     if matches!(
                         failure.code(),

@@ -1,4 +1,4 @@
-//! Waits for what a cluster does after it has answered a client, so that the lab sees everything that was acknowledged.
+//! Waits for work that a cluster finishes after responding, so that the lab sees every acknowledged write.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,20 +7,21 @@ use super::cluster::VirtualCluster;
 use super::poll;
 use crate::coordinator::transaction::core::TransactionFilter;
 
-/// Time for each step. It may never end, if the test has stopped nodes or filled their disks.
+/// Timeout for each step, which may never finish if the test has stopped nodes or filled their disks.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// States of a transaction whose markers are being written.
 const ENDING: [&str; 2] = ["PrepareCommit", "PrepareAbort"];
 
 impl VirtualCluster {
-    /// Waits until consumers can read all acknowledged records and committed transactions. A transaction that cannot end stays open.
+    /// Waits until consumers can read all acknowledged records and committed transactions. A transaction that cannot
+    /// complete stays open.
     pub(super) async fn settle(&self) {
         self.metadata_applied().await;
         let _ = tokio::time::timeout(STEP_TIMEOUT, self.transactions_ended()).await;
         self.replicated().await;
     }
 
-    /// Waits until all running nodes have the metadata that one of them has now.
+    /// Waits until all running nodes have applied the newest metadata that any of them has now.
     pub(super) async fn metadata_applied(&self) {
         let brokers = self.running().await;
         let Some(newest) = brokers.iter().map(|broker| broker.metadata.image().offset).max() else { return };
@@ -41,7 +42,7 @@ impl VirtualCluster {
         let _ = tokio::time::timeout(STEP_TIMEOUT, committed).await;
     }
 
-    /// Waits until no transaction is about to end.
+    /// Waits until no transaction is in the middle of committing or aborting.
     pub(super) async fn transactions_ended(&self) -> Result<(), String> {
         poll(|| async {
             let ending = self.transactions_in(&ENDING).await?;

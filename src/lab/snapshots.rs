@@ -1,4 +1,4 @@
-//! States of clusters under names: clusters are made from them and put back to them.
+//! Named snapshots of clusters. A cluster can be created from a snapshot or reset to one.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Read, Write};
@@ -23,17 +23,17 @@ use crate::tools::cluster::Coordinator;
 use crate::tools::failure::check;
 use crate::types::NodeId;
 
-/// First line of a file with a snapshot.
+/// First line of a snapshot file.
 const MAGIC: &str = "klamm snapshot 1";
-/// Longest line before the data of the nodes.
+/// Maximum length of the header line that precedes the nodes' data.
 const HEADER_BYTES_MAX: u64 = 1 << 20;
-/// Key in the configuration of a snapshot whose clock stood still, with the time that it showed. No broker gets it.
+/// Configuration key under which a snapshot stores the time of a paused clock. It is never passed to a broker.
 pub(super) const STOPPED_AT: &str = "lab.clock.stopped.at.ms";
-/// Speed counts more than size here.
+/// Favors speed over size.
 const COMPRESSION_LEVEL: i32 = 1;
 
 impl VirtualCluster {
-    /// Keeps the present state. `directory` is a name for its data, which is not used yet.
+    /// Takes a snapshot. `directory` is an unused path for its data.
     pub(super) async fn snapshot(&self, directory: &Path) -> Result<ClusterSnapshot, String> {
         let _one_at_a_time = self.known.lock().await;
         self.settle().await;
@@ -51,7 +51,7 @@ impl VirtualCluster {
         }
         let directory = directory.to_owned();
         let take = blocking(move || {
-            // A node writes nothing that follows from a later write of another one, as none of them writes.
+            // Pause writes on all nodes, so that the snapshot is a consistent cut across them.
             let paused: Vec<_> =
                 stores.iter().filter(|_| stores.len() > 1).map(|(_, store)| store.group_commit()).collect();
             let taken = stores.iter().map(|(id, store)| {
@@ -70,14 +70,15 @@ impl VirtualCluster {
         taken
     }
 
-    /// Puts the cluster back at the same addresses. Its clients go on, unless ids and epochs go back like after the restore of a backup.
+    /// Resets the cluster to a snapshot, at the same addresses. Clients keep working unless `like_a_restore` is set,
+    /// which also rolls back ids and epochs, as restoring a backup would.
     pub(super) async fn reset(
         self: &Arc<Self>,
         snapshot: Arc<ClusterSnapshot>,
         directory: &Path,
         like_a_restore: bool,
     ) -> Result<(), String> {
-        // Held until the end, so that there is one reset at a time.
+        // Held until the end, to serialize resets.
         let mut known = self.known.lock().await;
         let mut readers = self.readers.lock().await;
         self.settle().await;
@@ -100,7 +101,7 @@ impl VirtualCluster {
             }
             homes.insert(*id, home);
         }
-        // Everything that may fail comes before the present state is gone.
+        // Do everything that can fail before discarding the current state.
         let (directory, source) = (directory.to_owned(), Arc::clone(&snapshot));
         let homes = blocking(move || {
             for (id, node) in &source.nodes {
@@ -116,7 +117,7 @@ impl VirtualCluster {
         for broker in nodes.values().filter_map(|node| node.handles.upgrade()).filter(|_| !like_a_restore) {
             producers.extend(broker.transactions.known().await);
         }
-        // A client learns nothing from nodes that are ending, and nothing from new ones that are not ready: some clients give up for less.
+        // Keep clients away from nodes that are stopping or not yet ready: some treat their errors as fatal.
         self.faults.set_gate(Gate::Cut);
         let opening = Opening(&self.faults);
         stop(std::mem::take(&mut *nodes)).await;
@@ -150,15 +151,15 @@ impl VirtualCluster {
         }
         self.metadata_applied().await;
         self.position_readers(&readers).await?;
-        // The transactions that have ended just now kept the numbers of their producers.
+        // Rewind again: the transactions that just ended have retained their producers' sequence numbers.
         self.running().await.iter().for_each(|broker| broker.logs.rewind());
         drop(opening);
         Ok(())
     }
 
-    /// Gives a transactional id back to the producer that lives on.
+    /// Restores a transactional id for a producer that outlived the reset.
     async fn give_back(&self, id: &Arc<str>, producer: Transaction) -> Result<(), String> {
-        // Also makes the coordinator's topic, if the snapshot is older than that.
+        // This also creates the coordinator's topic if the snapshot predates it.
         let request = DescribeTransactionsRequest::default()
             .with_transactional_ids(vec![TransactionalId(StrBytes::from_string(id.to_string()))]);
         let client = self.client().await?;
@@ -181,7 +182,8 @@ impl VirtualCluster {
         Err(format!("transactional id {id} has no coordinator"))
     }
 
-    /// Ends the transactions that were open or ending in a snapshot, as their producers are elsewhere.
+    /// Ends the transactions that were open or completing in a snapshot, because their producers are not connected
+    /// here.
     pub(super) async fn end_transactions(&self) -> Result<(), String> {
         for id in poll(|| self.transactions_in(&["Ongoing", "PrepareCommit", "PrepareAbort"])).await? {
             Self::fence(&*self.client().await?, &id).await?;
@@ -190,7 +192,7 @@ impl VirtualCluster {
     }
 }
 
-/// Lets clients in again, however a reset ends.
+/// Guard that reopens the gate when a reset ends, successfully or not.
 struct Opening<'a>(&'a Faults);
 
 impl Drop for Opening<'_> {
@@ -199,24 +201,24 @@ impl Drop for Opening<'_> {
     }
 }
 
-/// Runs work on a thread that may block.
+/// Runs `work` on a blocking thread.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?
 }
 
-/// State of a cluster at one moment.
+/// Point-in-time state of a cluster.
 pub struct ClusterSnapshot {
-    /// Configuration that the cluster was made with.
+    /// Configuration that the cluster was created with.
     pub config: BTreeMap<String, String>,
-    /// Distance of its clock from the real time.
+    /// Offset of the virtual clock from real time.
     pub ahead_ms: i64,
     pub nodes: BTreeMap<NodeId, Snapshot>,
 }
 
 impl ClusterSnapshot {
-    /// Sets a clock as it was in the snapshot.
+    /// Restores a clock to its state in the snapshot.
     pub(super) fn set_clock(&self, clock: &StoryClock) {
         clock.set_ahead(self.ahead_ms);
         if let Some(at_ms) = self.config.get(STOPPED_AT).and_then(|text| text.parse().ok()) {
@@ -227,7 +229,7 @@ impl ClusterSnapshot {
     /// Writes the snapshot to a file. Blocks.
     ///
     /// # Errors
-    /// Those of the file, and of the store.
+    /// If the store cannot be read or the file cannot be written.
     pub fn write_to(&self, writer: impl Write) -> Result<(), String> {
         let mut encoder = zstd::Encoder::new(writer, COMPRESSION_LEVEL).map_err(|error| error.to_string())?;
         let ids: Vec<_> = self.nodes.keys().collect();
@@ -240,10 +242,10 @@ impl ClusterSnapshot {
         encoder.finish().and_then(|mut writer| writer.flush()).map_err(|error| error.to_string())
     }
 
-    /// Reads the file of a snapshot. `directory` is a name for its data, which is not used yet. Blocks.
+    /// Reads a snapshot file. `directory` is an unused path for its data. Blocks.
     ///
     /// # Errors
-    /// When it is not complete.
+    /// If the file is truncated or invalid.
     pub fn read_from(reader: impl Read, directory: &Path) -> Result<Self, String> {
         let foreign = |reason: &str| format!("not a snapshot file from 'klamm lab save': {reason}");
         let decoder = zstd::Decoder::new(reader).map_err(|error| foreign(&error.to_string()))?;
@@ -272,7 +274,7 @@ impl ClusterSnapshot {
             let node = Snapshot::read_from(&mut reader, &directory.join(id.to_string()), DATA_BYTES_MAX);
             nodes.insert(id, node.map_err(|error| error.to_string())?);
         }
-        // Reads the checksum, too.
+        // Reading to the end also verifies the checksum.
         match reader.read(&mut [0]) {
             Ok(0) if !nodes.is_empty() => Ok(Self { config, ahead_ms, nodes }),
             Ok(_) => Err(foreign("it is truncated")),

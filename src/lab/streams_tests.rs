@@ -1,4 +1,4 @@
-//! The clock, conditions and events with a streams group, for which the lab's Python client has no member.
+//! Tests of the clock, conditions and events with a streams group, which the lab's Python client cannot join.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::tools::seed::record::Record;
 use crate::tools::seed::write;
 use crate::types::TopicPartition;
 
-/// A cluster with a stopped clock, and the topic `in` with two partitions.
+/// A cluster with a paused clock, and the topic `in` with two partitions.
 async fn start() -> (Arc<Lab>, Arc<VirtualCluster>) {
     let lab = Lab::new(crate::logging::LogLevels::default()).expect("a lab");
     let topics = vec![NewTopic { partitions: 2, ..NewTopic::with_defaults("in".to_owned()) }];

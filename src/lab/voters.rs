@@ -1,7 +1,8 @@
 //! Voters of a cluster's metadata quorum.
 //!
-//! Nodes start with the first one as the only voter, which needs no election, and the others are added at once. A snapshot
-//! has only that voter, too: a voter set contains addresses, and a cluster that is made from the snapshot has other ones.
+//! Nodes start with the first one as the only voter, which needs no election, and the others are added at once. A
+//! snapshot also has only that voter: a voter set contains addresses, and a cluster that is created from the snapshot
+//! has different ones.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,17 +14,17 @@ use crate::quorum::message::{AddVoterRequest, Request};
 use crate::quorum::{QuorumState, VersionRange, Voter, VoterEndpoint};
 use crate::types::NodeId;
 
-/// Ids of the voters of a running cluster. Their number is odd, as a further one would tolerate no further failure.
+/// Ids of the voters of a running cluster. Their number is odd, because one more would not improve fault tolerance.
 pub(super) fn ids(nodes: &BTreeMap<NodeId, Node>) -> Vec<NodeId> {
     nodes.keys().copied().take((nodes.len().max(1) - 1) | 1).collect()
 }
 
-/// Adds the missing voters. All nodes have to run.
+/// Adds the missing voters. All nodes must be running.
 pub(super) async fn expand(nodes: &BTreeMap<NodeId, Node>) -> Result<(), String> {
     change(nodes, &ids(nodes)).await
 }
 
-/// Removes all voters but the first. All nodes have to run.
+/// Removes all voters but the first. All nodes must be running.
 pub(super) async fn shrink(nodes: &BTreeMap<NodeId, Node>) -> Result<(), String> {
     change(nodes, &nodes.keys().copied().take(1).collect::<Vec<_>>()).await
 }
@@ -64,7 +65,7 @@ fn next_change(
 ) -> Result<Option<Request>, String> {
     let voters = || state.voters.iter().map(|voter| voter.key);
     let Some(id) = wanted.iter().find(|id| voters().all(|voter| voter.id != **id)) else {
-        // The leader comes last, as its removal causes an election.
+        // Remove the leader last, because that triggers an election.
         let extra = voters().filter(|voter| !wanted.contains(&voter.id));
         return Ok(extra.min_by_key(|voter| voter.id == state.leader).map(Request::RemoveVoter));
     };

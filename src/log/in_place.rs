@@ -1,6 +1,6 @@
 //! Reads that leave record batches in the store's files.
 //!
-//! The system copies them from its memory to the consumer's socket, which costs half as much as a copy in this
+//! They are sent from the page cache to the consumer's socket with sendfile, which costs half as much as a copy in this
 //! process. klamm only looks at their headers. The consumer compares the checksums, as it does with Apache Kafka.
 
 use std::ops::Range;
@@ -17,7 +17,7 @@ use crate::types::Offset;
 const BATCH_BYTES_MIN: usize = 8 << 10;
 
 impl Partition {
-    /// Finds batches as [`Self::read_memory`] does, in files that the system has in memory. The result has none in
+    /// Finds batches as [`Self::read_memory`] does, in files that are in the page cache. The result has none in
     /// [`Read::batches`]. Returns `None` if the records have to be read.
     ///
     /// # Errors
@@ -86,7 +86,7 @@ impl Walk {
             // A read finds the damage.
             let Ok(Some(length)) = stated_length(&header) else { break };
             let last_offset = Header::of(&header).last_offset;
-            // The system forgets pages one by one.
+            // The kernel evicts pages individually.
             if length < BATCH_BYTES_MIN || !extent.peek(at + length - 1, &mut [0]) {
                 break;
             }

@@ -55,7 +55,7 @@ impl Brokers {
 /// Context of a leader's decisions.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderContext<'a> {
-    /// Time on the steady clock.
+    /// Time on the monotonic clock.
     pub now_ms: i64,
     /// `replica.lag.time.max.ms`.
     pub lag_time_max_ms: i64,
@@ -326,7 +326,7 @@ impl Leadership {
         (follower.log_end >= 0).then_some((follower.log_start.max(0), follower.log_end))
     }
 
-    /// Returns the last time, on the steady clock, when a follower had all records.
+    /// Returns the last time, on the monotonic clock, when a follower had all records.
     pub fn caught_up_ms(&self, id: NodeId) -> Option<i64> {
         let follower = self.followers.iter().find(|follower| follower.id == id)?;
         (follower.caught_up_ms > NEVER_MS).then_some(follower.caught_up_ms)

@@ -306,7 +306,7 @@ impl LogManager {
         self.shared.store.admit().await;
     }
 
-    /// Returns a function that has the system read large batches from the disk, so that [`Partition::read_in_place`] finds
+    /// Returns a function that loads large batches into the page cache, so that [`Partition::read_in_place`] finds
     /// them: those of several partitions, each from an offset on and up to a size. `None` if there is nothing to do.
     pub fn load(&self, wanted: &[(PartitionId, Offset, usize)]) -> Option<impl FnOnce() + Send + use<>> {
         self.shared.store.load_extents(wanted)

@@ -38,7 +38,7 @@ pub(super) struct Shared {
     pub(super) store: Store,
     pub(super) clock: StoryClock,
     pub(super) tails: Arc<Tails>,
-    /// Time of the next sync on the steady clock, `i64::MAX` when none is needed.
+    /// Time of the next sync on the monotonic clock, `i64::MAX` when none is needed.
     pub(super) sync_at_ms: AtomicI64,
     /// Notifies the sync task that the time was moved forward.
     pub(super) sync_sooner: Notify,

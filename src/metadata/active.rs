@@ -42,7 +42,7 @@ const TRANSACTIONS_SINCE: i16 = 13;
 
 /// Message to the controller task.
 pub(super) enum Job {
-    /// Request, with its time on the steady clock.
+    /// Request, with its time on the monotonic clock.
     Decide(Box<dyn Command>, i64),
     /// Complete earlier requests, then stop.
     Stop(oneshot::Sender<()>),

@@ -1,4 +1,4 @@
-//! Restarts a node as a cluster of its own after the majority of the controllers is lost for good.
+//! Restarts a node as a cluster of its own after the majority of the controllers is permanently lost.
 //!
 //! A quorum without a majority cannot change anything, whatever data the remaining nodes have. So an administrator
 //! has to confirm that the other nodes will not return. This node then is the only voter, the only broker and the

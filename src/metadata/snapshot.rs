@@ -124,7 +124,7 @@ pub(super) struct Due {
 }
 
 impl Due {
-    /// Starts at this time of the steady clock.
+    /// Starts at this time of the monotonic clock.
     pub(super) fn new(bytes_max: i64, interval_ms_max: i64, now_ms: TimestampMs) -> Self {
         Self { bytes_max, interval_ms_max, bytes: 0, since_ms: now_ms }
     }

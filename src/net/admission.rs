@@ -80,7 +80,7 @@ struct OpenConnections {
     served: BTreeMap<u64, (Arc<Connection>, CancellationToken)>,
     total: usize,
     next: u64,
-    /// Time of the last log message about waiting connections, on the steady clock.
+    /// Time of the last log message about waiting connections, on the monotonic clock.
     logged_ms: Option<i64>,
 }
 

@@ -15,7 +15,7 @@ pub(crate) struct Call<'a> {
     /// User and password in it are percent-decoded and sent by basic authentication.
     pub(crate) url: &'a str,
     pub(crate) body: Option<Body>,
-    /// File with the CA of the broker's certificate, if the system does not trust it.
+    /// File with the CA of the broker's certificate, if it is not in the system trust store.
     pub(crate) authority: Option<&'a Path>,
     /// Limit for the request and the whole response.
     pub(crate) timeout: Option<Duration>,

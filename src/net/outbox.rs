@@ -20,7 +20,7 @@ const READ_BYTES: usize = 64 << 10;
 
 /// Stream to a client.
 pub(super) trait ClientWriter: AsyncWrite + Unpin {
-    /// Has the system send from a file, as much as the socket accepts. Returns the number of bytes.
+    /// Sends as much of a file part as the socket accepts, with sendfile. Returns the number of bytes sent.
     fn poll_send(&self, task: &mut Context<'_>, part: &FilePart) -> Poll<io::Result<usize>>;
 }
 

@@ -18,9 +18,9 @@ const PORT_ATTEMPTS: usize = 16;
 pub(crate) struct SocketOptions {
     /// `socket.listen.backlog.size`.
     pub(crate) backlog: i32,
-    /// `socket.receive.buffer.bytes`; if negative, the system decides.
+    /// `socket.receive.buffer.bytes`; if negative, the kernel's default applies.
     pub(crate) receive_buffer_bytes: i32,
-    /// `socket.send.buffer.bytes`; if negative, the system decides.
+    /// `socket.send.buffer.bytes`; if negative, the kernel's default applies.
     pub(crate) send_buffer_bytes: i32,
 }
 

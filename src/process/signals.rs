@@ -77,8 +77,8 @@ fn contains(mask: u64, signal: i32) -> bool {
     mask >> (signal - 1) & 1 == 1
 }
 
-/// Mask of the signals that this process was started to ignore. `None` where the system does not report it: then
-/// the handling of such signals is left alone.
+/// Mask of the signals that this process was started to ignore. `None` where the kernel does not report it: then the
+/// handling of such signals is left alone.
 fn ignored() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     ignored_in(&status)

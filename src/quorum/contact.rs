@@ -21,7 +21,7 @@ const WARN_EVERY_MS: i64 = 60_000;
 const PROBLEM_AFTER_MS: i64 = 60_000;
 const CHECK_EVERY_MS: i64 = 500;
 
-/// Times of the last responses, on the steady clock.
+/// Times of the last responses, on the monotonic clock.
 #[derive(Debug)]
 pub(super) struct Contact {
     /// Last time this node led, or a leader served it.

@@ -71,7 +71,7 @@ pub struct Latency {
     pub max_ms: f64,
 }
 
-/// Metrics of this node's part in the quorum. Times are those of the steady clock.
+/// Metrics of this node's part in the quorum. Times are those of the monotonic clock.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Meters {
     appended: Meter,

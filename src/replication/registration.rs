@@ -63,7 +63,7 @@ pub struct BrokerLifecycle {
     core: Mutex<Lifecycle>,
     clock: Clock,
     broker_epoch: AtomicI64,
-    /// Time of the controller's last response, on the steady clock.
+    /// Time of the controller's last response, on the monotonic clock.
     answered_ms: AtomicI64,
     state: watch::Sender<BrokerState>,
     changed: Notify,
@@ -103,12 +103,12 @@ impl BrokerLifecycle {
         self.broker_epoch.load(Ordering::Relaxed)
     }
 
-    /// Time of the controller's last response, on the steady clock.
+    /// Time of the controller's last response, on the monotonic clock.
     pub fn answered_ms(&self) -> i64 {
         self.answered_ms.load(Ordering::Relaxed)
     }
 
-    /// Feature levels for which the controller refuses this broker for good, if there are any.
+    /// Feature levels for which the controller refuses this broker permanently, if there are any.
     pub fn unsupported(&self) -> Option<&str> {
         self.unsupported.get().map(String::as_str)
     }

@@ -1,7 +1,7 @@
 //! Security: who a client is, and what it may do. `net` and `api` bring requests.
 //!
 //! - [`principal`]: users as they are named in ACLs;
-//! - [`acl`], [`authorizer`]: access control lists, and decisions by them; [`denials`]: refusals with their cures;
+//! - [`acl`], [`authorizer`]: access control lists, and decisions by them; [`denials`]: denials with suggested fixes;
 //! - [`grants`]: ACLs in words;
 //! - [`sasl`]: the mechanisms by which clients prove who they are;
 //! - [`jaas`]: the login modules of `sasl.jaas.config`;

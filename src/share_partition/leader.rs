@@ -150,7 +150,7 @@ struct Inner {
     phase: Phase,
     /// True while a fetch reads and acquires records. Only one fetch does at a time.
     is_fetching: bool,
-    /// End of the last fetch on the steady clock.
+    /// End of the last fetch on the monotonic clock.
     fetched_at_ms: Option<i64>,
     /// Fetches that wait for records of this share partition.
     waiting: Vec<Weak<Notify>>,

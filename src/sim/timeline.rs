@@ -20,7 +20,7 @@ struct Entry<E> {
 
 impl<E> Timeline<E> {
     pub(super) fn new() -> Self {
-        // Steady clocks do not start at 0.
+        // Monotonic clocks do not start at 0.
         Self { now_ms: 1_000_000, planned: 0, heap: BinaryHeap::new() }
     }
 

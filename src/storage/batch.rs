@@ -8,7 +8,7 @@ use super::internal_key;
 use super::key::Family;
 use super::location::Location;
 
-/// Length of the family and the partition id, with which keys of extents and of the time index begin.
+/// Length of the prefix of extent and time index keys: family and partition id.
 const PARTITION_PREFIX_BYTES: usize = 5;
 
 /// Keys from `from` up to but excluding `to`.
@@ -48,7 +48,7 @@ impl Batch {
         Self { changes: WriteBatch::with_capacity_bytes(bytes), dead: BTreeMap::new() }
     }
 
-    /// Sets a key that has no value, or has this value already.
+    /// Sets a key that is absent or already has this value.
     pub(super) fn insert(&mut self, key: &[u8], value: &[u8]) {
         self.changes.put(key, value);
         if let Some(location) = is_extent(key).then(|| Location::of(key, value)).flatten() {
@@ -88,7 +88,7 @@ impl Batch {
         }
     }
 
-    /// Requests the compaction of a key, which drops its earlier values.
+    /// Marks a key for compaction, which drops its older values.
     pub(super) fn mark_dead(&mut self, key: &[u8]) {
         self.mark_range(key, &[key, &[0]].concat());
     }
@@ -120,7 +120,7 @@ impl Batch {
         self.changes.size_in_bytes()
     }
 
-    /// Returns RocksDB's batch for the commit with this number.
+    /// Returns the RocksDB write batch for this commit number.
     pub(super) fn finish(mut self, commit: u64) -> WriteBatch {
         for (position, range) in (0_u32..).zip(self.dead.values()) {
             let key = [internal_key::DEAD_RANGES, &commit.to_be_bytes(), &position.to_be_bytes()].concat();

@@ -1,6 +1,7 @@
 //! Read-only access to RocksDB's blob files, in the format of its `blob_log_format.h`.
 //!
-//! Nothing durable depends on this module. If it misreads a file, reads fall back to RocksDB and space is not reclaimed.
+//! Nothing durable depends on this module. If it misreads a file, reads fall back to RocksDB and space is not
+//! reclaimed.
 
 use std::fs::File;
 use std::io;
@@ -10,12 +11,12 @@ use std::path::{Path, PathBuf};
 const FILE_HEADER_BYTES: u64 = 30;
 /// Key length, value length, expiration, a checksum of these, and a checksum of key and value.
 pub(super) const RECORD_HEADER_BYTES: usize = 32;
-/// Bytes read at a time while records are small, and while they are large.
+/// Read sizes for runs of small records and for large records.
 const WINDOW_BYTES: usize = 64 << 10;
 const HEAD_BYTES: usize = 128;
 const SMALL_RECORD_BYTES: u64 = 4 << 10;
 
-/// Returns a CRC32C as RocksDB stores it.
+/// Masks a CRC32C the way RocksDB stores it.
 pub(super) fn mask(checksum: u32) -> u32 {
     checksum.rotate_right(15).wrapping_add(0xa282_ead8)
 }
@@ -29,18 +30,18 @@ pub(super) fn path(directory: &Path, number: u64) -> PathBuf {
     directory.join(format!("{number:06}.blob"))
 }
 
-/// Blob file that is a part of the database, and so is complete and immutable.
+/// Blob file that belongs to the database, and is therefore complete and immutable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BlobFile {
     pub(super) number: u64,
     /// Size of all records with their headers.
     pub(super) bytes: u64,
-    /// Size of the records that no table refers to any more.
+    /// Size of the records that no SST file refers to any more.
     pub(super) garbage: u64,
 }
 
 impl BlobFile {
-    /// Parses a line of the property `rocksdb.sstables`; `None` if it is not about a blob file.
+    /// Parses a line of the property `rocksdb.sstables`; `None` if it does not describe a blob file.
     pub(super) fn parse(line: &str) -> Option<Self> {
         let number = line.strip_prefix("blob_file_number: ")?.split(' ').next()?.parse().ok()?;
         let field = |name| line.split_once(name)?.1.split(' ').next()?.parse().ok();
@@ -51,7 +52,7 @@ impl BlobFile {
         self.bytes.saturating_sub(self.garbage)
     }
 
-    /// Opens a reader of the records, live or not, which skips large values.
+    /// Opens a reader over all records, live or dead, that skips large values.
     pub(super) fn records(&self, directory: &Path) -> io::Result<Records> {
         let file = File::open(path(directory, self.number))?;
         let (position, end) = (FILE_HEADER_BYTES, FILE_HEADER_BYTES + self.bytes);
@@ -100,7 +101,7 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// Returns so many bytes from the current position on.
+    /// Returns the next `bytes` bytes without consuming them.
     fn head(&mut self, bytes: usize) -> io::Result<&[u8]> {
         let left = usize::try_from(self.end - self.position).unwrap_or(usize::MAX);
         if bytes > left {

@@ -2,9 +2,9 @@
 //!
 //! RocksDB copies a value twice on its way to a socket. With the [`Location`]s that the [`indexer`](super::indexer)
 //! stores, a fetch uses sendfile instead. Every access compares the header and key of the blob record with the index
-//! entry. An extent is also verified against its checksum before it is sent, unless that was just done, or this
-//! process flushed it within the last minute and has not seen its file leave the page cache. On any mismatch the read
-//! falls back to RocksDB, which reports the damage.
+//! entry. An extent is also verified against its checksum before it is sent, unless that was just done, or this process
+//! flushed it within the last minute and has not seen its file leave the page cache. On any mismatch the read falls
+//! back to RocksDB, which reports the corruption.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -26,13 +26,13 @@ use super::rocks::Rocks;
 use super::{internal_key, options};
 use crate::types::{Offset, PartitionId};
 
-/// Number of cached entries, of about 100 bytes each. A full cache starts anew.
+/// Number of cached entries, of about 100 bytes each. A full cache is cleared.
 const ENTRIES_MAX: usize = 32 << 10;
 /// Entries that one lookup in RocksDB caches, by count and by the size of their extents.
 const LOOKAHEAD_ENTRIES: usize = 128;
 const LOOKAHEAD_BYTES: u64 = 8 << 20;
-/// Time for which a loaded extent, and a flushed file, are assumed to stay in the page cache. Later the kernel may have
-/// read them from disk again, unverified.
+/// How long a flushed file and a loaded extent are assumed to stay in the page cache. Later the kernel may have read
+/// them from disk again, unverified.
 const FLUSHED_FOR: Duration = Duration::from_mins(1);
 const LOADED_FOR: Duration = Duration::from_secs(5);
 /// Number and size of the read buffers that are kept for reuse.
@@ -59,7 +59,7 @@ pub(super) struct BlobIndex {
 #[derive(Clone, Debug)]
 struct OpenFile {
     file: Arc<File>,
-    /// Time from which on its extents have to be verified.
+    /// Time after which its extents must be verified.
     trusted_until: Instant,
 }
 
@@ -77,7 +77,7 @@ struct Cache {
 }
 
 impl Cache {
-    /// Adds a span in place of those that start within it. A cached extent keeps its state.
+    /// Inserts a span, replacing those that start within it. An extent that is already cached keeps its state.
     fn insert(&mut self, partition: PartitionId, start: Offset, span: Span) {
         let is_same = |cached: &Span| matches!((cached, &span), (Span::Extent(old), Span::Extent(new)) if old.location == new.location);
         let within = (partition, start)..(partition, span.end().max(start));
@@ -86,7 +86,7 @@ impl Cache {
     }
 }
 
-/// Offsets from the key of the span on.
+/// Range of offsets that starts at the span's key.
 #[derive(Clone, Copy, Debug)]
 enum Span {
     Extent(Entry),
@@ -151,7 +151,7 @@ impl BlobIndex {
         cache.spans.extract_if(from..=(partition, Offset::MAX), |_, _| true).for_each(drop);
     }
 
-    /// Frees buffers and closes unused files. An open descriptor keeps the space of a deleted file, and closing it may
+    /// Frees buffers and closes unused files. An open descriptor pins the space of a deleted file, and closing it may
     /// block, so this runs in the background.
     pub(super) fn free(&self) {
         drop(std::mem::take(&mut *self.buffers.0.lock()));
@@ -176,7 +176,7 @@ impl BlobIndex {
         self.ready(&entry)
     }
 
-    /// True if [`Self::load`] has something to do. Does not block.
+    /// True if [`Self::load`] has work to do. Does not block.
     pub(super) fn needs_load(&self, rocks: &Rocks, wanted: &[Wanted]) -> bool {
         FilePart::CAN_PEEK
             && wanted.iter().any(|wanted| {
@@ -184,13 +184,14 @@ impl BlobIndex {
             })
     }
 
-    /// Makes [`Self::locate`] find the wanted extents. Reads them in the order of the disk, for the kernel's readahead.
+    /// Loads the wanted extents into the page cache for [`Self::locate`], in file order to benefit from readahead.
     pub(super) fn load(&self, rocks: &Rocks, wanted: &[Wanted]) {
         let found = wanted.iter().filter_map(|wanted| self.entries(rocks, *wanted, true));
         let mut missing: Vec<Entry> = found.filter(|entries| !self.are_ready(entries)).flatten().collect();
         missing.sort_unstable_by_key(|entry| (entry.location.file, entry.location.position));
         for entry in missing.iter().filter(|entry| self.ready(entry).is_none()) {
-            // Without `RWF_NOWAIT` every extent comes here, so a trusted one is not copied just to find it cached.
+            // Without `RWF_NOWAIT` every extent takes this path, so avoid copying a trusted one that is probably
+            // cached.
             if self.has_nowait.get() == Some(&false) && self.trusted(entry).is_some() {
                 if self.trusted(entry).is_some_and(|record| record.prefetch()) {
                     self.set_loaded(entry);
@@ -222,7 +223,7 @@ impl BlobIndex {
         let key = entry.key();
         let mut head = vec![0; RECORD_HEADER_BYTES + key.len()];
         if !record.peek(0, &mut head) {
-            // Readahead will bring more of the file back than what is verified.
+            // Stop trusting the file: readahead will reload more of it than gets verified.
             self.last_old_file.fetch_max(entry.location.file, Ordering::Relaxed);
             return None;
         }
@@ -235,7 +236,7 @@ impl BlobIndex {
         let record = self.buffers.read(&self.file(file)?.file, position, value_at + bytes as usize).ok()?;
         let record = Bytes::from_owner(record);
         if !entry.matches(&record, &key) || blob_file::checksum(&key, &record[value_at..]) != checksum {
-            // Also keeps sendfile away from it, if it was trusted.
+            // This also prevents sendfile from serving the extent if it was trusted.
             let span = Span::Unindexed { end: entry.location.end };
             self.cache.lock().spans.insert((entry.partition, entry.base_offset), span);
             return None;
@@ -361,7 +362,7 @@ fn look_up(
     (!spans.is_empty()).then_some(spans)
 }
 
-/// Buffers of earlier reads. Faulting in new memory costs as much as the copy into it.
+/// Pool of read buffers. Faulting in new memory costs as much as copying into it.
 #[derive(Debug, Default)]
 struct Buffers(Mutex<Vec<Vec<u8>>>);
 

@@ -2,10 +2,11 @@
 //!
 //! RocksDB replays its WAL up to the first invalid record and does not report that it stopped: corruption looks like a
 //! torn tail. So commits are numbered. Each one adds its number to a [`Tally`] in the database, and is recorded in the
-//! file `last-commit` before it is acknowledged. After a restart, a tally behind the file means that acknowledged writes
-//! are missing, and a tally whose count differs from its last number means a gap.
+//! file `last-commit` before it is acknowledged. After a restart, a tally behind the file means that acknowledged
+//! writes are missing, and a tally whose count differs from its last number means a gap.
 //!
-//! The file is not fsynced for each commit. After a power loss it may be behind, but it is never ahead of what was written.
+//! The file is not fsynced for each commit. After a power loss it may be behind, but it is never ahead of what was
+//! written.
 
 use std::fs::File;
 use std::io;
@@ -110,7 +111,7 @@ impl Acknowledged {
     }
 }
 
-/// Acknowledged writes that a database lacks.
+/// Kind of acknowledged writes that a database has lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Loss {
     /// Writes that were only in the page cache when the operating system stopped.

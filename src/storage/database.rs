@@ -1,7 +1,7 @@
 //! RocksDB database that can be closed and reopened while the store stays in use.
 //!
-//! RocksDB stops all writes after most disk errors, and stays stopped when the cause is gone. A reopened
-//! database is consistent, so reopening is the cure for all of them.
+//! RocksDB stops all writes after most disk errors, and stays stopped when the cause is gone. A reopened database is
+//! consistent, so reopening is how the store recovers from all of them.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -20,11 +20,11 @@ use super::{Durability, Key, KeyPrefix, Memory, MetaProperties, Usage, directory
 use crate::error::StorageError;
 use crate::types::{Offset, PartitionId};
 
-/// Time that open readers may delay closing the database, before new ones are refused.
+/// How long open readers may delay closing the database before new ones are refused.
 const READER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Interval of the checks for open readers.
+/// Interval for polling open readers.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// Time that a new reader waits for the database to be reopened.
+/// How long a new reader waits for the database to be reopened.
 const REOPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Database {
@@ -33,11 +33,11 @@ pub(super) struct Database {
     to_upgrade: Mutex<Option<MetaProperties>>,
     memory: Option<Memory>,
     state: Mutex<State>,
-    /// Lock of the files on a disk. Dropped after the database.
+    /// Lock on the files of an on-disk store. Dropped after the database.
     _lock: Option<File>,
     changed: Condvar,
     cache: Arc<ExtentCache>,
-    /// False after compactions found damaged data.
+    /// False after compactions found corrupt data.
     compacts: AtomicBool,
     /// Number of the last commit when the database was closed.
     written: AtomicU64,
@@ -46,7 +46,7 @@ pub(super) struct Database {
     /// Set by tests to make writes fail.
     #[cfg(test)]
     refuses: AtomicBool,
-    /// Number of synced writes.
+    /// Number of fsynced writes.
     #[cfg(test)]
     syncs: AtomicU64,
 }
@@ -88,7 +88,7 @@ impl Database {
         })
     }
 
-    /// Memory in place of the disk, if there is one.
+    /// In-memory file system, if the store is not on disk.
     pub(super) fn memory(&self) -> Option<&Memory> {
         self.memory.as_ref()
     }
@@ -146,7 +146,7 @@ impl Database {
         Ok(())
     }
 
-    /// Forgets the extents of a partition, because they changed other than by an append.
+    /// Invalidates a partition's cached extents after a change other than an append.
     pub(super) fn invalidate(&self, partition: PartitionId) {
         if let Some(index) = self.rocks().as_ref().ok().and_then(|rocks| rocks.index()) {
             index.forget(partition, Offset::MIN);
@@ -154,24 +154,24 @@ impl Database {
         self.cache.invalidate(partition);
     }
 
-    /// Space that a flush or the next open needs for what is only in the WAL.
+    /// Disk space that a flush or the next open needs for data that is only in the WAL.
     pub(super) fn unflushed_bytes(&self) -> u64 {
         self.rocks().map_or_else(|_| self.closed.lock().unflushed_bytes, |rocks| rocks.unflushed_bytes())
     }
 
-    /// Returns the sizes of the database, and its write stalls since the start of the process.
+    /// Returns the sizes of the database, and its write stalls since process startup.
     pub(super) fn usage(&self) -> Usage {
         let open = self.rocks().map(|rocks| rocks.usage());
         let closed = *self.closed.lock();
         open.map_or(closed, |open| Usage { write_stall: closed.write_stall + open.write_stall, ..open })
     }
 
-    /// True if the database compacts its tables.
+    /// True if compactions are enabled.
     pub(super) fn compacts(&self) -> bool {
         self.compacts.load(Ordering::Relaxed)
     }
 
-    /// Ends compactions, from the next [`Self::reopen`] on.
+    /// Disables compactions, starting with the next [`Self::reopen`].
     pub(super) fn disable_compactions(&self) {
         self.compacts.store(false, Ordering::Relaxed);
     }
@@ -215,7 +215,7 @@ impl Database {
 
     /// Takes the database out of the state when nobody else holds it; `None` if it is closed already.
     fn take(&self) -> Option<Rocks> {
-        // Ends running compactions, and the callers that wait for them. Readers continue if this blocks.
+        // Cancel running compactions and unblock their callers. Readers can continue while this blocks.
         self.rocks().ok()?.cancel_work();
         let began = Instant::now();
         let mut held = None;
@@ -233,8 +233,7 @@ impl Database {
                     *state = State::Opening;
                     return Some(rocks);
                 }
-                // New readers are refused at once: their caller may hold another reader, and would wait for
-                // itself.
+                // Refuse new readers immediately: their caller may hold another reader and would deadlock.
                 Err(rocks) if began.elapsed() > READER_TIMEOUT => {
                     *state = State::Refused(reopening());
                     held = Some(rocks);

@@ -19,8 +19,8 @@ use crate::error::StorageError;
 use crate::process::private;
 use crate::types::{NodeId, SECRETS_DIRECTORY, kafka_id, parse_kafka_id, random_kafka_id};
 
-/// Version of the store's layout. An older klamm cannot read a newer one. Version 2 wrote blob files
-/// past the WAL, see [`legacy`]. Version 3 has internal keys, which every writer has to maintain.
+/// Version of the store's layout. An older klamm cannot read a newer one. Version 2 wrote to blob files directly,
+/// bypassing the WAL; see [`legacy`]. Version 3 has internal keys, which every writer has to maintain.
 const FORMAT: u32 = 3;
 /// The version of `meta.properties` that Kafka writes since KRaft.
 const VERSION: &str = "1";
@@ -32,7 +32,7 @@ const USERS: &str = "klamm.bootstrap.users";
 /// Length of the random suffix that the file has while it is being written.
 const LEFTOVER_LETTERS: usize = 6;
 const STORE: &str = "store";
-/// Remedy for a damaged directory.
+/// Remedy for a corrupt directory.
 pub(super) const RESTORE: &str =
     "nothing was changed: restore the data directory from a backup, or choose another one";
 /// Size limit of `meta.properties`.
@@ -54,7 +54,7 @@ pub struct MetaProperties {
 }
 
 impl MetaProperties {
-    /// Returns the text of the file.
+    /// Renders the contents of the file.
     pub(super) fn render(&self) -> String {
         let Self { cluster_id, node_id, directory_id, initial_controllers, features, users } = self;
         let directory_id = kafka_id(*directory_id);
@@ -74,7 +74,7 @@ impl MetaProperties {
         )
     }
 
-    /// True for a text with these properties, of any format that this klamm reads.
+    /// True if `text` encodes these properties, in any supported format.
     pub(super) fn is_text(&self, text: &[u8]) -> bool {
         std::str::from_utf8(text)
             .is_ok_and(|text| parse(Path::new(FILE), text).is_ok_and(|found| found == *self))
@@ -109,7 +109,7 @@ pub(super) fn store_path(directory: &Path) -> PathBuf {
     directory.join(STORE)
 }
 
-/// Reads the identity of a directory. Gives one to an empty or missing directory.
+/// Reads the identity of a directory. Creates one for an empty or missing directory.
 pub(super) fn claim(directory: &Path, options: &StoreOptions) -> Result<MetaProperties, StorageError> {
     let text = match read_properties(directory)? {
         Some(text) => text,
@@ -132,8 +132,7 @@ pub(super) fn has_current_format(directory: &Path) -> io::Result<bool> {
         .is_some_and(|text| value(&text, "klamm.format").is_some_and(|format| format.parse() == Ok(FORMAT))))
 }
 
-/// Marks a directory of an older format as one of this format, before something is written that an older klamm
-/// cannot read.
+/// Marks a directory of an older format as current, before writing anything that an older klamm cannot read.
 pub(super) fn upgrade(directory: &Path, properties: &MetaProperties) -> io::Result<()> {
     if has_current_format(directory)? {
         return Ok(());
@@ -142,7 +141,7 @@ pub(super) fn upgrade(directory: &Path, properties: &MetaProperties) -> io::Resu
     fs::File::open(directory)?.sync_all()
 }
 
-/// Locks the files of a store. The lock ends when the returned file is closed. RocksDB has a lock of its own,
+/// Locks the files of a store. The lock is released when the returned file is closed. RocksDB has a lock of its own,
 /// but the files are inspected before that is taken.
 pub(super) fn lock(directory: &Path) -> Result<fs::File, StorageError> {
     let store = store_path(directory);
@@ -155,7 +154,7 @@ pub(super) fn lock(directory: &Path) -> Result<fs::File, StorageError> {
     }
 }
 
-/// Syncs a new directory, and removes temporary files that a killed process left.
+/// Fsyncs a new directory, and removes temporary files that a killed process left.
 pub(super) fn sync_new_directory(directory: &Path) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
@@ -164,7 +163,7 @@ pub(super) fn sync_new_directory(directory: &Path) -> io::Result<()> {
         }
     }
     fs::File::open(directory)?.sync_all()?;
-    // The parent may have a new entry. It may also be unreadable for this user.
+    // The parent may have a new entry to fsync, but may not be readable by this user.
     if let Ok(parent) = fs::File::open(directory.join("..")) {
         parent.sync_all()?;
     }
@@ -215,7 +214,7 @@ fn is_leftover(name: &str) -> bool {
     })
 }
 
-/// Returns the first entry that is not that of the file system, the secrets or an unfinished `meta.properties`.
+/// Returns the first entry, ignoring file system entries, the secrets and a partially written `meta.properties`.
 fn first_entry(directory: &Path) -> io::Result<Option<String>> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
@@ -231,7 +230,7 @@ fn first_entry(directory: &Path) -> io::Result<Option<String>> {
     Ok(None)
 }
 
-/// Writes `meta.properties` for a new directory. Uses the file of another process if that was first.
+/// Writes `meta.properties` for a new directory. If another process wins the race, uses its file.
 fn create(directory: &Path, options: &StoreOptions) -> Result<String, StorageError> {
     let random = &mut rand::rng();
     let cluster_id = options.cluster_id.clone().unwrap_or_else(|| kafka_id(random_kafka_id(random)));
@@ -261,7 +260,7 @@ pub(super) fn format(directory: &Path, properties: &MetaProperties) -> Result<()
     sync_new_directory(directory).map_err(|error| unusable(directory, &error))
 }
 
-/// Writes and syncs the text of a `meta.properties` that does not have its name yet.
+/// Writes and fsyncs a `meta.properties` under a temporary name.
 fn unnamed(directory: &Path, text: &str) -> io::Result<NamedTempFile> {
     let mut file =
         tempfile::Builder::new().prefix(FILE).rand_bytes(LEFTOVER_LETTERS).tempfile_in(directory)?;
@@ -356,7 +355,7 @@ fn check_store(directory: &Path) -> io::Result<Result<(), StorageError>> {
     Ok(Err(StorageError::Damaged(format!("{} is missing; {RESTORE}", current.display()))))
 }
 
-/// True when a process ended while it created the store, before there was any data.
+/// True if a process exited while creating the store, before any data was written.
 fn only_probes(store: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(store)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
@@ -368,8 +367,8 @@ fn only_probes(store: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// True when a process ended while RocksDB created the database, before the first log file. RocksDB writes a
-/// first manifest, then the first log file, then another manifest, and a new manifest at each later opening.
+/// True if a process exited while RocksDB was creating the database, before the first WAL file. RocksDB writes a
+/// MANIFEST, then the first WAL file, then another MANIFEST, and a new one on every later open.
 pub(super) fn was_never_opened(store: &Path) -> io::Result<bool> {
     let current = match fs::read(store.join("CURRENT")) {
         Ok(current) => current,

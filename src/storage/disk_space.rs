@@ -1,9 +1,9 @@
 //! Free disk space: refuses writes before the disk is full.
 //!
-//! A thread checks the free space of the file system, less what accepted writes will still take. Below a reserve the
-//! store refuses records of producers, and below half of it the writes of coordinators. Metadata, deletions and
-//! reclamation may use the rest, because they free space. A refused write got no offset and changed nothing. A write can
-//! still fail, for example when another process takes the last byte: see [`recovery`](super::recovery).
+//! A thread checks the free space of the file system, minus what accepted writes will still need. Below a reserve the
+//! store refuses produced records, and below half of it also coordinator writes. Metadata, deletions and reclamation
+//! may use the rest, because they free space. A refused write got no offset and changed nothing. A write can still
+//! fail, for example when another process takes the last byte: see [`recovery`](super::recovery).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,23 +23,23 @@ use crate::error::StorageError;
 const RESERVE_DIVISOR: u64 = 20;
 const RESERVE_BYTES_MIN: u64 = 64 << 20;
 const RESERVE_BYTES_MAX: u64 = 256 << 20;
-/// Records are accepted again with an eighth more than the reserve. Each change makes a cluster move leaderships.
+/// Records are accepted again at an eighth above the reserve, because each transition moves leaderships in a cluster.
 const HYSTERESIS_DIVISOR: u64 = 8;
 /// Space that reclamation leaves to metadata.
 const METADATA_BYTES: u64 = 2 << 20;
-/// A write takes its size in the WAL, and again in the files of its flush.
+/// A write needs its size once in the WAL, and again when it is flushed.
 const COPIES: u64 = 2;
-/// Free space is checked seldom above this multiple of the reserve.
+/// Free space is checked less often above this multiple of the reserve.
 const PLENTY_FACTOR: u64 = 8;
 const RELAXED_INTERVAL: Duration = Duration::from_secs(1);
 const TIGHT_INTERVAL: Duration = Duration::from_millis(100);
-/// Free space before it is known: refuses nothing.
+/// Free space before the first check. No write is refused.
 const UNKNOWN: u64 = u64::MAX;
 
 /// Purpose of a write, which decides when it is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
-    /// Records of producers, refused first.
+    /// Produced records, which are refused first.
     Records,
     /// State of coordinators, and compaction.
     State,
@@ -66,12 +66,12 @@ const FAILED: u8 = 3;
 /// Free space of a data directory, shared by the checking thread and the writers.
 pub(super) struct DiskSpace {
     level: AtomicU8,
-    /// Free space, less what queued and unflushed writes will take.
+    /// Free space, minus what queued and unflushed writes will need.
     free: AtomicU64,
     reserve: AtomicU64,
-    /// Bytes that may be committed before the next check. A fast load would fill a small disk between two of them.
+    /// Bytes that may be committed before the next check. Heavy load could otherwise fill a small disk between checks.
     budget: AtomicI64,
-    /// Space that a running round of reclamation has taken, and is about to return.
+    /// Space that the current reclamation round is using temporarily.
     borrowed: AtomicU64,
     checking: Mutex<()>,
     directory: PathBuf,
@@ -108,7 +108,7 @@ impl DiskSpace {
         disk_space
     }
 
-    /// Counts a commit of this size.
+    /// Charges a commit of this size to the budget.
     pub(super) fn count(&self, bytes: usize) {
         self.budget.fetch_sub(i64::try_from(bytes).unwrap_or(0), Ordering::Relaxed);
     }
@@ -131,7 +131,7 @@ impl DiskSpace {
         Room { bytes, reserve: self.reserve.load(Ordering::Relaxed), is_low }
     }
 
-    /// Counts a rewrite. It may use the reserve without making the store refuse records.
+    /// Accounts for a rewrite, which may use the reserve without causing records to be refused.
     pub(super) fn borrow(&self, bytes: usize) {
         self.borrowed.fetch_add(bytes as u64 * COPIES, Ordering::Relaxed);
     }
@@ -142,7 +142,7 @@ impl DiskSpace {
         self.check();
     }
 
-    /// Free bytes of the file system at this moment. Memory always has room for a compaction.
+    /// Current free bytes of the file system. An in-memory store always has room for a compaction.
     pub(super) fn free_bytes(&self) -> u64 {
         self.file_system().filter(|_| self.database.memory().is_none()).map_or(UNKNOWN, |(free, _)| free)
     }
@@ -196,7 +196,7 @@ impl DiskSpace {
             let (free, size) = memory.space(self.database.rocks().ok()?.bytes());
             return Some((free, reserve(size)));
         }
-        // Before the free space is read, so that a write in between is counted twice and not missed.
+        // Read this before the free space, so that a concurrent write is counted twice rather than missed.
         let pending = self.writer.queued_bytes() as u64 * COPIES + self.database.unflushed_bytes();
         let (free, size) = self.file_system()?;
         let reserve = reserve(size).max(RESERVE_BYTES_MIN.min(size / 4));

@@ -1,4 +1,4 @@
-//! Errors of the operating system with the remedy for each.
+//! Turns operating system errors into messages with a suggested fix.
 
 use std::fs;
 use std::io;
@@ -12,7 +12,7 @@ use crate::error::StorageError;
 /// Separator before the path in the error text of a temporary file.
 const AT_PATH: &str = " at path ";
 
-/// Makes an error that names the path, the cause and the remedy.
+/// Builds an error that names the path, the cause and the remedy.
 pub(super) fn unusable(path: &Path, error: &io::Error) -> StorageError {
     let cure = match errno(error) {
         Some(Errno::ACCESS | Errno::PERM) => format!(
@@ -65,15 +65,14 @@ fn ownership(path: &Path) -> String {
     }
 }
 
-/// Converts a RocksDB error that the operating system caused. Its text ends with the path and the system's
-/// message.
+/// Converts a RocksDB error that the operating system caused. Its text ends with the path and the `strerror` message.
 pub(super) fn file_error(text: &str) -> Option<StorageError> {
     let error = errno_in(text)?;
     let path = Path::new(text.trim_end().rsplit(": ").nth(1)?);
     path.is_absolute().then(|| unusable(path, &error.into()))
 }
 
-/// Returns the error number for the system's message at the end of a RocksDB error.
+/// Returns the error number for the `strerror` message at the end of a RocksDB error.
 pub(super) fn errno_in(text: &str) -> Option<Errno> {
     const ERRORS: [Errno; 10] = [
         Errno::ACCESS,
@@ -93,7 +92,7 @@ pub(super) fn errno_in(text: &str) -> Option<Errno> {
     ERRORS.into_iter().find(has_message)
 }
 
-/// True for a read error of a file itself, and not for a lack of descriptors or memory, which passes.
+/// True for a read error of the file itself, as opposed to a transient shortage of descriptors or memory.
 pub(super) fn is_unreadable(error: &StorageError) -> bool {
     let StorageError::Read(text) = error else { return false };
     let is_named = |shortage: Errno| {
@@ -102,7 +101,7 @@ pub(super) fn is_unreadable(error: &StorageError) -> bool {
     ![Errno::MFILE, Errno::NFILE, Errno::NOMEM].into_iter().any(is_named)
 }
 
-/// Returns the last error of a flush or compaction in RocksDB's log file, which is the only place that has it.
+/// Returns the last error of a flush or compaction in RocksDB's info log, which is the only place that has it.
 pub(super) fn background_error(log: &Path) -> Option<String> {
     let bytes = fs::read(log).ok()?;
     let text = String::from_utf8_lossy(&bytes);

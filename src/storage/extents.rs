@@ -15,18 +15,18 @@ use crate::types::{Offset, PartitionId};
 
 /// Size of the cache: the half-read extents of a fetch from a dozen partitions.
 const CACHE_BYTES_MAX: usize = 8 << 20;
-/// Memory of a cache entry beside its extent.
+/// Memory overhead of a cache entry.
 const ENTRY_BYTES: usize = 160;
 
 /// Iterator over a snapshot of a partition's extents, in order.
 pub struct Extents<'a> {
     rocks: &'a Rocks,
     iterator: RawIterator<'a>,
-    /// True when the iterator stands on an extent that was already returned.
+    /// True when the iterator is positioned at an extent that was already returned.
     is_returned: bool,
     cache: &'a ExtentCache,
     partition: PartitionId,
-    /// Generation of the cache when the iterator was made.
+    /// Generation of the cache when the iterator was created.
     generation: u64,
 }
 
@@ -66,7 +66,7 @@ impl<'a> Extents<'a> {
     /// Returns the base offset and the batches of the next extent; `None` at the end.
     ///
     /// # Errors
-    /// When it cannot be read or is damaged.
+    /// When it cannot be read or is corrupt.
     pub fn next_extent(&mut self) -> Result<Option<(Offset, &[u8])>, StorageError> {
         if std::mem::replace(&mut self.is_returned, true) && self.iterator.valid() {
             self.iterator.next();
@@ -88,7 +88,7 @@ impl<'a> Extents<'a> {
     /// the other in many fetches.
     ///
     /// # Errors
-    /// When it cannot be read or is damaged.
+    /// When it cannot be read or is corrupt.
     pub fn next_cached(&mut self) -> Result<Option<Bytes>, StorageError> {
         let Some((base_offset, batches)) = self.next_extent()? else { return Ok(None) };
         let batches = Bytes::copy_from_slice(batches);
@@ -104,7 +104,7 @@ pub(super) struct ExtentCache(Mutex<Entries>);
 #[derive(Debug, Default)]
 struct Entries {
     extents: BTreeMap<(PartitionId, Offset), Bytes>,
-    /// Keys in the order of their insertion. It can hold keys that were removed, and a key twice.
+    /// Keys in insertion order. May contain removed keys and duplicates.
     order: VecDeque<(PartitionId, Offset)>,
     bytes: usize,
     generation: u64,

@@ -1,4 +1,4 @@
-//! Persistent notes about blob files: a number for each file, below a prefix of [`internal_key`].
+//! Persistent per-file marks: one number for each blob file, stored under an [`internal_key`] prefix.
 
 use std::collections::{HashMap, HashSet};
 
@@ -28,7 +28,7 @@ impl FileMarks {
         self.marks.get(&file).copied()
     }
 
-    /// Gives these files a mark, and removes the marks of files that are not `live` any more.
+    /// Marks these files, and removes the marks of files that are no longer `live`.
     pub(super) fn update(
         &mut self,
         rocks: &Rocks,

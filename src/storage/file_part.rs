@@ -1,4 +1,4 @@
-//! Bytes that stay in a file until the system copies them to a socket.
+//! File ranges that are sent to a socket with sendfile.
 
 use std::fs::File;
 use std::io;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-/// Part of a file whose bytes do not change any more.
+/// Immutable byte range of a file.
 #[derive(Clone, Debug)]
 pub struct FilePart {
     file: Arc<File>,
@@ -20,10 +20,10 @@ pub struct FilePart {
 }
 
 impl FilePart {
-    /// False where the system does not tell what it has in memory.
+    /// False on platforms that cannot tell whether data is in the page cache.
     pub(crate) const CAN_PEEK: bool = cfg!(target_os = "linux");
 
-    /// Creates a part. Its file must have all of it.
+    /// Creates a part. The range must lie within the file.
     pub(crate) fn new(file: Arc<File>, start: u64, length: usize) -> Self {
         Self { file, start, length, is_cached: false }
     }
@@ -38,7 +38,7 @@ impl FilePart {
         self.is_cached = true;
     }
 
-    /// Loads the bytes into the page cache without copying them. Blocks until the last one is there.
+    /// Loads the bytes into the page cache without copying them. Blocks until the last byte is cached.
     pub(super) fn prefetch(&self) -> bool {
         #[cfg(target_os = "linux")]
         {
@@ -55,7 +55,7 @@ impl FilePart {
         self.length
     }
 
-    /// Returns a part of this part.
+    /// Returns a subrange of this part.
     pub fn slice(&self, range: Range<usize>) -> Self {
         Self { start: self.start + range.start as u64, length: range.len(), ..self.clone() }
     }
@@ -66,8 +66,7 @@ impl FilePart {
         self.length -= bytes;
     }
 
-    /// Fills a buffer with the bytes from `at` on. Returns false if it would have to wait for the disk, or if there
-    /// are not so many.
+    /// Fills `buffer` with the bytes at `at`. Returns false if that would block on the disk or read past the end.
     pub fn peek(&self, at: usize, buffer: &mut [u8]) -> bool {
         if at + buffer.len() > self.length {
             return false;
@@ -79,7 +78,7 @@ impl FilePart {
         read_cached(&self.file, start, buffer).is_ok_and(|read| read == buffer.len())
     }
 
-    /// Reads the first bytes, at most this many.
+    /// Reads up to `bytes_max` bytes from the start.
     ///
     /// # Errors
     /// When the file cannot be read.
@@ -89,10 +88,10 @@ impl FilePart {
         Ok(bytes.into())
     }
 
-    /// Has the system copy bytes to a socket, as many as it takes now. Returns their number.
+    /// Sends as many bytes as the socket accepts, with sendfile. Returns the number sent.
     ///
     /// # Errors
-    /// `Unsupported` or `InvalidInput` if the system cannot do that with this file.
+    /// `Unsupported` or `InvalidInput` if sendfile does not support this file.
     pub fn send_to(&self, socket: impl AsFd) -> io::Result<usize> {
         match send(&self.file, self.start, self.length, socket)? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),

@@ -1,5 +1,5 @@
-//! Flush by age. RocksDB flushes only full memtables, so the WAL of a quiet broker would cover days, and corruption in it
-//! would lose everything written since.
+//! Time-based flushing. RocksDB flushes only full memtables, so the WAL of a quiet broker would cover days, and
+//! corruption in it would lose everything written since.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use super::database::Database;
 use super::status::Status;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// With up to one interval until a write is noticed, it is flushed after at most 10 s.
+/// A write may go unnoticed for up to one interval, so it is flushed after at most 10 s.
 const AGE_MAX: Duration = Duration::from_secs(8);
 
 /// Flushes old writes until the store closes.
@@ -16,7 +16,7 @@ pub(super) fn run(database: &Database, status: &Status) {
     while status.pause(INTERVAL) {
         let Ok(rocks) = database.rocks() else { continue };
         if !status.has_failed() && age.is_due(rocks.unflushed_wal(), Instant::now()) {
-            // Without compactions, small tables would pile up until reads run out of descriptors. Recovery or the
+            // Without compactions, small SST files would pile up until reads run out of descriptors. Recovery or the
             // next write reports an error.
             let _ = if database.compacts() { rocks.flush() } else { rocks.sync() };
         }

@@ -5,9 +5,9 @@ use std::task::{Context, Poll};
 
 use super::Shared;
 
-/// Holds all commits back in the queue while it lives, so that the changes of several requests are written
-/// together. [`Self::poll_write`] then writes them on the caller's thread if they are small. Large or synced
-/// ones are left to the writer thread, and so is everything if this is dropped.
+/// Holds commits in the queue while it exists, so that the changes of several requests are written together.
+/// [`Self::poll_write`] then writes a small group on the caller's thread. Large or fsynced groups are left to the
+/// writer thread, as is everything if this is dropped.
 pub struct GroupCommit {
     shared: Option<Arc<Shared>>,
     has_yielded: bool,
@@ -24,8 +24,8 @@ impl GroupCommit {
         self.shared.as_ref().is_some_and(|shared| shared.writer.is_large())
     }
 
-    /// Lets other ready tasks run, then writes what is queued. Returns ready after the completions were
-    /// called, so the caller must not hold a lock that they take.
+    /// Lets other ready tasks run, then writes what is queued. Returns `Ready` after the completion callbacks have run,
+    /// so the caller must not hold a lock that they take.
     pub fn poll_write(&mut self, task: &mut Context<'_>) -> Poll<()> {
         if !self.has_yielded {
             self.has_yielded = true;

@@ -18,7 +18,7 @@ use super::rocks::Rocks;
 use super::status::Status;
 use crate::error::StorageError;
 
-/// The binding has no flush listener, so the list of files is polled: often while flushes happen, seldom otherwise.
+/// The binding has no flush listener, so the list of files is polled: often while flushes happen, rarely otherwise.
 const BUSY_INTERVAL: Duration = Duration::from_millis(20);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Listing the files takes at most this fraction of the time, however many there are.
@@ -67,8 +67,8 @@ pub(super) struct Indexer {
 }
 
 impl Indexer {
-    /// Indexes files, newest first, until all are done or a flush has made a newer one. Returns true if the set of files
-    /// had changed.
+    /// Indexes files, newest first, until all are done or a flush has created a newer one. Returns true if the set of
+    /// files had changed.
     pub(super) fn index_new_files(
         &mut self,
         rocks: &Rocks,

@@ -10,7 +10,7 @@ pub(super) const DEAD_RANGES: &[u8] = b"zd";
 pub(super) const GARBAGE_SINCE: &[u8] = b"zg";
 /// Prefix of the blob files that are indexed. Followed by the file number u64.
 pub(super) const INDEXED_FILES: &[u8] = b"zi";
-/// Progress of the [`legacy`](super::legacy) recovery: last key that was copied, and number of replayed batches.
+/// Progress of the [`legacy`](super::legacy) recovery: last key copied, and number of replayed batches.
 pub(super) const UPGRADE_COPIED: &[u8] = b"zuc";
 pub(super) const UPGRADE_REPLAYED: &[u8] = b"zur";
 /// Present from a loss of fsynced writes until the node has caught up.

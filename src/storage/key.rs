@@ -3,9 +3,9 @@
 //! Numbers are big-endian, so that keys sort like them. All numbers in keys are non-negative except
 //! timestamps, whose sign bit is flipped for the same reason.
 //!
-//! A key starts with the byte of its family, so that keys that are read and deleted together are adjacent.
-//! Families are not column families of RocksDB, of which klamm uses one: with several, RocksDB syncs its
-//! write-ahead log before each flush, and all data is written to the disk twice.
+//! A key starts with the byte of its family, so that keys that are read and deleted together are adjacent. Families are
+//! not column families of RocksDB, of which klamm uses one: with several, RocksDB fsyncs its WAL before each flush, and
+//! all data is written to the disk twice.
 
 use uuid::Uuid;
 
@@ -446,7 +446,7 @@ fn put_partition(out: &mut Vec<u8>, partition: PartitionId) {
     out.extend_from_slice(&partition.0.to_be_bytes());
 }
 
-/// Writes a length and a text. Topic names have at most 249 bytes, and group ids fit into a Kafka string.
+/// Writes a length-prefixed string. Topic names have at most 249 bytes, and group ids fit into a Kafka string.
 fn put_text(out: &mut Vec<u8>, text: &str) {
     let length = u16::try_from(text.len()).unwrap_or(u16::MAX);
     out.extend_from_slice(&length.to_be_bytes());

@@ -17,7 +17,7 @@ const RECYCLED_TYPES: [u8; 6] = [5, 6, 7, 8, 11, 131];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Defect {
-    /// A type of recycled files in another file, from a flipped bit. RocksDB loops on it forever.
+    /// A recycled fragment type in a file that is not recycled, caused by a bit flip. RocksDB loops on it forever.
     RecycledType,
     /// Zeros in place of a fragment, from a power loss. RocksDB may skip them and replay later writes.
     Zeros,
@@ -53,7 +53,8 @@ fn search(mut file: impl Read, defect: Defect) -> io::Result<Option<u64>> {
             Defect::RecycledType => is_recycled(fragment),
             Defect::Zeros => **fragment == [0; HEADER_BYTES],
         };
-        // After a corrupt length, record contents would be taken for headers. Checksums are computed only then.
+        // After a corrupt length, record contents would be mistaken for headers, so verify checksums, but only on a
+        // match.
         if let Some((at, _)) = fragments(&block).find(has_defect)
             && fragments(&block[..at]).all(|(_, fragment)| is_valid(fragment))
         {

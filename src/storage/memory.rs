@@ -1,4 +1,4 @@
-//! Memory in place of a disk, for stores that end with the process: tests start them in milliseconds.
+//! In-memory file system for ephemeral stores, which tests can start in milliseconds.
 
 use std::fmt;
 use std::path::Path;
@@ -10,11 +10,11 @@ use rocksdb::{DB, Env, Options};
 
 use super::directory::store_path;
 
-/// Pause and number of the attempts to remove a store, which may be in use for another moment.
+/// Delay between attempts to remove a store that may still be in use, and the number of attempts.
 const REMOVE_AGAIN: Duration = Duration::from_millis(10);
 const REMOVE_ATTEMPTS: usize = 1_000;
 
-/// File system in memory. Clones share it, and the last one frees it.
+/// In-memory file system. Clones share it, and dropping the last one frees it.
 #[derive(Clone)]
 pub struct Memory {
     env: Env,
@@ -31,29 +31,29 @@ impl fmt::Debug for Memory {
 }
 
 impl Memory {
-    /// File system for a store that refuses records beyond this size.
+    /// Creates a file system for a store that refuses records beyond `bytes_max`.
     ///
     /// # Errors
-    /// The reason of RocksDB.
+    /// RocksDB's error message.
     pub fn new(bytes_max: u64) -> Result<Self, String> {
         let env = Env::mem_env().map_err(|error| error.to_string())?;
         Ok(Self { env, bytes_max, is_full: Arc::default(), is_shared: Arc::default() })
     }
 
-    /// The same files for another store, which refuses records beyond a size of its own.
+    /// Shares the file system with another store, which has its own size limit.
     pub(super) fn share(&self, bytes_max: u64) -> Self {
         self.is_shared.store(true, Ordering::Relaxed);
         let (env, is_shared) = (self.env.clone(), Arc::clone(&self.is_shared));
         Self { env, bytes_max, is_full: Arc::default(), is_shared }
     }
 
-    /// Removes the store of a directory as soon as it is closed. Without other stores here, its files go with the memory.
+    /// Removes a directory's store once it is closed. If the file system is not shared, dropping it frees the files.
     pub fn remove(&self, directory: &Path) {
         if !self.is_shared.load(Ordering::Relaxed) {
             return;
         }
         let (env, path) = (self.env.clone(), store_path(directory));
-        // Without a thread, the files stay until the last store here is gone.
+        // If the thread cannot be spawned, the files remain until the last store is dropped.
         let _ = std::thread::Builder::new().name("klamm-remove".to_owned()).spawn(move || {
             let mut options = Options::default();
             options.set_env(&env);
@@ -66,7 +66,7 @@ impl Memory {
         });
     }
 
-    /// Makes it look full, whatever it has.
+    /// Simulates a full disk, regardless of usage.
     pub fn set_full(&self, is_full: bool) {
         self.is_full.store(is_full, Ordering::Relaxed);
     }
@@ -75,7 +75,7 @@ impl Memory {
         &self.env
     }
 
-    /// Free bytes and all bytes, if a store uses so many.
+    /// Returns the free and total bytes, given the bytes that a store uses.
     pub(super) fn space(&self, used: u64) -> (u64, u64) {
         let free = if self.is_full.load(Ordering::Relaxed) { 0 } else { self.bytes_max.saturating_sub(used) };
         (free, self.bytes_max)

@@ -1,29 +1,28 @@
-//! The store: RocksDB with a single writer. No other module names RocksDB.
+//! The store: RocksDB with a single writer. No other module uses RocksDB directly.
 //!
 //! - [`key`] defines every persisted key, `options` the options of RocksDB and the reasons for them.
 //!   `directory` checks that a data directory belongs to this broker.
-//! - [`Ops`] is an atomic list of changes. [`Store::commit`] queues it and returns at once. The writer takes
-//!   a round of queued commits, joins adjacent extents ([`Ops::extent`]), keeps only the last value of a key,
-//!   and writes everything as one atomic batch. This is group commit, and it adds no latency to an idle
-//!   store. The writer syncs when a commit of the round asks for [`Durability::Disk`]. A round holds what
-//!   fits into a processor's cache, or more when many partitions have little data each. A synced round takes
-//!   everything that is queued, within a bound, so that many producers share the cost of one sync.
+//! - [`Ops`] is an atomic list of changes. [`Store::commit`] queues it and returns at once. The writer takes a round of
+//!   queued commits, joins adjacent extents ([`Ops::extent`]), keeps only the last value of a key, and writes
+//!   everything as one atomic batch. This is group commit, and it adds no latency to an idle store. The writer fsyncs
+//!   when a commit of the round asks for [`Durability::Disk`]. A round holds what fits into the CPU cache, or more when
+//!   many partitions have little data each. An fsynced round takes everything that is queued, within a bound, so that
+//!   many producers share the cost of one fsync.
 //! - A [`GroupCommit`] holds commits back in the queue until all requests that arrived together are handled.
 //!   One of them then writes the round without waking a thread.
-//! - After a failed write the store refuses writes until all state in memory has been read again. That state
-//!   may be ahead of the store, and a later successful write would leave a gap. Reads go on. When the disk
-//!   works again, `recovery` reopens the `database` in place, or ends the process where that does not help.
-//!   `disk_space` watches the free space, so that writes are refused before one fails.
+//! - After a failed write the store refuses writes until all in-memory state has been reloaded. That state may be ahead
+//!   of the store, and a later successful write would leave a gap. Reads continue. When the disk works again,
+//!   `recovery` reopens the `database` in place, or exits the process if that does not help. `disk_space` watches the
+//!   free space, so that writes are refused before one fails.
 //! - `extents` reads record batches back and caches them. The writer invalidates a partition's cache whenever
 //!   its extents change other than by an append.
-//! - Every write goes through RocksDB's WAL, and `commits` detects when a start finds less than was acknowledged. A flush
-//!   moves record batches to blob files. The `indexer` records where they are, so that the `blob_index` can serve them
-//!   as a [`FilePart`] for sendfile. `reclaim` frees the space of deleted records. `legacy` recovers crashed directories
-//!   of earlier formats. See `docs/storage.md`.
-//! - Back-pressure: `commit` never blocks, because its callers hold locks or run on the threads of the async
-//!   runtime. [`Store::admit`] waits until less than [`QUEUE_BYTES`] are queued, and is awaited before data
-//!   is taken from a client. The queue can exceed the bound by one request per connection, and the listener
-//!   bounds those.
+//! - Every write goes through RocksDB's WAL, and `commits` detects when startup finds less than was acknowledged. A
+//!   flush moves record batches to blob files. The `indexer` records where they are, so that the `blob_index` can serve
+//!   them as a [`FilePart`] for sendfile. `reclaim` frees the space of deleted records. `legacy` recovers crashed
+//!   directories of earlier formats. See `docs/storage.md`.
+//! - Backpressure: `commit` never blocks, because its callers hold locks or run on the threads of the async runtime.
+//!   [`Store::admit`] waits until less than [`QUEUE_BYTES`] are queued, and is awaited before data is taken from a
+//!   client. The queue can exceed the bound by one request per connection, and the listener bounds those.
 
 mod batch;
 mod blob_file;
@@ -111,22 +110,22 @@ pub struct StoreOptions {
 /// Kind of failure that a completed write survives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Durability {
-    /// The end of this process, however it ends.
+    /// A process crash or exit.
     Process,
-    /// The loss of power.
+    /// A power loss.
     Disk,
 }
 
 /// Space and write stalls of a store, for metrics.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Usage {
-    /// Size of the tables and of the live part of the blob files.
+    /// Size of the SST files and of the live part of the blob files.
     pub(crate) live_bytes: u64,
     /// Size of the deleted records in blob files, as far as their keys are compacted.
     pub(crate) garbage_bytes: u64,
     /// Size of the memtables.
     pub(crate) unflushed_bytes: u64,
-    /// Live bytes that were written again to reclaim space.
+    /// Live bytes that were rewritten to reclaim space.
     pub(crate) rewritten_bytes: u64,
     /// Time that writes have waited for flushes and compactions.
     pub(crate) write_stall: Duration,
@@ -154,7 +153,7 @@ struct Shared {
 }
 
 impl Store {
-    /// Reads whose directory it is; `None` for a new one.
+    /// Reads the identity of a data directory; `None` for a new one.
     ///
     /// # Errors
     /// When the files cannot be read or are invalid.
@@ -173,12 +172,12 @@ impl Store {
     /// Opens the store in a directory, and creates it in an empty or missing one.
     ///
     /// # Errors
-    /// When the directory belongs to another broker, is damaged or cannot be used. Nothing was changed then.
+    /// When the directory belongs to another broker, is corrupt or cannot be used. Nothing was changed then.
     pub fn open(directory: &Path, options: &StoreOptions) -> Result<Self, StorageError> {
         Self::open_in(directory, options, None)
     }
 
-    /// Same as [`Self::open`], with the data in memory if there is one. The directory then has only `meta.properties`.
+    /// Like [`Self::open`], but keeps the data in `memory` if given. The directory then holds only `meta.properties`.
     ///
     /// # Errors
     /// See [`Self::open`].
@@ -192,8 +191,8 @@ impl Store {
         Ok(store)
     }
 
-    /// Opens the store for a tool. It does not flush, index, reclaim or recover automatically, and a directory of an earlier
-    /// format that was shut down gracefully keeps that format until something is written.
+    /// Opens the store for a tool. It does not flush, index, reclaim or recover automatically, and a directory of an
+    /// earlier format that was shut down gracefully keeps that format until something is written.
     pub(crate) fn open_without_threads(
         directory: &Path,
         options: &StoreOptions,
@@ -325,8 +324,8 @@ impl Store {
         rocks.index()?.locate(&rocks, partition, offset)
     }
 
-    /// Returns a function that makes [`Self::extent_in_file`] find the large, flushed extents of partitions, each from an
-    /// offset on and up to a size. The function reads from the disk. `None` if there is nothing to do.
+    /// Returns a function that loads large, flushed extents into the page cache for [`Self::extent_in_file`], given a
+    /// start offset and size limit per partition. The function blocks on the disk. `None` if there is nothing to load.
     pub fn load_extents(
         &self,
         wanted: &[(PartitionId, Offset, usize)],
@@ -336,7 +335,7 @@ impl Store {
         Some(move || rocks.index().into_iter().for_each(|index| index.load(&rocks, &wanted)))
     }
 
-    /// Queues changes behind all earlier ones.
+    /// Queues changes after all earlier ones.
     pub fn commit(&self, ops: Ops, durability: Durability) -> Committed {
         let (sender, receiver) = oneshot::channel();
         self.commit_then(ops, durability, move |result| {
@@ -346,8 +345,8 @@ impl Store {
         Committed { receiver }
     }
 
-    /// Queues changes, and calls `then` with the result. The writer calls the functions in the order of the
-    /// commits, so they must be quick. A closed store drops the function without calling it.
+    /// Queues changes, and calls `then` with the result. The writer calls the callbacks in commit order, so they must
+    /// be quick. A closed store drops the callback without calling it.
     pub fn commit_then(
         &self,
         ops: Ops,
@@ -358,8 +357,8 @@ impl Store {
         self.shared.writer.push(ops, durability, Box::new(then));
     }
 
-    /// Queues changes and blocks until they are stored. Only for rare changes, and never while holding a lock
-    /// that a completion takes.
+    /// Queues changes and blocks until they are stored. Only for rare changes, and never while holding a lock that a
+    /// completion callback takes.
     ///
     /// # Errors
     /// When they cannot be written.
@@ -371,7 +370,7 @@ impl Store {
         receiver.recv().unwrap_or_else(|_| Err(closed()))
     }
 
-    /// Waits until the queue has room. See back-pressure in the module's description.
+    /// Waits until the queue has room. See backpressure in the module documentation.
     pub async fn admit(&self) {
         self.shared.writer.admit().await;
     }
@@ -381,8 +380,8 @@ impl Store {
         GroupCommit::begin(&self.shared)
     }
 
-    /// Returns why writes for this purpose are refused now: the disk is nearly full, or a write has failed.
-    /// Ask before changing anything in memory.
+    /// Returns why writes for this purpose are refused now: the disk is nearly full, or a write has failed. Call this
+    /// before changing anything in memory.
     pub fn refusal(&self, purpose: Purpose) -> Option<StorageError> {
         let refusal = self.shared.disk_space.refusal(purpose);
         let is_stalled = || purpose == Purpose::Records && self.shared.recoverer.is_stalled();
@@ -424,7 +423,7 @@ impl Store {
         Usage { rewritten_bytes: self.shared.reclaimer.rewritten_bytes(), ..self.shared.database.usage() }
     }
 
-    /// True if a start found that fsynced writes were missing, until [`Self::clear_lost_synced_writes`].
+    /// True if startup found that fsynced writes were missing, until [`Self::clear_lost_synced_writes`].
     pub(crate) fn has_lost_synced_writes(&self) -> bool {
         self.shared.has_lost_synced_writes.load(Ordering::Relaxed)
     }
@@ -437,13 +436,13 @@ impl Store {
         self.commit(ops, Durability::Disk)
     }
 
-    /// Looks at the free space at once.
+    /// Triggers an immediate check of the free space.
     pub fn look_at_space(&self) {
         self.shared.status.wake();
     }
 
-    /// Writes everything that is queued and flushes the memtables, so that the next start has nothing
-    /// to replay. Later commits fail. Blocks.
+    /// Writes everything that is queued and flushes the memtables, so that the next startup has nothing to replay.
+    /// Later commits fail. Blocks.
     ///
     /// # Errors
     /// When it cannot be written.
@@ -453,7 +452,7 @@ impl Store {
         self.shared.writer.stop();
         let finished = self.shared.database.rocks().and_then(|rocks| {
             let finished = rocks.finish();
-            // Ends a long compaction, but would also end the flush.
+            // This cancels a long compaction. It must follow the flush, which it would also cancel.
             rocks.cancel_work();
             finished
         });
@@ -461,7 +460,7 @@ impl Store {
         finished
     }
 
-    /// Records a loss of fsynced writes, as a start does.
+    /// Records a loss of fsynced writes, as startup does.
     #[cfg(test)]
     pub(crate) fn set_lost_synced_writes(&self) {
         self.shared.database.rocks().and_then(|rocks| rocks.mark_unclean(true)).expect("the store works");
@@ -489,7 +488,7 @@ impl Store {
         self.shared.recoverer.stall_ms.store(stall_ms, Ordering::Relaxed);
     }
 
-    /// Number of synced writes.
+    /// Number of fsynced writes.
     #[cfg(test)]
     pub(crate) fn syncs(&self) -> u64 {
         self.shared.database.syncs()

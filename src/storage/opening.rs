@@ -69,7 +69,7 @@ pub(super) fn on_disk(directory: &Path, change: impl FnOnce(&mut Options)) -> Re
     Ok(Opened { db, acknowledged: recovered, commit_file: Some(commit_file) })
 }
 
-/// Gives a database without a WAL file its first one, which the verification of WAL files needs.
+/// Creates the first WAL file of a database that has none, as WAL verification requires one.
 pub(super) fn create_wal(directory: &Path) -> Result<(), StorageError> {
     let opened = options::on_disk(false).and_then(|mut options| {
         options.set_disable_auto_compactions(true);
@@ -78,7 +78,7 @@ pub(super) fn create_wal(directory: &Path) -> Result<(), StorageError> {
     opened.map(drop).map_err(|error| open_error(directory, &error))
 }
 
-/// Recovers the database read-only. Refuses a damaged one before any file has changed, and preserves the files that a
+/// Recovers the database read-only. Refuses a corrupt one before any file has changed, and preserves the files that a
 /// lossy recovery would delete.
 fn inspect(directory: &Path, options: &Options, expected: Option<Acknowledged>) -> Result<(), StorageError> {
     let path = store_path(directory);
@@ -142,7 +142,7 @@ fn report(directory: &Path, loss: Loss, commits: u64) {
     );
 }
 
-/// Makes this start and later ones count as after an unclean shutdown, until the node has told the cluster.
+/// Makes this and later startups count as following an unclean shutdown, until the node has told the cluster.
 pub(super) fn mark_unclean(db: &DB, lost_synced_writes: bool) -> Result<(), StorageError> {
     let mut batch = WriteBatch::default();
     batch.delete(Key::BootId.encode());

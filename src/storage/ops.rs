@@ -44,7 +44,7 @@ impl Op {
     }
 }
 
-/// Approximate memory of a change beside its key and value.
+/// Approximate memory overhead of a change.
 const OP_BYTES: usize = 64;
 
 impl Ops {

@@ -15,24 +15,24 @@ const MEMTABLE_BYTES: usize = 24 << 20;
 pub(super) const MEMTABLES: u8 = 3;
 /// Size of all WAL files that are in use at a time.
 pub(super) const WAL_BYTES_MAX: u64 = MEMTABLES as u64 * MEMTABLE_BYTES as u64;
-/// Smaller values stay in the tables: a blob record and its reference take 70 bytes, and each read a system call.
+/// Smaller values stay in the SST files: a blob record and its reference take 70 bytes, and each read a system call.
 const MIN_BLOB_BYTES: u64 = 1 << 10;
 /// A blob file is rewritten as a whole, so its size bounds the free space that reclaiming needs.
 const BLOB_FILE_BYTES: u64 = 32 << 20;
 /// Starts writeback while a flush runs, so that its fsync has little left to do.
 const BYTES_PER_SYNC: u64 = 4 << 20;
-/// Small tables and a small base level bound the cost of compacting one key range.
+/// Small SST files and a small base level bound the cost of compacting one key range.
 const TABLE_BYTES: u64 = 2 << 20;
 const BASE_LEVEL_BYTES: u64 = 16 << 20;
 /// Input of one compaction, which bounds the free space that it needs.
 pub(super) const COMPACTION_BYTES_MAX: u64 = 32 << 20;
 /// Cache for index blocks and small values.
 const BLOCK_CACHE_BYTES: usize = 8 << 20;
-/// Tables are small, so many can wait for compaction before writes have to.
+/// SST files are small, so many can await compaction before writes stall.
 const L0_FILES_BEFORE_COMPACTION: i32 = 8;
 const L0_FILES_BEFORE_SLOWDOWN: i32 = 400;
 const L0_FILES_BEFORE_STOP: i32 = 800;
-/// A start replays the MANIFEST. RocksDB raises this limit for stores with many files.
+/// Startup replays the MANIFEST. RocksDB raises this limit for stores with many files.
 const MANIFEST_BYTES: usize = 1 << 20;
 
 /// True when compiled for processors with CRC32C instructions. RocksDB decides at compile time, and every
@@ -45,7 +45,7 @@ pub(super) fn index_descriptors() -> usize {
     Descriptors::now().store as usize / 4
 }
 
-/// Options of a store on disk. With `verifies_wals`, recovery stops at a missing or shortened WAL file; without, the
+/// Options of a store on disk. With `verifies_wals`, recovery stops at a missing or shortened WAL file; without it, the
 /// database may have no WAL file at all.
 pub(super) fn on_disk(verifies_wals: bool) -> Result<Options, rocksdb::Error> {
     let mut options = common(verifies_wals)?;
@@ -58,12 +58,12 @@ pub(super) fn on_disk(verifies_wals: bool) -> Result<Options, rocksdb::Error> {
     options.set_bytes_per_sync(BYTES_PER_SYNC);
     let files = Descriptors::now().store as usize - index_descriptors();
     options.set_max_open_files(i32::try_from(files).unwrap_or(i32::MAX));
-    // Each shard would round its part of the limit up.
+    // One shard, because each shard would round up its share of the limit.
     options.set_table_cache_num_shard_bits(0);
     Ok(options)
 }
 
-/// Options of a store in memory. It has no blob files, which could not be read to reclaim their space.
+/// Options of an in-memory store. It uses no blob files, because reclamation could not read them.
 pub(super) fn in_memory(memory: &Memory) -> Result<Options, rocksdb::Error> {
     let mut options = common(true)?;
     options.set_env(memory.env());

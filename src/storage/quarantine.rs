@@ -31,7 +31,7 @@ pub(super) fn preserve(directory: &Path, name: &str, live: &HashSet<PathBuf>) ->
         if live.contains(&file) || kept.try_exists()? || !entry.file_type()?.is_file() {
             continue;
         }
-        // A link needs no space, but not every file system has them.
+        // A hard link needs no space, but not every file system supports them.
         if fs::hard_link(&file, &kept).is_err() {
             let copy = folder.join("incomplete-copy");
             fs::copy(&file, &copy)?;
@@ -43,7 +43,7 @@ pub(super) fn preserve(directory: &Path, name: &str, live: &HashSet<PathBuf>) ->
     Ok(folder)
 }
 
-/// Fsyncs a file, or the names in a directory.
+/// Fsyncs a file or a directory.
 pub(super) fn sync(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }

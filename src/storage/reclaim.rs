@@ -2,7 +2,7 @@
 //!
 //! 1. A commit that deletes or replaces extents records their key ranges. Compacting these ranges drops the references
 //!    to blob records, and RocksDB deletes each blob file that has none left.
-//! 2. Live values of files with much garbage are written again, as ordinary puts. Compacting their keys frees the files.
+//! 2. Live values of files with much garbage are rewritten as ordinary puts. Compacting their keys frees the files.
 //!
 //! Neither step changes what a read returns, so a crash at any point only delays them.
 
@@ -46,7 +46,7 @@ pub(super) struct Reclaimer {
 
 #[derive(Default)]
 struct State {
-    /// Time of the last attempt to rewrite a file. One that still exists has a value that cannot be read.
+    /// Time of the last attempt to rewrite a file. A file that still exists contains an unreadable value.
     attempts: HashMap<u64, Instant>,
     /// Duration of the compactions of the last round; `None` if the last pass had none.
     compaction_time: Option<Duration>,
@@ -57,7 +57,7 @@ impl Reclaimer {
         Self { database, disk_space, status, state: Mutex::default(), rewritten_bytes: AtomicU64::new(0) }
     }
 
-    /// Size of the live values that were written again.
+    /// Size of the live values that were rewritten.
     pub(super) fn rewritten_bytes(&self) -> u64 {
         self.rewritten_bytes.load(Ordering::Relaxed)
     }
@@ -94,7 +94,7 @@ impl Reclaimer {
         }
     }
 
-    /// Compacts and rewrites until nothing is worth it any more. Blocks.
+    /// Compacts and rewrites until no worthwhile work remains. Blocks.
     pub(super) fn pass(&self, rocks: &Rocks, now: SystemTime) -> Result<(), StorageError> {
         let mut state = self.state.lock();
         let result = self.rounds(&mut state, rocks, now);
@@ -104,7 +104,7 @@ impl Reclaimer {
 
     fn rounds(&self, state: &mut State, rocks: &Rocks, now: SystemTime) -> Result<(), StorageError> {
         state.compaction_time = None;
-        // Damaged tables would only fail again.
+        // Compacting corrupt SST files would only fail again.
         if !self.database.compacts() {
             return Ok(());
         }
@@ -178,7 +178,7 @@ impl Reclaimer {
         Ok(true)
     }
 
-    /// Writes the live values of a file again, and records all its keys for compaction.
+    /// Rewrites the live values of a file, and marks all its keys for compaction.
     fn rewrite(&self, rocks: &Rocks, file: &BlobFile) -> Result<(), StorageError> {
         let mut dead = Batch::default();
         let read_error = |error: io::Error| StorageError::Read(format!("blob file {}: {error}", file.number));
@@ -206,7 +206,7 @@ impl Reclaimer {
                 bytes = 0;
                 for record in &chunk {
                     match rocks.get_pinned(&record.key) {
-                        // Another value of the same size is written again needlessly, which does no harm.
+                        // A different value of the same size is rewritten needlessly, which is harmless.
                         Ok(Some(value)) if value.len() == record.header.value_bytes => {
                             batch.insert(&record.key, &value);
                             bytes += value.len();

@@ -6,22 +6,23 @@ use super::batch::KeyRange;
 use super::blob_file::BlobFile;
 use super::options::{COMPACTION_BYTES_MAX, WAL_BYTES_MAX};
 
-/// Garbage is tolerated up to a fifth of the live data plus this much, because much of it frees itself: a file goes
-/// without a rewrite when retention has deleted its last record.
+/// Garbage is tolerated up to a fifth of the live data plus this much, because much of it disappears anyway: a file is
+/// deleted without a rewrite once retention has deleted its last record.
 const GARBAGE_SLACK: u64 = 32 << 20;
 const GARBAGE_DIVISOR: u64 = 5;
 /// Time after which a file is rewritten for any garbage. Same as Kafka's default `segment.ms`.
 const GARBAGE_AGE_MAX: Duration = Duration::from_hours(7 * 24);
-/// Flushes by age leave small files. They are merged when there are this many, and an eighth of all files.
+/// Time-based flushes leave small files. They are merged when there are this many, and they make up an eighth of all
+/// files.
 const SMALL_FILE_BYTES: u64 = 2 << 20;
 const SMALL_FILES_MAX: usize = 32;
 /// A round rewrites up to an eighth of the live data, or this much. Each round ends with a compaction of keys.
 const ROUND_BYTES: u64 = 256 << 20;
 const ROUND_DIVISOR: u64 = 8;
-/// Ranges with less table data between them are compacted together.
+/// Ranges with less SST data between them are compacted together.
 const GAP_BYTES_MAX: u64 = 4 << 20;
 
-/// Table file of the database.
+/// SST file of the database.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
     pub(super) level: i32,
@@ -30,7 +31,7 @@ pub(super) struct Table {
     pub(super) last_key: Vec<u8>,
 }
 
-/// Joins ranges that overlap or are close, so that no table is compacted once for each of them.
+/// Joins ranges that overlap or are close, so that no SST file is compacted once for each of them.
 pub(super) fn join(mut ranges: Vec<KeyRange>, mut tables: Vec<Table>) -> Vec<KeyRange> {
     ranges.sort_unstable();
     tables.sort_unstable_by(|one, other| one.first_key.cmp(&other.first_key));
@@ -80,7 +81,7 @@ pub(super) struct Room {
     pub(super) is_low: bool,
 }
 
-/// Chooses the files of the next round from files with the age of their garbage. The most garbage per byte comes first.
+/// Chooses the files for the next round, given the age of each file's garbage. The highest garbage ratio comes first.
 pub(super) fn choose(mut files: Vec<(BlobFile, Duration)>, room: Room) -> Vec<BlobFile> {
     let live: u64 = files.iter().map(|(file, _)| file.live()).sum();
     let garbage: u64 = files.iter().map(|(file, _)| file.garbage).sum();

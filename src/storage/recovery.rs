@@ -1,15 +1,15 @@
 //! Recovery after a failed write.
 //!
-//! A failed write stops all writes, because the state in memory is ahead of the store. RocksDB stays stopped
-//! after a single error of a flush, a sync or a new file, even when the disk works again. So a thread tests
-//! the disk itself. When the disk accepts a file, space and a sync, the [database](super::database) is
-//! reopened in place, the owners of state in memory [reload it](Recovery), and writes are accepted again.
+//! A failed write stops all writes, because the in-memory state is ahead of the store. RocksDB stays stopped after a
+//! single error of a flush, an fsync or a new file, even when the disk works again. So a thread probes the disk
+//! directly. Once it can create, allocate and fsync a file, the [database](super::database) is reopened in place, the
+//! owners of in-memory state [reload it](Recovery), and writes are accepted again.
 //!
 //! Acknowledged writes are in the WAL, at least in the page cache, and RocksDB flushes them to new files when it opens.
-//! If a failing disk has lost some of them, the [open](super::opening) records that and the process ends.
+//! If a failing disk has lost some of them, the [open](super::opening) records that and the process exits.
 //!
-//! The process also ends when the store does not recover within [`TIMEOUT`]. A full disk, and a lack of file
-//! descriptors or memory, do not count, because they pass.
+//! The process also exits when the store does not recover within [`TIMEOUT`]. A full disk, and a lack of file
+//! descriptors or memory, do not count, because they are transient.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -31,41 +31,41 @@ use super::writer::Writer;
 use super::{Durability, directory, options};
 use crate::error::StorageError;
 
-/// Interval of the attempts to recover.
+/// Interval between recovery attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval of the checks for failed flushes and compactions.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Time after which the process ends, unless the cause is one that passes.
+/// Time after which the process exits, unless the cause is transient.
 const TIMEOUT: Duration = if cfg!(test) { Duration::from_secs(5) } else { Duration::from_secs(60) };
 /// Interval of the warnings while the store does not recover.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
-/// Duration of a write after which the disk counts as not responding. The requests that wait for it time out then.
+/// Write duration after which the disk is considered unresponsive. Requests that wait for the write time out by then.
 pub(super) const STALL_MS: u64 = 30_000;
-/// Number of times that an error has to occur at the same place to count as damage.
+/// Number of times that an error has to occur at the same location to count as corruption.
 const REPEATS: u32 = 3;
-/// Space that opening the database needs beside the size of the write-ahead log.
+/// Space that opening the database needs in addition to the size of the WAL.
 const SPACE_BYTES: u64 = 4 << 20;
 const FILES: usize = 32;
 
-/// Owner of state in memory that follows the store.
+/// Owner of in-memory state that mirrors the store.
 pub trait Recovery: Send + Sync {
-    /// Reloads the state from the store after a failed write. It may be ahead of the store. Nobody writes to
-    /// the store meanwhile.
+    /// Reloads the state from the store after a failed write. The in-memory state may be ahead of the store. No writes
+    /// happen during the call.
     ///
     /// # Errors
-    /// When the store cannot be read. The call is repeated then.
+    /// When the store cannot be read. The call is then retried.
     fn recover(&self) -> Result<(), StorageError>;
 }
 
-/// Brings the store back after a failed write.
+/// Recovers the store after a failed write.
 pub(super) struct Recoverer {
     pub(super) directory: PathBuf,
     pub(super) database: Arc<Database>,
     pub(super) writer: Arc<Writer>,
     pub(super) status: Arc<Status>,
-    /// Callback that reloads the state in memory.
+    /// Callback that reloads the in-memory state.
     pub(super) recovery: Mutex<Option<Weak<dyn Recovery>>>,
-    /// Start of the current outage, without the time in which the cause was one that passes.
+    /// Start of the current outage, excluding time during which the cause was transient.
     pub(super) failing_since: Mutex<Option<Instant>>,
     /// Last error of a flush or compaction, and how often it occurred in a row.
     pub(super) last_background_error: Mutex<(String, u32)>,
@@ -101,7 +101,7 @@ impl Recoverer {
         }
     }
 
-    /// Ends the process after [`TIMEOUT`]. Called by another thread, because a call of RocksDB may hang.
+    /// Exits the process after [`TIMEOUT`]. Called from another thread, because a RocksDB call may hang.
     pub(super) fn check_timeout(&self) {
         let is_overdue =
             self.failing_since.lock().is_some_and(|failing_since| failing_since.elapsed() > TIMEOUT);
@@ -140,9 +140,8 @@ impl Recoverer {
         rocks.cancel_work();
     }
 
-    /// True for an error that reopening the database does not cure: damaged data, or a part of a file that
-    /// the disk cannot read. New files have new names, so that an error with the same text concerns an
-    /// existing file.
+    /// True for an error that reopening the database cannot fix: corrupt data or an unreadable part of a file. New
+    /// files get new names, so a repeated error message must refer to an existing file.
     fn is_damage(&self, cause: &str) -> bool {
         let mut last = self.last_background_error.lock();
         if last.0 != cause {
@@ -153,7 +152,7 @@ impl Recoverer {
         cause.starts_with("Corruption") || is_repeated
     }
 
-    /// Refuses records while a write hangs, because producers would only time out, and when tables pile up.
+    /// Refuses records while a write hangs, because producers would only time out, and when SST files pile up.
     fn check_stall(&self) {
         let limit = Duration::from_millis(self.stall_ms.load(Ordering::Relaxed));
         let stalled = self.writer.busy_for().filter(|busy_for| *busy_for > limit);
@@ -170,7 +169,8 @@ impl Recoverer {
         }
     }
 
-    /// Without compactions, each flush adds a table that every read has to open. Reads must not run out of descriptors.
+    /// Without compactions, each flush adds an SST file that every read has to open. Reads must not run out of
+    /// descriptors.
     fn piled_up_tables(&self) -> Option<String> {
         let tables = self.database.rocks().ok().filter(|_| !self.database.compacts())?.level_0_tables();
         (tables > options::index_descriptors()).then(|| {
@@ -217,13 +217,13 @@ impl Recoverer {
     }
 }
 
-/// True for a cause that can pass without a repair of the disk.
+/// True for a transient error, which can clear without repairing the disk.
 fn passes(error: Errno) -> bool {
     [Errno::NOSPC, Errno::DQUOT, Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOBUFS].contains(&error)
 }
 
-/// Does what opening the database needs: opens files, allocates space, writes and syncs. Leaves no file
-/// behind.
+/// Probes the operations that opening the database needs: opens files, allocates space, writes and fsyncs. Leaves no
+/// file behind.
 fn try_disk(directory: &Path, bytes: u64) -> io::Result<()> {
     let mut file = tempfile::tempfile_in(directory)?;
     let files: io::Result<Vec<File>> = (0..FILES).map(|_| file.try_clone()).collect();

@@ -24,7 +24,7 @@ use crate::error::StorageError;
 
 pub(super) type RawIterator<'a> = DBRawIterator<'a>;
 
-/// Longest wait of a maintenance write for flushes, so that it progresses under any load.
+/// Bounds how long a maintenance write yields to flushes, so that it makes progress under any load.
 const YIELD_STEPS: u32 = 25;
 const YIELD_BYTES_MIN: usize = 64 << 10;
 const YIELD_STEP: Duration = Duration::from_millis(2);
@@ -37,18 +37,18 @@ pub(super) struct Rocks {
     /// Locked for the duration of a write.
     acknowledged: Mutex<Acknowledged>,
     commit_file: Option<CommitFile>,
-    /// First error of a write. That write may be in the WAL or not, so no other may follow it.
+    /// First error of a write. That write may or may not be in the WAL, so no other may follow it.
     failure: Mutex<Option<StorageError>>,
     /// Number of commits that changed extents other than by an append.
     rewrites: AtomicU64,
     is_cancelled: AtomicBool,
-    /// First damage that a read found.
+    /// First corruption that a read found.
     damage: Mutex<Option<String>>,
 }
 
 impl Rocks {
-    /// Opens the database of a data directory. Without `compacts`, RocksDB does not compact automatically, as it stops all
-    /// writes when that finds damaged data.
+    /// Opens the database of a data directory. Without `compacts`, RocksDB does not compact automatically, as it stops
+    /// all writes when that finds corrupt data.
     pub(super) fn open(
         directory: &Path,
         compacts: bool,
@@ -109,7 +109,7 @@ impl Rocks {
         self.failure.lock().clone()
     }
 
-    /// Returns the first damage that a read found.
+    /// Returns the first corruption that a read found.
     pub(super) fn damage(&self) -> Option<String> {
         self.damage.lock().clone()
     }
@@ -135,7 +135,7 @@ impl Rocks {
         self.db.property_int_value(name).ok().flatten().unwrap_or(0)
     }
 
-    /// Size of the memtables, which is the space that a flush or the next start needs.
+    /// Size of the memtables, which is the space that a flush or the next startup needs.
     pub(super) fn unflushed_bytes(&self) -> u64 {
         self.number("rocksdb.cur-size-all-mem-tables")
     }
@@ -151,7 +151,7 @@ impl Rocks {
         self.number("rocksdb.current-super-version-number")
     }
 
-    /// Size of all files and of what is not yet in one.
+    /// Total size of all files and memtables.
     pub(super) fn bytes(&self) -> u64 {
         let names =
             ["rocksdb.total-sst-files-size", "rocksdb.total-blob-file-size", "rocksdb.size-all-mem-tables"];
@@ -248,7 +248,7 @@ impl Rocks {
         self.db.raw_iterator_opt(options)
     }
 
-    /// Passes on all entries of this moment except the internal ones, in the order of their keys.
+    /// Calls `entry` for each non-internal entry of a snapshot, in key order.
     pub(super) fn each(
         &self,
         mut entry: impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,
@@ -263,10 +263,10 @@ impl Rocks {
         Ok(())
     }
 
-    /// Makes another database with the state of this moment, which shares the files.
+    /// Creates a checkpoint: a point-in-time copy of the database that shares its files.
     pub(super) fn checkpoint(&self, path: &Path) -> Result<(), StorageError> {
         let checkpoint = Checkpoint::new(&self.db).map_err(|error| self.read_error(&error))?;
-        // Any size but 0 takes the WAL as it is, which costs less than a flush.
+        // Any nonzero size copies the WAL as is, which is cheaper than a flush.
         checkpoint.create_checkpoint_with_log_size(path, u64::MAX).map_err(|error| write_error(&error))
     }
 
@@ -274,9 +274,9 @@ impl Rocks {
         self.commit(&mut self.acknowledged.lock(), batch, durability)
     }
 
-    /// Writes a batch that `prepare` derives from current values, without a concurrent change to them. It reads while
-    /// others write, and runs again under the write lock if an extent was rewritten meanwhile, or unless it
-    /// `reads_only_extents`. A large batch yields to other writes while flushes are behind.
+    /// Writes a batch that `prepare` derives from current values, atomically with respect to them. `prepare` first runs
+    /// optimistically, without the write lock. It runs again under the lock if an extent was rewritten meanwhile, or if
+    /// `reads_only_extents` is false. A large batch yields to other writes while flushes are behind.
     pub(super) fn update(
         &self,
         reads_only_extents: bool,
@@ -331,12 +331,12 @@ impl Rocks {
         written
     }
 
-    /// Writes the memtables to files, and waits until these are on the disk.
+    /// Flushes the memtables and waits until the files are durable.
     pub(super) fn flush(&self) -> Result<(), StorageError> {
         self.db.flush().map_err(|error| write_error(&error))
     }
 
-    /// Fsyncs the WAL, unless that is done.
+    /// Fsyncs the WAL if it has unsynced writes.
     pub(super) fn sync(&self) -> Result<(), StorageError> {
         let mut acknowledged = self.acknowledged.lock();
         if acknowledged.synced == acknowledged.written {
@@ -345,14 +345,14 @@ impl Rocks {
         self.commit(&mut acknowledged, Batch::default(), Durability::Disk)
     }
 
-    /// Flushes for a graceful shutdown, so that the next start has nothing to replay.
+    /// Flushes for a graceful shutdown, so that the next startup has nothing to replay.
     pub(super) fn finish(&self) -> Result<(), StorageError> {
         self.flush()?;
         let synced = self.commit_file.as_ref().map_or(Ok(()), CommitFile::sync);
         synced.map_err(|error| StorageError::Write(format!("cannot fsync last-commit: {error}")))
     }
 
-    /// Compacts the tables of a key range, which drops its deleted and replaced values.
+    /// Compacts the SST files of a key range, which drops its deleted and replaced values.
     pub(super) fn compact(&self, range: &KeyRange) -> Result<(), StorageError> {
         self.db.compact_range(Some(&range.from), Some(&range.to));
         // The binding does not return the result.

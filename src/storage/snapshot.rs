@@ -1,7 +1,7 @@
-//! States of stores, kept in memory. A store can be made from each of them, as often as wanted.
+//! In-memory snapshots of stores. Any number of stores can be restored from one snapshot.
 //!
-//! RocksDB never changes a file once it is written, so that a store in memory shares its files with its snapshots and with the stores made
-//! from them. A store on a disk is copied.
+//! RocksDB's data files are immutable, so an in-memory store shares them with its snapshots and with the stores
+//! restored from those. An on-disk store is copied.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -21,30 +21,30 @@ use crate::types::SECRETS_DIRECTORY;
 
 /// Size of the batches in which entries are copied.
 const BATCH_BYTES: usize = 1 << 20;
-/// Length in place of that of a key, after the last entry.
+/// Sentinel key length that follows the last entry.
 const END: u32 = u32::MAX;
-/// Largest key and value that [`Snapshot::read_from`] accepts. Extents have up to a megabyte and a batch, and a batch is bounded by the
-/// largest request of 100 MB.
+/// Largest key and value that [`Snapshot::read_from`] accepts. Extents hold up to a megabyte plus one batch, and a
+/// batch is bounded by the largest request of 100 MB.
 const KEY_BYTES_MAX: u32 = 64 << 10;
 const VALUE_BYTES_MAX: u32 = 256 << 20;
 
-/// State of a store at one moment.
+/// Point-in-time state of a store.
 pub struct Snapshot {
     /// Identity of the directory that it was taken from.
     properties: MetaProperties,
-    /// Files of the metadata log beside the store, with their folders.
+    /// Metadata log files outside the store, with their relative paths.
     files: Vec<(PathBuf, Vec<u8>)>,
     directory: PathBuf,
     memory: Memory,
-    /// Opened on first use, as that takes longer than to keep a state.
+    /// Opened lazily, because opening takes longer than taking the snapshot.
     rocks: Mutex<Option<Arc<Rocks>>>,
 }
 
 impl Store {
-    /// Keeps the present state. `directory` is a name for its files, which is not used yet.
+    /// Takes a snapshot. `directory` is an unused path for its files.
     ///
     /// # Errors
-    /// When the store cannot be read, or is on a disk and has more than `bytes_max`.
+    /// When the store cannot be read, or is on disk and larger than `bytes_max`.
     pub fn snapshot(&self, directory: &Path, bytes_max: u64) -> Result<Snapshot, StorageError> {
         let rocks = self.shared.database.rocks()?;
         let properties = self.properties().clone();
@@ -62,7 +62,7 @@ impl Store {
                 snapshot
             }
         };
-        // Later than the store: records of the metadata log are deleted once a file has them, never before.
+        // Read the files after the store: metadata records are only deleted once a file contains them.
         snapshot.files = files(self.directory()).map_err(|error| unusable(self.directory(), &error))?;
         Ok(snapshot)
     }
@@ -88,14 +88,15 @@ impl Snapshot {
             return Ok(Arc::clone(rocks));
         }
         let rocks = Rocks::open(&self.directory, false, Some(&self.memory))?;
-        // The copy of the directory's identity. A store that is made from this one writes its own.
+        // Remove the copy of the directory's identity. A restored store writes its own.
         let mut batch = Batch::default();
         batch.delete(Key::MetaProperties.encode());
         rocks.write(batch, Durability::Process)?;
         Ok(Arc::clone(opened.insert(Arc::new(rocks))))
     }
 
-    /// Makes a data directory with this state, for a store of up to `bytes_max`. It belongs to this cluster; `None` keeps the old one's id.
+    /// Restores the snapshot into a data directory, for a store of up to `bytes_max`. A `cluster_id` of `None` keeps
+    /// the original id.
     ///
     /// # Errors
     /// When the directory is in use or cannot be written.
@@ -118,7 +119,7 @@ impl Snapshot {
         Ok(self.memory.share(bytes_max))
     }
 
-    /// Writes the state for [`Self::read_from`].
+    /// Serializes the snapshot for [`Self::read_from`].
     ///
     /// # Errors
     /// When it cannot be read or written.
@@ -137,10 +138,10 @@ impl Snapshot {
         writer.write_all(&END.to_le_bytes()).map_err(failed)
     }
 
-    /// Reads a state that [`Self::write_to`] wrote. `directory` is a name for its files, which is not used yet.
+    /// Reads a snapshot written by [`Self::write_to`]. `directory` is an unused path for its files.
     ///
     /// # Errors
-    /// When the bytes are no such state, or there are more than `bytes_max`.
+    /// When the input is not a valid snapshot or exceeds `bytes_max`.
     pub fn read_from(reader: &mut impl Read, directory: &Path, bytes_max: u64) -> Result<Self, StorageError> {
         let properties = read(reader, KEY_BYTES_MAX)?.ok_or_else(|| damaged("it is empty"))?;
         let properties = directory::parse(directory, &String::from_utf8_lossy(&properties))?;
@@ -179,7 +180,7 @@ impl Drop for Snapshot {
     }
 }
 
-/// Files in the folders beside that of the store.
+/// Reads the files in the store's sibling folders.
 fn files(directory: &Path) -> io::Result<Vec<(PathBuf, Vec<u8>)>> {
     let mut files = Vec::new();
     for folder in fs::read_dir(directory)? {
@@ -192,7 +193,7 @@ fn files(directory: &Path) -> io::Result<Vec<(PathBuf, Vec<u8>)>> {
             let file = file?.path();
             match (file.strip_prefix(directory), fs::read(&file)) {
                 (Ok(name), Ok(bytes)) => files.push((name.to_owned(), bytes)),
-                // A newer one has replaced it.
+                // A newer file has replaced it.
                 (_, Err(error)) if error.kind() == io::ErrorKind::NotFound => {}
                 (_, result) => drop(result?),
             }
@@ -205,7 +206,7 @@ fn damaged(reason: &str) -> StorageError {
     StorageError::Damaged(format!("not a klamm snapshot: {reason}"))
 }
 
-/// Reads bytes with their length before them; `None` at the end. Takes no more memory than there are bytes.
+/// Reads a length-prefixed byte string; `None` at the end marker. Allocates only for bytes that are actually present.
 fn read(reader: &mut impl Read, bytes_max: u32) -> Result<Option<Vec<u8>>, StorageError> {
     let failed = |error: io::Error| damaged(&error.to_string());
     let mut length = [0; 4];
@@ -235,7 +236,7 @@ impl Copy {
         Self { rocks, batch: Batch::default(), bytes: 0, bytes_max }
     }
 
-    /// Adds to the size of the state.
+    /// Adds to the snapshot's size and enforces the limit.
     fn count(&mut self, bytes: usize) -> Result<(), StorageError> {
         self.bytes += u64::try_from(bytes).unwrap_or(u64::MAX);
         if self.bytes > self.bytes_max {
@@ -275,7 +276,7 @@ mod tests {
         ops
     }
 
-    /// File of a store on a disk, which has a file of the metadata log, too.
+    /// Returns the snapshot file of an on-disk store that also has a metadata log file.
     fn file(parent: &Path) -> Vec<u8> {
         let directory = parent.join("disk");
         let store = Store::open(&directory, &StoreOptions::default()).expect("a store");
@@ -320,7 +321,7 @@ mod tests {
         assert!(
             read_back(&file, parent.path(), 4).is_err_and(|error| error.to_string().contains("more than"))
         );
-        // A flipped bit may be one of a value: it must not do more than be in it.
+        // A flipped bit may land in a value and go undetected, but must never cause a panic.
         for at in 0..file.len() {
             let mut flipped = file.clone();
             flipped[at] ^= 0x80;

@@ -1,4 +1,4 @@
-//! Health of the store, for readiness and metrics, and for ending the process when the store cannot recover.
+//! Health of the store, for readiness and metrics, and for exiting when the store cannot recover.
 
 use std::fmt;
 use std::time::Duration;
@@ -15,7 +15,7 @@ pub struct Health {
     full: Option<String>,
     /// Reason for refusing records when the disk does not respond.
     stalled: Option<String>,
-    /// Damage in stored data. The store still works, except for the damaged part.
+    /// Corruption in stored data. The store still works, except for the corrupt part.
     damage: Option<String>,
     /// Error of a failed write. All writes are refused until the store has recovered.
     failure: Option<StorageError>,
@@ -24,12 +24,12 @@ pub struct Health {
 }
 
 impl Health {
-    /// True when the store accepts records of producers.
+    /// True when the store accepts produced records.
     pub fn accepts_records(&self) -> bool {
         self.full.is_none() && self.stalled.is_none() && self.failure.is_none()
     }
 
-    /// True when the store accepts records and has no damage. Otherwise other replicas should lead.
+    /// True when the store accepts records and has no corruption. Otherwise other replicas should lead.
     pub fn is_sound(&self) -> bool {
         self.accepts_records() && self.damage.is_none()
     }
@@ -64,7 +64,7 @@ impl fmt::Display for Health {
     }
 }
 
-/// Shared health of the store, and the pauses of its threads.
+/// Shared health of the store, and interruptible sleeps for its threads.
 #[derive(Debug, Default)]
 pub(super) struct Status {
     health: watch::Sender<Health>,
@@ -77,7 +77,7 @@ impl Status {
         self.health.subscribe()
     }
 
-    /// Waits for this time or until [`Self::wake`]; returns false when the store closes.
+    /// Sleeps for `time`, or until [`Self::wake`]; returns false when the store closes.
     pub(super) fn pause(&self, time: Duration) -> bool {
         let mut is_closing = self.is_closing.lock();
         if !*is_closing {
@@ -86,12 +86,12 @@ impl Status {
         !*is_closing
     }
 
-    /// Ends the current pauses.
+    /// Wakes all sleeping threads.
     pub(super) fn wake(&self) {
         self.wake.notify_all();
     }
 
-    /// Ends all pauses for good, because the store closes.
+    /// Wakes all threads and prevents further sleeps, because the store is closing.
     pub(super) fn stop(&self) {
         *self.is_closing.lock() = true;
         self.wake();
@@ -134,7 +134,7 @@ impl Status {
         self.health.borrow().stalled.clone()
     }
 
-    /// Records damage in stored data. The first one is kept until the next start.
+    /// Records corruption in stored data. The first one is kept until the next startup.
     pub(super) fn set_damage(&self, damage: &str) {
         let is_new = self.health.send_if_modified(|health| {
             let is_new = health.damage.is_none();

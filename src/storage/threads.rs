@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::status::Status;
 use crate::error::StorageError;
 
-/// Time that closing a store waits for its threads. One may be in a call of RocksDB that waits for the disk.
+/// How long closing a store waits for its threads. One may be blocked on the disk inside RocksDB.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 

@@ -23,14 +23,14 @@ use super::{Durability, Ops, QUEUE_BYTES, closed};
 use crate::error::StorageError;
 use crate::types::{Offset, PartitionId, TimestampMs};
 
-/// Size of a round with large extents. A larger round has larger extents, of which each costs a few calls of the
-/// system, but it takes more memory.
+/// Target size of a round with large extents. A larger round has larger extents, each of which costs a few system
+/// calls, but it uses more memory.
 const ROUND_BYTES_WANTED: usize = 2 << 20;
 /// Average extent size that a round should reach, because each extent costs a few microseconds, whatever its
 /// size.
 const EXTENT_BYTES_WANTED: usize = 64 << 10;
-/// Size limit of a round. It applies when many partitions have little data each, and to synced rounds, as a
-/// sync costs the same for any size. Small enough to keep the queue moving.
+/// Size limit of a round. It applies when many partitions have little data each, and to fsynced rounds, as an fsync
+/// costs the same for any size. Small enough to keep the queue moving.
 const ROUND_BYTES_MAX: usize = 8 << 20;
 /// A group commit leaves more than this to the writer thread, which can write while further requests arrive.
 const GROUP_BYTES_MAX: usize = 32 << 10;
@@ -38,7 +38,7 @@ const GROUP_BYTES_MAX: usize = 32 << 10;
 /// batch.
 const EXTENT_BYTES_MAX: usize = 1 << 20;
 
-/// Encoded size of an empty batch, and of an extent beside its data: its key, and its entries in both indexes.
+/// Encoded size of an empty batch, and the overhead of an extent: its key and its entries in both indexes.
 const BATCH_OVERHEAD_BYTES: usize = 64;
 const EXTENT_OVERHEAD_BYTES: usize = 112;
 
@@ -114,7 +114,7 @@ impl Writer {
     pub(super) fn push(&self, ops: Ops, durability: Durability, then: Completion) {
         let mut queue = self.shared.queue.lock();
         if queue.stopping {
-            // Dropped without a call, because callers hold locks that the function may take.
+            // Drop the callback without calling it, because callers hold locks that it may take.
             return;
         }
         queue.bytes += ops.bytes;
@@ -191,7 +191,7 @@ impl Writer {
         fail(&self.shared, error);
     }
 
-    /// Waits until the completions of the current round were called.
+    /// Waits until the completion callbacks of the current round have run.
     pub(super) fn wait_for_round(&self) {
         drop(self.shared.buffers.lock());
     }
@@ -248,7 +248,7 @@ impl Drop for StopOnExit<'_> {
         queue.stopping = true;
         queue.failure.get_or_insert_with(closed);
         self.0.has_failed.store(true, Ordering::Release);
-        // Dropped without a call, like later commits.
+        // Drop the callbacks without calling them, as for later commits.
         let dropped = std::mem::take(&mut queue.commits);
         queue.bytes = 0;
         drop(queue);
@@ -309,7 +309,7 @@ fn write_round<'a>(shared: &'a Shared, mut queue: MutexGuard<'a, Queue>) -> Mute
         // Reports the first error, not its consequences.
         None => shared.database.write(round.render(), durability).map_err(|error| fail(shared, error)),
     };
-    // Also after a failed write, of which any part may be stored.
+    // Invalidate even after a failed write, because any part of it may be stored.
     for partition in round.rewritten.drain(..) {
         shared.database.invalidate(partition);
     }

@@ -338,7 +338,7 @@ impl Cluster {
         Ok(peer.call(request, versions, self.config.request_timeout_ms).await?.response)
     }
 
-    /// Repeats an attempt until it succeeds, fails for good, or `default.api.timeout.ms` is over.
+    /// Repeats an attempt until it succeeds, fails permanently, or `default.api.timeout.ms` is over.
     pub(crate) async fn retry<T, F>(&self, mut attempt: impl FnMut() -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>>,

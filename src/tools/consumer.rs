@@ -295,7 +295,7 @@ async fn wait_until(deadline: Option<Instant>) {
     }
 }
 
-/// Fails for an error in a topic's metadata that waiting does not cure, such as a denial or an invalid name.
+/// Fails for an error in a topic's metadata that waiting does not fix, such as a denial or an invalid name.
 fn check_topic(name: &str, error_code: i16) -> Result<(), Failure> {
     match check(error_code, None) {
         Err(failure) if !failure.is_retriable() => Err(Failure::Failed(format!("topic {name}: {failure}"))),

@@ -38,7 +38,7 @@ impl Signals {
     }
 }
 
-/// False under `nohup`, which a handler would undo, and where the system does not tell.
+/// False under `nohup`, which a handler would undo, and where the kernel does not report it.
 fn is_hangup_fatal() -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

@@ -11,11 +11,11 @@
 //!   each of their fetches counts for all of their partitions. Consumers can also read from followers, up to the
 //!   high watermark that these know, and are sent to a replica in their rack if `replica.selector.class` is set
 //!   (KIP-392).
-//! - Records in memory are read by the connection's task, and large batches in files that the system has in memory
-//!   are not read at all ([`Chunk::File`]). Reads that may need the disk run on other threads, a few at a time. A
-//!   waiting fetch only reads partitions again that have changed. The size of all responses together is limited
-//!   ([`fetch_bounds`](super::fetch_bounds)), so one may be smaller than the client allows. Its partitions then
-//!   share it ([`room`]).
+//! - Records in memory are read by the connection's task, and large batches in the page cache are not read at all
+//!   ([`Chunk::File`]). Reads that may need the disk run on other threads, a few at a time. A waiting fetch only reads
+//!   partitions again that have changed. The size of all responses together is limited
+//!   ([`fetch_bounds`](super::fetch_bounds)), so one may be smaller than the client allows. Its partitions then share
+//!   it ([`room`]).
 
 mod encode;
 mod quorum;
@@ -63,7 +63,7 @@ const CURRENT_LEADER_FROM: i16 = 16;
 /// Number of partitions that a fetch reads from disk at the same time. More were hardly faster, and cost CPU.
 const READS_TOGETHER_MAX: usize = 2;
 
-/// Size of what a fetch has the system read from the disk at once. A slow disk needs a tenth of a second for it.
+/// Maximum bytes that a fetch loads into the page cache at once. A slow disk needs a tenth of a second for it.
 const LOAD_BYTES_MAX: usize = 16 << 20;
 
 /// Approximate size of a response without partitions, and of a partition without records, for quotas.
@@ -452,8 +452,8 @@ impl Reads {
         self.pending.iter().copied().take_while(fits).collect()
     }
 
-    /// Returns a function that has the system read from the disk what the client asks for; `None` if there is nothing to
-    /// do. What this response has no room for, the next one needs, and it is often in between.
+    /// Returns a function that loads the requested batches into the page cache; `None` if there is nothing to do. What
+    /// this response has no room for, the next one needs, and it is often in between.
     fn load(
         &self,
         logs: &LogManager,

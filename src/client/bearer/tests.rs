@@ -195,7 +195,7 @@ async fn tokens_are_shared_refreshed_and_kept_during_an_outage() {
         source.token(&clock).await.is_ok()
     })
     .await;
-    // The steady clock stands still while a machine is suspended.
+    // The monotonic clock does not advance while a machine is suspended.
     clock.set_wall(500_000);
     let token = source.token(&clock).await.expect("a token");
     assert_eq!(part(&token, 1)["iat"], clock.now_ms() / 1_000);

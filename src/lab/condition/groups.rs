@@ -121,7 +121,7 @@ impl Group {
         self.kind == Kind::Consumer && !["Stable", "Empty", "Reconciling", "Dead"].contains(&&*self.state)
     }
 
-    /// First offset of each partition that the group has not finished.
+    /// Returns the group's first unprocessed offset in each partition.
     pub(super) async fn positions(
         &self,
         cluster: &Cluster,
@@ -137,7 +137,7 @@ impl Group {
         Self::share_positions(cluster, id).await
     }
 
-    /// [`Self::positions`] of a share group. One that is not stored is missing or negative.
+    /// [`Self::positions`] of a share group. A position that is not stored is missing or negative.
     pub(in crate::lab) async fn share_positions(
         cluster: &Cluster,
         id: &str,
@@ -159,7 +159,7 @@ impl Group {
                         topic: topic.topic_name.as_str().into(),
                         partition: found.partition_index,
                     };
-                    // The stored start offset stays behind the last acknowledgements, but the lag includes them.
+                    // The stored start offset trails the latest acknowledgements, but the lag includes them.
                     positions
                         .insert(partition, if found.lag == 0 { Offset::MAX } else { found.start_offset });
                 }

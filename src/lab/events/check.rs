@@ -1,4 +1,4 @@
-//! Refuses the rules and events that can never take effect in a cluster, whatever its clients do.
+//! Rejects rules and events that can never take effect in a cluster, regardless of its clients.
 
 use crate::faults::rule::{Action, Event, Rule};
 use crate::lab::MAIN;
@@ -9,7 +9,7 @@ impl VirtualCluster {
         self.nodes.lock().await.keys().map(ToString::to_string).collect()
     }
 
-    /// Checks the filters and the event of a rule. Topics, groups and transactions may come later.
+    /// Checks the filters and the event of a rule. Topics, groups and transactions need not exist yet.
     pub(in crate::lab) async fn check_rule(&self, rule: &Rule) -> Result<(), String> {
         let nodes = self.node_ids().await;
         if !nodes.iter().any(|node| rule.accepts("node", node)) {

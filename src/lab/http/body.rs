@@ -32,7 +32,7 @@ impl<T: DeserializeOwned> Body<T> {
     }
 }
 
-/// Parses a JSON object. An empty body is one without fields.
+/// Parses a JSON object. An empty body counts as `{}`.
 pub(super) fn object<T: DeserializeOwned>(bytes: &Bytes) -> Result<T, Refusal> {
     match Body::parse(bytes)? {
         Body::Object(object) => Ok(object),

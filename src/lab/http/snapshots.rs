@@ -1,4 +1,4 @@
-//! Routes about snapshots.
+//! Snapshot routes.
 
 use std::io;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::{Answer, Refusal, answer, body, find, ok};
 use crate::lab::snapshots::ClusterSnapshot;
 use crate::lab::{Lab, LabError, check_name};
 
-/// Bytes between the thread that reads a snapshot and the connection.
+/// Buffer size between the thread that serializes a snapshot and the connection.
 const PIPE_BYTES: usize = 256 << 10;
 
 #[derive(Deserialize)]
@@ -64,14 +64,14 @@ pub(super) async fn remove(State(lab): State<Arc<Lab>>, Path(name): Path<String>
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Sends the file of a snapshot.
+/// Streams a snapshot as a file.
 pub(super) async fn save(State(lab): State<Arc<Lab>>, Path(name): Path<String>) -> Answer {
     let snapshot = lab.find_snapshot(&name)?;
     let (reader, writer) = tokio::io::duplex(PIPE_BYTES);
     let writer = SyncIoBridge::new(writer);
     tokio::task::spawn_blocking(move || {
         if let Err(error) = snapshot.write_to(writer) {
-            // The receiver notices by the missing end.
+            // The client detects the failure from the truncated stream.
             tracing::warn!(snapshot = name, error, "cannot send snapshot");
         }
     });
@@ -79,7 +79,7 @@ pub(super) async fn save(State(lab): State<Arc<Lab>>, Path(name): Path<String>) 
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
 }
 
-/// Makes a snapshot from its file.
+/// Loads a snapshot from an uploaded file.
 pub(super) async fn load(State(lab): State<Arc<Lab>>, Path(name): Path<String>, body: Body) -> Answer {
     check_name(&name)?;
     let reader = SyncIoBridge::new(StreamReader::new(body.into_data_stream().map_err(io::Error::other)));

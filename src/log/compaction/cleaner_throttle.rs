@@ -7,7 +7,7 @@ pub(super) struct CleanerThrottle {
 }
 
 impl CleanerThrottle {
-    /// Adds bytes that were read or written. Returns the time on the steady clock until which to wait.
+    /// Adds bytes that were read or written. Returns the time on the monotonic clock until which to wait.
     #[expect(
         clippy::cast_precision_loss,
         clippy::cast_possible_truncation,

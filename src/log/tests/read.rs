@@ -23,7 +23,7 @@ enum Step {
         at: usize,
     },
     ForgetTail,
-    /// Has the system read large batches from the disk.
+    /// Loads large batches into the page cache.
     Load {
         at: usize,
     },

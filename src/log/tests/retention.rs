@@ -217,7 +217,7 @@ async fn live_records_do_not_prevent_freeing_files_of_garbage() {
     assert_eq!(offset, 150 * 30);
 }
 
-/// Waits for the effect of a background task, while the clock stands still.
+/// Waits for the effect of a background task, while the clock is paused.
 async fn until(mut holds: impl FnMut() -> bool) {
     let end = Instant::now() + PATIENCE;
     while !holds() {

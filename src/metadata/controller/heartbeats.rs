@@ -13,10 +13,10 @@ use crate::types::{NodeId, Offset};
 enum LastHeartbeat {
     /// There was no heartbeat since the registration.
     Never,
-    /// There was a heartbeat at this time of the steady clock, but its connection is closed, or another controller
+    /// There was a heartbeat at this time of the monotonic clock, but its connection is closed, or another controller
     /// received it.
     Unconfirmed(i64),
-    /// There was a heartbeat at this time of the steady clock, in milliseconds.
+    /// There was a heartbeat at this time of the monotonic clock, in milliseconds.
     At(i64),
     /// The broker runs in the process of the controller.
     InProcess,

@@ -83,7 +83,7 @@ pub struct Context<'a> {
     pub settings: &'a Settings,
     /// Source of random numbers.
     pub random: &'a mut dyn RngCore,
-    /// Time on the steady clock, in milliseconds.
+    /// Time on the monotonic clock, in milliseconds.
     pub now_ms: i64,
     /// State that is not in the log.
     pub soft: &'a mut SoftState,

@@ -77,7 +77,7 @@ pub fn tick(context: &mut Context<'_>) -> Decision<()> {
     Decision::reply(())
 }
 
-/// Time of the next task on the steady clock; `None` if there is none.
+/// Time of the next task on the monotonic clock; `None` if there is none.
 pub fn next_deadline_ms(image: &Image, soft: &SoftState) -> Option<i64> {
     if soft.unclean_allowed {
         return Some(i64::MIN);

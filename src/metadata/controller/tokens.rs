@@ -21,7 +21,7 @@ pub struct Lifetimes {
     pub renewal_ms: i64,
 }
 
-/// Wish for a new token.
+/// Request for a new token.
 #[derive(Clone, Debug)]
 pub struct NewToken {
     pub owner: String,

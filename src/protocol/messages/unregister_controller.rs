@@ -3,7 +3,7 @@
 use crate::protocol::schema::schema;
 
 schema! {
-    /// Removes the registration of a controller that is gone for good (KIP-1312).
+    /// Removes the registration of a controller that is permanently gone (KIP-1312).
     pub struct UnregisterControllerRequest, versions 0..=0, flexible 0.. {
         controller_id: i32,
     }

@@ -21,7 +21,7 @@ use super::{SKEW_MS, Session, keytab, usage};
 
 /// Type of the checksum in which a client says what it wants (RFC 4121, section 4.1.1).
 pub(super) const WISHES: i64 = 0x8003;
-/// Wish for a proof of the service.
+/// Flag that requests mutual authentication.
 pub(super) const MUTUAL: u32 = 2;
 
 /// Flags of tickets.
@@ -150,7 +150,7 @@ fn wants_proof(request: &ApReqInner, authenticator: &AuthenticatorInner) -> bool
     const MUTUAL_REQUIRED: usize = 2;
     let wishes =
         authenticator.cksum.0.as_ref().filter(|wishes| number(&wishes.0.cksumtype.0) == Some(WISHES));
-    // Length, channel bindings, and then the wishes.
+    // Length, channel bindings, and then the flags.
     let wishes = wishes.and_then(|wishes| wishes.0.checksum.0.0.get(20..)?.first_chunk().copied());
     wishes.map_or_else(
         || is_set(&request.ap_options.0, MUTUAL_REQUIRED),

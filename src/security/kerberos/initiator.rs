@@ -19,7 +19,7 @@ use super::encryption::{Encryption, Key};
 use super::name::Name;
 use super::{SKEW_MS, Session, usage};
 
-/// Wish for signed messages (RFC 4121, section 4.1.1).
+/// Flag that requests signed messages (RFC 4121, section 4.1.1).
 const INTEGRITY: u32 = 32;
 /// Lifetime that is asked for. KDCs shorten it to theirs.
 const LIFETIME_MS: i64 = 24 * 3_600_000;

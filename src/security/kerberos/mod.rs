@@ -1,5 +1,5 @@
-//! Kerberos: clients and nodes prove who they are by tickets of a KDC (RFC 4120, RFC 4121). It needs no library of the system, so
-//! that the binary runs everywhere.
+//! Kerberos: clients and nodes prove who they are by tickets of a KDC (RFC 4120, RFC 4121). It needs no system library,
+//! so that the binary runs everywhere.
 //!
 //! - [`encryption`]: keys and what they encrypt; [`keytab`]: files with keys;
 //! - [`name`]: principals, and the users that they are; [`settings`]: `krb5.conf`;

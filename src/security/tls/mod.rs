@@ -78,7 +78,7 @@ fn rejected(reason: &'static str) -> CertificateError {
     CertificateError::Other(OtherError(Arc::new(Rejected(reason))))
 }
 
-/// Reason of a failed handshake, with the cure where there is a usual one.
+/// Reason of a failed handshake, with the usual fix if there is one.
 #[must_use]
 #[expect(clippy::wildcard_enum_match_arm, reason = "most errors explain themselves")]
 pub fn explain(error: &Error) -> String {

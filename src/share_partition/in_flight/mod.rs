@@ -202,7 +202,7 @@ impl SharePartitionState {
         self.in_flight.insert(batch.first, batch);
     }
 
-    /// Returns the next expiration of an acquisition lock on the steady clock.
+    /// Returns the next expiration of an acquisition lock on the monotonic clock.
     pub fn next_timeout_ms(&self) -> Option<i64> {
         let runs = self.in_flight.values().flat_map(InFlightBatch::runs);
         let held = runs.filter(|(.., state)| state.state == RecordState::Acquired);

@@ -65,7 +65,7 @@ pub(super) struct InFlightState {
     pub(super) delivery_count: i16,
     /// Member that has acquired the record.
     pub(super) member: Option<Arc<str>>,
-    /// Expiration of the acquisition lock on the steady clock. It continues while a state change is being written.
+    /// Expiration of the acquisition lock on the monotonic clock. It continues while a state change is being written.
     pub(super) locked_until_ms: Option<i64>,
     /// True if a member rejected the record.
     pub(super) is_rejected: bool,

@@ -2,7 +2,7 @@
 
 use crate::storage::blob_file::mask;
 
-/// Takes a varint.
+/// Consumes a varint.
 pub(super) fn number(bytes: &mut &[u8]) -> Option<u64> {
     let mut value = 0;
     for shift in (0..64).step_by(7) {
@@ -15,7 +15,7 @@ pub(super) fn number(bytes: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// Takes bytes that follow their length.
+/// Consumes a length-prefixed byte string.
 pub(super) fn string<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = usize::try_from(number(bytes)?).ok()?;
     bytes.split_off(..length)

@@ -1,4 +1,4 @@
-//! Records of RocksDB's log files, in the format of its `log_format.h`.
+//! Records of RocksDB's WAL and MANIFEST files, in the format of its `log_format.h`.
 //!
 //! A file consists of blocks. A record that does not fit into the rest of a block is continued in the next one.
 
@@ -16,9 +16,9 @@ const FULL: u8 = 1;
 const FIRST: u8 = 2;
 const MIDDLE: u8 = 3;
 const LAST: u8 = 4;
-/// Added to these kinds in recycled files, where each fragment has the number of the file.
+/// Added to these kinds in recycled files, where each fragment includes the file number.
 const NUMBERED: u8 = 4;
-/// Later kinds have the number if they are odd.
+/// Kinds from this one on include the file number if they are odd.
 const LATER: u8 = 10;
 /// Kinds of the record that describes the previous WAL file.
 const PREDECESSOR: [u8; 2] = [130, 131];
@@ -41,7 +41,7 @@ pub(super) struct LogReader<R> {
 
 impl<R: Read> LogReader<R> {
     pub(super) fn new(file: R, number: u64) -> Self {
-        // RocksDB stores the lower half.
+        // RocksDB stores the low 32 bits.
         let [a, b, c, d, ..] = number.to_le_bytes();
         Self {
             file,
@@ -64,8 +64,8 @@ impl<R: Read> LogReader<R> {
         self.predecessor
     }
 
-    /// Searches the rest of the file for a valid fragment. One after the end of the records means corruption, not a torn
-    /// tail.
+    /// Searches the rest of the file for a valid fragment. One after the end of the records means corruption, not a
+    /// torn tail.
     pub(super) fn has_later_fragment(&mut self) -> io::Result<bool> {
         loop {
             // Without the file's number in each fragment, only the start of a block can be recognized.
@@ -82,7 +82,7 @@ impl<R: Read> LogReader<R> {
         }
     }
 
-    /// Reads the next record. Returns false at the end of what was written, which a garbled record is, too.
+    /// Reads the next record. Returns false at the end of the log or at a corrupt record.
     pub(super) fn read(&mut self, record: &mut Vec<u8>) -> io::Result<bool> {
         record.clear();
         let mut has_begun = false;
@@ -125,8 +125,8 @@ impl<R: Read> LogReader<R> {
 
     /// Returns the next fragment with its kind; `None` at the end.
     fn fragment(&mut self) -> io::Result<Option<(u8, &[u8])>> {
-        // Zeros fill a block that has no room for another header. Where there is more room, they are space that
-        // was only reserved, or a page that a loss of power took, and the log ends.
+        // Zeros pad a block that has no room for another header. Elsewhere they are preallocated space or a page lost
+        // in a power failure, and mark the end of the log.
         while self.block.len() - self.at < NUMBERED_HEADER_BYTES
             && self.block[self.at..].iter().all(|byte| *byte == 0)
         {
@@ -168,7 +168,7 @@ impl<R: Read> LogReader<R> {
 /// Writer of a log file.
 pub(super) struct LogWriter<W> {
     file: W,
-    /// Place in the current block.
+    /// Position in the current block.
     at: usize,
 }
 
@@ -232,7 +232,7 @@ mod tests {
         read_to_end(file).0
     }
 
-    /// Returns the records, and whether the file is cut off after them.
+    /// Returns the records, and whether the file is truncated after them.
     fn read_to_end(file: &[u8]) -> (Vec<Vec<u8>>, bool) {
         let (mut reader, mut record, mut records) = (LogReader::new(file, 7), Vec::new(), Vec::new());
         while reader.read(&mut record).expect("a file in memory") {

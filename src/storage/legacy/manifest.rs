@@ -9,7 +9,7 @@ use super::encoding::{number, put_number, string};
 use super::log_file::{LogReader, LogWriter};
 use super::{invalid, replace};
 
-/// File that names the valid MANIFEST.
+/// File that names the current MANIFEST.
 pub(super) const CURRENT: &str = "CURRENT";
 /// The database is only read with this MANIFEST, so its number does not matter.
 const REPAIRED: &str = "MANIFEST-000000";
@@ -28,7 +28,7 @@ const BLOB_FILE_ADDITION: u64 = 400;
 const BLOB_FILE_GARBAGE: u64 = 401;
 /// Set in tags that are followed by one string.
 const IGNORABLE: u64 = 1 << 13;
-/// Tags that end the custom fields of a table and of a blob file.
+/// Tags that end the custom fields of an SST file and of a blob file.
 const END_OF_TABLE: u64 = 1;
 const END_OF_BLOB_FILE: u64 = 0;
 
@@ -36,7 +36,7 @@ pub(super) struct Manifest {
     edits: Vec<(Vec<u8>, Edit)>,
     /// Number of the first WAL file that is not flushed.
     pub(super) first_wal: u64,
-    /// Number of times that each table or blob file was added.
+    /// Number of times that each SST or blob file was added.
     files: HashMap<u64, u32>,
 }
 
@@ -51,7 +51,7 @@ pub(super) struct Edit {
 }
 
 impl Manifest {
-    /// Reads the valid MANIFEST of a database.
+    /// Reads the current MANIFEST of a database.
     pub(super) fn read(directory: &Path) -> io::Result<Self> {
         let current = fs::read_to_string(directory.join(CURRENT))?;
         let name = current.trim_end();
@@ -61,19 +61,19 @@ impl Manifest {
         while reader.read(&mut record)? {
             let edit = Edit::decode(&record).ok_or_else(|| invalid(format!("{name} has an unknown edit")))?;
             manifest.first_wal = manifest.first_wal.max(edit.first_wal);
-            // A compaction adds a table again when it moves it to another level.
+            // A compaction adds an SST file again when it moves it to another level.
             manifest.files.extend(edit.tables.iter().map(|table| (*table, 1)));
             edit.blob_files.iter().for_each(|[file, ..]| *manifest.files.entry(*file).or_default() += 1);
             manifest.edits.push((std::mem::take(&mut record), edit));
         }
-        // A killed process may have left a part of an edit, which never took effect.
+        // A killed process may have left a partial edit, which never took effect.
         if manifest.edits.is_empty() || !reader.is_cut_off()? {
             return Err(invalid(format!("{name} is corrupt")));
         }
         Ok(manifest)
     }
 
-    /// True if a table or blob file with this number is or was a part of the database.
+    /// True if an SST or blob file with this number is or was part of the database.
     pub(super) fn has(&self, file: u64) -> bool {
         self.files.contains_key(&file)
     }
@@ -98,7 +98,7 @@ impl Manifest {
             }
         }
         let mut records: Vec<&[u8]> = own.iter().map(|(record, _)| record.as_slice()).collect();
-        // The first edit names the database. The files come before the tables that refer to them.
+        // The first edit names the database. Blob files come before the SST files that refer to them.
         records.insert(records.len().min(1), &additions);
         let mut log = LogWriter::new(Vec::new());
         records.iter().filter(|record| !record.is_empty()).try_for_each(|record| log.write(record))?;
@@ -145,7 +145,7 @@ impl Edit {
     }
 }
 
-/// Skips so many numbers, and then so many strings.
+/// Skips `numbers` varints, then `strings` strings.
 fn skip(bytes: &mut &[u8], numbers: usize, strings: usize) -> Option<()> {
     (0..numbers).try_for_each(|_| number(bytes).map(drop))?;
     (0..strings).try_for_each(|_| string(bytes).map(drop))

@@ -1,13 +1,13 @@
-//! One-time recovery of directories that klamm left crashed in format 1 or 2. The only code that moves RocksDB's files.
+//! One-time crash recovery for directories in format 1 or 2. The only code that moves RocksDB's files.
 //!
-//! Format 2 used RocksDB's experimental blob direct write. Its WAL refers to values in blob files that the MANIFEST does
-//! not list yet, and RocksDB would delete those files. So the WAL and all unlisted files are moved to the quarantine,
-//! and the writes are replayed from there as ordinary commits.
+//! Format 2 used RocksDB's experimental blob direct write. Its WAL refers to values in blob files that the MANIFEST
+//! does not list yet, and RocksDB would delete those files. So the WAL and all unlisted files are moved to the
+//! quarantine, and the writes are replayed from there as ordinary commits.
 //!
 //! If format 2's own recovery was interrupted, or listed a blob file twice, RocksDB's garbage accounting is wrong and
 //! compaction could delete live files. Then the whole database is moved, and its contents are copied to a new one.
 //!
-//! No data is deleted. Every step can be repeated, so the next start completes an interrupted recovery.
+//! No data is deleted. Every step is idempotent, so the next startup completes an interrupted recovery.
 
 mod encoding;
 mod log_file;
@@ -40,8 +40,8 @@ use wal::{End, Wal};
 /// Folder in the quarantine during the recovery, and its name afterwards.
 const PENDING: &str = "upgrade-in-progress";
 const DONE: &str = "upgrade";
-/// Markers in that folder: the whole database is to be copied; all files are moved. The second has the number of the
-/// first WAL file to replay.
+/// Marker files in that folder. `REBUILD`: the whole database must be copied. `MOVED`: all files have been moved; it
+/// contains the number of the first WAL file to replay.
 const REBUILD: &str = "REBUILD";
 const MOVED: &str = "MOVED";
 /// Files of format 2's recovery: the blob files that it was adding, and the name of its new MANIFEST.
@@ -81,7 +81,7 @@ pub(super) fn recover(directory: &Path, properties: &MetaProperties) -> Result<(
     }
     tracing::info!("upgrading a data directory of an earlier format that was not shut down gracefully");
     let folder = quarantine::create(directory, PENDING).map_err(failed)?;
-    // An earlier klamm would take the half-moved store for a whole one.
+    // An earlier klamm would mistake the half-moved store for a complete one.
     directory::upgrade(directory, properties).map_err(failed)?;
     if !folder.join(MOVED).try_exists().map_err(failed)? {
         move_files(&store_path(directory), &folder).map_err(failed)?;
@@ -105,7 +105,7 @@ pub(super) fn recover(directory: &Path, properties: &MetaProperties) -> Result<(
     Ok(())
 }
 
-/// Returns the size of the files that have to be written again; `None` if the store was shut down gracefully.
+/// Returns the size of the files that must be rewritten; `None` if the store was shut down gracefully.
 fn bytes_to_recover(store: &Path) -> io::Result<Option<u64>> {
     if !store.join(manifest::CURRENT).try_exists()? {
         return Ok(None);
@@ -190,14 +190,14 @@ fn repair(folder: &Path) -> io::Result<()> {
         list => list?,
     };
     let mut adopted = Vec::new();
-    // A line is incomplete only if the kill came before any table referred to its file.
+    // A line is incomplete only if the kill came before any SST file referred to its file.
     for numbers in
         list.lines().map(|line| line.split(' ').filter_map(|word| word.parse().ok()).collect::<Vec<u64>>())
     {
         let [number, count, bytes, _end] = numbers[..] else { continue };
         match File::options().append(true).open(blob_file::path(folder, number)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            // RocksDB looks for the footer at the end of the file, so one more does no harm.
+            // RocksDB looks for the footer at the end of the file, so a second one is harmless.
             file => file?.write_all(&encoding::blob_footer(count))?,
         }
         adopted.push([number, count, bytes]);
@@ -233,7 +233,7 @@ fn replay(directory: &Path, folder: &Path, rocks: &Rocks) -> Result<(), StorageE
     let first_wal = fs::read_to_string(folder.join(MOVED)).map_err(failed)?.trim().parse();
     let first_wal = first_wal.map_err(|_| failed(invalid(format!("{MOVED} is corrupt"))))?;
     let mut wal = Wal::open(folder, &store_path(directory), first_wal).map_err(failed)?;
-    // Writing a batch twice would be correct, but each attempt would take the space again.
+    // Replaying a batch twice would be correct, but each attempt would use more disk space.
     let replayed = rocks.get(internal_key::UPGRADE_REPLAYED)?;
     let replayed = replayed.and_then(|count| count.first_chunk().copied()).map_or(0, u64::from_be_bytes);
     let mut count = 0_u64;

@@ -22,7 +22,7 @@ fn value(number: u8) -> Vec<u8> {
     [vec![number; 9_000], encoding::blob_footer(1)].concat()
 }
 
-/// Directory of a killed klamm of format 2. The first two extents are flushed.
+/// Creates a format 2 directory as left by a killed process. The first two extents are flushed.
 fn killed() -> tempfile::TempDir {
     let (running, killed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let properties = directory::claim(killed.path(), &StoreOptions::default()).unwrap();
@@ -156,7 +156,7 @@ fn an_interrupted_recovery_of_format_2_is_completed() {
             fs::rename(wal.with_extension("adopted"), &wal).unwrap();
         }
         if steps > 4 {
-            // RocksDB replays the references into a table, and deletes the file if it ends like a finished one.
+            // RocksDB replays the references into an SST file, and deletes the file if it ends like a finished one.
             let bytes = fs::read(&blob).unwrap();
             drop(DB::open(&options::on_disk(true).unwrap(), &store).unwrap());
             fs::write(&blob, bytes).unwrap();

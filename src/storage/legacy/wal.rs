@@ -1,4 +1,4 @@
-//! Reads the write batches of an old WAL, with values in place of its references to blob files.
+//! Reads the write batches of an old WAL, resolving blob references to their values.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -29,11 +29,11 @@ const REFERENCE: u8 = 0x11;
 pub(super) enum End {
     /// Nothing valid follows.
     Reached,
-    /// Writes follow that cannot be replayed, with the cause.
+    /// The remaining writes cannot be replayed, for this reason.
     Corrupt(String),
 }
 
-/// True if a WAL file has no write, not even a corrupt one before others.
+/// True if a WAL file contains no writes, not even after a corrupt record.
 pub(super) fn is_empty(file: &Path, number: u64) -> io::Result<bool> {
     let mut reader = LogReader::new(File::open(file)?, number);
     Ok(!reader.read(&mut Vec::new())? && !reader.has_later_fragment()?)

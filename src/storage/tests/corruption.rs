@@ -1,4 +1,4 @@
-//! Starts after corruption: a loss is always noticed, and the files that had the data are kept.
+//! Startup after corruption: a loss is always detected, and the files that had the data are kept.
 
 use super::reads::append;
 use super::*;
@@ -46,7 +46,7 @@ fn no_flipped_bit_in_the_wal_or_the_manifest_loses_a_write_silently() {
     let (mut losses, mut refusals) = (0, 0);
     for (name, bytes) in killed.iter().filter(|(name, _)| name.ends_with(".log") || name.contains("MANIFEST"))
     {
-        // Bit 6 of a length makes a record end after the file, which looks like a torn tail.
+        // Bit 6 of a length makes a record extend past the end of the file, which looks like a torn tail.
         for at in (0..bytes.len()).filter(|at| testing::times() > 1 || *at < 80 || at % 3 == 0) {
             let mut flipped = killed.clone();
             flipped.get_mut(name).unwrap()[at] ^= 0x40;

@@ -411,7 +411,7 @@ async fn lost_acknowledged_writes_break_the_store_and_are_known_to_the_next_star
     let mut ops = Ops::new();
     ops.put(&Key::BootId, b"this one".to_vec());
     store.commit(ops, Durability::Disk).await.unwrap();
-    // The files as a disk has them that lost the next write.
+    // Save the files as they would be on a disk that lost the next write.
     let (files, kept) = (directory.path().join("store"), tempfile::tempdir().unwrap());
     for file in fs::read_dir(&files).unwrap().map(Result::unwrap) {
         fs::copy(file.path(), kept.path().join(file.file_name())).unwrap();
@@ -455,7 +455,7 @@ async fn admit_waits_while_the_queue_is_full() {
 async fn writing_thread(commit: impl FnOnce(&Store), is_dropped: bool) -> String {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path()).unwrap();
-    // Until the writer is done with the writes of the opening, it also takes later ones.
+    // Until the writer has finished the writes from opening the store, it also picks up later ones.
     while store.shared.writer.is_writing() {
         std::thread::yield_now();
     }
@@ -566,7 +566,7 @@ fn damage_files(directory: &Path, extension: &str) -> usize {
         .count()
 }
 
-/// RocksDB stops all writes after a compaction that finds damage, and reopening the database would repeat it.
+/// RocksDB stops all writes after a compaction that finds corruption, and reopening the database would repeat it.
 #[tokio::test]
 async fn a_store_with_a_damaged_table_continues_without_compactions() {
     let directory = tempfile::tempdir().unwrap();

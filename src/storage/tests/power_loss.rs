@@ -1,9 +1,8 @@
-//! Simulates the loss of power on a copy of the store's files. Synced data survives. Every other page of a
-//! WAL file has its latest content, its content at the last sync, or is
-//! missing. Then the store is opened again.
+//! Simulates a power loss on a copy of the store's files. Fsynced data survives. Every other page of a WAL file has its
+//! latest content, its content at the last fsync, or is missing. Then the store is opened again.
 //!
-//! Tables, blob files and the manifest are copied as they are, because RocksDB syncs each before
-//! another file refers to it. `make properties` runs more cases.
+//! SST files, blob files and the MANIFEST are copied as they are, because RocksDB fsyncs each before another file
+//! refers to it. `make properties` runs more cases.
 #![expect(clippy::unwrap_used, clippy::cast_possible_truncation, reason = "tests")]
 
 use std::collections::BTreeMap;
@@ -69,12 +68,12 @@ fn is_log(name: &str) -> bool {
     name.ends_with(".log")
 }
 
-/// Part of an unsynced log file that reaches the disk.
+/// Part of an unsynced WAL file that reaches the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     All,
     None,
-    /// All bytes up to some point.
+    /// A prefix.
     Cut,
     /// Each page or not, independently.
     Pages,
@@ -86,13 +85,13 @@ impl Fate {
     }
 }
 
-/// Returns files as the disk may have them after the loss of power. `synced` is the state at the last sync.
+/// Returns files as the disk may have them after a power loss. `synced` is the state at the last fsync.
 fn lose(synced: &Image, now: &Image, random: &mut StdRng) -> Image {
     let mut disk = Image::default();
     let flushed = now.0.keys().any(|name| !is_log(name) && !synced.0.contains_key(name));
     let fresh: Vec<&String> =
         now.0.keys().filter(|name| is_log(name) && !synced.0.contains_key(*name)).collect();
-    // New log files appear on the disk in their order, and before a table that was made later.
+    // New WAL files reach the disk in order, and before any SST file that was created later.
     let names = if flushed { fresh.len() } else { random.random_range(0..=fresh.len()) };
     for (name, file) in &now.0 {
         if !is_log(name) {
@@ -116,7 +115,7 @@ fn lose(synced: &Image, now: &Image, random: &mut StdRng) -> Image {
 }
 
 fn lose_pages(old: &[u8], new: &[u8], fate: Fate, random: &mut StdRng) -> Vec<u8> {
-    // The common beginning was there at the last sync.
+    // The common prefix was already there at the last fsync.
     let same = old.iter().zip(new).take_while(|(old, new)| old == new).count();
     let mut bytes = old.to_vec();
     match fate {
@@ -163,7 +162,7 @@ impl Model {
     fn next(&mut self, random: &mut StdRng) -> Batch {
         self.round += 1;
         let mut batch = Batch::default();
-        // Some batches need many blocks of the log, although each value is small.
+        // Some batches need many WAL blocks, although each value is small.
         let changes = if random.random_bool(0.1) { 60 } else { random.random_range(1..6) };
         for _ in 0..changes {
             let key = random.random_range(0..KEYS);
@@ -171,7 +170,7 @@ impl Model {
                 batch.delete(key.to_be_bytes());
                 self.values.remove(&key);
             } else {
-                // Some values go to blob files, and some need several blocks of the log.
+                // Some values go to blob files, and some need several WAL blocks.
                 let bytes =
                     [20, 300, 3_000, 40_000][random.random_range(0..4_usize)] + random.random_range(0..100);
                 batch.put(key.to_be_bytes(), value(self.round, key, bytes));
@@ -203,7 +202,7 @@ fn open(path: &Path) -> Rocks {
     Rocks::open_with(path, |options| {
         options.set_write_buffer_size(MEMTABLE_BYTES);
         options.set_max_write_buffer_number(8);
-        // Several log files are in use at a time.
+        // Several WAL files are in use at a time.
         options.set_min_write_buffer_number_to_merge(3);
     })
     .unwrap()
@@ -218,8 +217,8 @@ struct Counts {
     losses_with_several_logs: u64,
 }
 
-/// Writes, syncs once, writes more, and loses power. Then compares the store with the model. Repeats that on
-/// the same store.
+/// Writes, fsyncs once, writes more, and loses power. Then compares the store with the model. Repeats that on the same
+/// store.
 fn play(seed: u64, counts: &mut Counts) {
     let random = &mut StdRng::seed_from_u64(seed);
     let root = tempfile::tempdir().unwrap();
@@ -234,7 +233,7 @@ fn play(seed: u64, counts: &mut Counts) {
             let mut model = states.last().unwrap().clone();
             let batch = model.next(random);
             states.push(model);
-            // An empty batch syncs earlier ones.
+            // An empty batch fsyncs earlier ones.
             let syncs_itself = random.random_bool(0.5);
             let durability =
                 if at == synced && syncs_itself { Durability::Disk } else { Durability::Process };

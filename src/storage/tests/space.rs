@@ -130,7 +130,7 @@ fn small_files_are_merged_with_values_of_every_family() {
     }
 }
 
-/// A rewrite has read a value when the value is deleted.
+/// The value is deleted after a rewrite has read it.
 #[test]
 fn a_rewrite_does_not_resurrect_a_deleted_value() {
     let directory = tempfile::tempdir().unwrap();

@@ -263,7 +263,7 @@ impl Session {
 }
 
 impl Member {
-    /// Sends heartbeats and publishes the assignment, until an error that retries do not cure.
+    /// Sends heartbeats and publishes the assignment, until an error that retries do not fix.
     async fn take_part(self: Arc<Self>, assigned: watch::Sender<Result<Vec<i32>, Failure>>) {
         let cluster = self.cluster.with_own_connections();
         let mut epoch = FIRST_EPOCH;

@@ -14,7 +14,7 @@ use crate::coordinator::group::epoch_group::update::unknown_member;
 use crate::error::ApiError;
 
 impl ConsumerUpdate<'_> {
-    /// Handles the heartbeat of a member that leaves, for good or temporarily.
+    /// Handles the heartbeat of a member that leaves, permanently or temporarily.
     pub(super) fn leave(&mut self, request: &ConsumerHeartbeat) -> Result<HeartbeatAnswer, ApiError> {
         let member = match &request.instance_id {
             None => match self.group.members.get(&request.member_id) {

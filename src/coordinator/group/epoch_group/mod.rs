@@ -75,7 +75,7 @@ pub trait EpochGroup: Clone + Debug + Eq + Into<Group> + 'static {
     fn count(&mut self, member: &Member<Self>);
     /// Removes a member from the group's counters.
     fn uncount(&mut self, member: &Member<Self>);
-    /// Called after a member was removed for good and from the counters.
+    /// Called after a member was permanently removed and subtracted from the counters.
     fn forget(&mut self, _member: &Member<Self>) {}
     /// Applies a record that only this type has.
     fn replay_extra(&mut self, own: &Self::Extra);

@@ -127,7 +127,7 @@ impl GroupCore {
 }
 
 impl StreamsUpdate<'_> {
-    /// Handles the heartbeat of a member that leaves, for good or temporarily.
+    /// Handles the heartbeat of a member that leaves, permanently or temporarily.
     fn leave(&mut self, request: &StreamsHeartbeat) -> Result<StreamsHeartbeatAnswer, ApiError> {
         let member_id = &request.member_id;
         let member = match (&request.instance_id, self.group.members.get(member_id)) {
