@@ -130,7 +130,7 @@ fuzz: setup ## Fuzz the decoding of requests until stopped, with nightly Rust. F
 	mkdir -p $(TARGET_DIR) && cd protocol-tests/fuzz && rustc --edition 2024 -o $(TARGET_DIR)/fuzz-seeds seeds.rs && $(TARGET_DIR)/fuzz-seeds
 	cd protocol-tests && cargo +nightly fuzz run $(FUZZ) -- $(FUZZ_ARGS)
 
-# Number of seeds for the simulation, or one seed and one world of src/sim.
+# Number of seeds for the simulation, or one seed and one world of crates/sim.
 SEEDS ?= 2000
 SEED ?=
 WORLD ?=
@@ -140,13 +140,13 @@ sim properties: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS := 16
 .PHONY: sim
 sim: setup rocksdb ## Simulate clusters with SEEDS=2000 seeds, every schedule of small quorums, and mutants. WORLD=quorum SEED=7 repeats one with a trace
 	KLAMM_SIM_SEEDS=$(SEEDS) $(if $(SEED),KLAMM_SIM_SEED=$(SEED)) \
-	  cargo test --release --locked --lib sim::$(if $(SEED),tests::$(WORLD)_survives) -- --nocapture --test-threads 1
+	  cargo test --release --locked -p klamm-sim $(if $(SEED),tests::$(WORLD)_survives) -- --nocapture --test-threads 1
 
 # Property tests choose their cases by a seed, which is fixed in `make test`.
 TIMES ?= 100
 .PHONY: properties
 properties: setup rocksdb ## Property tests with a new seed and TIMES=100 times as many cases. SEED=7 repeats a run
-	KLAMM_PROPERTY_TIMES=$(TIMES) $(if $(SEED),KLAMM_SEED=$(SEED)) cargo test --release --locked --lib -- --skip sim::
+	KLAMM_PROPERTY_TIMES=$(TIMES) $(if $(SEED),KLAMM_SEED=$(SEED)) cargo test --release --locked --workspace --exclude klamm-sim --lib
 
 .PHONY: torture-kill
 torture-kill: test-build ## Kill a broker under load KILLS=2000 times and check every acknowledged record
@@ -241,7 +241,7 @@ test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python,
 	strip -o $(TARGET_DIR)/klamm-stripped $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)
 	$(MAKE) test-packages PACKAGES="python node java" KLAMM_BIN=$(TARGET_DIR)/klamm-stripped
 
-dist/klamm: Cargo.toml Cargo.lock packages/binary/nss.c scripts/package-binary.sh $(shell find src $(wildcard crates) -name '*.rs') | setup rocksdb
+dist/klamm: Cargo.toml Cargo.lock packages/binary/nss.c scripts/package-binary.sh $(shell find src crates -name '*.rs') | setup rocksdb
 	scripts/package-binary.sh $(TARGET_DIR)
 
 .PHONY: setup

@@ -36,8 +36,8 @@ case "$action" in
         cp -a "$release/$part" "$work/$part"
       done
       # Files of this clone's own packages are not copied.
-      for package in klamm protocol-tests protocol_tests integration bench; do
-        rm -rf "$work"/*/"$package"-* "$work"/*/lib"$package"-* "$work"/.fingerprint/"$package"-*
+      for package in klamm 'klamm_*' protocol-tests protocol_tests integration bench; do
+        find "$work" -mindepth 2 -maxdepth 2 \( -name "$package-*" -o -name "lib$package-*" \) -exec rm -rf {} +
       done
       # Removes dependencies of earlier versions.
       rm -rf "$cache"/dependencies-*

@@ -27,9 +27,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::broker::{AdminListen, Broker, DataDirectory, Settings};
 use crate::cli::{Environment, Options};
-use crate::clock::Clock;
 use crate::logging::LogLevels;
-use crate::metadata::command::NewTopic;
+use klamm_base::clock::Clock;
+use klamm_metadata::command::NewTopic;
 
 /// Threads of a broker's runtime. Tests run many brokers at once.
 const WORKER_THREADS: usize = 2;
@@ -173,9 +173,9 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::protocol::messages::DescribeLogDirsRequest;
-    use crate::tools::client_config::ClientConfig;
-    use crate::tools::cluster::{Bootstrap, Cluster};
+    use klamm_client::client_config::ClientConfig;
+    use klamm_client::cluster::{Bootstrap, Cluster};
+    use klamm_protocol::messages::DescribeLogDirsRequest;
 
     #[tokio::test]
     async fn serves_its_topics_and_configuration_and_removes_its_data_on_drop() {

@@ -7,16 +7,17 @@ use std::sync::Arc;
 
 use klamm::broker::{AdminListen, Broker, DataDirectory, Extension, Settings, StartError};
 use klamm::cli::{self, ClientSettings, Command, FormatOptions, Formatting, Invocation, LogFormat};
-use klamm::clock::{Clock, StoryClock};
 use klamm::faults::Faults;
 use klamm::lab::Lab;
 use klamm::logging::LogLevels;
-use klamm::metadata::command::NewTopic;
-use klamm::metadata::recover::Recovery;
-use klamm::process::end::{FAILED, STORE_BROKEN, end, exit_on_panic};
-use klamm::process::{descriptors, notify, output, signals};
-use klamm::quorum::export::export_directory;
-use klamm::storage::{MetaProperties, Store, StoreOptions};
+use klamm_base::clock::{Clock, StoryClock};
+use klamm_base::process::end::{FAILED, STORE_BROKEN, end, exit_on_panic};
+use klamm_base::process::{descriptors, notify, output, signals};
+use klamm_config::meta_properties::{MetaProperties, StoreOptions};
+use klamm_metadata::command::NewTopic;
+use klamm_metadata::recover::Recovery;
+use klamm_quorum::export::export_directory;
+use klamm_storage::Store;
 
 /// Also used by RocksDB. A small request costs a fifth less CPU than with the C library's allocator.
 #[cfg(target_os = "linux")]
@@ -30,7 +31,7 @@ const TASKS_PER_POLL: u32 = 1024;
 
 fn main() {
     let arguments: Vec<_> = std::env::args_os().collect();
-    if let Some(code) = klamm::tools::run(&arguments) {
+    if let Some(code) = klamm_tools::run(&arguments) {
         end(code);
     }
     let invocation = Invocation::parse(&arguments, std::env::vars_os()).unwrap_or_else(|error| error.exit());

@@ -7,223 +7,25 @@ use std::path::{Path, PathBuf};
 /// Maximum number of lines of a source file.
 const FILE_LINES_MAX: usize = 900;
 
-/// Modules of `src` that each module may use. A new dependency needs a reason in the commit that adds it.
+/// Modules of `src` that each module may use; Cargo checks the crates. A new dependency needs a reason in its commit.
 const DEPENDENCIES: &[(&str, &[&str])] = &[
-    ("process", &[]),
-    ("types", &[]),
-    ("error", &[]),
-    // An event runs as the user who requested it.
-    ("faults", &["error", "security", "types"]),
-    ("clock", &["types"]),
-    ("protocol", &["error", "types"]),
-    ("metrics", &["error", "types"]),
-    // Commands in messages are quoted.
-    ("security", &["process"]),
-    ("config", &["error", "security", "types"]),
-    // Changes of log levels are parsed like those of other configurations.
-    ("logging", &["config", "error"]),
-    // Client metrics are compressed like records.
-    ("telemetry", &["config", "error", "log", "metrics", "types"]),
-    // Proxies are named by Java's system properties.
-    ("http_client", &["config", "security"]),
-    ("client", &["clock", "config", "error", "http_client", "metrics", "protocol", "security", "types"]),
-    ("quota", &["clock", "config", "error", "metrics", "types"]),
-    // Limit of open files.
-    ("storage", &["clock", "config", "error", "metrics", "process", "types"]),
-    ("log", &["clock", "config", "error", "metrics", "process", "protocol", "storage", "types"]),
-    ("coordinator", &["clock", "config", "error", "log", "metrics", "protocol", "storage", "types"]),
-    // Snapshots and exports hold credentials, so their files are private.
-    (
-        "quorum",
-        &["client", "clock", "config", "error", "log", "metrics", "process", "protocol", "storage", "types"],
-    ),
-    // The controller appends through the quorum. The boot id tells whether writes may be lost.
-    (
-        "metadata",
-        &[
-            "client", "clock", "config", "error", "log", "metrics", "process", "protocol", "quorum",
-            "security", "storage", "types",
-        ],
-    ),
-    (
-        "replication",
-        &[
-            "client", "clock", "config", "error", "log", "metadata", "metrics", "protocol", "quorum",
-            "storage", "types",
-        ],
-    ),
-    (
-        "share_partition",
-        &[
-            "client",
-            "clock",
-            "config",
-            "coordinator",
-            "error",
-            "log",
-            "metrics",
-            "protocol",
-            "storage",
-            "types",
-        ],
-    ),
-    (
-        "api",
-        &[
-            "client",
-            "clock",
-            "config",
-            "coordinator",
-            "error",
-            // Rules of tests are put into effect here.
-            "faults",
-            // Keys of identity providers.
-            "http_client",
-            "logging",
-            "log",
-            "metadata",
-            "metrics",
-            // A panic while reading a request closes its connection, and does not end the process.
-            "process",
-            "protocol",
-            "quorum",
-            "quota",
-            "replication",
-            "security",
-            "share_partition",
-            "telemetry",
-            "types",
-        ],
-    ),
-    (
-        "net",
-        &[
-            "api",
-            "clock",
-            "config",
-            "error",
-            "http_client",
-            "metrics",
-            "protocol",
-            "quota",
-            "security",
-            "types",
-        ],
-    ),
-    // The HTTP server reads the state of all parts, and sends requests to other brokers.
-    (
-        "admin",
-        &[
-            "api",
-            "clock",
-            "config",
-            "coordinator",
-            "error",
-            "log",
-            "metadata",
-            "metrics",
-            // HTTP uses the same sockets as Kafka's protocol, and has its share of the descriptors.
-            "net",
-            "process",
-            "quorum",
-            "quota",
-            "replication",
-            "security",
-            "share_partition",
-            // Sizes of the store are metrics.
-            "storage",
-            "telemetry",
-            "types",
-        ],
-    ),
-    (
-        "broker",
-        &[
-            "admin",
-            "api",
-            "client",
-            "clock",
-            "config",
-            "coordinator",
-            "error",
-            "faults",
-            "logging",
-            "log",
-            "metadata",
-            "metrics",
-            "net",
-            "process",
-            "protocol",
-            "quorum",
-            "quota",
-            "replication",
-            "security",
-            "share_partition",
-            "storage",
-            "telemetry",
-            // In-process clients, and the seed.
-            "tools",
-            "types",
-        ],
-    ),
-    // Its keys are checked as on the command line, and its tests are clients.
-    ("embedded", &["broker", "cli", "clock", "logging", "metadata", "protocol", "tools"]),
-    // The simulation runs the real cores.
-    ("sim", &["config", "error", "log", "metadata", "quorum", "replication", "types"]),
-    (
-        "tools",
-        &[
-            "client",
-            "clock",
-            "config",
-            "error",
-            "log",
-            "metadata",
-            "protocol",
-            "security",
-            "storage",
-            "types",
-            // Internal records are decoded for dumps, and commands in messages are quoted.
-            "coordinator",
-            "process",
-            "quorum",
-        ],
-    ),
-    // `klamm cluster` creates topics, and `klamm format` validates features.
-    (
-        "cli",
-        &[
-            "client", "clock", "config", "error", // Durations are written as in rules.
-            "faults", "metadata", "net", "process", "security", "types",
-        ],
-    ),
-    (
-        "lab",
-        &[
-            "admin",
-            "api",
-            "broker", // Topics are written as on the command line.
-            "cli",
-            "clock",
-            "config",
-            "coordinator",
-            "error",
-            "faults",
-            // A reset positions consumers at the ends of the logs.
-            "log",
-            "logging",
-            "metadata",
-            "process",
-            "protocol",
-            "quorum",
-            "security",
-            "storage",
-            // The lab is a client of its clusters.
-            "tools",
-            "types",
-        ],
-    ),
+    ("faults", &[]),
+    ("logging", &[]),
+    ("telemetry", &[]),
+    ("quota", &[]),
+    ("api", &["faults", "logging", "quota", "telemetry"]),
+    ("net", &["api", "quota"]),
+    ("admin", &["api", "net", "quota", "telemetry"]),
+    ("broker", &["admin", "api", "faults", "logging", "net", "quota", "telemetry"]),
+    ("embedded", &["broker", "cli", "logging"]),
+    ("cli", &["faults", "net"]),
+    ("lab", &["admin", "api", "broker", "cli", "faults", "logging"]),
+    ("released", &[]),
 ];
+
+/// Crates that build and run their tests without RocksDB.
+const WITHOUT_ROCKSDB: [&str; 9] =
+    ["assignor", "base", "client", "config", "http-client", "protocol", "records", "security", "tools"];
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -247,11 +49,16 @@ fn sources(directory: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Top-level module that a file of `src` belongs to.
+/// Sources of the root package and of the crates.
+fn product_sources() -> Vec<PathBuf> {
+    [sources(&root().join("src")), sources(&root().join("crates"))].concat()
+}
+
+/// Crate, or top-level module of `src`, that a file belongs to.
 fn module_of(path: &Path) -> String {
-    let inside = path.strip_prefix(root().join("src")).expect("a file of src");
-    let first = inside.components().next().expect("a name").as_os_str().to_string_lossy().into_owned();
-    first.trim_end_matches(".rs").to_owned()
+    let inside = path.strip_prefix(root()).expect("a file of this workspace");
+    let name = inside.components().nth(1).expect("a name").as_os_str().to_string_lossy().into_owned();
+    name.trim_end_matches(".rs").to_owned()
 }
 
 /// Modules that a source refers to as `crate::module`.
@@ -294,9 +101,27 @@ fn all_modules_have_listed_dependencies() {
     let present: BTreeSet<String> = sources(&root().join("src")).iter().map(|path| module_of(path)).collect();
     let unlisted: Vec<_> = present
         .difference(&listed)
-        .filter(|name| !["docs", "lib", "main", "testing", "tidy"].contains(&name.as_str()))
+        .filter(|name| !["docs", "lib", "main", "tidy"].contains(&name.as_str()))
         .collect();
     assert!(unlisted.is_empty(), "modules that are not listed in src/tidy.rs: {unlisted:?}");
+}
+
+#[test]
+fn clients_and_tools_do_not_depend_on_rocksdb() {
+    for name in WITHOUT_ROCKSDB {
+        let manifest =
+            fs::read_to_string(root().join("crates").join(name).join("Cargo.toml")).expect("a manifest");
+        let used = manifest.lines().filter_map(|line| line.strip_prefix("klamm-")?.split([' ', '.']).next());
+        let others: Vec<_> = used.filter(|used| !WITHOUT_ROCKSDB.contains(used)).collect();
+        assert!(others.is_empty() && !manifest.contains("rocksdb"), "klamm-{name} needs RocksDB: {others:?}");
+    }
+}
+
+#[test]
+fn a_module_with_a_directory_has_a_mod_rs() {
+    let beside: Vec<_> =
+        product_sources().into_iter().filter(|path| path.with_extension("").is_dir()).collect();
+    assert!(beside.is_empty(), "move these into their directories, as mod.rs: {beside:?}");
 }
 
 #[test]
@@ -393,35 +218,35 @@ fn tests_do_not_return_early() {
 #[test]
 fn cores_are_deterministic() {
     let cores = [
-        "src/coordinator/group/assignor",
-        "src/coordinator/group/classic",
-        "src/coordinator/group/consumer",
-        "src/coordinator/group/core.rs",
-        "src/coordinator/group/epoch_group",
-        "src/coordinator/group/any_group.rs",
-        "src/coordinator/group/offsets.rs",
-        "src/coordinator/group/share",
-        "src/coordinator/group/streams",
-        "src/coordinator/group/transactions.rs",
-        "src/coordinator/share_state/combine.rs",
-        "src/coordinator/share_state/core.rs",
-        "src/coordinator/transaction/core.rs",
-        "src/coordinator/transaction/end.rs",
-        "src/coordinator/transaction/state.rs",
-        "src/metadata/controller",
-        "src/metadata/image.rs",
-        "src/quorum/core",
+        "crates/assignor/src",
+        "crates/coordinator/src/group/classic",
+        "crates/coordinator/src/group/consumer",
+        "crates/coordinator/src/group/core.rs",
+        "crates/coordinator/src/group/epoch_group",
+        "crates/coordinator/src/group/any_group.rs",
+        "crates/coordinator/src/group/offsets.rs",
+        "crates/coordinator/src/group/share",
+        "crates/coordinator/src/group/streams",
+        "crates/coordinator/src/group/transactions.rs",
+        "crates/coordinator/src/share_state/combine.rs",
+        "crates/coordinator/src/share_state/core.rs",
+        "crates/coordinator/src/transaction/core.rs",
+        "crates/coordinator/src/transaction/end.rs",
+        "crates/coordinator/src/transaction/state.rs",
+        "crates/metadata/src/controller",
+        "crates/metadata/src/image",
+        "crates/quorum/src/core",
         "src/quota",
-        "src/replication/follower.rs",
-        "src/replication/lifecycle.rs",
-        "src/share_partition/in_flight",
+        "crates/replication/src/follower.rs",
+        "crates/replication/src/lifecycle.rs",
+        "crates/share-partition/src/in_flight",
     ];
     let forbidden =
-        ["tokio::", "async ", "Clock", "SystemTime", "Instant::now", "rand::rng()", "crate::storage"];
+        ["tokio::", "async ", "Clock", "SystemTime", "Instant::now", "rand::rng()", "klamm_storage"];
     let missing: Vec<_> = cores.iter().filter(|core| !root().join(core).exists()).collect();
     assert!(missing.is_empty(), "cores that were moved or removed: {missing:?}");
     let mut broken = Vec::new();
-    for path in sources(&root().join("src")) {
+    for path in product_sources() {
         let inside = path.strip_prefix(root()).expect("a file of this package");
         if !cores.iter().any(|core| inside.starts_with(core)) {
             continue;
@@ -440,21 +265,25 @@ fn cores_are_deterministic() {
 #[test]
 fn property_tests_use_the_shared_configuration() {
     let mut broken = Vec::new();
-    for path in sources(&root().join("src")) {
-        if ["testing", "tidy"].contains(&module_of(&path).as_str()) {
+    for path in product_sources() {
+        if path.ends_with("base/src/testing.rs") || path.ends_with("src/tidy.rs") {
             continue;
         }
         let source = fs::read_to_string(&path).expect("a source can be read");
         let count = |word: &str| source.matches(word).count();
         let own = count("ProptestConfig") + count("TestRunner::default") + count("with_cases(");
         let shared = count("proptest_config(properties(")
-            + count("proptest_config(crate::testing::properties(")
+            + count("proptest_config(klamm_base::testing::properties(")
             + count("TestRunner::new(properties(");
         if own > 0 || shared != count("proptest! {") + count("TestRunner::new(") {
             broken.push(path.display().to_string());
         }
     }
-    assert!(broken.is_empty(), "property tests without crate::testing::properties:\n{}", broken.join("\n"));
+    assert!(
+        broken.is_empty(),
+        "property tests without klamm_base::testing::properties:\n{}",
+        broken.join("\n")
+    );
 }
 
 #[test]
@@ -465,9 +294,10 @@ fn rocksdb_and_sockets_are_used_only_by_their_modules() {
         ("TcpListener", &["net", "admin", "broker", "cli", "client"]),
     ];
     let mut broken = Vec::new();
-    for path in sources(&root().join("src")) {
+    for path in product_sources() {
         let module = module_of(&path);
-        let is_test = path.file_stem().is_some_and(|name| name.to_string_lossy().ends_with("tests"));
+        let is_test =
+            path.iter().any(|part| ["tests", "tests.rs", "testing.rs"].iter().any(|name| part == *name));
         if is_test || ["docs", "tidy", "main"].contains(&module.as_str()) {
             continue;
         }

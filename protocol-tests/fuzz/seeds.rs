@@ -55,7 +55,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
 /// Reads names and keys of APIs from the start of each line in the table of message shapes.
 fn names_and_keys(here: &Path) -> Result<Vec<(String, i16)>, std::io::Error> {
-    let shapes = fs::read_to_string(here.join("../../src/protocol/guard/shapes.rs"))?;
+    let shapes = fs::read_to_string(here.join("../../crates/protocol/src/guard/shapes.rs"))?;
     let lines = shapes.lines().filter_map(|line| {
         let mut words = line.split_whitespace();
         let key = words.next()?.parse().ok()?;

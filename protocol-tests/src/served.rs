@@ -3,8 +3,8 @@
 use std::ops::RangeInclusive;
 
 use bytes::{Bytes, BytesMut};
-use klamm::protocol::guard;
-use klamm::protocol::messages::*;
+use klamm_protocol::guard;
+use klamm_protocol::messages::*;
 
 /// An API with the codecs of its messages.
 pub struct Served {

@@ -14,12 +14,12 @@ use base64::prelude::BASE64_STANDARD;
 use super::Shared;
 use super::origin::Sender;
 use crate::api::{Attempt, BrokerHandles, Entrance, ListenerSecurity, LoginFailure, Progress};
-use crate::metrics::HTTP_LISTENER;
 use crate::net::login::certificate_user;
-use crate::security::acl::Operation;
-use crate::security::caller::Caller;
-use crate::security::principal::Principal;
-use crate::security::sasl::{Login, Mechanism, Refusal};
+use klamm_base::metrics::HTTP_LISTENER;
+use klamm_security::acl::Operation;
+use klamm_security::caller::Caller;
+use klamm_security::principal::Principal;
+use klamm_security::sasl::{Login, Mechanism, Refusal};
 
 /// Permission that a route requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,7 +117,7 @@ impl HttpUsers {
             paths.map(|(path, _)| *path).collect::<Vec<_>>().join(" ")
         };
         let login = self.is_secured.then(|| self.means());
-        tracing::info!(%address, open = paths(true), restricted = paths(false), login, "HTTP access from other machines");
+        klamm_base::info!(%address, open = paths(true), restricted = paths(false), login, "HTTP access from other machines");
     }
 
     /// Listener, mechanism and SASL message that stand for an `Authorization` header.

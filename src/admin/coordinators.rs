@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::{Admin, count};
-use crate::coordinator::transaction::core::TransactionFilter;
-use crate::metrics::{Metric, Sheet, table};
+use klamm_base::metrics::{Metric, Sheet, table};
+use klamm_coordinator::transaction::core::TransactionFilter;
 
 /// Time that the coordinators get to respond.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(500);

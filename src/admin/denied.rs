@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::State;
 
 use super::Shared;
-use crate::security::denials::Denial;
+use klamm_security::denials::Denial;
 
 /// Refused requests since the start, the latest first, each with the command that would allow it.
 pub(super) async fn denied(State(shared): State<Arc<Shared>>) -> String {

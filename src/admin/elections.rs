@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
-use crate::metadata::image::{Delta, Image};
-use crate::metadata::{ImageListener, Metadata};
+use klamm_metadata::image::{Delta, Image};
+use klamm_metadata::{ImageListener, Metadata};
 
 /// Number of partitions that got another leader while this node was the active controller.
 pub struct Elections {

@@ -14,15 +14,15 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::Admin;
 use super::history::History;
 use crate::api::end_offsets::end_offsets;
-use crate::coordinator::Decision;
-use crate::coordinator::group::any_group::{GroupFilter, ListedGroup};
-use crate::coordinator::group::coordinator::GroupCoordinator;
-use crate::coordinator::group::core::GroupCore;
-use crate::coordinator::group::counts::GroupCounts;
-use crate::coordinator::group::offsets::{FetchOffsets, FetchedPartition, FetchedTopic};
-use crate::metadata::Image;
-use crate::metrics::{Sheet, table};
-use crate::types::{Offset, TimestampMs, TopicIdPartition, TopicPartition};
+use klamm_base::metrics::{Sheet, table};
+use klamm_base::types::{Offset, TimestampMs, TopicIdPartition, TopicPartition};
+use klamm_coordinator::Decision;
+use klamm_coordinator::group::any_group::{GroupFilter, ListedGroup};
+use klamm_coordinator::group::coordinator::GroupCoordinator;
+use klamm_coordinator::group::core::GroupCore;
+use klamm_coordinator::group::counts::GroupCounts;
+use klamm_coordinator::group::offsets::{FetchOffsets, FetchedPartition, FetchedTopic};
+use klamm_metadata::Image;
 
 /// Time that the coordinators on this broker get to respond. They answer after earlier writes, and so may wait for
 /// disks and other brokers.

@@ -1,6 +1,6 @@
 //! History of a partition's log end offset, from which the age of a group's next record is estimated.
 
-use crate::types::{Offset, TimestampMs};
+use klamm_base::types::{Offset, TimestampMs};
 
 /// Maximum number of entries. When there are more, every other one is dropped.
 const ENDS_MAX: usize = 32;

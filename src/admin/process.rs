@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use crate::metrics::{Sheet, table};
+use klamm_base::metrics::{Sheet, table};
 
 /// Idle time of the worker threads.
 #[derive(Clone, Copy)]

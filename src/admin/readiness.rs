@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use crate::metadata::image::BrokerImage;
-use crate::quorum::Leaderless;
-use crate::replication::lifecycle::BrokerState;
-use crate::replication::registration::BrokerLifecycle;
+use klamm_metadata::image::BrokerImage;
+use klamm_quorum::Leaderless;
+use klamm_replication::lifecycle::BrokerState;
+use klamm_replication::registration::BrokerLifecycle;
 
 /// A node without a controller for this time is not ready: the default of `broker.session.timeout.ms`. Its topics
 /// cannot be changed, no replica leaves an ISR, and producers with acks=all may wait forever. When no node has a

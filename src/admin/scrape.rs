@@ -13,13 +13,13 @@ use super::groups::{self, Groups};
 use super::process::{Idle, put_process};
 use super::topics::{is_preferred, put_logs, put_topics};
 use super::{Admin, Shared, count};
-use crate::log::LogManager;
-use crate::metadata::{Image, Metadata, Status};
-use crate::metrics::{Sheet, table};
-use crate::quorum::RoleName;
 use crate::quota::{QuotaKind, Quotas};
-use crate::replication::manager::FollowerState;
-use crate::storage::Usage;
+use klamm_base::metrics::{Sheet, table};
+use klamm_log::LogManager;
+use klamm_metadata::{Image, Metadata, Status};
+use klamm_quorum::RoleName;
+use klamm_replication::manager::FollowerState;
+use klamm_storage::Usage;
 
 /// Results of the requests that a scrape makes.
 struct Collected {

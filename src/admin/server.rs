@@ -21,7 +21,7 @@ use crate::api::BrokerHandles;
 use crate::net::login::handshake;
 use crate::net::sockets::Sockets;
 use crate::net::tls::{ClientStream, ListenerTls};
-use crate::process::descriptors::Descriptors;
+use klamm_base::process::descriptors::Descriptors;
 
 /// Lifetime of a connection. A client that scrapes regularly then opens another one.
 const LIFETIME: Duration = Duration::from_secs(300);
@@ -110,6 +110,6 @@ async fn connection(stream: ClientStream, router: Router, lease: &Lease, stoppin
         }
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, "HTTP connection failed");
+        klamm_base::debug!(%error, "HTTP connection failed");
     }
 }

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::count;
-use crate::log::{LogManager, Partition};
-use crate::metadata::{Image, PartitionImage};
-use crate::metrics::{Sheet, table};
-use crate::types::NodeId;
+use klamm_base::metrics::{Sheet, table};
+use klamm_base::types::NodeId;
+use klamm_log::{LogManager, Partition};
+use klamm_metadata::{Image, PartitionImage};
 
 /// Selects the partitions that this node reports for the cluster. Sums over all nodes are right only if one node
 /// reports each partition: its leader or, if it has none, the first broker.

@@ -12,14 +12,14 @@ use parking_lot::Mutex;
 
 use super::context::{BrokerHandles, Context};
 use super::resolve::{self, TopicRef};
-use crate::config::listener::ListenerKind;
-use crate::coordinator::group::consumer::expression::VisibleTopics;
-use crate::error::{ApiError, ErrorCode};
-use crate::metadata::{Image, ResourceType as ConfigType, TopicImage};
-use crate::security::acl::{CLUSTER, Operation, ResourceType};
-use crate::security::authorizer::{Acls, Authorizer, Requester, Rule};
-use crate::security::denials::{Action, Circumstances, Denial, Denials, NAME_BYTES_MAX};
-use crate::security::principal::Principal;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_config::listener::ListenerKind;
+use klamm_coordinator::group::consumer::expression::VisibleTopics;
+use klamm_metadata::{Image, ResourceType as ConfigType, TopicImage};
+use klamm_security::acl::{CLUSTER, Operation, ResourceType};
+use klamm_security::authorizer::{Acls, Authorizer, Requester, Rule};
+use klamm_security::denials::{Action, Circumstances, Denial, Denials, NAME_BYTES_MAX};
+use klamm_security::principal::Principal;
 
 /// Number of decisions that a connection remembers.
 const REMEMBERED_MAX: usize = 10_000;
@@ -100,7 +100,7 @@ impl Access {
         let Action { principal, operation, resource_type, resource } = action;
         let (kind, Circumstances { host, client_id, api, .. }) = (kafka_name(*resource_type), at);
         // Kafka's own words, which security tools know.
-        tracing::info!(
+        klamm_base::info!(
             client_id,
             count,
             unlogged,

@@ -16,12 +16,12 @@ use super::failure_log::{FailureKind, FailureLog, shortened};
 use super::login::ListenerSecurity;
 use super::login_pool::{Claim, LoginPool, QUEUED_MAX};
 use super::users::{Thread, Users};
-use crate::metadata::Image;
-use crate::metrics::LoginEvent;
-use crate::process::end::contain;
-use crate::security::principal::NODE_USER;
-use crate::security::sasl::server::Authentication;
-use crate::security::sasl::{Login, Mechanism, Refusal, Step};
+use klamm_base::metrics::LoginEvent;
+use klamm_base::process::end::contain;
+use klamm_metadata::Image;
+use klamm_security::principal::NODE_USER;
+use klamm_security::sasl::server::Authentication;
+use klamm_security::sasl::{Login, Mechanism, Refusal, Step};
 
 /// Maximum number of characters of a user name in the log.
 const USER_CHARS_MAX: usize = 128;
@@ -275,7 +275,7 @@ impl Entrance<'_> {
                 (FailureKind::Unavailable, LoginEvent::Unavailable, "cannot authenticate now", reason.clone())
             }
             LoginFailure::Abandoned(reason) => {
-                tracing::debug!(%peer, %listener, %reason, "disconnected during authentication");
+                klamm_base::debug!(%peer, %listener, %reason, "disconnected during authentication");
                 return;
             }
         };
@@ -283,7 +283,7 @@ impl Entrance<'_> {
         let now_ms = broker.clock.steady_ms();
         if let Some(more) = broker.logins.failures.count(kind, peer.ip(), now_ms) {
             let reason = shortened(&reason, REASON_CHARS_MAX);
-            tracing::info!(%peer, %listener, %reason, more, "{message}");
+            klamm_base::info!(%peer, %listener, %reason, more, "{message}");
         }
         broker.clock.sleep_until(now_ms.saturating_add(delay_ms)).await;
     }
@@ -292,7 +292,7 @@ impl Entrance<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::sasl::scram::Hash;
+    use klamm_security::sasl::scram::Hash;
 
     #[test]
     fn an_expired_credential_gets_no_session() {

@@ -11,11 +11,11 @@ use super::failure_log::FailureKind;
 use super::forward::{self, Sender};
 use super::outcome::text;
 use super::throttle;
-use crate::config::BrokerConfig;
-use crate::error::{ApiError, ErrorCode};
-use crate::metadata::Image;
-use crate::metadata::command::{NewTopic, PartitionQuota};
-use crate::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
+use klamm_config::BrokerConfig;
+use klamm_metadata::Image;
+use klamm_metadata::command::{NewTopic, PartitionQuota};
 
 /// Version of the CreateTopics requests to the controller.
 const VERSION: i16 = 7;
@@ -80,7 +80,7 @@ async fn create_named(
                 let now_ms = broker.clock.steady_ms();
                 if let Some(more) = broker.logins.failures.count(FailureKind::TopicCreation, address, now_ms)
                 {
-                    tracing::warn!(topic = %name, %error, more, "cannot create topic on first use");
+                    klamm_base::warn!(topic = %name, %error, more, "cannot create topic on first use");
                 }
                 failed.insert((*name).to_owned(), error);
             }

@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::{Buf as _, Bytes};
 
-use crate::log::FilePart;
+use klamm_log::FilePart;
 
 /// Piece of an encoded response.
 #[derive(Clone, Debug)]

@@ -130,7 +130,7 @@ impl ContainerNetwork {
             }
         };
         if !self.is_logged.swap(true, Ordering::Relaxed) {
-            tracing::info!(%peer, host, port, option, "client from outside the container");
+            klamm_base::info!(%peer, host, port, option, "client from outside the container");
         }
         (host, port)
     }

@@ -4,9 +4,9 @@ use ring::hmac;
 
 use super::context::Context;
 use super::login::token_secret;
-use crate::config::security::SecurityConfig;
-use crate::error::ErrorCode;
-use crate::metadata::controller::tokens::Lifetimes;
+use klamm_base::error::ErrorCode;
+use klamm_config::security::SecurityConfig;
+use klamm_metadata::controller::tokens::Lifetimes;
 
 /// Settings of delegation tokens.
 pub(super) struct TokenSettings {

@@ -9,12 +9,12 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 
 use super::context::BrokerHandles;
 use super::{resolve, text};
-use crate::client::Peer;
-use crate::error::ErrorCode;
-use crate::log::{Isolation, OffsetQuery};
-use crate::metadata::Image;
-use crate::protocol::messages::ListOffsetsRequest;
-use crate::types::{NodeId, Offset, TopicPartition};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, Offset, TopicPartition};
+use klamm_client::Peer;
+use klamm_log::{Isolation, OffsetQuery};
+use klamm_metadata::Image;
+use klamm_protocol::messages::ListOffsetsRequest;
 
 /// Versions between brokers. Since version 5 all error codes are allowed.
 const VERSIONS: std::ops::RangeInclusive<i16> = 5..=11;
@@ -84,7 +84,7 @@ async fn ask(
     let answered = match peer.call(request, VERSIONS, timeout_ms).await {
         Ok(answered) => answered.response,
         Err(error) => {
-            tracing::debug!(broker = leader, %error, "cannot get end offsets");
+            klamm_base::debug!(broker = leader, %error, "cannot get end offsets");
             return failed(ErrorCode::NetworkException);
         }
     };

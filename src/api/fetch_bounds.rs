@@ -30,13 +30,13 @@ impl Default for FetchBounds {
 
 impl FetchBounds {
     /// Returns the number of record bytes that a new response can contain.
-    pub(in crate::api) fn response_bytes_max(&self) -> usize {
+    pub(super) fn response_bytes_max(&self) -> usize {
         let left = IN_FLIGHT_BYTES_MAX.saturating_sub(self.in_flight.load(Ordering::Relaxed));
         (left / RESPONSE_FRACTION).max(RESPONSE_BYTES_MIN)
     }
 
     /// Counts the bytes of a response until the returned value is dropped.
-    pub(in crate::api) fn hold(&self, bytes: usize) -> UnsentBytes {
+    pub(super) fn hold(&self, bytes: usize) -> UnsentBytes {
         self.in_flight.fetch_add(bytes, Ordering::Relaxed);
         UnsentBytes { in_flight: Arc::clone(&self.in_flight), bytes }
     }

@@ -12,10 +12,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use crate::error::ErrorCode;
-use crate::log::{Partition, ReadUpTo, Watch};
-use crate::security::principal::Principal;
-use crate::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
+use klamm_log::{Partition, ReadUpTo, Watch};
+use klamm_security::principal::Principal;
 
 /// Session id of requests and responses without a session.
 pub(crate) const NO_SESSION: i32 = 0;

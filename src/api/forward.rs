@@ -10,13 +10,13 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::EnvelopeRequest;
 
 use super::context::{BrokerHandles, Context, Disconnect};
-use super::envelope::Principal;
+use super::handlers::envelope::Principal;
 use super::request::{Encoded, Request, Running};
-use crate::client::{ClientError, ControllerAnswer};
-use crate::config::listener::ListenerKind;
-use crate::error::{ApiError, ErrorCode};
-use crate::protocol::header::{RequestHeader, decode_response_header, encode_request_header};
-use crate::protocol::messages::{self, Body as _};
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_client::{ClientError, ControllerAnswer};
+use klamm_config::listener::ListenerKind;
+use klamm_protocol::header::{RequestHeader, decode_response_header, encode_request_header};
+use klamm_protocol::messages::{self, Body as _};
 
 /// Timeout for finding the controller and for its response (`request.timeout.ms` of Kafka's brokers).
 const TIMEOUT_MS: i64 = 30_000;
@@ -42,7 +42,7 @@ pub(super) fn start(context: Context, header: RequestHeader, body: Bytes) -> Run
                 Err(Disconnect::Malformed(error.to_string()))
             }
             Err(error) => {
-                tracing::warn!(%error, api = header.api_key, "cannot forward request to controller");
+                klamm_base::warn!(%error, api = header.api_key, "cannot forward request to controller");
                 let context = Context { forwarded: true, ..context };
                 Request::of(header, body)?.start(context)?.await
             }

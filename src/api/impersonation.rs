@@ -1,4 +1,4 @@
-//! Server side of [impersonation](crate::client::impersonation).
+//! Server side of [impersonation](klamm_client::impersonation).
 //!
 //! Only a client that may already do everything can impersonate, so it never gains a permission.
 
@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 use super::context::Context;
 use super::failure_log::FailureKind;
-use crate::client::impersonation::{TAG, decode};
-use crate::error::ErrorCode;
-use crate::protocol::messages::ApiVersionsRequest;
+use klamm_base::error::ErrorCode;
+use klamm_client::impersonation::{TAG, decode};
+use klamm_protocol::messages::ApiVersionsRequest;
 
 /// Switches the connection to the user that the request names, if it names one. Returns the field to echo.
 ///
@@ -29,12 +29,12 @@ pub(super) fn begin(context: &Context, request: &ApiVersionsRequest) -> Result<O
         let (peer, now_ms) = (connection.peer, broker.clock.steady_ms());
         if let Some(more) = broker.logins.failures.count(FailureKind::Request, peer.ip(), now_ms) {
             let principal = connection.principal().as_str();
-            tracing::info!(%peer, principal, more, "impersonation refused: the client is not an authenticated super user");
+            klamm_base::info!(%peer, principal, more, "impersonation refused: the client is not an authenticated super user");
         }
         return Err(ErrorCode::ClusterAuthorizationFailed);
     }
     let (principal, host) = decode(field).ok_or(ErrorCode::InvalidRequest)?;
-    tracing::debug!(peer = %connection.peer, by = connection.user(), user = principal.as_str(), %host, "impersonation");
+    klamm_base::debug!(peer = %connection.peer, by = connection.user(), user = principal.as_str(), %host, "impersonation");
     if connection.impersonate(principal, host) {
         Ok(Some(field.clone()))
     } else {

@@ -9,9 +9,9 @@ use futures_util::future::BoxFuture;
 use super::context::{BrokerHandles, Connection, Context, Listener};
 use super::login::ListenerSecurity;
 use super::request::Request;
-use crate::client::{ClientError, LocalController};
-use crate::config::listener::ListenerKind;
-use crate::protocol::header::{RequestHeader, decode_response_header};
+use klamm_client::{ClientError, LocalController};
+use klamm_config::listener::ListenerKind;
+use klamm_protocol::header::{RequestHeader, decode_response_header};
 
 /// Handler for requests from the broker of this node.
 pub(crate) struct OwnController {

@@ -17,19 +17,20 @@ use ring::hmac;
 use super::authenticator::{Attempt, LoginFailure, Progress};
 use super::bearer::BearerTokens;
 use super::context::{BrokerHandles, Connection, Context, Disconnect};
+use super::decode;
+use super::handlers::api_versions;
 use super::outcome::text;
 use super::request::{Encoded, Request};
-use super::{api_versions, decode};
-use crate::config::listener::SecurityProtocol;
-use crate::error::ErrorCode;
-use crate::protocol::header::RequestHeader;
-use crate::protocol::messages::{
+use klamm_base::error::ErrorCode;
+use klamm_config::listener::SecurityProtocol;
+use klamm_protocol::header::RequestHeader;
+use klamm_protocol::messages::{
     ApiVersionsResponse, Response, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
     SaslHandshakeResponse,
 };
-use crate::security::kerberos::acceptor::Service;
-use crate::security::principal_mapping::PrincipalMapping;
-use crate::security::sasl::{Mechanism, Refusal};
+use klamm_security::kerberos::acceptor::Service;
+use klamm_security::principal_mapping::PrincipalMapping;
+use klamm_security::sasl::{Mechanism, Refusal};
 
 /// Keys of the two APIs.
 pub(super) const HANDSHAKE: i16 = 17;

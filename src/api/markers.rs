@@ -7,15 +7,15 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::peers::Peers;
-use crate::client::Outbox;
-use crate::coordinator::group::coordinator::GroupCoordinator;
-use crate::coordinator::transaction::markers::{MarkerSink, WrittenMarker};
-use crate::error::ErrorCode;
-use crate::log::{LogManager, Marker, Ops, Origin};
-use crate::metadata::{Image, Metadata};
-use crate::protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
-use crate::protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
-use crate::types::{CONSUMER_OFFSETS_TOPIC, NodeId, ProducerId, TopicPartition};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, NodeId, ProducerId, TopicPartition};
+use klamm_client::Outbox;
+use klamm_coordinator::group::coordinator::GroupCoordinator;
+use klamm_coordinator::transaction::markers::{MarkerSink, WrittenMarker};
+use klamm_log::{LogManager, Marker, Ops, Origin};
+use klamm_metadata::{Image, Metadata};
+use klamm_protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
+use klamm_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
 /// Versions between brokers.
 const VERSIONS: std::ops::RangeInclusive<i16> = 1..=2;
@@ -125,7 +125,7 @@ async fn send(peers: &Peers, metadata: &Metadata, id: NodeId, remotes: Vec<Remot
             });
         }
         Err(error) => {
-            tracing::warn!(broker = id, markers = remotes.len(), %error, "cannot send transaction markers, retrying");
+            klamm_base::warn!(broker = id, markers = remotes.len(), %error, "cannot send transaction markers, retrying");
             answer(remotes, |_| Err(ErrorCode::NetworkException));
         }
     }

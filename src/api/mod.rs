@@ -4,144 +4,53 @@
 //! table in the manual, and tests that send every version.
 
 pub(crate) mod access;
-mod add_offsets_to_txn;
-mod add_partitions_to_txn;
-mod add_raft_voter;
-mod allocate_producer_ids;
-mod alter_client_quotas;
-mod alter_configs;
-mod alter_partition;
-mod alter_partition_reassignments;
-mod alter_replica_log_dirs;
-mod alter_share_group_offsets;
-mod alter_user_scram_credentials;
-mod api_versions;
-mod assign_replicas_to_dirs;
 mod authenticator;
 pub(crate) mod auto_create;
 mod bearer;
-mod begin_quorum_epoch;
-pub(crate) mod broker_heartbeat;
-mod broker_registration;
 pub(crate) mod certificates;
 mod chunk;
 mod client_address;
-mod consumer_group_describe;
-mod consumer_group_heartbeat;
 mod context;
-mod controller_registration;
-mod create_acls;
-mod create_delegation_token;
-mod create_partitions;
-mod create_topics;
 mod delegation_tokens;
-mod delete_acls;
-mod delete_groups;
-mod delete_records;
-mod delete_share_group_offsets;
-mod delete_share_group_state;
-mod delete_topics;
-mod describe_acls;
-mod describe_client_quotas;
-mod describe_cluster;
-mod describe_configs;
-mod describe_delegation_token;
-mod describe_groups;
-mod describe_log_dirs;
-mod describe_producers;
-mod describe_quorum;
-mod describe_share_group_offsets;
-mod describe_topic_partitions;
-mod describe_transactions;
-mod describe_user_scram_credentials;
-mod elect_leaders;
 pub(crate) mod end_offsets;
-mod end_quorum_epoch;
-mod end_txn;
-mod envelope;
-mod expire_delegation_token;
 mod failure_log;
 mod faults;
-mod fetch;
 mod fetch_bounds;
 pub(crate) mod fetch_session;
-mod fetch_snapshot;
-mod find_coordinator;
 pub(crate) mod forward;
-mod get_telemetry_subscriptions;
-mod heartbeat;
+pub(crate) mod handlers;
 mod impersonation;
-mod incremental_alter_configs;
-mod init_producer_id;
-mod initialize_share_group_state;
-mod join_group;
-mod leave_group;
-mod list_config_resources;
-mod list_groups;
-mod list_offsets;
-mod list_partition_reassignments;
-mod list_transactions;
 pub(crate) mod local;
 pub(crate) mod login;
 mod login_pool;
 pub(crate) mod markers;
-mod metadata;
 mod nodes;
-mod offset_commit;
-mod offset_delete;
-mod offset_fetch;
-mod offset_for_leader_epoch;
 mod outcome;
 pub(crate) mod peers;
 mod permissions;
-mod produce;
 pub(crate) mod producer_ids;
-mod push_telemetry;
 mod quorum;
-mod read_share_group_state;
-mod read_share_group_state_summary;
-mod remove_raft_voter;
-mod renew_delegation_token;
 mod request;
 pub(crate) mod resolve;
-mod sasl_authenticate;
-mod sasl_handshake;
 mod share;
-mod share_acknowledge;
-mod share_fetch;
-mod share_group_describe;
-mod share_group_heartbeat;
 mod share_groups;
 mod share_state;
-mod streams_group_describe;
-mod streams_group_heartbeat;
-mod streams_group_topology_description_update;
 mod streams_topics;
-mod sync_group;
 mod text;
 mod throttle;
 mod transactional;
-mod txn_offset_commit;
-mod unregister_broker;
-mod unregister_controller;
-mod update_features;
-mod update_raft_voter;
 mod users;
 pub(crate) mod verification;
-mod vote;
-mod write_share_group_state;
-mod write_txn_markers;
 
 use bytes::Bytes;
 
-use crate::config::listener::ListenerKind;
-use crate::process::end::contain;
-use crate::protocol::header::RequestHeader;
-use crate::protocol::messages::*;
-use crate::security::acl::{Operation, ResourceType};
+use klamm_base::process::end::contain;
+use klamm_config::listener::ListenerKind;
+use klamm_protocol::header::RequestHeader;
+use klamm_protocol::messages::*;
+use klamm_security::acl::{Operation, ResourceType};
 use permissions::{Branch, Guard, Items as _, Requirement};
 
-pub(crate) use crate::log::{FilePart, GroupCommit};
 pub(crate) use authenticator::{Attempt, Entrance, LoginFailure, Logins, Progress, contained};
 pub(crate) use bearer::BearerTokens;
 pub(crate) use chunk::Chunk;
@@ -149,6 +58,7 @@ pub(crate) use client_address::ContainerNetwork;
 pub(crate) use context::{BrokerHandles, Connection, Context, Disconnect, Listener};
 pub(crate) use failure_log::FailureKind;
 pub(crate) use fetch_bounds::{FetchBounds, UnsentBytes};
+pub(crate) use klamm_log::{FilePart, GroupCommit};
 pub(crate) use login::{ListenerSecurity, LoginReply, LoginState};
 pub(crate) use request::{Encoded, Request, Running};
 pub(crate) use streams_topics::StreamsTopics;
@@ -195,7 +105,7 @@ pub fn advertised() -> &'static [ApiEntry] {
     APIS
 }
 
-fn decode<R: crate::protocol::messages::Request>(
+fn decode<R: klamm_protocol::messages::Request>(
     header: &RequestHeader,
     mut body: Bytes,
 ) -> Result<R, Disconnect> {
@@ -252,7 +162,7 @@ macro_rules! apis {
         }),*];
 
         $(const _: () = assert!(
-            <$request as crate::protocol::messages::Request>::KEY == $key
+            <$request as klamm_protocol::messages::Request>::KEY == $key
                 && *<$request as Body>::VERSIONS.start() <= $min
                 && $max <= *<$request as Body>::VERSIONS.end(),
             concat!("the codec does not have every version of ", stringify!($name))
@@ -291,7 +201,7 @@ macro_rules! apis {
         fn throttled_default(api_key: i16, api_version: i16, throttle_ms: i32) -> (bool, String) {
             let header = RequestHeader { api_key, api_version, correlation_id: 1, client_id: None };
             match api_key {
-                $($key => throttled::<<$request as crate::protocol::messages::Request>::Response>(&header, throttle_ms),)*
+                $($key => throttled::<<$request as klamm_protocol::messages::Request>::Response>(&header, throttle_ms),)*
                 key => panic!("unknown api key {key}"),
             }
         }
@@ -317,15 +227,15 @@ macro_rules! apis {
     (@pipelined pipelined) => { true };
     (@serial $module:ident, $context:ident, $header:ident, $request:ident) => {
         Ok(Box::pin(async move {
-            let response = $module::handle(&$context, $request, $header.api_version).await?;
+            let response = handlers::$module::handle(&$context, $request, $header.api_version).await?;
             Encoded::response(&$header, &response).map(Some)
         }))
     };
     (@encoded $module:ident, $context:ident, $header:ident, $request:ident) => {
-        Ok(Box::pin(async move { $module::handle(&$context, $request, &$header).await.map(Some) }))
+        Ok(Box::pin(async move { handlers::$module::handle(&$context, $request, &$header).await.map(Some) }))
     };
     (@pipelined $module:ident, $context:ident, $header:ident, $request:ident) => {
-        $module::begin($context, $request, $header)
+        handlers::$module::begin($context, $request, $header)
     };
 }
 
@@ -333,23 +243,23 @@ apis! {
     0 Produce 3..=13 advertised from 0, pipelined produce(ProduceRequest),
         [Write TransactionalId if "in a transaction", Write Topic for topic_data];
     1 Fetch 4..=18, encoded fetch(FetchRequest) on both,
-        "voter or observer" when fetch::is_quorum_fetch => [ClusterAction Cluster]
-        "follower" when fetch::is_of_follower => [ClusterAction Cluster for topics.partitions]
+        "voter or observer" when handlers::fetch::is_quorum_fetch => [ClusterAction Cluster]
+        "follower" when handlers::fetch::is_of_follower => [ClusterAction Cluster for topics.partitions]
         "consumer" => [Read Topic for topics.partitions];
     2 ListOffsets 1..=11, serial list_offsets(ListOffsetsRequest), [Describe Topic for topics.partitions];
     3 Metadata 0..=13, serial metadata(MetadataRequest),
-        "topics by name" when metadata::names_topics => [
+        "topics by name" when handlers::metadata::names_topics => [
             Describe Topic for topics, Create Cluster | Create Topic if "to create a missing one"
         ]
         "all topics or by id" => [Describe Topic if "to see one"];
     8 OffsetCommit 2..=10, serial offset_commit(OffsetCommitRequest), [Read Group, Read Topic for topics];
     9 OffsetFetch 1..=10, serial offset_fetch(OffsetFetchRequest),
-        "one group" when offset_fetch::has_one_group => [Describe Group, Describe Topic if "to see its offsets"]
+        "one group" when handlers::offset_fetch::has_one_group => [Describe Group, Describe Topic if "to see its offsets"]
         "several groups" => [Describe Group for groups, Describe Topic if "to see its offsets"];
     10 FindCoordinator 0..=6, serial find_coordinator(FindCoordinatorRequest),
-        "group" when find_coordinator::is_for_group => [Describe Group]
-        "transaction" when find_coordinator::is_for_transaction => [Describe TransactionalId]
-        "share partition" when find_coordinator::is_for_share_partition => [ClusterAction Cluster]
+        "group" when handlers::find_coordinator::is_for_group => [Describe Group]
+        "transaction" when handlers::find_coordinator::is_for_transaction => [Describe TransactionalId]
+        "share partition" when handlers::find_coordinator::is_for_share_partition => [ClusterAction Cluster]
         "no valid key" => [];
     11 JoinGroup 0..=9, serial join_group(JoinGroupRequest), [Read Group];
     12 Heartbeat 0..=4, serial heartbeat(HeartbeatRequest), [Read Group];
@@ -366,12 +276,12 @@ apis! {
         [Delete Cluster | Delete Topic, Describe Topic if "by name, without DELETE on CLUSTER"];
     21 DeleteRecords 0..=2, serial delete_records(DeleteRecordsRequest), [Delete Topic for topics.partitions];
     22 InitProducerId 0..=5, serial init_producer_id(InitProducerIdRequest),
-        "transactional" when init_producer_id::is_transactional => [Write TransactionalId]
+        "transactional" when handlers::init_producer_id::is_transactional => [Write TransactionalId]
         "idempotent" => [IdempotentWrite Cluster | Write Topic];
     23 OffsetForLeaderEpoch 2..=4, serial offset_for_leader_epoch(OffsetForLeaderEpochRequest),
         [ClusterAction Cluster | Describe Topic for topics.partitions];
     24 AddPartitionsToTxn 0..=5, serial add_partitions_to_txn(AddPartitionsToTxnRequest),
-        "broker" when add_partitions_to_txn::is_of_broker => [ClusterAction Cluster]
+        "broker" when handlers::add_partitions_to_txn::is_of_broker => [ClusterAction Cluster]
         "producer" => [Write TransactionalId, Write Topic for v3_and_below_topics.partitions];
     25 AddOffsetsToTxn 0..=4, serial add_offsets_to_txn(AddOffsetsToTxnRequest),
         [Write TransactionalId, Read Group];
@@ -431,7 +341,7 @@ apis! {
     58 Envelope 0..=0, pipelined envelope(EnvelopeRequest) on controller, [ClusterAction Cluster];
     59 FetchSnapshot 0..=1, serial fetch_snapshot(FetchSnapshotRequest) on controller, [ClusterAction Cluster];
     60 DescribeCluster 0..=2, serial describe_cluster(DescribeClusterRequest) on both,
-        "controllers" when describe_cluster::is_for_controllers => [Alter Cluster]
+        "controllers" when handlers::describe_cluster::is_for_controllers => [Alter Cluster]
         "brokers" => [];
     61 DescribeProducers 0..=0, serial describe_producers(DescribeProducersRequest),
         [Read Topic for topics.partition_indexes];
@@ -502,7 +412,7 @@ apis! {
 #[cfg(test)]
 fn throttled<R>(header: &RequestHeader, throttle_ms: i32) -> (bool, String)
 where
-    R: crate::protocol::messages::Response + Default + std::fmt::Debug,
+    R: klamm_protocol::messages::Response + Default + std::fmt::Debug,
 {
     let (key, version) = (header.api_key, header.api_version);
     let mut encoded = Encoded::response(header, &R::default()).expect("it is empty");
@@ -511,7 +421,7 @@ where
     }
     let has_place = encoded.set_throttle_ms(key, version, throttle_ms);
     let mut frame = encoded.into_frame().expect("it is in memory");
-    crate::protocol::header::decode_response_header(&mut frame, key, version).expect("it has a header");
+    klamm_protocol::header::decode_response_header(&mut frame, key, version).expect("it has a header");
     (has_place, format!("{:?}", R::decode(&mut frame, version).expect("it is whole")))
 }
 
@@ -535,9 +445,9 @@ fn entry(key: i16) -> Option<&'static ApiEntry> {
 }
 
 #[cfg(test)]
-mod admin_tests;
-#[cfg(test)]
 mod tests {
+    mod admin;
+
     use super::*;
 
     #[test]

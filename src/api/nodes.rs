@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::context::Context;
-use crate::metadata::image::{BrokerImage, Image};
-use crate::types::NodeId;
+use klamm_base::types::NodeId;
+use klamm_metadata::image::{BrokerImage, Image};
 
 /// Broker with its address for the client.
 #[derive(Clone, Debug, PartialEq, Eq)]

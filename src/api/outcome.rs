@@ -2,7 +2,7 @@
 
 use kafka_protocol::protocol::StrBytes;
 
-use crate::error::{ApiError, ErrorCode, wire_code};
+use klamm_base::error::{ApiError, ErrorCode, wire_code};
 
 /// Converts a text to the codec's type.
 pub(super) fn text(text: impl Into<String>) -> StrBytes {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::client::{Address, Peer, PeerOptions};
-use crate::config::BrokerConfig;
-use crate::metadata::Image;
-use crate::types::NodeId;
+use klamm_base::types::NodeId;
+use klamm_client::{Address, Peer, PeerOptions};
+use klamm_config::BrokerConfig;
+use klamm_metadata::Image;
 
 /// Connections to other brokers, opened on demand. Senders that must not wait for other requests have their own.
 pub(crate) struct Peers {

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::context::{Context, Disconnect};
 use super::request::Running;
-use crate::security::acl::{Operation, ResourceType};
+use klamm_security::acl::{Operation, ResourceType};
 
 /// Code path of an API for one kind of caller, such as a follower's Fetch.
 #[derive(Debug, PartialEq, Eq)]

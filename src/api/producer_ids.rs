@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::client::ControllerChannel;
-use crate::error::{ApiError, ErrorCode};
-use crate::metadata::Metadata;
-use crate::protocol::messages::AllocateProducerIdsRequest;
-use crate::types::ProducerId;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::types::ProducerId;
+use klamm_client::ControllerChannel;
+use klamm_metadata::Metadata;
+use klamm_protocol::messages::AllocateProducerIdsRequest;
 
 /// Maximum time that a producer waits for a block of ids; afterwards it retries.
 const BLOCK_WAIT_MS: i64 = 2_000;
@@ -90,7 +90,7 @@ impl ProducerIds {
             return Ok(());
         }
         let block = self.allocate().await.map_err(|error| {
-            tracing::warn!(%error, "cannot allocate producer ids");
+            klamm_base::warn!(%error, "cannot allocate producer ids");
             ErrorCode::CoordinatorLoadInProgress
         })?;
         self.blocks.lock().next = block;

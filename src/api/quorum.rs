@@ -5,10 +5,10 @@ use uuid::Uuid;
 
 use super::context::Context;
 use super::outcome::text;
-use crate::error::{ApiError, ErrorCode, sentence};
-use crate::quorum::message::{Header, Outcome, Request, Response};
-use crate::quorum::{Answer, ReplicaKey, VoterEndpoint};
-use crate::types::{CLUSTER_METADATA_TOPIC, NodeId};
+use klamm_base::error::{ApiError, ErrorCode, sentence};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC, NodeId};
+use klamm_quorum::message::{Header, Outcome, Request, Response};
+use klamm_quorum::{Answer, ReplicaKey, VoterEndpoint};
 
 /// Name of the metadata log's topic.
 pub(super) fn topic_name() -> kafka_protocol::messages::TopicName {

@@ -6,15 +6,14 @@ use futures_util::future::BoxFuture;
 use super::chunk::Chunk;
 use super::context::{Context, Disconnect};
 use super::fetch_bounds::UnsentBytes;
+use super::handlers::{alter_configs, api_versions, incremental_alter_configs};
 use super::throttle::throttle_at;
-use super::{
-    ApiEntry, alter_configs, api_versions, dispatch, entry, faults, forward, incremental_alter_configs, login,
-};
-use crate::config::listener::ListenerKind;
-use crate::metrics::Fetcher;
-use crate::protocol::guard;
-use crate::protocol::header::{RequestHeader, encode_response_header, response_header_size};
-use crate::protocol::messages::Response;
+use super::{ApiEntry, dispatch, entry, faults, forward, login};
+use klamm_base::metrics::Fetcher;
+use klamm_config::listener::ListenerKind;
+use klamm_protocol::guard;
+use klamm_protocol::header::{RequestHeader, encode_response_header, response_header_size};
+use klamm_protocol::messages::Response;
 
 /// Future of a response: `None` if the client expects none (Produce with acks=0).
 pub(crate) type Running = BoxFuture<'static, Result<Option<Encoded>, Disconnect>>;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::context::BrokerHandles;
-use crate::error::ErrorCode;
-use crate::log::Partition;
-use crate::metadata::{Image, TopicImage};
-use crate::types::{LeaderEpoch, NodeId};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{LeaderEpoch, NodeId};
+use klamm_log::Partition;
+use klamm_metadata::{Image, TopicImage};
 
 /// Topic in a request: by name in older versions, by id in newer ones.
 #[derive(Clone, Copy, Debug)]

@@ -7,14 +7,14 @@ use super::context::Context;
 use super::nodes;
 use super::resolve::{self, TopicRef};
 use super::share_groups::check_enabled;
-use crate::error::{ApiError, ErrorCode};
-use crate::metadata::Image;
-use crate::protocol::messages::share_fetch::{
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_metadata::Image;
+use klamm_protocol::messages::share_fetch::{
     ShareAcknowledgementBatch, ShareLeaderIdAndEpoch, ShareNodeEndpoint,
 };
-use crate::security::acl::Operation;
-use crate::share_partition::in_flight::Acknowledgement;
-use crate::share_partition::sessions::{ShareMember, TopicIdPartition};
+use klamm_security::acl::Operation;
+use klamm_share_partition::in_flight::Acknowledgement;
+use klamm_share_partition::sessions::{ShareMember, TopicIdPartition};
 
 /// Length of a UUID as text.
 const MEMBER_ID_CHARS_MAX: usize = 36;

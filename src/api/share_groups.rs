@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
-use tracing::warn;
+use klamm_base::warn;
 use uuid::Uuid;
 
 use super::context::{BrokerHandles, Context};
-use crate::coordinator::group::assignor::Partitions;
-use crate::coordinator::group::core::GroupCore;
-use crate::coordinator::group::share::heartbeat::InitializeState;
-use crate::coordinator::share_state::types::SharePartition;
-use crate::error::{ApiError, ErrorCode};
-use crate::metadata::controller::features::SHARE_VERSION;
+use klamm_assignor::Partitions;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_coordinator::group::core::GroupCore;
+use klamm_coordinator::group::share::heartbeat::InitializeState;
+use klamm_coordinator::share_state::types::SharePartition;
+use klamm_records::features::SHARE_VERSION;
 
 /// Number of concurrent requests to the share coordinators for one client request.
 pub(super) const CONCURRENT_REQUESTS: usize = 64;

@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use uuid::Uuid;
 
 use super::text;
-use crate::coordinator::share_state::types::SharePartition;
-use crate::error::ApiError;
+use klamm_base::error::ApiError;
+use klamm_coordinator::share_state::types::SharePartition;
 
 /// Topic id with the partitions of a request or response.
 pub(super) type OfTopic<T> = (Uuid, Vec<T>);

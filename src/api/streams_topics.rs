@@ -6,15 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use klamm_base::{info, warn};
 use parking_lot::Mutex;
-use tracing::{info, warn};
 
 use super::auto_create::{Creator, create_by};
 use super::context::{BrokerHandles, Context};
-use crate::coordinator::group::streams::configured::InternalTopic;
-use crate::error::ErrorCode;
-use crate::metadata::command::NewTopic;
-use crate::types::TimestampMs;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::TimestampMs;
+use klamm_coordinator::group::streams::configured::InternalTopic;
+use klamm_metadata::command::NewTopic;
 
 /// Maximum number of stored failures (`topicErrorCacheCapacity`).
 const FAILURES_MAX: usize = 1_000;

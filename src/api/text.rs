@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kafka_protocol::protocol::StrBytes;
 
-use crate::error::ErrorCode;
+use klamm_base::error::ErrorCode;
 
 /// Text for a response.
 pub(super) fn wire(text: &str) -> StrBytes {

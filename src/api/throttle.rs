@@ -12,12 +12,13 @@ use std::time::{Duration, Instant};
 use bytes::Buf as _;
 use parking_lot::Mutex;
 
+use super::ApiEntry;
 use super::context::{BrokerHandles, Connection, Context};
+use super::handlers::envelope;
 use super::request::{Encoded, Request};
-use super::{ApiEntry, envelope};
-use crate::metadata::command::PartitionQuota;
-use crate::protocol::header::response_header_size;
 use crate::quota::{Client, MutationQuota, QuotaKind};
+use klamm_metadata::command::PartitionQuota;
+use klamm_protocol::header::response_header_size;
 
 const PRODUCE: i16 = 0;
 const FETCH: i16 = 1;

@@ -7,13 +7,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::context::BrokerHandles;
-use crate::coordinator::transaction::core::{Producer, TransactionPartitions};
-use crate::coordinator::transaction::state::EPOCH_BUMP_FROM;
-use crate::error::{ErrorCode, name};
-use crate::log::{
-    Acks, AppendError, Ops, Origin, Partition, PendingAppend, TransactionalBatch, Verification,
-};
-use crate::types::TopicPartition;
+use klamm_base::error::{ErrorCode, name};
+use klamm_base::types::TopicPartition;
+use klamm_coordinator::transaction::core::{Producer, TransactionPartitions};
+use klamm_coordinator::transaction::state::EPOCH_BUMP_FROM;
+use klamm_log::{Acks, AppendError, Ops, Origin, Partition, PendingAppend, TransactionalBatch, Verification};
 
 /// Transaction features that a client supports, by the version of its request (`TransactionSupportedOperation`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,12 +12,12 @@ use ring::hmac;
 
 use super::login::{ListenerSecurity, token_secret};
 use super::login_pool::{Claim, yielder};
-use crate::metadata::image::SecurityImage;
-use crate::security::are_equal;
-use crate::security::kerberos::acceptor::Service;
-use crate::security::principal::Principal;
-use crate::security::sasl::scram::{self, Credential, Hash, ITERATIONS_MIN};
-use crate::security::sasl::{Credentials, Login};
+use klamm_metadata::image::SecurityImage;
+use klamm_security::are_equal;
+use klamm_security::kerberos::acceptor::Service;
+use klamm_security::principal::Principal;
+use klamm_security::sasl::scram::{self, Credential, Hash, ITERATIONS_MIN};
+use klamm_security::sasl::{Credentials, Login};
 
 /// Hash functions of the SCRAM credentials against which PLAIN checks a password, by preference.
 const HASHES: [Hash; 2] = [Hash::Sha256, Hash::Sha512];
@@ -131,8 +131,8 @@ impl Credentials for Users<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::Image;
-    use crate::metadata::metadata_record::UserScramCredentialRecord;
+    use klamm_metadata::Image;
+    use klamm_records::metadata_record::UserScramCredentialRecord;
 
     /// Listener on which alice has a password, and metadata with a SCRAM credential of carol.
     fn known() -> (ListenerSecurity, Image) {

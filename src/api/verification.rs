@@ -13,16 +13,16 @@ use tokio::sync::oneshot;
 
 use super::peers::Peers;
 use super::text;
-use crate::client::{ClientError, Outbox};
-use crate::clock::Clock;
-use crate::config::BrokerConfig;
-use crate::coordinator::Decision;
-use crate::coordinator::transaction::coordinator::TransactionCoordinator;
-use crate::coordinator::transaction::core::{TransactionCore, TransactionPartitions};
-use crate::error::ErrorCode;
-use crate::metadata::Metadata;
-use crate::protocol::messages::AddPartitionsToTxnRequest;
-use crate::types::{NodeId, TRANSACTION_STATE_TOPIC, TopicPartition};
+use klamm_base::clock::Clock;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, TRANSACTION_STATE_TOPIC, TopicPartition};
+use klamm_client::{ClientError, Outbox};
+use klamm_config::BrokerConfig;
+use klamm_coordinator::Decision;
+use klamm_coordinator::transaction::coordinator::TransactionCoordinator;
+use klamm_coordinator::transaction::core::{TransactionCore, TransactionPartitions};
+use klamm_metadata::Metadata;
+use klamm_protocol::messages::AddPartitionsToTxnRequest;
 
 /// Versions between brokers.
 const VERSIONS: std::ops::RangeInclusive<i16> = 4..=5;
@@ -134,7 +134,7 @@ async fn ask(
         // An older broker does not support the request: batches are then appended as before KIP-890.
         Err(ClientError::Unsupported { .. }) => return answer_all(verifications, &Ok(Vec::new())),
         Err(error) => {
-            tracing::warn!(broker = id, %error, "cannot verify transaction");
+            klamm_base::warn!(broker = id, %error, "cannot verify transaction");
             return answer_all(verifications, &Err(ErrorCode::NetworkException));
         }
     };

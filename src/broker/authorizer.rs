@@ -2,9 +2,9 @@
 
 use super::security::own_principal;
 use crate::api::access::Access;
-use crate::config::{BrokerConfig, ConfigError};
-use crate::security::authorizer::Authorizer;
-use crate::security::principal::Principal;
+use klamm_config::{BrokerConfig, ConfigError};
+use klamm_security::authorizer::Authorizer;
+use klamm_security::principal::Principal;
 
 /// Principal of this node. `of_token` is that of its OAUTHBEARER token, if it has one.
 pub(super) fn principal(
@@ -28,7 +28,7 @@ pub(super) fn access(config: &BrokerConfig) -> Result<Option<Access>, ConfigErro
     let authorizer = Authorizer::new(super_users, config.allows_everyone()).map_err(ConfigError)?;
     let is_dry_run = config.is_acl_dry_run();
     if is_dry_run {
-        tracing::warn!("klamm.acl.dry.run is set: ACLs are not enforced, denials are only logged");
+        klamm_base::warn!("klamm.acl.dry.run is set: ACLs are not enforced, denials are only logged");
     }
     Ok(Some(Access::new(authorizer, is_dry_run)))
 }

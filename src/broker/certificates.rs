@@ -9,13 +9,13 @@ use tokio_util::task::TaskTracker;
 
 use crate::api::BrokerHandles;
 use crate::api::certificates::Certificates;
-use crate::client::security::PeerSecurity;
-use crate::clock::Clock;
-use crate::config::listener::{Listener, SecurityProtocol, controller_listener, inter_broker, listeners};
-use crate::config::{BrokerConfig, ConfigError};
-use crate::metadata::image::Delta;
-use crate::metadata::{Image, ImageListener};
-use crate::security::tls::Directions;
+use klamm_base::clock::Clock;
+use klamm_client::security::PeerSecurity;
+use klamm_config::listener::{Listener, SecurityProtocol, controller_listener, inter_broker, listeners};
+use klamm_config::{BrokerConfig, ConfigError};
+use klamm_metadata::image::Delta;
+use klamm_metadata::{Image, ImageListener};
+use klamm_security::tls::Directions;
 
 /// Interval in which the files of keystores and truststores are read.
 const RELOAD: Duration = Duration::from_secs(5);

@@ -7,10 +7,10 @@ use kafka_protocol::messages::ControllerRegistrationRequest;
 use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::client::ControllerChannel;
-use crate::clock::Clock;
-use crate::metadata::image::Endpoint;
-use crate::metadata::{Image, Metadata};
+use klamm_base::clock::Clock;
+use klamm_client::ControllerChannel;
+use klamm_metadata::image::Endpoint;
+use klamm_metadata::{Image, Metadata};
 
 /// First `metadata.version` in which controllers register: 3.7-IV0.
 const MIN_METADATA_VERSION: i16 = 15;
@@ -31,8 +31,8 @@ pub(super) async fn keep_registered(metadata: Arc<Metadata>, channel: Arc<Contro
         let answer = channel.call(registration(&metadata), 0..=0, TIMEOUT_MS).await;
         match answer.map(|answer| (answer.error_code, answer.error_message)) {
             Ok((0, _)) => {}
-            Ok((code, message)) => tracing::warn!(code, ?message, "cannot register controller"),
-            Err(error) => tracing::warn!(%error, "cannot register controller"),
+            Ok((code, message)) => klamm_base::warn!(code, ?message, "cannot register controller"),
+            Err(error) => klamm_base::warn!(%error, "cannot register controller"),
         }
         // The registration arrives through the metadata log.
         clock.sleep_until(clock.steady_ms() + RETRY_MS).await;

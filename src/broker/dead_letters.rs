@@ -9,20 +9,20 @@ use futures_util::future::BoxFuture;
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::protocol::StrBytes;
-use tracing::{info, warn};
+use klamm_base::{info, warn};
 
 use crate::api::peers::Peers;
 use crate::api::{BrokerHandles, auto_create};
-use crate::config::GroupConfig;
-use crate::error::{ApiError, ErrorCode};
-use crate::log::batch::{BatchBuilder, BatchView, RecordView};
-use crate::log::{Partition, ReadUpTo};
-use crate::metadata::command::NewTopic;
-use crate::metadata::image::ConfigResource;
-use crate::protocol::messages::ProduceRequest;
-use crate::share_partition::DeadLetterQueues;
-use crate::share_partition::in_flight::DeadLetters;
-use crate::types::Offset;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::types::Offset;
+use klamm_config::GroupConfig;
+use klamm_log::{Partition, ReadUpTo};
+use klamm_metadata::command::NewTopic;
+use klamm_metadata::image::ConfigResource;
+use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
+use klamm_protocol::messages::ProduceRequest;
+use klamm_share_partition::DeadLetterQueues;
+use klamm_share_partition::in_flight::DeadLetters;
 
 /// Number of attempts for each batch, and the pause after the first one, which doubles (`ShareGroupDLQStateManager`).
 const ATTEMPTS_MAX: u32 = 5;

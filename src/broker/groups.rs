@@ -4,18 +4,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::clock::Clock;
-use crate::config::{BrokerConfig, GroupConfig};
-use crate::coordinator::group::assignor::Assignor;
-use crate::coordinator::group::cluster::{ClusterView, GroupTimes, StreamsTimes, Topic};
-use crate::coordinator::group::coordinator::GroupCoordinator;
-use crate::coordinator::group::offsets::DeletedTopic;
-use crate::coordinator::group::settings::{GroupSettings, MigrationPolicy};
-use crate::coordinator::{CoordinatorOptions, CoordinatorTopic};
-use crate::log::LogManager;
-use crate::metadata::image::{ConfigResource, Delta, ResourceType, TopicImage};
-use crate::metadata::{Image, ImageListener, Metadata};
-use crate::types::{CONSUMER_OFFSETS_TOPIC, NodeId};
+use klamm_assignor::Assignor;
+use klamm_base::clock::Clock;
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, NodeId};
+use klamm_config::{BrokerConfig, GroupConfig};
+use klamm_coordinator::group::cluster::{ClusterView, GroupTimes, StreamsTimes, Topic};
+use klamm_coordinator::group::coordinator::GroupCoordinator;
+use klamm_coordinator::group::offsets::DeletedTopic;
+use klamm_coordinator::group::settings::{GroupSettings, MigrationPolicy};
+use klamm_coordinator::{CoordinatorOptions, CoordinatorTopic};
+use klamm_log::LogManager;
+use klamm_metadata::image::{ConfigResource, Delta, ResourceType, TopicImage};
+use klamm_metadata::{Image, ImageListener, Metadata};
 
 /// Opens the group coordinator, which follows the metadata from then on.
 pub(super) fn open(
@@ -178,7 +178,7 @@ fn set_group_timeouts(
     let resolved = values.and_then(|values| {
         let (values, problems) = GroupConfig::adapt(values, config);
         for error in problems {
-            tracing::warn!(group = &**group_id, %error, "invalid group configuration");
+            klamm_base::warn!(group = &**group_id, %error, "invalid group configuration");
         }
         GroupConfig::resolve(&values, config).ok()
     });

@@ -12,19 +12,19 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::{Settings, StartError};
-use crate::client::security::PeerSecurity;
-use crate::client::{Address, ClientError, Peer, PeerOptions};
-use crate::clock::Clock;
-use crate::config::BrokerConfig;
-use crate::config::cluster::Controllers;
-use crate::config::key::ConfigError;
-use crate::error::ErrorCode;
-use crate::process::network::local_addresses;
-use crate::protocol::messages::ApiVersionsRequest;
-use crate::security::acl::{CLUSTER, PatternType, ResourceType};
-use crate::security::principal::NODE_USER;
-use crate::storage::MetaProperties;
-use crate::types::CLUSTER_METADATA_TOPIC;
+use klamm_base::clock::Clock;
+use klamm_base::error::ErrorCode;
+use klamm_base::process::network::local_addresses;
+use klamm_base::types::CLUSTER_METADATA_TOPIC;
+use klamm_client::security::PeerSecurity;
+use klamm_client::{Address, ClientError, Peer, PeerOptions};
+use klamm_config::BrokerConfig;
+use klamm_config::cluster::Controllers;
+use klamm_config::key::ConfigError;
+use klamm_config::meta_properties::MetaProperties;
+use klamm_protocol::messages::ApiVersionsRequest;
+use klamm_security::acl::{CLUSTER, PatternType, ResourceType};
+use klamm_security::principal::NODE_USER;
 
 /// Timeout of one response.
 const RESPONSE_TIMEOUT_MS: i64 = 3_000;
@@ -130,7 +130,7 @@ pub(super) async fn resolve(
     } else {
         settings.config
     };
-    tracing::info!(cluster = found.id, node = config.node_id, "joining cluster");
+    klamm_base::info!(cluster = found.id, node = config.node_id, "joining cluster");
     Ok(Settings {
         config,
         cluster_id: settings.cluster_id.or(Some(found.id)),
@@ -187,7 +187,7 @@ async fn check_node_secret(settings: &Settings, clock: &Clock) -> Result<(), Sta
         let Err(error @ ClientError::Unreachable { is_denied: true, .. }) = answer else { return Ok(()) };
         let text = format!("{error}. {SAME_SECURITY}");
         if !text.contains("Authentication failed") {
-            tracing::warn!("{text}");
+            klamm_base::warn!("{text}");
             return Ok(());
         }
         refusal = Some(text);
@@ -230,7 +230,7 @@ async fn find(
             return Err(StartError::Join(problem));
         }
         if !said {
-            tracing::warn!("waiting for the cluster: {problem}");
+            klamm_base::warn!("waiting for the cluster: {problem}");
             said = true;
         }
         clock.sleep_until(clock.steady_ms() + ROUND_MS).await;
@@ -366,7 +366,7 @@ pub(super) fn own_host(controllers: &Controllers, node_id: i32) -> Option<String
         local.next().map(|address| address.to_string())
     });
     if host.is_none() {
-        tracing::warn!("cannot find the address of this machine, other nodes need --advertise HOST:PORT");
+        klamm_base::warn!("cannot find the address of this machine, other nodes need --advertise HOST:PORT");
     }
     host
 }
@@ -407,7 +407,7 @@ mod tests {
             features: None,
             users: Vec::new(),
         };
-        let configured = crate::broker::cluster_tests::settings(1, 0, "/d".into(), &[], &[]);
+        let configured = crate::broker::tests::cluster::settings(1, 0, "/d".into(), &[], &[]);
         let clock = Clock::virtual_at(0);
         let free = Settings { config: BrokerConfig::default(), ..configured.clone() };
         let ids = [configured, free].map(|settings| resolve(settings, Some(&owner), &clock));

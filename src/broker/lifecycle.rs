@@ -7,15 +7,15 @@ use tokio_util::task::TaskTracker;
 
 use super::StartError;
 use crate::api::BrokerHandles;
-use crate::client::ControllerChannel;
-use crate::clock::Clock;
-use crate::metadata::controller::brokers::CORDONS;
-use crate::metadata::image::Delta;
-use crate::metadata::{Image, ImageListener, Metadata};
-use crate::replication::directories::DIRECTORIES;
-use crate::replication::lifecycle::{BrokerState, LifecycleSettings};
-use crate::replication::registration::{BrokerLifecycle, BrokerRegistration, LifecycleOptions};
-use crate::types::NodeId;
+use klamm_base::clock::Clock;
+use klamm_base::types::NodeId;
+use klamm_client::ControllerChannel;
+use klamm_metadata::controller::brokers::CORDONS;
+use klamm_metadata::image::Delta;
+use klamm_metadata::{Image, ImageListener, Metadata};
+use klamm_replication::directories::DIRECTORIES;
+use klamm_replication::lifecycle::{BrokerState, LifecycleSettings};
+use klamm_replication::registration::{BrokerLifecycle, BrokerRegistration, LifecycleOptions};
 
 /// Time that a starting broker waits until the controller knows the directories of its replicas.
 const REPLICA_DIRECTORIES_MS: i64 = 10_000;
@@ -155,7 +155,7 @@ pub(super) async fn unfenced(handles: &BrokerHandles, lifecycle: &BrokerLifecycl
     handles.reload_certificates().await;
     let _ = handles.caught_up.set(());
     if handles.access.is_none() && handles.metadata.image().security.acls_with_ids().next().is_some() {
-        tracing::warn!("no authorizer, ACLs have no effect");
+        klamm_base::warn!("no authorizer, ACLs have no effect");
     }
     if handles.metadata.broker_config().controller_quorum_auto_join_enable {
         handles.metadata.quorum().join();
@@ -166,7 +166,7 @@ pub(super) async fn unfenced(handles: &BrokerHandles, lifecycle: &BrokerLifecycl
     tokio::select! {
         () = handles.replicas.directories_reported() => {}
         () = clock.sleep_until(clock.steady_ms() + REPLICA_DIRECTORIES_MS) => {
-            tracing::warn!("controller does not know all replica directories yet");
+            klamm_base::warn!("controller does not know all replica directories yet");
         }
     }
     lifecycle.set_ready_to_unfence();
@@ -195,16 +195,16 @@ pub(super) async fn move_leaderships(handles: &BrokerHandles, lifecycle: &Broker
     // When all brokers stop together, none is left to take over.
     let is_last = |image: &Image| !has_others(image, handles.node_id);
     tokio::select! {
-        () = lifecycle.controlled_shutdown() => tracing::info!("transferred leadership to other brokers"),
+        () = lifecycle.controlled_shutdown() => klamm_base::info!("transferred leadership to other brokers"),
         is_last = handles.metadata.wait_until(clock, CONTROLLED_SHUTDOWN_MS, is_last) => {
             if is_last {
-                tracing::info!("no other broker can take over");
+                klamm_base::info!("no other broker can take over");
             } else {
-                tracing::warn!("leadership transfer timed out");
+                klamm_base::warn!("leadership transfer timed out");
             }
         }
         () = controller_lost(clock, lifecycle, config.broker_heartbeat_interval_ms.into()) => {
-            tracing::warn!("no controller available to transfer leadership");
+            klamm_base::warn!("no controller available to transfer leadership");
         }
     }
 }

@@ -15,20 +15,20 @@ use super::{AdminListen, StartError, join, quotas, token_keys};
 use crate::admin::HttpUsers;
 use crate::api::certificates::Certificates;
 use crate::api::{BrokerHandles, ContainerNetwork, Listener, ListenerSecurity};
-use crate::client::Address;
-use crate::config::BrokerConfig;
-use crate::config::cluster::Controllers;
-use crate::config::listener::{Listener as ListenerConfig, ListenerKind, host_port, inter_broker};
-use crate::metadata::image::Endpoint;
 use crate::net::admission::{ConnectionQuota, RequestMemory};
 use crate::net::listener::{self, NetOptions};
 use crate::net::local::LocalListener;
 use crate::net::sockets::{SocketOptions, Sockets};
 use crate::net::tls::ListenerTls;
-use crate::process::descriptors::Descriptors;
 use crate::quota::Windows;
-use crate::security::sasl::Mechanism;
-use crate::security::tls::ClientAuth;
+use klamm_base::process::descriptors::Descriptors;
+use klamm_client::Address;
+use klamm_config::BrokerConfig;
+use klamm_config::cluster::Controllers;
+use klamm_config::listener::{Listener as ListenerConfig, ListenerKind, host_port, inter_broker};
+use klamm_metadata::image::Endpoint;
+use klamm_security::sasl::Mechanism;
+use klamm_security::tls::ClientAuth;
 
 /// Time for requests in flight once the broker stops. Clients find another broker meanwhile, or wait for this one
 /// to come back.
@@ -60,7 +60,7 @@ pub(super) async fn bind_admin(
         AdminListen::At(host, port) => bind_one(&host, port, options).await.map(Some),
         AdminListen::Default => match bind_one(host, port, options).await {
             Err(StartError::Bind { address, error }) if error.kind() == ErrorKind::AddrInUse => {
-                tracing::warn!("{address} is in use, serving metrics and health on a free port");
+                klamm_base::warn!("{address} is in use, serving metrics and health on a free port");
                 bind_one(host, 0, options).await.map(Some)
             }
             bound => bound.map(Some),
@@ -238,7 +238,7 @@ pub(super) fn serve(
         all if all == bound.len() => (connections, 0),
         _ => (connections / 8, connections - connections / 8),
     };
-    tracing::info!(open_files = descriptors.limit, connections, "connection limit");
+    klamm_base::info!(open_files = descriptors.limit, connections, "connection limit");
     let options = NetOptions {
         request_bytes_max: usize::try_from(config.socket_request_max_bytes).unwrap_or(0),
         idle_ms_max: config.connections_max_idle_ms,

@@ -1,7 +1,7 @@
 //! In-process clients: the client of the tools, with a node as its transport.
 //!
 //! Requests for this node go through a pipe in memory. Those for other brokers go to the inter-broker listener with this
-//! node's credentials, and a user is [impersonated](crate::client::impersonation) before the first one. Either way, the
+//! node's credentials, and a user is [impersonated](klamm_client::impersonation) before the first one. Either way, the
 //! node that serves a request authorizes it, filters its response and applies the quotas, as for any other client.
 
 use std::collections::BTreeMap;
@@ -11,15 +11,15 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use crate::client::impersonation::impersonate;
-use crate::client::security::PeerSecurity;
-use crate::client::transport::{Link, Tcp, Transport};
-use crate::client::{Address, PeerOptions};
 use crate::net::local::LocalListener;
-use crate::security::caller::Caller;
-use crate::tools::client_config::ClientConfig;
-use crate::tools::cluster::Cluster;
-use crate::tools::failure::Failure;
+use klamm_client::client_config::ClientConfig;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::Failure;
+use klamm_client::impersonation::impersonate;
+use klamm_client::security::PeerSecurity;
+use klamm_client::transport::{Link, Tcp, Transport};
+use klamm_client::{Address, PeerOptions};
+use klamm_security::caller::Caller;
 
 /// Entry into the cluster for code in this process. It does not keep the broker alive.
 #[derive(Clone)]

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 
 use crate::api::access::Access;
-use crate::config::listener::{Listener, SecurityProtocol};
-use crate::security::sasl::Mechanism;
-use crate::security::tls::ClientAuth;
+use klamm_config::listener::{Listener, SecurityProtocol};
+use klamm_security::sasl::Mechanism;
+use klamm_security::tls::ClientAuth;
 
 /// Protection that a bound listener enforces. The configuration may differ, as not all stored values apply.
 pub(super) struct Protection<'a> {
@@ -33,7 +33,7 @@ pub(super) fn log(access: Option<&Access>, protections: &[Protection<'_>]) {
         let mechanisms: Vec<_> = protection.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
         let mechanisms = Some(mechanisms.join(",")).filter(|list| !list.is_empty());
         let client_certificates = protection.client_auth.name();
-        tracing::info!(
+        klamm_base::info!(
             listener = %name,
             %address,
             protocol = %listener.protocol.name(),
@@ -49,9 +49,9 @@ pub(super) fn log(access: Option<&Access>, protections: &[Protection<'_>]) {
         let has_stronger = protections.iter().any(Protection::authenticates)
             || is_plaintext(listener) && protections.iter().any(|other| !is_plaintext(other.listener));
         if has_stronger {
-            tracing::warn!(listener = %name, %address, %acls, "listener accepts unauthenticated connections from the network, next to secured listeners");
+            klamm_base::warn!(listener = %name, %address, %acls, "listener accepts unauthenticated connections from the network, next to secured listeners");
         } else if acls != "enforced" {
-            tracing::info!(listener = %name, %address, "listener is open to anyone who can reach it");
+            klamm_base::info!(listener = %name, %address, "listener is open to anyone who can reach it");
         }
     }
 }

@@ -5,13 +5,13 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use crate::config::BrokerConfig;
-use crate::metadata::image::{ClientQuotaEntity, ClientQuotas, Delta};
-use crate::metadata::{Image, ImageListener, Metadata};
 use crate::net::admission::ConnectionQuota;
 use crate::quota::connections::AddressRates;
 use crate::quota::{Entity, Limits, Name, QuotaKind, Quotas, Windows};
-use crate::types::Offset;
+use klamm_base::types::Offset;
+use klamm_config::BrokerConfig;
+use klamm_metadata::image::{ClientQuotaEntity, ClientQuotas, Delta};
+use klamm_metadata::{Image, ImageListener, Metadata};
 
 /// Key of an address's quota.
 const CONNECTION_CREATION_RATE: &str = "connection_creation_rate";
@@ -138,7 +138,7 @@ async fn resolve_hosts(
                 let address = addresses.next().map(|address| address.ip().to_canonical());
                 address.map(|address| *rates.of.entry(address).or_insert(rate));
             }
-            Err(error) => tracing::warn!(host = name, %error, "cannot resolve host of quota"),
+            Err(error) => klamm_base::warn!(host = name, %error, "cannot resolve host of quota"),
         }
     }
     quotas.complete_addresses(version, rates);

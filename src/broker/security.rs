@@ -10,18 +10,18 @@ use tokio_util::task::TaskTracker;
 
 use super::token_keys;
 use crate::api::{BearerTokens, BrokerHandles, ListenerSecurity};
-use crate::client::kerberos::principal;
-use crate::config::listener::{Listener, SecurityProtocol, controller_listener, inter_broker, listeners};
-use crate::config::security::SecurityConfig;
-use crate::config::{BrokerConfig, ConfigError, java_security};
-use crate::metadata::controller::tokens;
-use crate::security::jaas::LoginModule;
-use crate::security::kerberos::acceptor::Service;
-use crate::security::kerberos::name::{Name, UserNames};
-use crate::security::principal::Principal;
-use crate::security::principal_mapping::PrincipalMapping;
-use crate::security::sasl::Mechanism;
-use crate::security::tls::{ClientAuth, subject};
+use klamm_client::kerberos::principal;
+use klamm_config::listener::{Listener, SecurityProtocol, controller_listener, inter_broker, listeners};
+use klamm_config::security::SecurityConfig;
+use klamm_config::{BrokerConfig, ConfigError, java_security};
+use klamm_metadata::controller::tokens;
+use klamm_security::jaas::LoginModule;
+use klamm_security::kerberos::acceptor::Service;
+use klamm_security::kerberos::name::{Name, UserNames};
+use klamm_security::principal::Principal;
+use klamm_security::principal_mapping::PrincipalMapping;
+use klamm_security::sasl::Mechanism;
+use klamm_security::tls::{ClientAuth, subject};
 
 pub(super) fn invalid(listener: &Listener, problem: impl std::fmt::Display) -> ConfigError {
     ConfigError(format!("listener {}: {problem}", listener.name))

@@ -12,26 +12,26 @@ use super::dead_letters::DeadLetterTopics;
 use super::groups::coordinator_topic;
 use crate::api::peers::Peers;
 use crate::api::{BrokerHandles, auto_create};
-use crate::client::security::PeerSecurity;
-use crate::client::{Peer, PeerOptions};
-use crate::clock::Clock;
-use crate::config::group::duration_ms;
-use crate::config::{BrokerConfig, GroupConfig};
-use crate::coordinator::CoordinatorOptions;
-use crate::coordinator::share_state::coordinator::{ShareContext, ShareCoordinator, Topics};
-use crate::coordinator::share_state::settings::ShareCoordinatorSettings;
-use crate::log::compression::Compression;
-use crate::log::{Isolation, LogManager};
-use crate::metadata::controller::features::SHARE_VERSION;
-use crate::metadata::image::{ConfigResource, ConfigValues, Delta};
-use crate::metadata::{Image, ImageListener, Metadata};
-use crate::share_partition::in_flight::Limits;
-use crate::share_partition::manager::{ShareOptions, SharePartitionManager};
-use crate::share_partition::persister::{Brokers, CoordinatorLocation, Persister};
-use crate::share_partition::{
+use klamm_base::clock::Clock;
+use klamm_base::types::{NodeId, SHARE_GROUP_STATE_TOPIC};
+use klamm_client::security::PeerSecurity;
+use klamm_client::{Peer, PeerOptions};
+use klamm_config::group::duration_ms;
+use klamm_config::{BrokerConfig, GroupConfig};
+use klamm_coordinator::CoordinatorOptions;
+use klamm_coordinator::share_state::coordinator::{ShareContext, ShareCoordinator, Topics};
+use klamm_coordinator::share_state::settings::ShareCoordinatorSettings;
+use klamm_log::{Isolation, LogManager};
+use klamm_metadata::image::{ConfigResource, ConfigValues, Delta};
+use klamm_metadata::{Image, ImageListener, Metadata};
+use klamm_protocol::compression::Compression;
+use klamm_records::features::SHARE_VERSION;
+use klamm_share_partition::in_flight::Limits;
+use klamm_share_partition::manager::{ShareOptions, SharePartitionManager};
+use klamm_share_partition::persister::{Brokers, CoordinatorLocation, Persister};
+use klamm_share_partition::{
     DeadLetterQueues, OffsetReset, ShareGroupConfigs, ShareGroupSettings, StateStore,
 };
-use crate::types::{NodeId, SHARE_GROUP_STATE_TOPIC};
 
 /// Share coordinator, and its clients on this broker.
 pub(super) struct Shares {

@@ -6,13 +6,13 @@ use tokio_util::task::TaskTracker;
 
 use super::security::invalid;
 use crate::api::{BearerTokens, BrokerHandles, ListenerSecurity};
-use crate::client::security::PeerSecurity;
-use crate::clock::Clock;
-use crate::config::listener::{Listener, controller_listener, inter_broker, listeners};
-use crate::config::security::{TOKEN_VALIDATORS, UNSECURED_VALIDATOR};
-use crate::config::{BrokerConfig, ConfigError};
-use crate::security::principal::Principal;
-use crate::security::sasl::Mechanism;
+use klamm_base::clock::Clock;
+use klamm_client::security::PeerSecurity;
+use klamm_config::listener::{Listener, controller_listener, inter_broker, listeners};
+use klamm_config::security::{TOKEN_VALIDATORS, UNSECURED_VALIDATOR};
+use klamm_config::{BrokerConfig, ConfigError};
+use klamm_security::principal::Principal;
+use klamm_security::sasl::Mechanism;
 
 const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const HANDLER: &str = "sasl.server.callback.handler.class";
@@ -23,7 +23,7 @@ pub(super) fn bearer_tokens(config: &BrokerConfig, listener: &Listener) -> Resul
     let settings = config.oauth_of(&listener.name)?;
     let tokens = BearerTokens::new(&settings).map_err(|problem| invalid(listener, problem))?;
     for option in settings.unknown_options() {
-        tracing::warn!(listener = %listener.name, "OAUTHBEARER login module: {option} has no effect");
+        klamm_base::warn!(listener = %listener.name, "OAUTHBEARER login module: {option} has no effect");
     }
     if !tokens.is_unsecured() {
         return Ok(tokens);
@@ -47,7 +47,7 @@ pub(super) fn bearer_tokens(config: &BrokerConfig, listener: &Listener) -> Resul
         );
         return Err(invalid(listener, problem));
     }
-    tracing::warn!(listener = %listener.name, "unsigned OAUTHBEARER tokens are accepted, for development only");
+    klamm_base::warn!(listener = %listener.name, "unsigned OAUTHBEARER tokens are accepted, for development only");
     Ok(tokens)
 }
 

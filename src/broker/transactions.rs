@@ -10,21 +10,22 @@ use crate::api::markers::{AllPartitions, LocalPartitions};
 use crate::api::peers::Peers;
 use crate::api::producer_ids::ProducerIds;
 use crate::api::verification::Verifier;
-use crate::client::security::PeerSecurity;
-use crate::client::{ControllerChannel, PeerOptions};
-use crate::clock::Clock;
-use crate::config::BrokerConfig;
-use crate::coordinator::CoordinatorOptions;
-use crate::coordinator::group::coordinator::GroupCoordinator;
-use crate::coordinator::transaction::coordinator::{
+use klamm_base::clock::Clock;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, ProducerId, TRANSACTION_STATE_TOPIC};
+use klamm_client::security::PeerSecurity;
+use klamm_client::{ControllerChannel, PeerOptions};
+use klamm_config::BrokerConfig;
+use klamm_coordinator::CoordinatorOptions;
+use klamm_coordinator::group::coordinator::GroupCoordinator;
+use klamm_coordinator::transaction::coordinator::{
     ProducerIdSource, TransactionContext, TransactionCoordinator,
 };
-use crate::coordinator::transaction::settings::TransactionSettings;
-use crate::error::ErrorCode;
-use crate::log::LogManager;
-use crate::metadata::image::{Delta, TRANSACTION_VERSION};
-use crate::metadata::{Image, ImageListener, Metadata};
-use crate::types::{NodeId, ProducerId, TRANSACTION_STATE_TOPIC};
+use klamm_coordinator::transaction::settings::TransactionSettings;
+use klamm_log::LogManager;
+use klamm_metadata::image::Delta;
+use klamm_metadata::{Image, ImageListener, Metadata};
+use klamm_records::features::TRANSACTION_VERSION;
 
 /// Time that a request waits for its records to be committed.
 const WRITE_TIMEOUT_MS: i64 = 15_000;

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::config::listener::{Listener, SecurityProtocol, host_port};
+use klamm_config::listener::{Listener, SecurityProtocol, host_port};
 
 /// Security that clients have to be set up for.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -22,14 +22,14 @@ use tokio_util::sync::CancellationToken;
 
 use super::topics::{self, SeedTopic};
 use super::{ClusterOptions, Environment, Invocation, LogFormat, Options, Settings, secrets, users};
-use crate::client::security::PeerSecurity;
-use crate::client::{Address, Peer, PeerOptions};
-use crate::clock::Clock;
-use crate::config::key::ConfigError;
-use crate::config::listener::{SecurityProtocol, host_port, parse_host_port};
-use crate::error::ErrorCode;
-use crate::process::temporary::Temporary;
-use crate::process::{output, private, shell};
+use klamm_base::clock::Clock;
+use klamm_base::error::ErrorCode;
+use klamm_base::process::temporary::Temporary;
+use klamm_base::process::{output, private, shell};
+use klamm_client::security::PeerSecurity;
+use klamm_client::{Address, Peer, PeerOptions};
+use klamm_config::key::ConfigError;
+use klamm_config::listener::{SecurityProtocol, host_port, parse_host_port};
 
 /// Time that a node gets to stop before it is killed: longer than the drain of its requests.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -376,7 +376,7 @@ impl Nodes {
             let again =
                 node_commands.iter().find(|plan| plan.id == id).map(NodeCommand::line).unwrap_or_default();
             let status = status?;
-            tracing::error!(start_again = %again, "node {id} exited: {status}");
+            klamm_base::error!(start_again = %again, "node {id} exited: {status}");
         }
         Err(ClusterError::AllExited)
     }

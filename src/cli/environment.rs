@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use clap::ValueEnum as _;
 
 use super::{Command, LogFormat, Options};
-use crate::config::file;
-use crate::config::key::ConfigError;
+use klamm_config::file;
+use klamm_config::key::ConfigError;
 
 /// Environment variables by name.
 #[derive(Clone, Debug, Default)]

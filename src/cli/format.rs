@@ -3,12 +3,12 @@
 use uuid::Uuid;
 
 use super::{FormatOptions, Settings};
-use crate::config::cluster::{InitialController, VoterAddress, initial_controllers};
-use crate::config::key::ConfigError;
-use crate::metadata::controller::bootstrap::{self, FeatureLevels, RequestedFeatures};
-use crate::security::principal::NODE_USER;
-use crate::security::sasl::initial::InitialCredential;
-use crate::types::{kafka_id, random_kafka_id};
+use klamm_base::types::{kafka_id, random_kafka_id};
+use klamm_config::cluster::{InitialController, VoterAddress, initial_controllers};
+use klamm_config::key::ConfigError;
+use klamm_records::features::{FeatureLevels, RequestedFeatures};
+use klamm_security::principal::NODE_USER;
+use klamm_security::sasl::initial::InitialCredential;
 
 /// Values that a directory is formatted with.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,7 +89,7 @@ impl Settings {
             }
             None => Vec::new(),
         };
-        let features = bootstrap::levels(RequestedFeatures {
+        let features = klamm_records::features::levels(RequestedFeatures {
             release: options.release_version.as_deref(),
             features: &options.features,
             has_dynamic_quorum: self.broker.controller_quorum_voters.is_empty(),

@@ -13,8 +13,8 @@ use serde_json::{Map, Value, json};
 use tempfile::NamedTempFile;
 use tokio_util::io::{ReaderStream, StreamReader};
 
-use crate::config::key::ConfigError;
 use crate::net::http::{self, Call, request, send};
+use klamm_config::key::ConfigError;
 
 /// Time beyond that for which the broker waits.
 const GRACE: Duration = Duration::from_secs(10);

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use super::protocols::{Protocols, listener_key};
 use super::users::User;
-use crate::config::BrokerConfig;
-use crate::config::key::ConfigError;
-use crate::config::listener::{Listener, controller_listener, inter_broker};
-use crate::config::security::login_module;
-use crate::security::jaas::LoginModule;
-use crate::security::principal::{NODE_USER, Principal};
-use crate::security::sasl::Mechanism;
+use klamm_config::BrokerConfig;
+use klamm_config::key::ConfigError;
+use klamm_config::listener::{Listener, controller_listener, inter_broker};
+use klamm_config::security::login_module;
+use klamm_security::jaas::LoginModule;
+use klamm_security::principal::{NODE_USER, Principal};
+use klamm_security::sasl::Mechanism;
 
 type Values = BTreeMap<String, String>;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::BrokerConfig;
-use crate::config::key::ConfigError;
-use crate::config::listener::{SecurityProtocol, protocol_map};
+use klamm_config::BrokerConfig;
+use klamm_config::key::ConfigError;
+use klamm_config::listener::{SecurityProtocol, protocol_map};
 
 const MAP: &str = "listener.security.protocol.map";
 const CLIENT_AUTH: &str = "ssl.client.auth";

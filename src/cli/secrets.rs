@@ -10,12 +10,12 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 
 use super::Environment;
 use super::invocation::SECRETS_DIR;
-use crate::config::key::ConfigError;
-use crate::config::listener::host_port;
-use crate::process::network::local_addresses;
-use crate::process::private;
-use crate::security::tls::DevelopmentCertificates;
-use crate::types::SECRETS_DIRECTORY;
+use klamm_base::process::network::local_addresses;
+use klamm_base::process::private;
+use klamm_base::types::SECRETS_DIRECTORY;
+use klamm_config::key::ConfigError;
+use klamm_config::listener::host_port;
+use klamm_security::tls::DevelopmentCertificates;
 
 const NODE_SECRET: &str = "node-secret";
 const SECRET_CHARACTERS: std::ops::RangeInclusive<usize> = 16..=1024;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::key::ConfigError;
+use klamm_config::key::ConfigError;
 
 /// Topic to create if it is missing.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use crate::config::key::ConfigError;
-use crate::security::principal::NODE_USER;
+use klamm_config::key::ConfigError;
+use klamm_security::principal::NODE_USER;
 
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// Each password is hashed twice at every start.

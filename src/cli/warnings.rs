@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::invocation::{SECRETS_DIR, USERS_FILE};
-use crate::config::broker::{self, BROKER_KEYS};
-use crate::config::key::{ConfigError, ConfigKey};
-use crate::config::security::SECURITY_KEYS;
-use crate::config::spelling::nearest;
-use crate::config::topic::TOPIC_KEYS;
-use crate::config::unsupported::{self, reason};
-use crate::config::{file, providers, unused};
+use klamm_config::broker::{self, BROKER_KEYS};
+use klamm_config::key::{ConfigError, ConfigKey};
+use klamm_config::security::SECURITY_KEYS;
+use klamm_config::spelling::nearest;
+use klamm_config::topic::TOPIC_KEYS;
+use klamm_config::unsupported::{self, reason};
+use klamm_config::{file, providers, unused};
 
 /// Returns an error if a key is set that must not be ignored.
 pub(super) fn refuse(values: &BTreeMap<String, String>) -> Result<(), ConfigError> {

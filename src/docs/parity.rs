@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use crate::api::advertised;
-use crate::config::listener::ListenerKind;
+use klamm_config::listener::ListenerKind;
 
 /// Versions on one listener; `None` if it does not serve the API.
 type Versions = Option<RangeInclusive<i16>>;

@@ -1,6 +1,6 @@
 //! Errors that Apache Kafka returns for each API. Injecting any other would test behavior that no real broker has.
 
-use crate::error::{ErrorCode, name};
+use klamm_base::error::{ErrorCode, name};
 
 /// Errors common to all coordinators: wrong broker, still loading, or unavailable.
 const COORDINATOR: &[&str] =

@@ -205,7 +205,7 @@ impl Faults {
                     None => Err("the cluster does not support events".to_owned()),
                 };
                 if let Err(reason) = done {
-                    tracing::warn!(rule = decision.id, %reason, "rule event failed");
+                    klamm_base::warn!(rule = decision.id, %reason, "rule event failed");
                     self.change(|rules, _| rules.failed(decision.id, reason));
                 }
                 self.change(|rules, _| rules.end_event(decision.id));

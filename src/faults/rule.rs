@@ -13,8 +13,8 @@ use regex::Regex;
 use serde_json::Value;
 
 use super::{errors, json, scope};
-use crate::error::ErrorCode;
-use crate::security::caller::Caller;
+use klamm_base::error::ErrorCode;
+use klamm_security::caller::Caller;
 
 /// Request as rules see it.
 #[derive(Clone, Copy, Debug)]
@@ -257,7 +257,7 @@ fn words(text: &str) -> Result<Vec<Word>, String> {
 /// # Errors
 /// If the string is not a duration.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    crate::types::datetime::parse_duration_ms(text).map(|ms| Duration::from_millis(ms.unsigned_abs()))
+    klamm_base::types::datetime::parse_duration_ms(text).map(|ms| Duration::from_millis(ms.unsigned_abs()))
 }
 
 /// Compiles a glob in which `*` matches any string.
@@ -615,7 +615,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(crate::testing::properties(512))]
+        #![proptest_config(klamm_base::testing::properties(512))]
 
         #[test]
         fn no_text_panics(text in "(Produce|Fetch|\\*|[a-z= \"'0-9ü]|topic=|error=|event=|delay=){0,12}") {

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::cluster::VirtualCluster;
 use super::poll;
-use crate::coordinator::group::any_group::GroupFilter;
-use crate::types::datetime::{format_iso, parse_date_time, parse_duration_ms};
-use crate::types::{TimestampMs, is_internal_topic};
+use klamm_base::types::datetime::{format_iso, parse_date_time, parse_duration_ms};
+use klamm_base::types::{TimestampMs, is_internal_topic};
+use klamm_coordinator::group::any_group::GroupFilter;
 
 /// Clock command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,7 +140,7 @@ impl VirtualCluster {
             }
             let groups = broker.groups.list(GroupFilter::default()).await;
             let groups =
-                groups.map_err(|code| format!("cannot list groups: {}", crate::error::name(code)))?;
+                groups.map_err(|code| format!("cannot list groups: {}", klamm_base::error::name(code)))?;
             facts.groups.extend(groups.into_iter().map(|group| (group.group_id.to_string(), group.members)));
         }
         Ok(facts)

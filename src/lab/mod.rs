@@ -17,8 +17,6 @@ mod http;
 mod readers;
 mod settle;
 mod snapshots;
-#[cfg(test)]
-mod streams_tests;
 mod voters;
 
 use std::collections::BTreeMap;
@@ -33,9 +31,9 @@ use parking_lot::Mutex;
 use crate::admin::lease::Lease;
 use crate::faults::Faults;
 use crate::logging::LogLevels;
-use crate::process::temporary::Temporary;
-use crate::storage::Snapshot;
 use cluster::{Plan, VirtualCluster};
+use klamm_base::process::temporary::Temporary;
+use klamm_storage::Snapshot;
 use snapshots::ClusterSnapshot;
 
 /// The cluster of the broker that runs the lab.
@@ -252,3 +250,6 @@ fn check_name(name: &str) -> Result<(), LabError> {
         "invalid name {name:?}: use letters, digits, dots, underscores and dashes"
     )))
 }
+
+#[cfg(test)]
+mod tests;

@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use super::cluster::VirtualCluster;
 use super::condition::groups::Group;
-use crate::coordinator::group::any_group::GroupFilter;
-use crate::error::ErrorCode;
-use crate::log::Offsets;
-use crate::metadata::ConfigResource;
-use crate::tools::failure::Failure;
-use crate::tools::groups::{self, Committed, Committer};
-use crate::tools::share_groups::alter_offsets;
-use crate::types::TopicPartition;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::TopicPartition;
+use klamm_client::failure::Failure;
+use klamm_client::groups::{self, Committed, Committer};
+use klamm_coordinator::group::any_group::GroupFilter;
+use klamm_log::Offsets;
+use klamm_metadata::ConfigResource;
+use klamm_tools::share_groups::alter_offsets;
 
 /// Timeout for describing a group. A test may have left its coordinator without enough replicas.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,7 +53,7 @@ impl VirtualCluster {
         self.note_start_queries(readers).await;
         let _ = tokio::time::timeout(START_TIMEOUT, self.await_start_queries(readers)).await;
         if tokio::time::timeout(DESCRIBE_TIMEOUT, self.note_share_groups(readers)).await.is_err() {
-            tracing::warn!("cannot describe share groups, a reset will not restore their positions");
+            klamm_base::warn!("cannot describe share groups, a reset will not restore their positions");
         }
     }
 
@@ -119,7 +119,7 @@ impl VirtualCluster {
                         .map_err(|error| error.to_string())
                 };
                 let Ok(Ok(described)) = tokio::time::timeout(DESCRIBE_TIMEOUT, described).await else {
-                    tracing::warn!(
+                    klamm_base::warn!(
                         group = &*group.group_id,
                         "cannot describe group, a reset will not restore its position"
                     );

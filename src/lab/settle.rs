@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::cluster::VirtualCluster;
 use super::poll;
-use crate::coordinator::transaction::core::TransactionFilter;
+use klamm_coordinator::transaction::core::TransactionFilter;
 
 /// Timeout for each step, which may never finish if the test has stopped nodes or filled their disks.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,8 +58,8 @@ impl VirtualCluster {
         let mut ids = BTreeSet::new();
         for broker in self.running().await {
             let listed = broker.transactions.list(filter.clone()).await;
-            let listed =
-                listed.map_err(|code| format!("cannot list transactions: {}", crate::error::name(code)))?;
+            let listed = listed
+                .map_err(|code| format!("cannot list transactions: {}", klamm_base::error::name(code)))?;
             ids.extend(listed.into_iter().map(|listed| listed.transactional_id.to_string()));
         }
         Ok(ids)

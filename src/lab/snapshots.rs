@@ -13,15 +13,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::cluster::{DATA_BYTES_MAX, NODES_MAX, Node, VirtualCluster, stop};
 use super::{poll, voters};
-use crate::clock::StoryClock;
-use crate::coordinator::transaction::state::Transaction;
-use crate::error::{ErrorCode, StorageError};
 use crate::faults::{Faults, Gate};
-use crate::metadata::controller::rewind::Known;
-use crate::storage::Snapshot;
-use crate::tools::cluster::Coordinator;
-use crate::tools::failure::check;
-use crate::types::NodeId;
+use klamm_base::clock::StoryClock;
+use klamm_base::error::{ErrorCode, StorageError};
+use klamm_base::types::NodeId;
+use klamm_client::cluster::Coordinator;
+use klamm_client::failure::check;
+use klamm_coordinator::transaction::state::Transaction;
+use klamm_metadata::controller::rewind::Known;
+use klamm_storage::Snapshot;
 
 /// First line of a snapshot file.
 const MAGIC: &str = "klamm snapshot 1";
@@ -176,7 +176,7 @@ impl VirtualCluster {
             let given = broker.transactions.ask(id, move |core, now_ms| core.give_back(now_ms, &own, known));
             match given.await {
                 Err(ErrorCode::NotCoordinator) => {}
-                result => return result.map_err(|code| crate::error::name(code).to_owned()),
+                result => return result.map_err(|code| klamm_base::error::name(code).to_owned()),
             }
         }
         Err(format!("transactional id {id} has no coordinator"))

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use super::cluster::{HOST, LISTENER, Node};
 use super::poll;
 use crate::api::BrokerHandles;
-use crate::quorum::message::{AddVoterRequest, Request};
-use crate::quorum::{QuorumState, VersionRange, Voter, VoterEndpoint};
-use crate::types::NodeId;
+use klamm_base::types::NodeId;
+use klamm_quorum::message::{AddVoterRequest, Request};
+use klamm_quorum::{QuorumState, VersionRange, Voter, VoterEndpoint};
 
 /// Ids of the voters of a running cluster. Their number is odd, because one more would not improve fault tolerance.
 pub(super) fn ids(nodes: &BTreeMap<NodeId, Node>) -> Vec<NodeId> {

@@ -11,10 +11,10 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::api::Connection;
-use crate::clock::Clock;
-use crate::config::BrokerConfig;
 use crate::quota::Windows;
 use crate::quota::connections::{AddressRates, ConnectionRates, Rates};
+use klamm_base::clock::Clock;
+use klamm_config::BrokerConfig;
 
 /// Interval in which a waiting connection checks whether limits have changed.
 const LIMITS_INTERVAL: Duration = Duration::from_secs(1);
@@ -182,7 +182,7 @@ impl ConnectionQuota {
                         _ if connections_max < self.connections_max => "max.connections",
                         _ => "open files: raise ulimit -n or LimitNOFILE",
                     };
-                    tracing::warn!(
+                    klamm_base::warn!(
                         listener,
                         connections = open.total,
                         limit,
@@ -211,7 +211,7 @@ impl ConnectionQuota {
         let closing = open.served.values().filter(|(_, closing)| closing.is_cancelled()).count();
         others.sort_by_key(|(connection, _)| connection.active_ms());
         for (connection, closing) in others.into_iter().take(excess.saturating_sub(closing)) {
-            tracing::info!(peer = %connection.peer, "connection closed, limit lowered");
+            klamm_base::info!(peer = %connection.peer, "connection closed, limit lowered");
             closing.cancel();
         }
     }
@@ -415,7 +415,7 @@ mod tests {
         let of_listener = |name: &str, active_ms| {
             let listener = crate::api::Listener {
                 name: name.to_owned(),
-                kind: crate::config::listener::ListenerKind::Broker,
+                kind: klamm_config::listener::ListenerKind::Broker,
                 advertised: None,
                 container_network: Arc::default(),
                 security: Arc::new(crate::api::ListenerSecurity::open()),

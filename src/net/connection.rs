@@ -28,9 +28,9 @@ use crate::api::{
     ApiEntry, BrokerHandles, Connection, Context, Disconnect, Encoded, FailureKind, GroupCommit, Metered,
     Request, Running, throttle_client,
 };
-use crate::clock::Clock;
-use crate::metrics::{LoginEvent, RequestTimes};
-use crate::security::tls::stream::Stream;
+use klamm_base::clock::Clock;
+use klamm_base::metrics::{LoginEvent, RequestTimes};
+use klamm_security::tls::stream::Stream;
 
 /// Maximum number of concurrent requests of one connection. Clients send five
 /// (`max.in.flight.requests.per.connection`) or, librdkafka with acks=0, as many as fit. More would use memory and
@@ -52,7 +52,7 @@ pub(super) async fn serve(
     options: NetOptions,
 ) {
     let peer = connection.peer;
-    tracing::debug!(%peer, listener = %connection.listener.name, "connected");
+    klamm_base::debug!(%peer, listener = %connection.listener.name, "connected");
     let stopping = options.stopping.clone();
     let identified = login::identify(stream, &connection, &broker, options.tls.as_deref());
     let Some(stream) = stopping.run_until_cancelled(Box::pin(identified)).await.flatten() else {
@@ -91,12 +91,12 @@ fn finish(connection: &Connection, broker: &BrokerHandles, ended: Result<End, Fa
     let peer = connection.peer;
     broker.disconnected(connection);
     match ended {
-        Ok(end) => tracing::debug!(%peer, ?end, "disconnected"),
-        Err(Failure::Io(error)) => tracing::debug!(%peer, %error, "disconnected"),
+        Ok(end) => klamm_base::debug!(%peer, ?end, "disconnected"),
+        Err(Failure::Io(error)) => klamm_base::debug!(%peer, %error, "disconnected"),
         Err(Failure::Protocol(reason)) => {
             let now_ms = broker.clock.steady_ms();
             if let Some(more) = broker.logins.failures.count(FailureKind::Request, peer.ip(), now_ms) {
-                tracing::info!(%peer, %reason, more, "connection closed");
+                klamm_base::info!(%peer, %reason, more, "connection closed");
             }
         }
     }

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use reqwest::{Body, Method, Response, StatusCode, Url, header};
 
-use crate::http_client::{self, Failure, Options, Redirects, TIMEOUT};
-use crate::security::tls::TlsSettings;
+use klamm_http_client as http_client;
+use klamm_http_client::{Failure, Options, Redirects, TIMEOUT};
+use klamm_security::tls::TlsSettings;
 
 /// Request to a broker.
 pub(crate) struct Call<'a> {
@@ -73,7 +74,7 @@ mod tests {
     use base64::prelude::BASE64_STANDARD;
 
     use super::*;
-    use crate::http_client::tests::{Server, response};
+    use klamm_http_client::testing::{Server, response};
 
     #[tokio::test]
     async fn credentials_in_the_url_are_percent_decoded() {

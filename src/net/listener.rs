@@ -13,9 +13,10 @@ use super::admission::{Admission, ConnectionLimits, ConnectionQuota, RequestMemo
 use super::connection;
 use super::sockets::Sockets;
 use super::tls::ListenerTls;
-use crate::api::{BrokerHandles, Connection, FailureKind, Listener, broker_heartbeat};
-use crate::config::listener::ListenerKind;
-use crate::metrics::OpenConnection;
+use crate::api::handlers::broker_heartbeat;
+use crate::api::{BrokerHandles, Connection, FailureKind, Listener};
+use klamm_base::metrics::OpenConnection;
+use klamm_config::listener::ListenerKind;
 
 /// Options that all listeners of a broker share.
 #[derive(Clone)]
@@ -87,12 +88,12 @@ async fn accept(
             let now_ms = broker.clock.steady_ms();
             if let Some(more) = broker.logins.failures.count(FailureKind::ConnectionLimit, peer.ip(), now_ms)
             {
-                tracing::info!(listener = %listener.name, %peer, more, "too many connections from this address");
+                klamm_base::info!(listener = %listener.name, %peer, more, "too many connections from this address");
             }
             return;
         }
         Admission::TooFast(throttle_ms) => {
-            tracing::debug!(listener = %listener.name, %peer, "connection creation rate of this address exceeded");
+            klamm_base::debug!(listener = %listener.name, %peer, "connection creation rate of this address exceeded");
             close_later(stream, throttle_ms, broker, options);
             return;
         }
@@ -100,7 +101,7 @@ async fn accept(
     let local = match stream.set_nodelay(true).and_then(|()| stream.local_addr()) {
         Ok(local) => local,
         Err(error) => {
-            tracing::debug!(%peer, %error, "cannot set up connection");
+            klamm_base::debug!(%peer, %error, "cannot set up connection");
             return;
         }
     };

@@ -8,8 +8,8 @@ use tokio::io::DuplexStream;
 use super::connection;
 use super::listener::NetOptions;
 use crate::api::{BrokerHandles, Connection, Listener};
-use crate::security::caller::Caller;
-use crate::security::sasl::Login;
+use klamm_security::caller::Caller;
+use klamm_security::sasl::Login;
 
 /// Capacity of the pipe in each direction.
 const PIPE_BYTES: usize = 256 << 10;

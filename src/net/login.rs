@@ -15,9 +15,9 @@ use crate::api::{
     BrokerHandles, Connection, Encoded, Entrance, ListenerSecurity, LoginFailure, LoginReply, LoginState,
     Request, contained,
 };
-use crate::security::principal::NODE_USER;
-use crate::security::principal_mapping::PrincipalMapping;
-use crate::security::sasl::Login;
+use klamm_security::principal::NODE_USER;
+use klamm_security::principal_mapping::PrincipalMapping;
+use klamm_security::sasl::Login;
 
 /// Time for the first byte of a TLS handshake.
 const FIRST_BYTE: Duration = Duration::from_secs(30);

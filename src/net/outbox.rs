@@ -10,7 +10,7 @@ use tokio::io::{AsyncWrite, Interest, WriteHalf};
 use tokio::net::tcp::OwnedWriteHalf;
 
 use crate::api::{ApiEntry, Chunk, Encoded, FilePart, UnsentBytes};
-use crate::metrics::{Fetcher, Metrics, RequestTimes};
+use klamm_base::metrics::{Fetcher, Metrics, RequestTimes};
 
 /// Chunks per write. Operating systems accept up to 1024, but the gain ends long before.
 const CHUNKS_PER_WRITE_MAX: usize = 64;
@@ -220,7 +220,7 @@ mod tests {
 
     use super::*;
     use crate::api::advertised;
-    use crate::metrics::Sheet;
+    use klamm_base::metrics::Sheet;
 
     fn measured() -> MeasuredRequest {
         MeasuredRequest { api: &advertised()[0], version: 9, times: RequestTimes::default(), fetcher: None }

@@ -75,17 +75,17 @@ impl Sockets {
             match std::future::poll_fn(|task| self.poll_accept(task)).await {
                 Ok(accepted) => {
                     if std::mem::take(&mut self.is_failing) {
-                        tracing::info!(address = %self.local, "accepting connections again");
+                        klamm_base::info!(address = %self.local, "accepting connections again");
                     }
                     return accepted;
                 }
                 // The client closed the connection before it was accepted.
                 Err(error) if is_of_one_connection(&error) => {
-                    tracing::debug!(address = %self.local, %error, "connection closed before accept");
+                    klamm_base::debug!(address = %self.local, %error, "connection closed before accept");
                 }
                 Err(error) => {
                     if !std::mem::replace(&mut self.is_failing, true) {
-                        tracing::warn!(address = %self.local, %error, "cannot accept connections");
+                        klamm_base::warn!(address = %self.local, %error, "cannot accept connections");
                     }
                     tokio::time::sleep(ACCEPT_RETRY).await;
                 }
@@ -143,7 +143,7 @@ fn bind_once(addresses: &[SocketAddr], options: SocketOptions) -> io::Result<Soc
             Err(error) if is_in_use(&error) && (bound.is_none() || address.port() == 0) => return Err(error),
             Err(error) => {
                 if is_in_use(&error) {
-                    tracing::warn!(address = %wanted, "address in use by another process");
+                    klamm_base::warn!(address = %wanted, "address in use by another process");
                 }
                 failed = error;
             }

@@ -8,8 +8,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::security::tls::stream::Stream;
-use crate::security::tls::{TlsSource, explain, subject};
+use klamm_security::tls::stream::Stream;
+use klamm_security::tls::{TlsSource, explain, subject};
 
 /// Time for a handshake.
 const HANDSHAKE: Duration = Duration::from_secs(30);

@@ -23,9 +23,6 @@ mod lru;
 pub mod rate;
 pub mod throttle_time;
 
-#[cfg(test)]
-mod golden_tests;
-
 use std::sync::Arc;
 
 use parking_lot::RwLock;
@@ -81,6 +78,8 @@ impl Quotas {
 
 #[cfg(test)]
 mod tests {
+    mod golden;
+
     use super::*;
 
     #[test]

@@ -7,8 +7,8 @@ use std::sync::{Arc, Weak};
 use uuid::Uuid;
 
 use super::subscriptions::Subscriptions;
-use crate::error::ErrorCode;
-use crate::types::kafka_id;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::kafka_id;
 
 /// Maximum number of clients. The one with the oldest request is removed for a new one.
 const INSTANCES_MAX: usize = 16_384;

@@ -17,10 +17,10 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use crate::error::{ApiError, ErrorCode};
-use crate::log::compression::{Compression, decompress};
-use crate::metrics::{Sheet, table};
-use crate::types::kafka_id;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::metrics::{Sheet, table};
+use klamm_base::types::kafka_id;
+use klamm_protocol::compression::{Compression, decompress};
 
 pub use instances::Identity;
 use instances::Instances;
@@ -218,7 +218,7 @@ impl Telemetry {
         let count = if taken.is_ok() { &self.counts.exported } else { &self.counts.failed };
         count.fetch_add(1, Ordering::Relaxed);
         taken.map_err(|error| {
-            tracing::warn!(error, "cannot read client metrics");
+            klamm_base::warn!(error, "cannot read client metrics");
             ApiError::from(ErrorCode::InvalidRecord)
         })
     }

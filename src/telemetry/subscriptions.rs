@@ -6,8 +6,8 @@ use regex::Regex;
 use uuid::Uuid;
 
 use super::instances::Identity;
-use crate::config::ClientMetricsConfig;
-use crate::config::group::client_pattern;
+use klamm_config::ClientMetricsConfig;
+use klamm_config::group::client_pattern;
 
 /// Push interval in milliseconds if no subscription matches.
 const PUSH_INTERVAL_MS: i32 = 300_000;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use super::*;
-use crate::config::ClientMetricsConfig;
+use klamm_config::ClientMetricsConfig;
 
 const THROTTLED: ErrorCode = ErrorCode::ThrottlingQuotaExceeded;
 

@@ -2,18 +2,12 @@
 //! decode to the same bytes.
 #![no_main]
 
-// The included sources of the broker refer to each other by the crate's name.
-extern crate self as klamm;
-
-#[path = "../../../src/protocol/mod.rs"]
-#[allow(dead_code, unused_imports, reason = "parts are used only by the broker")]
-pub mod protocol;
 #[path = "../../src/served.rs"]
 pub mod served;
 
 use bytes::Bytes;
+use klamm_protocol::header::RequestHeader;
 use libfuzzer_sys::fuzz_target;
-use protocol::header::RequestHeader;
 use served::SERVED;
 
 fuzz_target!(|frame: &[u8]| {

@@ -1,10 +1,10 @@
-// Writes src/config/golden/definitions.tsv: the configuration keys of Apache Kafka's own classes, one per line with resource, name, type,
+// Writes crates/config/src/golden/definitions.tsv: the configuration keys of Apache Kafka's own classes, one per line with resource, name, type,
 // default value, valid values, how it is changed, and whether it is internal.
 //
 // `make test` does not run it; its output is committed. To write it anew, with the jars of Apache Kafka 4.4.0 in KAFKA_LIBS:
 //
 //     javac -cp "$KAFKA_LIBS/*" -d /tmp/definitions Definitions.java
-//     java -cp "/tmp/definitions:$KAFKA_LIBS/*" Definitions > ../../../src/config/golden/definitions.tsv
+//     java -cp "/tmp/definitions:$KAFKA_LIBS/*" Definitions > ../../../crates/config/src/golden/definitions.tsv
 
 import java.util.Map;
 import java.util.TreeMap;

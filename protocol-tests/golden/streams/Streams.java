@@ -1,5 +1,5 @@
 // Writes assignment.txt: random groups, and what the sticky assignor of Apache Kafka makes of them; and, with the
-// argument `records`, the records of a streams group in Kafka's bytes, which are in src/coordinator/group/streams/tests.rs.
+// argument `records`, the records of a streams group in Kafka's bytes, which are in crates/coordinator/src/group/streams/tests/mod.rs.
 //
 // `make test` does not run it; its output is committed. To write it anew, with the jars of Apache Kafka 4.4.0 in
 // KAFKA_LIBS:

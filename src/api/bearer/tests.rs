@@ -5,8 +5,8 @@ use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::http_client::tests::{Identity, Server, redirect, response};
-use crate::testing::PATIENCE;
+use klamm_base::testing::PATIENCE;
+use klamm_http_client::testing::{Identity, Server, redirect, response};
 
 const SIGNED: &str = "sasl.server.callback.handler.class=PACKAGE.OAuthBearerValidatorCallbackHandler
     sasl.oauthbearer.allow.unverified.audience=true
@@ -58,7 +58,7 @@ async fn refreshing(tokens: &BearerTokens, test: impl Future<Output = ()>) {
 
 #[tokio::test]
 async fn keys_are_loaded_behind_a_redirect_and_a_private_ca() {
-    let identity = Identity::new();
+    let identity = Identity::generate();
     let mut answers = vec![response(200, &key_set(1)), response(503, "")];
     let provider = Server::start(Some(&identity), move |_| answers.pop().unwrap_or_default()).await;
     let target = provider.url.clone();

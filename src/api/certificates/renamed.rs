@@ -5,8 +5,8 @@
 
 use super::stored::StoredTls;
 use super::{idle_reason, prefix};
-use crate::config::{BrokerConfig, ConfigError};
-use crate::security::tls::ClientAuth;
+use klamm_config::{BrokerConfig, ConfigError};
+use klamm_security::tls::ClientAuth;
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const TRUSTSTORES: [&str; 2] = ["ssl.truststore.location", "ssl.truststore.certificates"];

@@ -9,9 +9,9 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::ConfigError;
-use crate::process::private;
-use crate::types::Offset;
+use klamm_base::process::private;
+use klamm_base::types::Offset;
+use klamm_config::ConfigError;
 
 const FILE: &str = "dynamic-tls.json";
 

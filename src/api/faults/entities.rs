@@ -8,13 +8,6 @@ use crate::api::context::{Context, Disconnect};
 use crate::api::request::{Encoded, Request};
 use crate::faults::rule::Target;
 use crate::faults::rules::Decision;
-use crate::metadata::Image;
-use crate::protocol::header::RequestHeader;
-use crate::protocol::messages::offset_commit::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
-use crate::protocol::messages::txn_offset_commit::{
-    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
-};
-use crate::protocol::messages::*;
 use kafka_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
 };
@@ -25,6 +18,13 @@ use kafka_protocol::messages::delete_records_response::{
 };
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
+use klamm_metadata::Image;
+use klamm_protocol::header::RequestHeader;
+use klamm_protocol::messages::offset_commit::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
+use klamm_protocol::messages::txn_offset_commit::{
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
+use klamm_protocol::messages::*;
 
 /// Names of topics that newer requests have ids for.
 pub(super) struct Names<'a>(pub(super) &'a Image);
@@ -53,7 +53,7 @@ impl Fails<'_> {
 }
 
 /// Request whose parts can fail by themselves.
-pub(super) trait Faulty: crate::protocol::messages::Request {
+pub(super) trait Faulty: klamm_protocol::messages::Request {
     /// True if the request changes nothing, so that it can be carried out before parts of its answer are replaced.
     const READS: bool;
 
@@ -137,7 +137,7 @@ macro_rules! faulty {
         pub(super) fn codes(header: &RequestHeader, mut body: Bytes) -> Vec<i16> {
             match header.api_key {
                 $($key => {
-                    type Response = <$request as crate::protocol::messages::Request>::Response;
+                    type Response = <$request as klamm_protocol::messages::Request>::Response;
                     let response = Response::decode(&mut body, header.api_version);
                     response.map(|response| <$request>::codes(&response)).unwrap_or_default()
                 })*
@@ -190,7 +190,7 @@ macro_rules! by_partition {
             fn take(&mut self, fails: &Fails<'_>) -> (Self::Response, bool) {
                 let $of = &*self;
                 let about: Target = $about;
-                let mut failed = <Self as crate::protocol::messages::Request>::Response::default();
+                let mut failed = <Self as klamm_protocol::messages::Request>::Response::default();
                 for topic in &mut self.$topics {
                     let id = by_partition!(@id topic $($id)?);
                     let name = fails.names.of(topic.$name.as_str(), id);
@@ -298,7 +298,7 @@ macro_rules! by_topic {
             }
 
             fn take(&mut self, fails: &Fails<'_>) -> (Self::Response, bool) {
-                let mut failed = <Self as crate::protocol::messages::Request>::Response::default();
+                let mut failed = <Self as klamm_protocol::messages::Request>::Response::default();
                 self.$topics.retain(|topic| {
                     let is_hit = fails.hits(&named(topic.name.as_str()));
                     if is_hit {
@@ -350,7 +350,7 @@ macro_rules! whole {
             }
 
             fn take(&mut self, fails: &Fails<'_>) -> (Self::Response, bool) {
-                let mut failed = <Self as crate::protocol::messages::Request>::Response::default();
+                let mut failed = <Self as klamm_protocol::messages::Request>::Response::default();
                 failed.error_code = fails.code;
                 (failed, false)
             }

@@ -15,15 +15,15 @@ use tokio::sync::oneshot;
 use super::context::{Context, Disconnect};
 use super::request::{Encoded, Request, Running};
 use super::{ApiEntry, decode};
-use crate::error::{ErrorCode, name};
 use crate::faults::journal::Entry;
 use crate::faults::rule::{Action, Call, Target};
 use crate::faults::rules::Decision;
 use crate::faults::{Faults, OWN_CLIENT_ID, is_of_node};
-use crate::protocol::header::{RequestHeader, decode_response_header};
-use crate::protocol::messages::{Body as _, FetchResponse};
-use crate::share_partition::sessions::ShareSessions;
 use entities::{Fails, Faulty, Names, codes, refuse};
+use klamm_base::error::{ErrorCode, name};
+use klamm_protocol::header::{RequestHeader, decode_response_header};
+use klamm_protocol::messages::{Body as _, FetchResponse};
+use klamm_share_partition::sessions::ShareSessions;
 
 const FETCH: i16 = 1;
 const API_VERSIONS: i16 = 18;
@@ -197,7 +197,7 @@ fn without_session(request: Request) -> Result<Result<Request, Encoded>, Disconn
     Request::of(header, body).map(Ok)
 }
 
-fn encode(body: &impl crate::protocol::messages::Body, version: i16) -> Result<Bytes, Disconnect> {
+fn encode(body: &impl klamm_protocol::messages::Body, version: i16) -> Result<Bytes, Disconnect> {
     let mut bytes = BytesMut::new();
     body.encode(&mut bytes, version).map_err(|error| Disconnect::Unencodable(error.to_string()))?;
     Ok(bytes.freeze())

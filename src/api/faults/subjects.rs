@@ -11,9 +11,9 @@ use super::entities::{Names, group, transaction};
 use crate::api::context::Disconnect;
 use crate::api::decode;
 use crate::faults::rule::Target;
-use crate::protocol::header::RequestHeader;
-use crate::protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest, StreamsGroupDescribeRequest};
-use crate::share_partition::sessions::{ShareMember, ShareSessions};
+use klamm_protocol::header::RequestHeader;
+use klamm_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest, StreamsGroupDescribeRequest};
+use klamm_share_partition::sessions::{ShareMember, ShareSessions};
 
 /// Targets of a request; none for other APIs.
 pub(super) fn targets(

@@ -13,8 +13,8 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::config::ConfigError;
-use crate::process::private;
+use klamm_base::process::private;
+use klamm_config::ConfigError;
 
 pub(super) const FILE: &str = "granted.json";
 

@@ -5,43 +5,16 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::{
 };
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
-use kafka_protocol::messages::{
-    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, CreateAclsRequest,
-    CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse,
-};
+use kafka_protocol::messages::{AlterUserScramCredentialsRequest, CreateAclsRequest, DeleteAclsRequest};
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::BrokerHandles;
-use crate::client::{ClientError, ControllerAnswer};
-use crate::error::{ApiError, ErrorCode};
-use crate::metadata::command::CredentialChange;
-use crate::metadata::controller::acls::{self, NewAcl};
-use crate::metadata::controller::credentials;
-use crate::security::acl::{Acl, AclFilter, AclParts, Patterns};
-
-fn first_error(mut codes: impl Iterator<Item = i16>) -> i16 {
-    codes.find(|code| *code != 0).unwrap_or(0)
-}
-
-impl ControllerAnswer for AlterUserScramCredentialsResponse {
-    /// A missing credential is no error: another node has removed it.
-    fn error_code(&self) -> i16 {
-        let codes = self.results.iter().map(|result| result.error_code);
-        first_error(codes.filter(|code| *code != ErrorCode::ResourceNotFound.code()))
-    }
-}
-
-impl ControllerAnswer for CreateAclsResponse {
-    fn error_code(&self) -> i16 {
-        first_error(self.results.iter().map(|result| result.error_code))
-    }
-}
-
-impl ControllerAnswer for DeleteAclsResponse {
-    fn error_code(&self) -> i16 {
-        first_error(self.filter_results.iter().map(|result| result.error_code))
-    }
-}
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_client::{ClientError, ControllerAnswer};
+use klamm_metadata::command::CredentialChange;
+use klamm_metadata::controller::acls::{self, NewAcl};
+use klamm_metadata::controller::credentials;
+use klamm_security::acl::{Acl, AclFilter, AclParts, Patterns};
 
 fn outcome(answer: Result<impl ControllerAnswer, ClientError>) -> Result<(), ApiError> {
     let answer = answer.map_err(|error| ApiError::with(ErrorCode::RequestTimedOut, error.to_string()))?;

@@ -1,11 +1,11 @@
 use std::path::Path;
 
 use super::*;
-use crate::broker::cluster_tests::settings;
+use crate::broker::tests::cluster::settings;
 use crate::broker::{Broker, Settings};
-use crate::clock::Clock;
-use crate::security::grants::Grant;
-use crate::security::principal::NODE_USER;
+use klamm_base::clock::Clock;
+use klamm_security::grants::Grant;
+use klamm_security::principal::NODE_USER;
 
 const AUTHORIZER: (&str, &str) =
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");

@@ -6,9 +6,9 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::cli::{Invocation, Settings};
-use crate::config::describe;
-use crate::security::principal::NODE_USER;
-use crate::security::sasl::Mechanism;
+use klamm_config::describe;
+use klamm_security::principal::NODE_USER;
+use klamm_security::sasl::Mechanism;
 
 const BOTH: &str = "--tls --user alice:secret";
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use regex::Regex;
 use serde_json::Value;
 
-const ROUTER: &str = include_str!("../../lab/http.rs");
+const ROUTER: &str = include_str!("../../lab/http/mod.rs");
 const OPENAPI: &str = include_str!("../../lab/openapi.json");
 
 fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {

@@ -1,4 +1,4 @@
-//! Module tree of a crate, parsed from its sources, and the resolution of names in it.
+//! Module tree of a crate and of the workspace crates below it, parsed from its sources, and the resolution of names in it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -38,6 +38,8 @@ struct Name {
 #[derive(Default)]
 struct Module {
     parent: ModuleId,
+    /// Root of the module's crate.
+    root: ModuleId,
     names: Vec<Name>,
     /// Paths of `use path::*`, each with its visibility.
     globs: Vec<(Vec<String>, bool)>,
@@ -49,6 +51,8 @@ pub(super) struct Crate {
     modules: Vec<Module>,
     pub(super) items: Vec<(ModuleId, Item)>,
     pub(super) impls: Vec<(ModuleId, ItemImpl)>,
+    /// Roots of the workspace crates, by name.
+    crates: BTreeMap<String, ModuleId>,
     macros: BTreeMap<String, Macro>,
     /// Macro calls that are not expanded yet.
     calls: Vec<(ModuleId, syn::Macro)>,
@@ -59,8 +63,9 @@ pub(super) fn is_public(visibility: &Visibility) -> bool {
 }
 
 pub(super) fn is_for_tests(attributes: &[Attribute]) -> bool {
+    let is_test = |condition: &str| condition == "test" || condition.contains("\"test-util\"");
     let mut lists = attributes.iter().filter_map(|attribute| attribute.meta.require_list().ok());
-    lists.any(|list| list.path.is_ident("cfg") && list.tokens.to_string() == "test")
+    lists.any(|list| list.path.is_ident("cfg") && is_test(&list.tokens.to_string()))
 }
 
 pub(super) fn segments(path: &syn::Path) -> Vec<String> {
@@ -88,10 +93,17 @@ fn parse(file: &Path) -> Vec<Item> {
 }
 
 impl Crate {
-    /// Reads `lib.rs` of a directory and all of its modules.
+    /// Reads `lib.rs` of a directory with all of its modules, and the crates in `../crates`.
     pub(super) fn read(directory: &Path) -> Self {
         let mut this = Self { modules: vec![Module::default()], ..Self::default() };
         this.add(ROOT, directory, parse(&directory.join("lib.rs")));
+        for entry in fs::read_dir(directory.with_file_name("crates")).into_iter().flatten().flatten() {
+            let (root, directory) = (this.modules.len(), entry.path().join("src"));
+            this.modules.push(Module { parent: root, root, ..Module::default() });
+            this.crates
+                .insert(format!("klamm_{}", entry.file_name().to_string_lossy().replace('-', "_")), root);
+            this.add(root, &directory, parse(&directory.join("lib.rs")));
+        }
         while let Some((module, call)) = this.calls.pop() {
             let name = segments(&call.path).pop().unwrap_or_default();
             // Macros of other crates, such as `thread_local!`, declare nothing public here.
@@ -150,7 +162,7 @@ impl Crate {
     fn add_module(&mut self, parent: ModuleId, directory: &Path, item: syn::ItemMod) {
         let (id, name) = (self.modules.len(), item.ident.to_string());
         let directory = directory.join(&name);
-        self.modules.push(Module { parent, ..Module::default() });
+        self.modules.push(Module { parent, root: self.modules[parent].root, ..Module::default() });
         self.define(parent, name, is_public(&item.vis), Definition::Here(Target::Module(id)));
         let items = item.content.map(|(_, items)| items).unwrap_or_else(|| {
             let beside = directory.with_extension("rs");
@@ -201,7 +213,7 @@ impl Crate {
                 Target::Item(_) | Target::Foreign(_) => None,
             });
             targets = match (inside, segment.as_str(), targets.first()) {
-                (Some(_), "crate", _) => vec![Target::Module(ROOT)],
+                (Some(module), "crate", _) => vec![Target::Module(self.modules[module].root)],
                 (Some(module), "self", _) => vec![Target::Module(module)],
                 (Some(module), "super", _) => vec![Target::Module(self.modules[module].parent)],
                 (Some(module), name, _) => self.look_up(module, name, active),
@@ -211,7 +223,10 @@ impl Crate {
                 (None, ..) => return Vec::new(),
             };
             if targets.is_empty() && index == 0 {
-                return vec![Target::Foreign(path.to_vec())];
+                let Some(root) = self.crates.get(segment) else {
+                    return vec![Target::Foreign(path.to_vec())];
+                };
+                targets.push(Target::Module(*root));
             }
         }
         targets

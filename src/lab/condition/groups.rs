@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::error::ErrorCode;
-use crate::protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
-use crate::protocol::messages::{DescribeShareGroupOffsetsRequest, StreamsGroupDescribeRequest};
-use crate::tools::cluster::{Cluster, Coordinator};
-use crate::tools::failure::{Failure, check};
-use crate::tools::groups;
-use crate::types::{Offset, TopicPartition};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{Offset, TopicPartition};
+use klamm_client::cluster::{Cluster, Coordinator};
+use klamm_client::failure::{Failure, check};
+use klamm_client::groups;
+use klamm_protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
+use klamm_protocol::messages::{DescribeShareGroupOffsetsRequest, StreamsGroupDescribeRequest};
 
 /// Protocol of a group's members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

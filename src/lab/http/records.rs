@@ -13,11 +13,11 @@ use serde_json::value::RawValue;
 
 use super::{Answer, Refusal, body, client, find, invalid};
 use crate::lab::{Lab, condition};
-use crate::security::caller::Caller;
-use crate::tools::cluster::Cluster;
-use crate::tools::seed::read::{Extent, Reader};
-use crate::tools::seed::record::{Line, Record};
-use crate::tools::seed::write;
+use klamm_client::cluster::Cluster;
+use klamm_security::caller::Caller;
+use klamm_tools::seed::read::{Extent, Reader};
+use klamm_tools::seed::record::{Line, Record};
+use klamm_tools::seed::write;
 
 /// Largest body of a request or response, in MiB.
 const MIB_MAX: usize = 16;

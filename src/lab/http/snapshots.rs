@@ -72,7 +72,7 @@ pub(super) async fn save(State(lab): State<Arc<Lab>>, Path(name): Path<String>) 
     tokio::task::spawn_blocking(move || {
         if let Err(error) = snapshot.write_to(writer) {
             // The client detects the failure from the truncated stream.
-            tracing::warn!(snapshot = name, error, "cannot send snapshot");
+            klamm_base::warn!(snapshot = name, error, "cannot send snapshot");
         }
     });
     let body = Body::from_stream(ReaderStream::new(reader));

@@ -1,0 +1,556 @@
+//! Virtual clock for record timestamps, retention, and group, transaction and lock timeouts. Tests can pause it and
+//! advance it.
+//!
+//! Networking runs on a real-time [`Clock`] instead: long polls, throttling, idle connections, replication and the
+//! quorum. With one clock for both, a jump of a week would close all connections and fence all brokers. Separate types
+//! keep the two apart.
+//!
+//! A jump steps through the pending deadlines in order: it sets the clock to the next one, wakes its task, and waits
+//! until that task sleeps again. A week thus passes in milliseconds, deterministically.
+//!
+//! Each task that sleeps owns a clone of the clock. The task counts as busy from the end of one sleep, completed or
+//! cancelled, until the next one begins or the clone is dropped. A jump only proceeds while all tasks are idle, so that
+//! it knows every deadline.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::Clock;
+use crate::types::TimestampMs;
+
+/// Maximum number of runs of a periodic task during a jump. Each run catches up on the ones that were skipped.
+const ROUNDS: i64 = 100;
+/// How long a jump waits for the work at one deadline before it continues without it.
+const WORK_MAX: Duration = Duration::from_secs(30);
+
+/// Virtual clock with wall and monotonic readings and timers, like [`Clock`]. Clones show the same time.
+#[derive(Debug)]
+pub struct StoryClock {
+    pace: Clock,
+    /// `None` if the clock cannot be paused or advanced.
+    moved: Option<Arc<Moved>>,
+    /// Identifies this clone.
+    id: u64,
+}
+
+impl Clone for StoryClock {
+    fn clone(&self) -> Self {
+        let id = self.moved.as_ref().map_or(0, |moved| moved.clones.fetch_add(1, Ordering::Relaxed) + 1);
+        Self { pace: self.pace.clone(), moved: self.moved.clone(), id }
+    }
+}
+
+impl Drop for StoryClock {
+    fn drop(&mut self) {
+        self.rest();
+    }
+}
+
+impl From<Clock> for StoryClock {
+    /// Creates a clock that follows `pace` and cannot be paused or advanced.
+    fn from(pace: Clock) -> Self {
+        Self { pace, moved: None, id: 0 }
+    }
+}
+
+#[derive(Debug)]
+struct Moved {
+    state: Mutex<State>,
+    clones: AtomicU64,
+    /// Notified when a task becomes idle.
+    rests: Notify,
+    /// Held during a jump.
+    jumping: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// Wall-clock time at monotonic time 0.
+    epoch_ms: TimestampMs,
+    /// Offset from the real-time clock.
+    ahead_ms: i64,
+    /// Current time while the clock is paused.
+    stands_at: Option<i64>,
+    jump: Option<Jump>,
+    /// See [`Reading::skipped_ms`].
+    skipped_ms: i64,
+    /// See [`StoryClock::keep_timestamps_until`].
+    kept_until_ms: TimestampMs,
+    /// Waiting tasks by number.
+    sleepers: BTreeMap<u64, Sleeper>,
+    last_number: u64,
+    /// Clones that tasks sleep on: true while the task is busy.
+    workers: BTreeMap<u64, bool>,
+}
+
+/// Consistent reading of the wall clock and the monotonic clock.
+#[derive(Clone, Copy, Debug)]
+pub struct Reading {
+    pub wall_ms: TimestampMs,
+    pub steady_ms: i64,
+    /// Total length of the jumps that do not count toward session timeouts, including the whole of one in progress.
+    pub skipped_ms: i64,
+    /// Monotonic time at which such a jump ends, while it is in progress.
+    pub skips_until_ms: Option<i64>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Jump {
+    from_ms: i64,
+    to_ms: i64,
+    keeps_sessions: bool,
+}
+
+#[derive(Debug)]
+struct Sleeper {
+    worker: u64,
+    deadline_ms: i64,
+    /// Next run of periodic work, which a jump may postpone.
+    round_ms: i64,
+    is_due: bool,
+    woken: Arc<Notify>,
+}
+
+impl Jump {
+    /// Time at which a sleeper is woken in a jump.
+    fn due_ms(&self, sleeper: &Sleeper) -> i64 {
+        let step_ms = ((self.to_ms - self.from_ms) / ROUNDS).max(1);
+        let passed_ms = sleeper.round_ms.clamp(self.from_ms, self.to_ms.saturating_add(1)) - self.from_ms;
+        let steps = (passed_ms + step_ms - 1) / step_ms;
+        let round_ms = self.from_ms.saturating_add(steps.saturating_mul(step_ms));
+        sleeper.deadline_ms.min(if sleeper.round_ms <= self.to_ms {
+            round_ms.min(self.to_ms)
+        } else {
+            i64::MAX
+        })
+    }
+}
+
+impl State {
+    fn steady_ms(&self, pace: &Clock) -> i64 {
+        self.stands_at.unwrap_or_else(|| pace.steady_ms() + self.ahead_ms)
+    }
+
+    fn wake_all(&self) {
+        self.sleepers.values().for_each(|sleeper| sleeper.woken.notify_one());
+    }
+
+    /// Advances to the next sleeper's deadline and wakes it. Returns false if the jump has no more sleepers.
+    fn wake_next(&mut self, jump: Jump) -> bool {
+        let due = self.sleepers.iter().filter(|(_, sleeper)| !sleeper.is_due);
+        let next = due.map(|(number, sleeper)| (jump.due_ms(sleeper), *number)).min();
+        let Some((due_ms, number)) = next.filter(|(due_ms, _)| *due_ms <= jump.to_ms) else { return false };
+        self.stands_at = self.stands_at.max(Some(due_ms));
+        if let Some(sleeper) = self.sleepers.get_mut(&number) {
+            sleeper.is_due = true;
+            self.workers.entry(sleeper.worker).and_modify(|works| *works = true);
+            sleeper.woken.notify_one();
+        }
+        true
+    }
+}
+
+impl StoryClock {
+    /// Returns a clock that can be paused and advanced.
+    pub fn movable(pace: Clock) -> Self {
+        let state = State {
+            epoch_ms: pace.now_ms() - pace.steady_ms(),
+            ahead_ms: 0,
+            stands_at: None,
+            jump: None,
+            skipped_ms: 0,
+            kept_until_ms: -1,
+            sleepers: BTreeMap::new(),
+            last_number: 0,
+            workers: BTreeMap::new(),
+        };
+        let moved = Moved {
+            state: Mutex::new(state),
+            clones: AtomicU64::new(0),
+            rests: Notify::new(),
+            jumping: tokio::sync::Mutex::default(),
+        };
+        Self { pace, moved: Some(Arc::new(moved)), id: 0 }
+    }
+
+    /// Returns a clone that is already marked busy, so that a jump cannot skip a task that has yet to start.
+    pub fn worker(&self) -> Self {
+        let worker = self.clone();
+        if let Some(moved) = &self.moved {
+            moved.state.lock().workers.insert(worker.id, true);
+        }
+        worker
+    }
+
+    /// The underlying real-time clock.
+    pub fn pace(&self) -> &Clock {
+        &self.pace
+    }
+
+    /// Wall clock: milliseconds since the Unix epoch.
+    pub fn now_ms(&self) -> TimestampMs {
+        match &self.moved {
+            None => self.pace.now_ms(),
+            Some(moved) => {
+                let state = moved.state.lock();
+                state.steady_ms(&self.pace) + state.epoch_ms
+            }
+        }
+    }
+
+    /// Monotonic clock: milliseconds since an arbitrary origin. It jumps only when a test advances it.
+    pub fn steady_ms(&self) -> i64 {
+        match &self.moved {
+            None => self.pace.steady_ms(),
+            Some(moved) => moved.state.lock().steady_ms(&self.pace),
+        }
+    }
+
+    /// Milliseconds by which this clock is ahead of real time, which clients use.
+    pub fn ahead_ms(&self) -> i64 {
+        self.moved.as_ref().map_or(0, |moved| {
+            let state = moved.state.lock();
+            state.stands_at.map_or(state.ahead_ms, |at_ms| at_ms - self.pace.steady_ms())
+        })
+    }
+
+    /// Reads both clocks atomically with respect to jumps.
+    pub fn read(&self) -> Reading {
+        let Some(moved) = &self.moved else {
+            let (wall_ms, steady_ms) = (self.pace.now_ms(), self.pace.steady_ms());
+            return Reading { wall_ms, steady_ms, skipped_ms: 0, skips_until_ms: None };
+        };
+        let state = moved.state.lock();
+        let steady_ms = state.steady_ms(&self.pace);
+        Reading {
+            wall_ms: steady_ms + state.epoch_ms,
+            steady_ms,
+            skipped_ms: state.skipped_ms,
+            skips_until_ms: state.jump.filter(|jump| jump.keeps_sessions).map(|jump| jump.to_ms),
+        }
+    }
+
+    /// Marks timestamps up to this one as predating a jump, so that they are not shifted even if they are close to real
+    /// time.
+    pub fn keep_timestamps_until(&self, timestamp: TimestampMs) {
+        if let Some(moved) = &self.moved {
+            let mut state = moved.state.lock();
+            state.kept_until_ms = state.kept_until_ms.max(timestamp);
+        }
+    }
+
+    /// Largest value of [`Self::keep_timestamps_until`], or -1.
+    pub fn kept_until_ms(&self) -> TimestampMs {
+        self.moved.as_ref().map_or(-1, |moved| moved.state.lock().kept_until_ms)
+    }
+
+    /// Waits until the monotonic clock reaches `deadline_ms`. Cancel safe.
+    pub fn sleep_until(&self, deadline_ms: i64) -> impl Future<Output = ()> + Send + use<> {
+        self.sleep_until_next(deadline_ms, i64::MAX)
+    }
+
+    /// Waits for the next run of periodic work that can catch up later, so that a jump may skip runs. Cancel safe.
+    pub fn sleep_until_round(&self, deadline_ms: i64) -> impl Future<Output = ()> + Send + use<> {
+        self.sleep_until_next(i64::MAX, deadline_ms)
+    }
+
+    /// Waits for a deadline like [`Self::sleep_until`] or a periodic run like [`Self::sleep_until_round`], whichever is
+    /// first.
+    pub fn sleep_until_next(
+        &self,
+        deadline_ms: i64,
+        round_ms: i64,
+    ) -> impl Future<Output = ()> + Send + use<> {
+        // Register eagerly: `select!` never polls the future of a disabled branch.
+        let sleeping =
+            self.moved.as_ref().map(|moved| Sleeping::begin(moved, self.id, deadline_ms, round_ms));
+        let pace = self.pace.clone();
+        async move {
+            let Some(sleeping) = sleeping else { return pace.sleep_until(deadline_ms.min(round_ms)).await };
+            while let Some(until_ms) = sleeping.wakes_at(&pace) {
+                tokio::select! {
+                    () = pace.sleep_until(until_ms) => {}
+                    () = sleeping.woken.notified() => {}
+                }
+            }
+        }
+    }
+
+    /// Marks this clone's task as idle with no deadline, as dropping the clone does.
+    pub fn rest(&self) {
+        if let Some(moved) = &self.moved
+            && moved.state.lock().workers.remove(&self.id) == Some(true)
+        {
+            moved.rests.notify_one();
+        }
+    }
+
+    /// End of the current jump if it keeps sessions alive, since clients cannot heartbeat during it; otherwise `None`.
+    pub fn sessions_stay_until_ms(&self) -> Option<i64> {
+        self.read().skips_until_ms
+    }
+
+    /// Pauses the clock, or resumes it from the paused time.
+    pub fn set_running(&self, runs: bool) {
+        let Some(moved) = &self.moved else { return };
+        let mut state = moved.state.lock();
+        let now_ms = state.steady_ms(&self.pace);
+        state.stands_at = (!runs).then_some(now_ms);
+        state.ahead_ms = now_ms - self.pace.steady_ms();
+        state.wake_all();
+    }
+
+    /// Pauses the clock at a wall-clock time, which may be in the past. Nothing may be using the clock.
+    pub fn stop_at(&self, at_ms: TimestampMs) {
+        if let Some(moved) = &self.moved {
+            let mut state = moved.state.lock();
+            state.stands_at = Some(at_ms.saturating_sub(state.epoch_ms));
+        }
+    }
+
+    /// Sets the offset from real time, which may move the clock back, and resumes it. Nothing may be using the clock.
+    pub fn set_ahead(&self, ahead_ms: i64) {
+        if let Some(moved) = &self.moved {
+            let mut state = moved.state.lock();
+            (state.stands_at, state.ahead_ms) = (None, ahead_ms);
+        }
+    }
+
+    /// True unless the clock is paused.
+    pub fn runs(&self) -> bool {
+        self.moved.as_ref().is_none_or(|moved| moved.state.lock().stands_at.is_none())
+    }
+
+    /// Advances the clock. Returns once all work that became due has finished.
+    pub async fn forward(&self, by_ms: i64, keeps_sessions: bool) {
+        if let Err(reason) = self.jump(by_ms, keeps_sessions, || async { Ok(()) }).await {
+            crate::warn!(reason, "clock advance is incomplete");
+        }
+    }
+
+    /// Like [`Self::forward`], but awaits `settle` after each deadline, for work in tasks that never sleep on this
+    /// clock.
+    ///
+    /// # Errors
+    /// If some work did not finish. The clock still advances to the new time.
+    pub async fn jump<F: Future<Output = Result<(), String>>>(
+        &self,
+        by_ms: i64,
+        keeps_sessions: bool,
+        settle: impl Fn() -> F,
+    ) -> Result<(), String> {
+        let Some(moved) = &self.moved else { return Ok(()) };
+        let _jumping = moved.jumping.lock().await;
+        self.rest();
+        let (runs, jump) = {
+            let mut state = moved.state.lock();
+            let from_ms = state.steady_ms(&self.pace);
+            let jump = Jump { from_ms, to_ms: from_ms.saturating_add(by_ms.max(0)), keeps_sessions };
+            let runs = state.stands_at.replace(from_ms).is_none();
+            state.jump = Some(jump);
+            if keeps_sessions {
+                state.skipped_ms = state.skipped_ms.saturating_add(jump.to_ms - from_ms);
+            }
+            (runs, jump)
+        };
+        // Ends the jump even if this future is dropped.
+        let _end = EndOfJump { clock: self, jump, runs };
+        loop {
+            moved.when_idle(|_| ()).await?;
+            settle().await?;
+            if !moved.when_idle(|state| state.wake_next(jump)).await? {
+                return Ok(());
+            }
+        }
+    }
+}
+
+impl Moved {
+    /// Runs `step` once all tasks are idle.
+    async fn when_idle<T>(&self, step: impl FnOnce(&mut State) -> T) -> Result<T, String> {
+        let idle = async {
+            loop {
+                {
+                    let mut state = self.state.lock();
+                    if !state.workers.values().any(|works| *works) {
+                        return step(&mut state);
+                    }
+                }
+                self.rests.notified().await;
+            }
+        };
+        tokio::time::timeout(WORK_MAX, idle).await.map_err(|_| {
+            self.state.lock().workers.retain(|_, works| !*works);
+            format!("due tasks did not finish within {} s", WORK_MAX.as_secs())
+        })
+    }
+}
+
+struct EndOfJump<'a> {
+    clock: &'a StoryClock,
+    jump: Jump,
+    runs: bool,
+}
+
+impl Drop for EndOfJump<'_> {
+    fn drop(&mut self) {
+        if let Some(moved) = &self.clock.moved {
+            let mut state = moved.state.lock();
+            (state.stands_at, state.jump) = (Some(self.jump.to_ms), None);
+        }
+        self.clock.set_running(self.runs);
+    }
+}
+
+/// Registration of a sleeping task, removed on drop.
+struct Sleeping {
+    moved: Arc<Moved>,
+    number: u64,
+    woken: Arc<Notify>,
+}
+
+impl Sleeping {
+    fn begin(moved: &Arc<Moved>, worker: u64, deadline_ms: i64, round_ms: i64) -> Self {
+        let woken = Arc::new(Notify::new());
+        let mut state = moved.state.lock();
+        state.last_number += 1;
+        let number = state.last_number;
+        let sleeper = Sleeper { worker, deadline_ms, round_ms, is_due: false, woken: Arc::clone(&woken) };
+        state.sleepers.insert(number, sleeper);
+        state.workers.insert(worker, false);
+        moved.rests.notify_one();
+        Self { moved: Arc::clone(moved), number, woken }
+    }
+
+    /// Time on the real-time clock at which this clock may reach the deadline; `None` if the task is due.
+    fn wakes_at(&self, pace: &Clock) -> Option<i64> {
+        let state = self.moved.state.lock();
+        let sleeper = state.sleepers.get(&self.number)?;
+        let left_ms = sleeper.deadline_ms.min(sleeper.round_ms).saturating_sub(state.steady_ms(pace));
+        if sleeper.is_due || (state.jump.is_none() && left_ms <= 0) {
+            return None;
+        }
+        // A paused or jumping clock wakes the task explicitly.
+        Some(if state.stands_at.is_some() { i64::MAX } else { pace.steady_ms().saturating_add(left_ms) })
+    }
+}
+
+impl Drop for Sleeping {
+    fn drop(&mut self) {
+        let mut state = self.moved.state.lock();
+        if let Some(sleeper) = state.sleepers.remove(&self.number) {
+            state.workers.entry(sleeper.worker).and_modify(|works| *works = true);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_MS: i64 = 3_600_000;
+
+    /// Spawns a task that records the time every `every_ms`.
+    fn noting(
+        clock: &StoryClock,
+        name: &'static str,
+        every_ms: i64,
+        notes: &Arc<Mutex<Vec<(&'static str, i64)>>>,
+    ) {
+        let (clock, notes) = (clock.clone(), Arc::clone(notes));
+        tokio::spawn(async move {
+            loop {
+                clock.sleep_until(clock.steady_ms() + every_ms).await;
+                // The jump must wait for work that yields.
+                tokio::task::yield_now().await;
+                notes.lock().push((name, clock.steady_ms() / HOUR_MS));
+            }
+        });
+    }
+
+    #[tokio::test]
+    async fn a_jump_goes_from_deadline_to_deadline() {
+        let clock = StoryClock::movable(Clock::virtual_at(0));
+        let notes = Arc::default();
+        noting(&clock, "a", 2 * HOUR_MS, &notes);
+        noting(&clock, "b", 3 * HOUR_MS, &notes);
+        tokio::task::yield_now().await;
+        clock.forward(6 * HOUR_MS, false).await;
+        assert_eq!(*notes.lock(), [("a", 2), ("b", 3), ("a", 4), ("b", 6), ("a", 6)]);
+        assert_eq!((clock.now_ms(), clock.ahead_ms(), clock.pace().now_ms()), (6 * HOUR_MS, 6 * HOUR_MS, 0));
+    }
+
+    #[tokio::test]
+    async fn a_jump_waits_for_a_task_between_two_sleeps() {
+        let clock = StoryClock::movable(Clock::virtual_at(0));
+        let (own, woken_at) = (clock.worker(), Arc::new(Mutex::new(Vec::new())));
+        let noted = Arc::clone(&woken_at);
+        tokio::spawn(async move {
+            // Cancel the first sleep, as an incoming request would.
+            drop(own.sleep_until(HOUR_MS));
+            tokio::task::yield_now().await;
+            for hours in 1..=2 {
+                let sleep = own.sleep_until(hours * HOUR_MS);
+                tokio::task::yield_now().await;
+                sleep.await;
+                noted.lock().push(own.steady_ms() / HOUR_MS);
+            }
+        });
+        clock.forward(3 * HOUR_MS, false).await;
+        assert_eq!(*woken_at.lock(), [1, 2]);
+    }
+
+    #[test]
+    fn a_round_just_before_the_end_is_part_of_the_jump() {
+        let jump = Jump { from_ms: 0, to_ms: 1_005, keeps_sessions: false };
+        let due_ms = |round_ms| {
+            jump.due_ms(&Sleeper {
+                worker: 0,
+                deadline_ms: i64::MAX,
+                round_ms,
+                is_due: false,
+                woken: Arc::default(),
+            })
+        };
+        assert_eq!([991, 1_003, 1_006].map(due_ms), [1_000, 1_005, i64::MAX]);
+    }
+
+    #[tokio::test]
+    async fn a_clock_stands_still_and_goes_on() {
+        let pace = Clock::virtual_at(1_000);
+        let clock = StoryClock::movable(pace.clone());
+        clock.set_running(false);
+        pace.advance(500);
+        assert_eq!((clock.now_ms(), clock.runs()), (1_000, false));
+        let sleeper = tokio::spawn(clock.sleep_until(1_100));
+        tokio::task::yield_now().await;
+        clock.set_running(true);
+        pace.advance(99);
+        tokio::task::yield_now().await;
+        assert!(!sleeper.is_finished());
+        pace.advance(1);
+        sleeper.await.expect("the sleeper ends");
+        assert_eq!((clock.now_ms(), clock.ahead_ms()), (1_100, -500));
+    }
+
+    #[tokio::test]
+    async fn periodic_work_is_done_a_hundred_times_in_a_jump() {
+        let clock = StoryClock::movable(Clock::virtual_at(0));
+        let count = Arc::new(Mutex::new(0));
+        let (own, counted) = (clock.clone(), Arc::clone(&count));
+        tokio::spawn(async move {
+            loop {
+                own.sleep_until_round(own.steady_ms() + 1).await;
+                *counted.lock() += 1;
+            }
+        });
+        tokio::task::yield_now().await;
+        clock.forward(1_000 * HOUR_MS, false).await;
+        assert_eq!(*count.lock(), 100);
+    }
+}

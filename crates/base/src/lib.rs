@@ -1,0 +1,10 @@
+//! Types, error codes, clocks, metrics and process state that all of klamm uses.
+
+pub mod clock;
+pub mod error;
+pub mod log;
+pub mod metrics;
+pub mod process;
+#[cfg(any(test, feature = "test-util"))]
+pub mod testing;
+pub mod types;

@@ -1,0 +1,120 @@
+//! Logging macros whose target does not depend on the crate.
+//!
+//! `RUST_LOG`, the broker's loggers and log lines name a module as `klamm::coordinator::group`. The macros of `tracing`
+//! would write `klamm_coordinator::group`.
+
+#[doc(hidden)]
+pub use tracing;
+
+/// Maximum length of a target; a longer one does not compile.
+const BYTES_MAX: usize = 128;
+
+/// Parts of a module path, each with the text that replaces it in a target.
+const REPLACED: [(&str, &str); 3] =
+    [("klamm_base", "klamm"), ("klamm_", "klamm::"), ("klamm::api::handlers::", "klamm::api::")];
+
+/// Target of a module, computed at compile time.
+pub struct Target {
+    bytes: [u8; BYTES_MAX],
+    length: usize,
+}
+
+impl Target {
+    /// Target of the module with this path.
+    #[must_use]
+    pub const fn of(module_path: &str) -> Self {
+        let (path, mut target) = (module_path.as_bytes(), Self { bytes: [0; BYTES_MAX], length: 0 });
+        let (mut rule, mut rest) = (0, path);
+        while rule < REPLACED.len() {
+            let (start, replacement) = REPLACED[rule];
+            if starts_with(path, start.as_bytes()) {
+                target.push(replacement.as_bytes());
+                rest = path.split_at(start.len()).1;
+                break;
+            }
+            rule += 1;
+        }
+        target.push(rest);
+        target
+    }
+
+    const fn push(&mut self, text: &[u8]) {
+        self.bytes.split_at_mut(self.length).1.split_at_mut(text.len()).0.copy_from_slice(text);
+        self.length += text.len();
+    }
+
+    /// Text of the target.
+    #[must_use]
+    pub const fn as_str(&self) -> &str {
+        match str::from_utf8(self.bytes.split_at(self.length).0) {
+            Ok(text) => text,
+            Err(_) => panic!("a module path is UTF-8"),
+        }
+    }
+}
+
+const fn starts_with(text: &[u8], start: &[u8]) -> bool {
+    let mut at = 0;
+    while at < start.len() && at < text.len() && text[at] == start[at] {
+        at += 1;
+    }
+    at == start.len()
+}
+
+#[doc(hidden)]
+#[macro_export]
+macro_rules! event {
+    ($level:ident, $($event:tt)+) => {
+        $crate::log::tracing::event!(
+            target: {
+                const TARGET: &$crate::log::Target = &$crate::log::Target::of(module_path!());
+                const { TARGET.as_str() }
+            },
+            $crate::log::tracing::Level::$level,
+            $($event)+
+        )
+    };
+}
+
+/// Like `tracing::debug!`.
+#[macro_export]
+macro_rules! debug {
+    ($($event:tt)+) => { $crate::event!(DEBUG, $($event)+) };
+}
+
+/// Like `tracing::info!`.
+#[macro_export]
+macro_rules! info {
+    ($($event:tt)+) => { $crate::event!(INFO, $($event)+) };
+}
+
+/// Like `tracing::warn!`.
+#[macro_export]
+macro_rules! warn {
+    ($($event:tt)+) => { $crate::event!(WARN, $($event)+) };
+}
+
+/// Like `tracing::error!`.
+#[macro_export]
+macro_rules! error {
+    ($($event:tt)+) => { $crate::event!(ERROR, $($event)+) };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn targets_are_modules_of_klamm() {
+        for (module, target) in [
+            ("klamm", "klamm"),
+            ("klamm::net::connection", "klamm::net::connection"),
+            ("klamm::api::handlers::fetch::replica", "klamm::api::fetch::replica"),
+            ("klamm_base::process::end", "klamm::process::end"),
+            ("klamm_log", "klamm::log"),
+            ("klamm_share_partition::manager", "klamm::share_partition::manager"),
+        ] {
+            assert_eq!(Target::of(module).as_str(), target);
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! State and resources of the process, which all brokers in it share.
+//!
+//! - [`output`] writes lines to standard output and standard error without blocking on their readers.
+//! - [`signals`] handles requests to stop.
+//! - [`descriptors`] divides the limit of open files.
+//! - [`temporary`] makes directories that are removed with the process, however it ends.
+//! - [`private`] creates directories and files that only their owner can read.
+//! - [`notify`] reports the state to the service manager.
+//! - [`network`] finds the addresses of this machine; [`shell`] quotes words of commands for users.
+//! - [`end`] exits at once, and defines which panics do so.
+
+pub mod descriptors;
+pub mod end;
+pub mod network;
+pub mod notify;
+pub mod output;
+pub mod private;
+pub mod shell;
+pub mod signals;
+pub mod temporary;
+
+/// Id of this boot of the operating system; `None` if it is unknown. The page cache survives as long as it is the same.
+pub fn boot_id() -> Option<Vec<u8>> {
+    std::fs::read("/proc/sys/kernel/random/boot_id").ok().map(|id| id.trim_ascii().to_vec())
+}

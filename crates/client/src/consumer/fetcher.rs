@@ -1,0 +1,302 @@
+//! Reads partitions from their leaders, ahead of the tool.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
+use kafka_protocol::messages::{BrokerId, FetchRequest, TopicName};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+use uuid::Uuid;
+
+use super::{Consumed, ConsumerConfig, Position, check_topic, reset};
+use crate::cluster::Cluster;
+use crate::failure::{Failure, check};
+use crate::metrics::Sensor;
+use crate::text;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, Offset, TopicPartition};
+use klamm_protocol::batch::{BatchError, BatchView, Records, batch_length};
+
+/// Pause before leaders are looked for again.
+pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// Time for which the other partitions are fetched before those without a leader are looked up again.
+pub(super) const LEADERLESS_INTERVAL: Duration = Duration::from_secs(1);
+
+type Sender = mpsc::Sender<Result<Fetched, Failure>>;
+
+/// A partition to fetch, with the id of its topic.
+pub(super) type Wanted = (Arc<Position>, Uuid);
+
+/// Fetches until the task is aborted, or an error is sent.
+pub(super) async fn run(
+    cluster: Arc<Cluster>,
+    config: ConsumerConfig,
+    positions: Vec<Arc<Position>>,
+    fetched: Sender,
+) {
+    loop {
+        let result = match by_leader(&cluster, &positions).await {
+            Ok(leaders) => {
+                let is_complete = leaders.values().map(Vec::len).sum::<usize>() == positions.len();
+                let leaders = leaders
+                    .into_iter()
+                    .map(|(leader, wanted)| fetch_from(&cluster, &config, leader, wanted, &fetched));
+                // All begin again with new leaders when one of them fails. What the others wait for is fetched again.
+                let mut fetches: FuturesUnordered<_> = leaders.collect();
+                let ended = if is_complete {
+                    fetches.next().await
+                } else {
+                    let wait = Duration::from_millis(config.fetch_wait_max_ms.unsigned_abs().into());
+                    timeout(LEADERLESS_INTERVAL + wait, fetches.next()).await.unwrap_or(None)
+                };
+                ended.unwrap_or(Ok(()))
+            }
+            Err(failure) => Err(failure),
+        };
+        match result {
+            Err(failure) if !failure.is_retriable() => {
+                // The consumer may have been dropped.
+                let _ = fetched.send(Err(failure)).await;
+                return;
+            }
+            _ => sleep(RETRY_BACKOFF).await,
+        }
+    }
+}
+
+/// Sorts partitions by their leaders. Those without one are left out until the next time.
+pub(super) async fn by_leader(
+    cluster: &Cluster,
+    positions: &[Arc<Position>],
+) -> Result<BTreeMap<NodeId, Vec<Wanted>>, Failure> {
+    let names: BTreeSet<_> = positions.iter().map(|position| position.partition.topic.to_string()).collect();
+    let mut partitions = HashMap::new();
+    for topic in cluster.topics(Some(names.into_iter().collect())).await? {
+        let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
+        check_topic(&name, topic.error_code)?;
+        for partition in &topic.partitions {
+            partitions
+                .insert((name.clone(), partition.partition_index), (partition.leader_id.0, topic.topic_id));
+        }
+    }
+    let mut leaders: BTreeMap<NodeId, Vec<Wanted>> = BTreeMap::new();
+    for position in positions {
+        let partition = &position.partition;
+        if let Some((leader, id)) = partitions.get(&(partition.topic.to_string(), partition.partition))
+            && *leader >= 0
+        {
+            leaders.entry(*leader).or_default().push((Arc::clone(position), *id));
+        }
+    }
+    Ok(leaders)
+}
+
+/// Fetches from one broker until it is no longer the leader of a partition.
+async fn fetch_from(
+    cluster: &Cluster,
+    config: &ConsumerConfig,
+    leader: NodeId,
+    mut wanted: Vec<Wanted>,
+    fetched: &Sender,
+) -> Result<(), Failure> {
+    let peer = cluster.elected_peer(leader)?;
+    loop {
+        // The broker serves the first partitions first.
+        wanted.rotate_left(1);
+        let start = Instant::now();
+        let response = cluster.call(&peer, request(config, &wanted)).await?;
+        config.metrics.record_time(Sensor::LatencyMs, start.elapsed());
+        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        let records = partitions.filter_map(|partition| partition.records.as_ref());
+        config.metrics.record(Sensor::Bytes, records.map(bytes::Bytes::len).sum());
+        check(response.error_code, None)?;
+        let mut data = Fetched::default();
+        let mut next = Vec::new();
+        for topic in response.responses {
+            for partition in topic.partitions {
+                let found = wanted.iter().find(|(position, id)| {
+                    let is_topic = if topic.topic_id.is_nil() {
+                        *topic.topic.0 == *position.partition.topic
+                    } else {
+                        *id == topic.topic_id
+                    };
+                    is_topic && position.partition.partition == partition.partition_index
+                });
+                let Some((position, _)) = found else { continue };
+                if partition.error_code == ErrorCode::OffsetOutOfRange.code() {
+                    let offset = reset(cluster, config, &position.partition).await?;
+                    position.fetched.store(offset, Ordering::Relaxed);
+                    position.consumed.store(offset, Ordering::Relaxed);
+                    continue;
+                }
+                check(partition.error_code, None)?;
+                let partition = Partition::new(position, partition, config)?;
+                if let Some(partition) = partition {
+                    next.push((Arc::clone(position), partition.end));
+                    data.partitions.push_back(partition);
+                }
+            }
+        }
+        if data.partitions.is_empty() {
+            continue;
+        }
+        // Nothing is lost where this ends while it waits: the offsets move with the data.
+        let Ok(permit) = fetched.reserve().await else { return Ok(()) };
+        next.into_iter().for_each(|(position, end)| position.fetched.store(end, Ordering::Relaxed));
+        permit.send(Ok(data));
+    }
+}
+
+fn request(config: &ConsumerConfig, wanted: &[Wanted]) -> FetchRequest {
+    let mut topics: Vec<FetchTopic> = Vec::new();
+    for (position, id) in wanted {
+        let partition = FetchPartition::default()
+            .with_partition(position.partition.partition)
+            .with_fetch_offset(position.fetched.load(Ordering::Relaxed))
+            .with_partition_max_bytes(config.partition_bytes_max);
+        let name = &position.partition.topic;
+        match topics.last_mut().filter(|topic| *topic.topic.0 == **name) {
+            Some(topic) => topic.partitions.push(partition),
+            None => topics.push(
+                FetchTopic::default()
+                    .with_topic(TopicName(text(name)))
+                    .with_topic_id(*id)
+                    .with_partitions(vec![partition]),
+            ),
+        }
+    }
+    FetchRequest::default()
+        .with_replica_id(BrokerId(-1))
+        .with_max_wait_ms(config.fetch_wait_max_ms)
+        .with_min_bytes(config.fetch_bytes_min)
+        .with_max_bytes(config.fetch_bytes_max)
+        .with_isolation_level(i8::from(config.reads_committed))
+        .with_session_epoch(-1)
+        .with_topics(topics)
+}
+
+/// Records of a response, partition by partition.
+#[derive(Debug, Default)]
+pub(super) struct Fetched {
+    partitions: VecDeque<Partition>,
+}
+
+impl Fetched {
+    /// Takes the next record and counts it as consumed.
+    pub(super) fn next(&mut self) -> Result<Option<Consumed>, Failure> {
+        while let Some(partition) = self.partitions.front_mut() {
+            if let Some(consumed) = partition.next()? {
+                return Ok(Some(consumed));
+            }
+            self.partitions.pop_front();
+        }
+        Ok(None)
+    }
+}
+
+#[derive(Debug)]
+struct Partition {
+    position: Arc<Position>,
+    batches: VecDeque<BatchView>,
+    records: Option<(Records, bool)>,
+    /// Offset behind the last batch.
+    end: Offset,
+    /// Aborted transactions that begin in later batches, in the order of their first offsets.
+    aborted: VecDeque<AbortedTransaction>,
+    /// Producers whose records belong to an aborted transaction.
+    aborting: BTreeSet<i64>,
+    reads_committed: bool,
+    checks_crcs: bool,
+}
+
+pub(super) fn check_crc(partition: &TopicPartition, batch: &BatchView) -> Result<(), Failure> {
+    if batch.crc_matches() {
+        return Ok(());
+    }
+    let offset = batch.base_offset();
+    Err(Failure::Failed(format!(
+        "the batch at offset {offset} of {partition} is corrupt: its checksum does not match"
+    )))
+}
+
+pub(super) fn invalid(error: &BatchError) -> Failure {
+    Failure::Failed(format!("the broker sent records that cannot be read: {error}"))
+}
+
+impl Partition {
+    /// Splits the records of a response into batches; `None` where there are none. The last batch may be cut off.
+    fn new(
+        position: &Arc<Position>,
+        data: PartitionData,
+        config: &ConsumerConfig,
+    ) -> Result<Option<Self>, Failure> {
+        let mut rest = data.records.unwrap_or_default();
+        let mut batches = VecDeque::new();
+        while let Some(length) = batch_length(&rest).map_err(|error| invalid(&error))? {
+            batches.push_back(BatchView::first(&rest.split_to(length)).map_err(|error| invalid(&error))?);
+        }
+        let Some(last) = batches.back() else { return Ok(None) };
+        let end = last.last_offset() + 1;
+        let mut aborted = data.aborted_transactions.unwrap_or_default();
+        aborted.sort_by_key(|transaction| transaction.first_offset);
+        Ok(Some(Self {
+            position: Arc::clone(position),
+            batches,
+            records: None,
+            end,
+            aborted: aborted.into(),
+            aborting: BTreeSet::new(),
+            reads_committed: config.reads_committed,
+            checks_crcs: config.checks_crcs,
+        }))
+    }
+
+    fn next(&mut self) -> Result<Option<Consumed>, Failure> {
+        loop {
+            if let Some((records, is_append_time)) = &mut self.records {
+                for record in records {
+                    let record = record.map_err(|error| invalid(&error))?;
+                    // A batch may begin before the offset that was asked for.
+                    if record.offset < self.position.consumed.load(Ordering::Relaxed) {
+                        continue;
+                    }
+                    self.position.consumed.store(record.offset + 1, Ordering::Relaxed);
+                    let (position, is_append_time) = (Arc::clone(&self.position), *is_append_time);
+                    return Ok(Some(Consumed { position, record, is_append_time, deliveries: None }));
+                }
+            }
+            self.records = None;
+            let Some(batch) = self.batches.pop_front() else {
+                self.position.consumed.fetch_max(self.end, Ordering::Relaxed);
+                return Ok(None);
+            };
+            if self.checks_crcs {
+                check_crc(&self.position.partition, &batch)?;
+            }
+            if self.is_visible(&batch) {
+                self.position.epoch.store(batch.leader_epoch(), Ordering::Relaxed);
+                let records = batch.records().map_err(|error| invalid(&error))?;
+                self.records = Some((records, batch.is_log_append_time()));
+            }
+        }
+    }
+
+    /// False for control batches and for records of aborted transactions.
+    fn is_visible(&mut self, batch: &BatchView) -> bool {
+        while self.aborted.front().is_some_and(|aborted| aborted.first_offset <= batch.last_offset()) {
+            self.aborting.extend(self.aborted.pop_front().map(|aborted| aborted.producer_id.0));
+        }
+        if batch.is_control() {
+            // The marker ends the transaction of its producer.
+            self.aborting.remove(&batch.producer_id());
+            return false;
+        }
+        let is_aborted = batch.is_transactional() && self.aborting.contains(&batch.producer_id());
+        !(self.reads_committed && is_aborted)
+    }
+}

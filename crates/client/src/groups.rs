@@ -1,0 +1,316 @@
+//! Groups as the tools list and describe them.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kafka_protocol::messages::consumer_group_describe_response::Assignment;
+use kafka_protocol::messages::describe_groups_response::DescribedGroupMember;
+use kafka_protocol::messages::list_groups_response::ListedGroup;
+use kafka_protocol::messages::{
+    ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DescribeGroupsRequest, GroupId,
+    ListGroupsRequest,
+};
+use kafka_protocol::protocol::Decodable as _;
+
+use super::cluster::{Cluster, Coordinator};
+use super::failure::{Failure, check};
+use super::text;
+use crate::{Address, ClientError};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use klamm_protocol::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use klamm_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+
+/// A group of consumers, of either protocol.
+#[derive(Clone, Debug)]
+pub struct Group {
+    pub id: String,
+    pub coordinator: (NodeId, Option<Address>),
+    pub state: String,
+    pub assignor: String,
+    pub members: Vec<Member>,
+    /// Group epoch and epoch of the target assignment; classic groups have none.
+    pub epochs: Option<(i32, i32)>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Member {
+    pub id: String,
+    pub instance_id: String,
+    pub client_id: String,
+    pub host: String,
+    pub assignment: Vec<TopicPartition>,
+    pub target: Vec<TopicPartition>,
+    pub epoch: Option<i32>,
+    /// False for a member of the classic protocol in a group of the new one.
+    pub is_upgraded: Option<bool>,
+}
+
+/// A committed offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Committed {
+    pub offset: Offset,
+    pub leader_epoch: Option<LeaderEpoch>,
+}
+
+/// Lists the groups of all coordinators, sorted by id.
+pub async fn list(
+    cluster: &Cluster,
+    states: &[String],
+    types: &[String],
+) -> Result<Vec<ListedGroup>, Failure> {
+    let request = ListGroupsRequest::default()
+        .with_states_filter(states.iter().map(|state| text(state)).collect())
+        .with_types_filter(types.iter().map(|kind| text(kind)).collect());
+    let mut groups = BTreeMap::new();
+    for node in cluster.node_ids() {
+        let listed = cluster.retry(|| async {
+            let response = cluster.ask_node(node, request.clone()).await?;
+            check(response.error_code, None)?;
+            Ok(response.groups)
+        });
+        groups.extend(listed.await?.into_iter().map(|group| (group.group_id.to_string(), group)));
+    }
+    Ok(groups.into_values().collect())
+}
+
+/// Lists the groups that `kafka-consumer-groups.sh` works on.
+pub async fn list_consumer_groups(
+    cluster: &Cluster,
+    states: &[String],
+    types: &[String],
+) -> Result<Vec<ListedGroup>, Failure> {
+    let default = ["classic".to_owned(), "consumer".to_owned()];
+    let types = if types.is_empty() { &default } else { types };
+    let mut groups = list(cluster, states, types).await?;
+    groups.retain(|group| matches!(group.protocol_type.as_str(), "consumer" | ""));
+    Ok(groups)
+}
+
+/// Describes a group of consumers, of either protocol.
+pub async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Failure> {
+    let group_id = GroupId(text(id));
+    let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id.clone()]);
+    let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
+        let group = response.groups.into_iter().next().ok_or_else(no_group)?;
+        check(group.error_code, group.error_message.as_deref())?;
+        Ok(group)
+    });
+    let group = match described.await {
+        Err(Failure::Client(ClientError::Unsupported { .. })) => None,
+        Err(failure)
+            if failure.code().is_some_and(|code| {
+                matches!(code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion)
+            }) =>
+        {
+            None
+        }
+        described => Some(described?),
+    };
+    let Some(group) = group else { return describe_classic(cluster, id).await };
+    let members = group.members.into_iter().map(|member| Member {
+        id: member.member_id.to_string(),
+        instance_id: member.instance_id.map(|id| id.to_string()).unwrap_or_default(),
+        client_id: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        assignment: partitions(&member.assignment),
+        target: partitions(&member.target_assignment),
+        epoch: Some(member.member_epoch),
+        is_upgraded: (member.member_type >= 0).then_some(member.member_type == 1),
+    });
+    Ok(Group {
+        id: id.to_owned(),
+        coordinator: coordinator(cluster, id).await?,
+        state: group.group_state.to_string(),
+        assignor: group.assignor_name.to_string(),
+        members: members.collect(),
+        epochs: Some((group.group_epoch, group.assignment_epoch)),
+    })
+}
+
+fn no_group() -> Failure {
+    Failure::Failed("the response does not contain the group".to_owned())
+}
+
+async fn coordinator(cluster: &Cluster, id: &str) -> Result<(NodeId, Option<Address>), Failure> {
+    let node = cluster.find_coordinator(Coordinator::Group, id).await?;
+    Ok((node, cluster.address(node)))
+}
+
+fn partitions(assignment: &Assignment) -> Vec<TopicPartition> {
+    let topics = assignment.topic_partitions.iter().flat_map(|topic| {
+        let name = topic.topic_name.as_str().into();
+        let partition =
+            move |id: &i32| TopicPartition { topic: std::sync::Arc::clone(&name), partition: *id };
+        topic.partitions.iter().map(partition)
+    });
+    topics.collect()
+}
+
+async fn describe_classic(cluster: &Cluster, id: &str) -> Result<Group, Failure> {
+    let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(text(id))]);
+    let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
+        let group = response.groups.into_iter().next().ok_or_else(no_group)?;
+        check(group.error_code, group.error_message.as_deref())?;
+        Ok(group)
+    });
+    let group = described.await?;
+    if !matches!(group.protocol_type.as_str(), "consumer" | "") {
+        let text = format!("{id} is a group of {}, not of consumers", group.protocol_type.as_str());
+        return Err(Failure::Failed(text));
+    }
+    let member = |member: DescribedGroupMember| Member {
+        id: member.member_id.to_string(),
+        instance_id: member.group_instance_id.map(|id| id.to_string()).unwrap_or_default(),
+        client_id: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        assignment: classic_assignment(member.member_assignment),
+        ..Member::default()
+    };
+    Ok(Group {
+        id: id.to_owned(),
+        coordinator: coordinator(cluster, id).await?,
+        state: group.group_state.to_string(),
+        assignor: group.protocol_data.to_string(),
+        members: group.members.into_iter().map(member).collect(),
+        epochs: None,
+    })
+}
+
+/// Reads the assignment of a member of the classic protocol (`ConsumerProtocol.deserializeAssignment`). What cannot be
+/// read belongs to another kind of client and is no assignment of partitions.
+pub(crate) fn classic_assignment(mut bytes: Bytes) -> Vec<TopicPartition> {
+    let version = bytes.first_chunk().map(|version| i16::from_be_bytes(*version));
+    let Some(version) = version else { return Vec::new() };
+    let _ = bytes.split_to(2);
+    let Ok(assignment) = ConsumerProtocolAssignment::decode(&mut bytes, version.clamp(0, 3)) else {
+        return Vec::new();
+    };
+    let topics = assignment.assigned_partitions.into_iter().flat_map(|topic| {
+        let name = topic.topic.as_str().into();
+        let partition = move |id| TopicPartition { topic: std::sync::Arc::clone(&name), partition: id };
+        topic.partitions.into_iter().map(partition)
+    });
+    topics.collect()
+}
+
+/// The offsets that a group has committed.
+pub async fn committed(
+    cluster: &Cluster,
+    group: &str,
+) -> Result<BTreeMap<TopicPartition, Committed>, Failure> {
+    let offsets = committed_with_metadata(cluster, group).await?;
+    Ok(offsets.into_iter().map(|(partition, (committed, _))| (partition, committed)).collect())
+}
+
+/// The offsets that a group has committed, each with its metadata.
+pub async fn committed_with_metadata(
+    cluster: &Cluster,
+    group: &str,
+) -> Result<BTreeMap<TopicPartition, (Committed, String)>, Failure> {
+    let wanted = OffsetFetchRequestGroup {
+        group_id: group.to_owned(),
+        topics: None,
+        ..OffsetFetchRequestGroup::default()
+    };
+    let request = OffsetFetchRequest { groups: vec![wanted], ..OffsetFetchRequest::default() };
+    cluster
+        .retry(|| async {
+            let node = cluster.find_coordinator(Coordinator::Group, group).await?;
+            // Version 10 has topic ids in place of names.
+            let response = cluster.call_in(&*cluster.elected_peer(node)?, request.clone(), 8..=9).await?;
+            let group = response.groups.into_iter().next().ok_or_else(no_group)?;
+            check(group.error_code, None)?;
+            let mut offsets = BTreeMap::new();
+            for topic in group.topics {
+                for partition in topic.partitions {
+                    check(partition.error_code, None)?;
+                    let committed = Committed {
+                        offset: partition.committed_offset,
+                        leader_epoch: Some(partition.committed_leader_epoch).filter(|epoch| *epoch >= 0),
+                    };
+                    let metadata = partition.metadata.unwrap_or_default();
+                    let topic = topic.name.as_str().into();
+                    let partition = TopicPartition { topic, partition: partition.partition_index };
+                    if committed.offset >= 0 {
+                        offsets.insert(partition, (committed, metadata));
+                    }
+                }
+            }
+            Ok(offsets)
+        })
+        .await
+}
+
+/// Member that commits offsets.
+#[derive(Clone, Debug)]
+pub struct Committer {
+    pub member_id: String,
+    /// Generation or member epoch, -1 without a member.
+    pub generation: i32,
+    pub instance_id: Option<String>,
+}
+
+impl Committer {
+    /// Commits for a group that has no members.
+    pub fn without_member() -> Self {
+        Self { member_id: String::new(), generation: -1, instance_id: None }
+    }
+}
+
+/// Commits offsets of a group.
+pub async fn commit(
+    cluster: &Cluster,
+    group: &str,
+    committer: &Committer,
+    offsets: &BTreeMap<TopicPartition, Committed>,
+) -> Result<(), Failure> {
+    let offsets =
+        offsets.iter().map(|(partition, committed)| (partition.clone(), (*committed, String::new())));
+    let offsets = offsets.collect();
+    commit_with_metadata(cluster, group, committer, &offsets).await
+}
+
+/// Commits offsets of a group, each with its metadata.
+pub async fn commit_with_metadata(
+    cluster: &Cluster,
+    group: &str,
+    committer: &Committer,
+    offsets: &BTreeMap<TopicPartition, (Committed, String)>,
+) -> Result<(), Failure> {
+    let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
+    for (partition, (committed, metadata)) in offsets {
+        if topics.last().is_none_or(|topic| *topic.name != *partition.topic) {
+            let name = partition.topic.to_string();
+            topics.push(OffsetCommitRequestTopic { name, ..OffsetCommitRequestTopic::default() });
+        }
+        if let Some(topic) = topics.last_mut() {
+            topic.partitions.push(OffsetCommitRequestPartition {
+                partition_index: partition.partition,
+                committed_offset: committed.offset,
+                committed_leader_epoch: committed.leader_epoch.unwrap_or(-1),
+                committed_metadata: Some(metadata.clone()),
+                ..OffsetCommitRequestPartition::default()
+            });
+        }
+    }
+    let request = OffsetCommitRequest {
+        group_id: group.to_owned(),
+        generation_id_or_member_epoch: committer.generation,
+        member_id: committer.member_id.clone(),
+        group_instance_id: committer.instance_id.clone(),
+        topics,
+        ..OffsetCommitRequest::default()
+    };
+    cluster
+        .retry(|| async {
+            let node = cluster.find_coordinator(Coordinator::Group, group).await?;
+            // Version 10 has topic ids in place of names.
+            let response = cluster.call_in(&*cluster.elected_peer(node)?, request.clone(), 2..=9).await?;
+            let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+            partitions.try_for_each(|partition| check(partition.error_code, None))
+        })
+        .await
+}

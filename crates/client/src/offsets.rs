@@ -1,0 +1,181 @@
+//! Offsets of partitions by timestamp (ListOffsets), and offsets that groups have committed.
+
+use std::collections::{BTreeMap, HashMap};
+
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use parking_lot::Mutex;
+
+use super::cluster::Cluster;
+use super::failure::{Failure, check, refuse};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs, TopicPartition};
+
+/// Timestamp of ListOffsets for the log end offset.
+pub const LATEST: TimestampMs = -1;
+/// Timestamp of ListOffsets for the log start offset.
+pub const EARLIEST: TimestampMs = -2;
+
+/// An offset that ListOffsets found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Found {
+    /// -1 where no record is as new as the timestamp.
+    pub offset: Offset,
+    pub leader_epoch: Option<LeaderEpoch>,
+}
+
+/// Offsets, or errors, by partition.
+pub type Offsets = HashMap<TopicPartition, Result<Found, Failure>>;
+
+/// Finds the offsets of partitions at a timestamp. Leaders that changed are found again.
+///
+/// # Errors
+/// The cluster cannot be asked. Errors of a partition are in the result.
+pub async fn list_offsets(
+    cluster: &Cluster,
+    wanted: impl IntoIterator<Item = (TopicPartition, TimestampMs)>,
+) -> Result<Offsets, Failure> {
+    list_offsets_with(cluster, wanted, false).await
+}
+
+/// Like [`list_offsets`]. With `reads_committed`, [`LATEST`] is the last stable offset.
+pub async fn list_offsets_with(
+    cluster: &Cluster,
+    wanted: impl IntoIterator<Item = (TopicPartition, TimestampMs)>,
+    reads_committed: bool,
+) -> Result<Offsets, Failure> {
+    let wanted: Vec<_> = wanted.into_iter().collect();
+    let offsets = Mutex::new(Offsets::new());
+    let is_open = |partition: &TopicPartition| {
+        let offsets = offsets.lock();
+        let Some(found) = offsets.get(partition) else { return true };
+        found.as_ref().is_err_and(|failure| failure.is_temporary() && !has_no_leader(failure))
+    };
+    let found = cluster.retry(|| async {
+        let open: Vec<_> = wanted.iter().filter(|(partition, _)| is_open(partition)).cloned().collect();
+        let (by_leader, leaderless) = by_leader(cluster, &open).await?;
+        offsets.lock().extend(leaderless);
+        for (leader, partitions) in by_leader {
+            let found = ask_leader(cluster, leader, partitions, reads_committed).await?;
+            offsets.lock().extend(found);
+        }
+        if open.iter().any(|(partition, _)| is_open(partition)) {
+            return refuse(ErrorCode::NotLeaderOrFollower);
+        }
+        Ok(())
+    });
+    let found = found.await;
+    let offsets = offsets.into_inner();
+    if offsets.len() < wanted.len() {
+        found?;
+        return Err(Failure::Failed("a response is missing partitions".to_owned()));
+    }
+    Ok(offsets)
+}
+
+/// First and next offset of all partitions of these topics.
+pub async fn ends(
+    cluster: &Cluster,
+    topics: Vec<String>,
+) -> Result<BTreeMap<TopicPartition, (i64, i64)>, Failure> {
+    let mut partitions = Vec::new();
+    for topic in cluster.topics(Some(topics)).await? {
+        check(topic.error_code, None)?;
+        let name = topic.name.as_ref().map(|name| name.as_str()).unwrap_or_default();
+        partitions.extend(
+            topic
+                .partitions
+                .iter()
+                .map(|partition| TopicPartition { topic: name.into(), partition: partition.partition_index }),
+        );
+    }
+    let at = |time| partitions.iter().cloned().map(move |partition| (partition, time));
+    let (first, mut last) =
+        (list_offsets(cluster, at(EARLIEST)).await?, list_offsets(cluster, at(LATEST)).await?);
+    let offset = |found: Result<Found, Failure>| found.map(|found| found.offset);
+    first
+        .into_iter()
+        .map(|(partition, first)| {
+            let end = last
+                .remove(&partition)
+                .unwrap_or_else(|| Err(Failure::Failed("a partition is missing".to_owned())));
+            Ok((partition, (offset(first)?, offset(end)?)))
+        })
+        .collect()
+}
+
+fn has_no_leader(failure: &Failure) -> bool {
+    failure.code() == Some(ErrorCode::LeaderNotAvailable)
+}
+
+type ByLeader = BTreeMap<NodeId, Vec<(TopicPartition, TimestampMs)>>;
+
+/// Sorts partitions by their leaders. Those without one are errors.
+async fn by_leader(
+    cluster: &Cluster,
+    wanted: &[(TopicPartition, TimestampMs)],
+) -> Result<(ByLeader, Offsets), Failure> {
+    let mut names: Vec<_> = wanted.iter().map(|(partition, _)| partition.topic.to_string()).collect();
+    names.sort_unstable();
+    names.dedup();
+    let mut leaders = HashMap::new();
+    for topic in cluster.topics(Some(names)).await? {
+        let name = topic.name.as_ref().map(|name| name.as_str()).unwrap_or_default();
+        for partition in &topic.partitions {
+            leaders.insert((name.to_owned(), partition.partition_index), partition.leader_id.0);
+        }
+    }
+    let mut by_leader = ByLeader::new();
+    let mut leaderless = Offsets::new();
+    for (partition, time) in wanted {
+        match leaders.get(&(partition.topic.to_string(), partition.partition)) {
+            Some(leader) if *leader >= 0 => {
+                by_leader.entry(*leader).or_default().push((partition.clone(), *time));
+            }
+            found => {
+                let unknown = ErrorCode::UnknownTopicOrPartition;
+                let code = found.map_or(unknown, |_| ErrorCode::LeaderNotAvailable).code();
+                if let Err(failure) = check(code, None) {
+                    leaderless.insert(partition.clone(), Err(failure));
+                }
+            }
+        }
+    }
+    Ok((by_leader, leaderless))
+}
+
+async fn ask_leader(
+    cluster: &Cluster,
+    leader: NodeId,
+    partitions: Vec<(TopicPartition, TimestampMs)>,
+    reads_committed: bool,
+) -> Result<Offsets, Failure> {
+    let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (partition, time) in partitions {
+        let wanted =
+            ListOffsetsPartition::default().with_partition_index(partition.partition).with_timestamp(time);
+        topics.entry(partition.topic).or_default().push(wanted);
+    }
+    let topics = topics.into_iter().map(|(name, partitions)| {
+        let name = TopicName(StrBytes::from_string(name.to_string()));
+        ListOffsetsTopic::default().with_name(name).with_partitions(partitions)
+    });
+    let request = ListOffsetsRequest::default()
+        .with_replica_id(BrokerId(-1))
+        .with_isolation_level(i8::from(reads_committed))
+        .with_topics(topics.collect())
+        .with_timeout_ms(i32::try_from(cluster.config().request_timeout_ms).unwrap_or(i32::MAX));
+    let response = cluster.ask_node(leader, request).await?;
+    let found = response.topics.into_iter().flat_map(|topic| {
+        let name = topic.name.as_str().into();
+        topic.partitions.into_iter().map(move |found| {
+            let partition =
+                TopicPartition { topic: std::sync::Arc::clone(&name), partition: found.partition_index };
+            let leader_epoch = Some(found.leader_epoch).filter(|epoch| *epoch >= 0);
+            let result = check(found.error_code, None).map(|()| Found { offset: found.offset, leader_epoch });
+            (partition, result)
+        })
+    });
+    Ok(found.collect())
+}

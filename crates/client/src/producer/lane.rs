@@ -1,0 +1,415 @@
+//! The queue of one partition: fills batches, sends them to the leader and keeps their order.
+
+use std::collections::VecDeque;
+use std::future::pending;
+use std::mem;
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::{FuturesOrdered, StreamExt as _};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{ProduceRequest, TopicName};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::time::{sleep, sleep_until};
+
+use super::{Delivery, Identity, ProducerConfig, Record, Sent, Topic, identity};
+use crate::cluster::Cluster;
+use crate::failure::{Failure, check};
+use crate::metrics::Sensor;
+use crate::text;
+use crate::{ClientError, Peer, versions_request};
+use klamm_base::clock::Clock;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{Offset, TopicPartition};
+use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView, add_sequence};
+use klamm_protocol::compression::Compression;
+
+/// Records taken from the queue at once.
+const RECORDS_AT_ONCE: usize = 1_000;
+
+/// Message of the producer to a partition.
+pub(super) enum Message {
+    Record {
+        record: Record,
+        bytes: usize,
+        memory: OwnedSemaphorePermit,
+        /// Start of the delivery timeout.
+        at: Instant,
+    },
+    /// Sends what is there and reports when all is answered.
+    Flush(oneshot::Sender<()>),
+}
+
+/// A batch that is being filled, or waits for its response.
+struct Batch {
+    builder: BatchBuilder,
+    records: Vec<Sent>,
+    memory: Option<OwnedSemaphorePermit>,
+    began: Instant,
+    /// Number of its first record, once it was sent.
+    sequence: Option<i32>,
+    attempts: u32,
+}
+
+impl Batch {
+    /// Moves the later half of the records, with their sequence numbers, into a new batch. One record cannot be split.
+    fn split_off(&mut self, config: &ProducerConfig) -> Option<Self> {
+        let middle = self.records.len() / 2;
+        if middle == 0 {
+            return None;
+        }
+        let whole = BatchView::first(&self.builder.clone().compression(Compression::None).build()).ok()?;
+        let records = whole.records().ok()?.collect::<Result<Vec<_>, _>>().ok()?;
+        let (first, second) = records.split_at_checked(middle)?;
+        self.builder = first.iter().fold(empty_builder(config), append);
+        self.attempts = 0;
+        Some(Self {
+            builder: second.iter().fold(empty_builder(config), append),
+            records: self.records.split_off(middle),
+            memory: self.memory.take(),
+            began: self.began,
+            sequence: self.sequence.map(|sequence| add_sequence(sequence, self.builder.record_count())),
+            attempts: 0,
+        })
+    }
+}
+
+fn empty_builder(config: &ProducerConfig) -> BatchBuilder {
+    BatchBuilder::new().compression(config.compression).compression_level(config.compression_level)
+}
+
+fn append(builder: BatchBuilder, record: &RecordView) -> BatchBuilder {
+    let owned: Vec<_> =
+        record.headers().map(|(name, value)| (String::from_utf8_lossy(&name).into_owned(), value)).collect();
+    let headers: Vec<_> = owned.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
+    builder.record_with_headers(record.timestamp, record.key.as_deref(), record.value.as_deref(), &headers)
+}
+
+type Answered = (Batch, Result<Offset, Failure>);
+
+pub(super) struct Lane {
+    cluster: Arc<Cluster>,
+    config: ProducerConfig,
+    topic: Topic,
+    partition: i32,
+    identity: Identity,
+    /// True after a gap in the sequence numbers: the broker takes the next batches from a new producer id only.
+    is_identity_lost: bool,
+    next_sequence: i32,
+    /// True once the leader has a batch of this producer id. Until then it may accept any sequence number, so that a
+    /// second batch could overtake a first one that fails.
+    is_known: bool,
+    /// Size of the smallest batch that was split because the broker found it too large.
+    refused_bytes: usize,
+    leader: Option<Arc<Peer>>,
+    deliveries: mpsc::UnboundedSender<Delivery>,
+    open: Option<Batch>,
+    /// Full batches that were not sent yet, or have to be sent again.
+    ready: VecDeque<Batch>,
+    in_flight: FuturesOrdered<BoxFuture<'static, Answered>>,
+    /// Batches that failed and are sent again when all requests on their way are answered.
+    failed: Vec<Batch>,
+    flushes: Vec<oneshot::Sender<()>>,
+}
+
+impl Lane {
+    pub(super) fn new(
+        cluster: &Arc<Cluster>,
+        config: &ProducerConfig,
+        topic: &Topic,
+        partition: i32,
+        identity: Identity,
+        deliveries: mpsc::UnboundedSender<Delivery>,
+    ) -> Self {
+        Self {
+            cluster: Arc::clone(cluster),
+            config: config.clone(),
+            topic: topic.clone(),
+            partition,
+            identity,
+            is_identity_lost: false,
+            next_sequence: config.shared.as_ref().map_or(0, |shared| shared.first_sequence(partition)),
+            is_known: false,
+            refused_bytes: usize::MAX,
+            leader: None,
+            deliveries,
+            open: None,
+            ready: VecDeque::new(),
+            in_flight: FuturesOrdered::new(),
+            failed: Vec::new(),
+            flushes: Vec::new(),
+        }
+    }
+
+    /// Works until the producer is dropped and all is sent.
+    pub(super) async fn run(mut self, mut messages: mpsc::UnboundedReceiver<Message>) {
+        let mut received = Vec::with_capacity(RECORDS_AT_ONCE);
+        let mut is_closed = false;
+        loop {
+            self.send_ready().await;
+            let is_idle = self.ready.is_empty() && self.in_flight.is_empty() && self.failed.is_empty();
+            if is_idle && self.open.is_none() {
+                for flushed in self.flushes.drain(..) {
+                    // Nobody may wait any more.
+                    let _ = flushed.send(());
+                }
+                if is_closed {
+                    return;
+                }
+            }
+            if !is_idle && self.in_flight.is_empty() {
+                continue;
+            }
+            let linger_ends =
+                self.open.as_ref().and_then(|batch| batch.began.checked_add(self.config.linger));
+            tokio::select! {
+                Some(answered) = self.in_flight.next(), if !self.in_flight.is_empty() => self.settle(answered),
+                count = messages.recv_many(&mut received, RECORDS_AT_ONCE), if !is_closed => {
+                    is_closed = count == 0;
+                    received.drain(..).for_each(|message| self.accept(message));
+                    if is_closed {
+                        self.seal();
+                    }
+                }
+                () = wait_until(linger_ends) => self.seal(),
+            }
+        }
+    }
+
+    fn accept(&mut self, message: Message) {
+        match message {
+            Message::Record { record, bytes, memory, at } => self.add(record, bytes, memory, at),
+            Message::Flush(flushed) => {
+                self.seal();
+                self.flushes.push(flushed);
+            }
+        }
+    }
+
+    fn add(&mut self, record: Record, bytes: usize, memory: OwnedSemaphorePermit, at: Instant) {
+        let limit = self.config.batch_bytes;
+        if self.open.as_ref().is_some_and(|batch| batch.builder.size_bytes() + bytes > limit) {
+            self.seal();
+        }
+        let batch = self.open.get_or_insert_with(|| Batch {
+            builder: empty_builder(&self.config),
+            records: Vec::new(),
+            memory: None,
+            began: at,
+            sequence: None,
+            attempts: 0,
+        });
+        let Record { key, value, headers, timestamp, partition: _ } = record;
+        let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
+        let timestamp = timestamp.unwrap_or_else(|| Clock::system().now_ms());
+        let builder = mem::take(&mut batch.builder);
+        batch.builder = builder.record_with_headers(timestamp, key.as_deref(), value.as_deref(), &headers);
+        batch.records.push(Sent { key, value, at });
+        match &mut batch.memory {
+            Some(all) => all.merge(memory),
+            none => *none = Some(memory),
+        }
+        if batch.builder.size_bytes() >= limit {
+            self.seal();
+        }
+    }
+
+    fn seal(&mut self) {
+        self.ready.extend(self.open.take());
+    }
+
+    /// Sends batches while there is room for requests. Failed ones go first, when nothing else is on its way.
+    async fn send_ready(&mut self) {
+        let is_recovering = !self.failed.is_empty() || self.is_identity_lost;
+        if (is_recovering || self.leader.is_none()) && !self.in_flight.is_empty() {
+            return;
+        }
+        if is_recovering {
+            for batch in mem::take(&mut self.failed).into_iter().rev() {
+                self.ready.push_front(batch);
+            }
+            if self.ready.is_empty() {
+                return;
+            }
+            sleep(self.config.retry_backoff).await;
+            self.leader = None;
+        }
+        if self.is_identity_lost {
+            match identity(&self.cluster).await {
+                Ok(identity) => self.identity = identity,
+                Err(failure) => {
+                    let batches = mem::take(&mut self.ready);
+                    batches.into_iter().for_each(|batch| self.settle((batch, Err(failure.clone()))));
+                    return;
+                }
+            }
+            self.is_identity_lost = false;
+            self.restart_sequences();
+        }
+        while self.has_room()
+            && let Some(is_retry) = self.ready.front().map(|batch| batch.attempts > 0)
+        {
+            let leader = self.find_leader(is_retry).await;
+            let Some(mut batch) = self.ready.pop_front() else { return };
+            let leader = match leader {
+                Ok(leader) => leader,
+                Err(failure) => {
+                    self.settle((batch, Err(failure)));
+                    return;
+                }
+            };
+            while batch.sequence.is_none()
+                && batch.builder.size_bytes() >= self.refused_bytes
+                && let Some(second) = batch.split_off(&self.config)
+            {
+                self.ready.push_front(second);
+            }
+            batch.attempts += 1;
+            // A retry must not move the next number: later batches may have been stored already.
+            let sequence = *batch.sequence.get_or_insert_with(|| {
+                let next = add_sequence(self.next_sequence, batch.builder.record_count());
+                mem::replace(&mut self.next_sequence, next)
+            });
+            self.in_flight.push_back(self.request(leader, batch, sequence));
+        }
+    }
+
+    fn is_idempotent(&self) -> bool {
+        self.identity.0 >= 0
+    }
+
+    fn has_room(&self) -> bool {
+        let max = if self.is_idempotent() && !self.is_known { 1 } else { self.config.in_flight_max };
+        self.in_flight.len() < max
+    }
+
+    fn restart_sequences(&mut self) {
+        self.next_sequence = 0;
+        self.is_known = false;
+        self.ready.iter_mut().for_each(|batch| batch.sequence = None);
+    }
+
+    async fn find_leader(&mut self, is_retry: bool) -> Result<Arc<Peer>, Failure> {
+        if let Some(leader) = &self.leader {
+            return Ok(Arc::clone(leader));
+        }
+        let partition = TopicPartition { topic: self.topic.name.as_str().into(), partition: self.partition };
+        let (leader, topic_id) = self.cluster.leader_and_topic_id(&partition).await?;
+        // The topic was deleted and created again.
+        if mem::replace(&mut self.topic.id, topic_id) != topic_id {
+            self.restart_sequences();
+        }
+        let leader = self.cluster.elected_peer(leader)?;
+        if is_retry {
+            // Like Kafka's producer, this spends no retry on a leader that hangs and is about to be replaced.
+            self.cluster.call_in(&leader, versions_request(), 0..=0).await?;
+        }
+        self.leader = Some(Arc::clone(&leader));
+        Ok(leader)
+    }
+
+    fn request(&self, leader: Arc<Peer>, batch: Batch, sequence: i32) -> BoxFuture<'static, Answered> {
+        let (id, epoch) = self.identity;
+        let sequence = if id >= 0 { sequence } else { -1 };
+        let records = batch.builder.clone().producer(id, epoch, sequence).build();
+        let metrics = self.config.metrics.clone();
+        metrics.record(Sensor::Bytes, records.len());
+        metrics.record(Sensor::Records, batch.records.len());
+        metrics.record_time(Sensor::QueueTimeMs, batch.began.elapsed());
+        let partition =
+            PartitionProduceData::default().with_index(self.partition).with_records(Some(records));
+        let topic = TopicProduceData::default()
+            .with_name(TopicName(text(&self.topic.name)))
+            .with_topic_id(self.topic.id)
+            .with_partition_data(vec![partition]);
+        let request = ProduceRequest::default()
+            .with_transactional_id(None)
+            .with_acks(self.config.acks)
+            .with_timeout_ms(self.config.request_timeout_ms)
+            .with_topic_data(vec![topic]);
+        let cluster = Arc::clone(&self.cluster);
+        Box::pin(async move {
+            let start = Instant::now();
+            let result = cluster.call(&leader, request).await.and_then(|response| {
+                let partition =
+                    response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
+                let partition = partition.ok_or_else(|| {
+                    Failure::Failed("the response does not contain the partition".to_owned())
+                })?;
+                check(partition.error_code, partition.error_message.as_deref())?;
+                Ok(partition.base_offset)
+            });
+            metrics.record_time(Sensor::LatencyMs, start.elapsed());
+            (batch, result)
+        })
+    }
+
+    /// Reports the outcome of a batch, or keeps it to be sent again.
+    fn settle(&mut self, (mut batch, result): Answered) {
+        let result = match result {
+            Err(failure) if failure.code() == Some(ErrorCode::DuplicateSequenceNumber) => Ok(-1),
+            result => result,
+        };
+        self.is_known |= result.is_ok();
+        let Err(failure) = &result else { return self.deliver(batch, result) };
+        let bytes = batch.builder.size_bytes();
+        if failure.code() == Some(ErrorCode::MessageTooLarge)
+            && let Some(second) = batch.split_off(&self.config)
+        {
+            self.config.metrics.record(Sensor::Splits, 1);
+            self.refused_bytes = self.refused_bytes.min(bytes);
+            self.failed.extend([batch, second]);
+            return;
+        }
+        let owns_identity = self.is_idempotent() && self.config.shared.is_none();
+        let is_out_of_sequence = owns_identity
+            && matches!(
+                failure.code(),
+                Some(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId)
+            );
+        // Batches behind a failed one come too early.
+        let is_behind = self.is_idempotent() && (!self.failed.is_empty() || self.is_identity_lost);
+        // As in Kafka's producer, a batch that never left waits for a leader without using up its retries.
+        let is_unsent = matches!(failure, Failure::Client(ClientError::Unreachable { .. }));
+        if is_unsent || is_behind || is_out_of_sequence {
+            batch.attempts = batch.attempts.saturating_sub(1);
+        }
+        // A new producer id would store twice what the leader has already. So it needs proof that the leader has none
+        // of the waiting batches: the first of them was rejected.
+        self.is_identity_lost |=
+            owns_identity && !is_behind && (is_out_of_sequence || !failure.is_retriable());
+        if !is_out_of_sequence && !failure.is_retriable() {
+            return self.deliver(batch, result);
+        }
+        self.leader = None;
+        let timeout = self.config.delivery_timeout;
+        if batch.began.elapsed() < timeout && batch.attempts <= self.config.retries {
+            self.config.metrics.record(Sensor::RetriedRecords, batch.records.len());
+            self.failed.push(batch);
+            return;
+        }
+        self.deliver(batch, result.clone());
+        // Otherwise each expired batch would wait for a timeout of its own.
+        let expired = self.ready.iter().take_while(|batch| batch.began.elapsed() >= timeout).count();
+        for batch in self.ready.drain(..expired).collect::<Vec<_>>() {
+            self.deliver(batch, result.clone());
+        }
+    }
+
+    fn deliver(&self, Batch { records, memory, .. }: Batch, result: Result<Offset, Failure>) {
+        drop(memory);
+        if result.is_err() {
+            self.config.metrics.record(Sensor::FailedRecords, records.len());
+        }
+        // The tool may not be interested.
+        let _ = self.deliveries.send(Delivery { partition: self.partition, records, result });
+    }
+}
+
+async fn wait_until(instant: Option<Instant>) {
+    match instant {
+        Some(instant) => sleep_until(instant.into()).await,
+        None => pending().await,
+    }
+}

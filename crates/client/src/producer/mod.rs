@@ -1,0 +1,299 @@
+//! Producer of the tools: writes records to one topic, in batches, idempotently, and again where a leader has changed.
+//!
+//! Each partition has a task with a queue ([`lane`]). It fills batches, keeps up to five requests on their way and sends
+//! failed batches again in the same order, so that the broker recognises those that it has.
+
+mod config;
+mod lane;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kafka_protocol::messages::{InitProducerIdRequest, ProducerId};
+use rand::seq::IndexedRandom as _;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::cluster::Cluster;
+use super::failure::{Failure, check};
+use config::Partitioner;
+pub use config::{ProducerConfig, SharedIdentity};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{Offset, ProducerEpoch, TimestampMs};
+use lane::{Lane, Message};
+
+/// Pause between two attempts to find a topic.
+const TOPIC_BACKOFF: Duration = Duration::from_millis(100);
+/// Memory that a record takes beside its key, value and headers.
+const RECORD_OVERHEAD_BYTES: usize = 80;
+
+/// A record to write.
+#[derive(Clone, Debug, Default)]
+pub struct Record {
+    pub key: Option<Bytes>,
+    pub value: Option<Bytes>,
+    pub headers: Vec<(String, Option<Bytes>)>,
+    /// The partition; `None` for that of the key, or any.
+    pub partition: Option<i32>,
+    /// The time of the record; `None` for now.
+    pub timestamp: Option<TimestampMs>,
+}
+
+impl Record {
+    fn size_bytes(&self) -> usize {
+        let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+        let headers: usize = self.headers.iter().map(|(name, value)| name.len() + length(value) + 8).sum();
+        length(&self.key) + length(&self.value) + headers
+    }
+}
+
+/// A record that was sent, and when.
+#[derive(Clone, Debug)]
+pub struct Sent {
+    pub key: Option<Bytes>,
+    pub value: Option<Bytes>,
+    pub at: Instant,
+}
+
+/// Outcome of the records of a batch.
+#[derive(Debug)]
+pub struct Delivery {
+    pub partition: i32,
+    pub records: Vec<Sent>,
+    /// The offset of the first record, or -1 where the broker had the batch already.
+    pub result: Result<Offset, Failure>,
+}
+
+/// Id and epoch of an idempotent producer.
+type Identity = (i64, ProducerEpoch);
+
+/// The topic that a producer writes to.
+#[derive(Clone, Debug)]
+struct Topic {
+    name: String,
+    id: Uuid,
+}
+
+/// A producer for one topic.
+pub struct Producer {
+    cluster: Arc<Cluster>,
+    config: ProducerConfig,
+    topic: Topic,
+    identity: Identity,
+    deliveries: mpsc::UnboundedSender<Delivery>,
+    /// The queues of all partitions, with and without a leader.
+    lanes: BTreeMap<i32, mpsc::UnboundedSender<Message>>,
+    /// The partitions with a leader, or all if none has one.
+    available: Vec<i32>,
+    metadata_at: Instant,
+    /// Partition for records without a key, and the bytes that it has got since it was chosen.
+    sticky: (i32, usize),
+    /// Records that the round-robin partitioner has placed.
+    turns: usize,
+    memory: Arc<Semaphore>,
+}
+
+impl Producer {
+    /// Finds the topic, or lets the broker create it, and starts a task for each partition. What becomes of the records is
+    /// sent through the second part.
+    pub async fn open(
+        cluster: &Arc<Cluster>,
+        topic: &str,
+        config: ProducerConfig,
+    ) -> Result<(Self, mpsc::UnboundedReceiver<Delivery>), Failure> {
+        let start = Instant::now();
+        let found = loop {
+            match describe(cluster, topic).await {
+                Err(failure) if failure.is_retriable() && start.elapsed() < config.max_block => {
+                    sleep(TOPIC_BACKOFF).await;
+                }
+                found => break found?,
+            }
+        };
+        let (deliveries, outcome) = mpsc::unbounded_channel();
+        let mut producer = Self {
+            cluster: Arc::clone(cluster),
+            topic: Topic { name: topic.to_owned(), id: found.topic_id },
+            identity: match &config.shared {
+                Some(shared) => (shared.id, 0),
+                None if config.is_idempotent => identity(cluster).await?,
+                None => (-1, -1),
+            },
+            deliveries,
+            lanes: BTreeMap::new(),
+            available: Vec::new(),
+            metadata_at: Instant::now(),
+            sticky: (0, 0),
+            turns: 0,
+            memory: Arc::new(Semaphore::new(config.buffer_bytes.min(Semaphore::MAX_PERMITS))),
+            config,
+        };
+        producer.learn(&found);
+        producer.choose_sticky();
+        Ok((producer, outcome))
+    }
+
+    /// Starts a task for each partition that has none.
+    fn learn(&mut self, topic: &MetadataResponseTopic) {
+        for partition in topic.partitions.iter().map(|partition| partition.partition_index) {
+            self.lanes.entry(partition).or_insert_with(|| {
+                let (queue, messages) = mpsc::unbounded_channel();
+                let deliveries = self.deliveries.clone();
+                let lane =
+                    Lane::new(&self.cluster, &self.config, &self.topic, partition, self.identity, deliveries);
+                tokio::spawn(lane.run(messages));
+                queue
+            });
+        }
+        let led = topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0);
+        self.available = led.map(|partition| partition.partition_index).collect();
+        self.available.sort_unstable();
+        if self.available.is_empty() {
+            self.available = self.lanes.keys().copied().collect();
+        }
+    }
+
+    fn choose_sticky(&mut self) {
+        self.sticky = (self.available.choose(&mut rand::rng()).copied().unwrap_or(0), 0);
+    }
+
+    fn partition_of(&mut self, record: &Record, bytes: usize) -> i32 {
+        match (record.partition, &record.key, self.config.partitioner) {
+            (Some(partition), ..) => partition,
+            (None, Some(key), Partitioner::Keyed) => {
+                partition_for_key(key, i32::try_from(self.lanes.len()).unwrap_or(i32::MAX))
+            }
+            (None, _, Partitioner::RoundRobin) => {
+                let turn = self.turns % self.available.len().max(1);
+                self.turns += 1;
+                self.available.get(turn).copied().unwrap_or(0)
+            }
+            (None, _, Partitioner::Keyed | Partitioner::Sticky) => {
+                if self.sticky.1 >= self.config.batch_bytes {
+                    self.choose_sticky();
+                }
+                self.sticky.1 += bytes;
+                self.sticky.0
+            }
+        }
+    }
+
+    /// Queues a record. Waits while the buffer is full.
+    ///
+    /// # Errors
+    /// The record is too large, or its partition does not exist.
+    pub async fn send(&mut self, record: Record) -> Result<(), Failure> {
+        let bytes = record.size_bytes() + RECORD_OVERHEAD_BYTES;
+        let max = self.config.request_bytes_max;
+        if bytes > max {
+            let message = format!(
+                "The message is {bytes} bytes when serialized which is larger than {max}, which is the value of the max.request.size configuration."
+            );
+            return Err(Failure::Refused { code: ErrorCode::MessageTooLarge, message });
+        }
+        if self.metadata_at.elapsed() >= self.config.metadata_max_age {
+            // After a failure the known partitions serve until the next refresh.
+            if let Ok(found) = describe(&self.cluster, &self.topic.name).await {
+                self.learn(&found);
+            }
+            self.metadata_at = Instant::now();
+        }
+        let partition = self.partition_of(&record, bytes);
+        let permits = u32::try_from(bytes.min(self.config.buffer_bytes)).unwrap_or(u32::MAX);
+        let memory = Arc::clone(&self.memory).acquire_many_owned(permits).await;
+        let gone = || Failure::Failed("the producer is closed".to_owned());
+        let message =
+            Message::Record { record, bytes, memory: memory.map_err(|_| gone())?, at: Instant::now() };
+        let missing = || Failure::Failed(format!("topic {} has no partition {partition}", self.topic.name));
+        self.lanes.get(&partition).ok_or_else(missing)?.send(message).map_err(|_| gone())
+    }
+
+    /// Sends what is queued and waits for the answers.
+    pub async fn flush(&self) {
+        let flushed = self.lanes.values().map(|lane| {
+            let (done, wait) = oneshot::channel();
+            // A lane that has ended has nothing to send.
+            let _ = lane.send(Message::Flush(done));
+            wait
+        });
+        for flushed in flushed.collect::<Vec<_>>() {
+            let _ = flushed.await;
+        }
+    }
+}
+
+/// The metadata of a topic, which the broker creates if it may.
+async fn describe(cluster: &Cluster, topic: &str) -> Result<MetadataResponseTopic, Failure> {
+    let found = cluster.metadata(Some(vec![topic.to_owned()]), true).await?.topics.into_iter().next();
+    let found = found.ok_or_else(|| Failure::Failed("the response does not contain the topic".to_owned()))?;
+    check(found.error_code, None)?;
+    Ok(found)
+}
+
+/// Asks for a new producer id.
+async fn identity(cluster: &Cluster) -> Result<Identity, Failure> {
+    let request = InitProducerIdRequest::default()
+        .with_transactional_id(None)
+        .with_transaction_timeout_ms(i32::MAX)
+        .with_producer_id(ProducerId(-1))
+        .with_producer_epoch(-1);
+    cluster
+        .retry(|| async {
+            let response = cluster.ask(request.clone()).await?;
+            check(response.error_code, None)?;
+            Ok((response.producer_id.0, response.producer_epoch))
+        })
+        .await
+}
+
+/// The partition of a key, as Kafka's producers choose it.
+pub fn partition_for_key(key: &[u8], partitions: i32) -> i32 {
+    let hash = murmur2(key) & 0x7fff_ffff;
+    i32::try_from(hash).unwrap_or(0) % partitions.max(1)
+}
+
+/// `Utils.murmur2` of Kafka's clients.
+fn murmur2(data: &[u8]) -> u32 {
+    const SEED: u32 = 0x9747_b28c;
+    const MULTIPLIER: u32 = 0x5bd1_e995;
+    let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
+    let mut hash = SEED ^ length;
+    let mut chunks = data.chunks_exact(4);
+    for chunk in &mut chunks {
+        let word = chunk.iter().rev().fold(0, |word: u32, byte| word << 8 | u32::from(*byte));
+        let word = word.wrapping_mul(MULTIPLIER);
+        let word = (word ^ word >> 24).wrapping_mul(MULTIPLIER);
+        hash = hash.wrapping_mul(MULTIPLIER) ^ word;
+    }
+    let rest = chunks.remainder();
+    if !rest.is_empty() {
+        let word = rest.iter().rev().fold(0, |word: u32, byte| word << 8 | u32::from(*byte));
+        hash = (hash ^ word).wrapping_mul(MULTIPLIER);
+    }
+    hash = (hash ^ hash >> 13).wrapping_mul(MULTIPLIER);
+    hash ^ hash >> 15
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The values are those of `UtilsTest.testMurmur2` of Kafka.
+    #[test]
+    fn keys_have_the_hash_of_kafkas_clients() {
+        for (key, hash) in [
+            ("21", -973_932_308),
+            ("foobar", -790_332_482),
+            ("a-little-bit-long-string", -985_981_536),
+            ("a-little-bit-longer-string", -1_486_304_829),
+            ("lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8", -58_897_971),
+            ("abc", 479_470_107),
+        ] {
+            assert_eq!(murmur2(key.as_bytes()).cast_signed(), hash, "{key}");
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! LeaveGroup, and session timeouts.
+
+use std::sync::Arc;
+
+use klamm_base::info;
+
+use super::group::{ClassicGroup, GroupState};
+use super::rebalance::ClassicUpdate;
+use crate::group::any_group::Group;
+use crate::group::core::{Event, GroupCore, Timer};
+use crate::group::group_record::Record;
+use crate::{Decision, TimerChange};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::TimestampMs;
+
+/// LeaveGroup request for one or several members.
+#[derive(Clone, Debug, Default)]
+pub struct LeaveGroup {
+    pub group_id: Arc<str>,
+    pub members: Vec<LeavingMember>,
+}
+
+/// Member to remove, identified by member id, by group instance id (when an administrator removes it), or by both.
+#[derive(Clone, Debug, Default)]
+pub struct LeavingMember {
+    pub member_id: Arc<str>,
+    pub group_instance_id: Option<Arc<str>>,
+    pub reason: Option<String>,
+}
+
+/// Result for a [`LeavingMember`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeftMember {
+    pub member_id: Arc<str>,
+    pub group_instance_id: Option<Arc<str>>,
+    pub error: Option<ErrorCode>,
+}
+
+impl GroupCore {
+    /// LeaveGroup.
+    pub fn leave(
+        &self,
+        now_ms: TimestampMs,
+        request: LeaveGroup,
+    ) -> Decision<Self, Result<Vec<LeftMember>, ErrorCode>> {
+        if request.group_id.is_empty() {
+            return Decision::answer(Err(ErrorCode::InvalidGroupId));
+        }
+        let unknown = ClassicGroup::simple(request.group_id.clone(), now_ms);
+        let group = match self.groups.get(&request.group_id) {
+            Some(Group::Classic(group)) => group,
+            Some(Group::Consumer(group)) => {
+                let mut update = self.group_update(now_ms, group);
+                let left = update.leave_all(request);
+                return update.finish().with_answer(Ok(left));
+            }
+            Some(Group::Share(_)) => return Decision::answer(Err(ErrorCode::UnknownMemberId)),
+            Some(Group::Streams(_)) | None => &unknown,
+        };
+        let mut update = self.classic_update(now_ms, group);
+        let left = update.leave(request.members);
+        update.finish().with_answer(Ok(left))
+    }
+}
+
+impl ClassicUpdate<'_> {
+    /// Removes members at their own or an administrator's request.
+    fn leave(&mut self, members: Vec<LeavingMember>) -> Vec<LeftMember> {
+        let left: Vec<LeftMember> = members.into_iter().map(|member| self.leave_one(member)).collect();
+        if left.iter().any(|member| member.error.is_none()) {
+            match self.group.state {
+                GroupState::Stable | GroupState::CompletingRebalance => {
+                    self.prepare_rebalance("members left the group")
+                }
+                GroupState::PreparingRebalance => self.maybe_complete_join(),
+                GroupState::Empty | GroupState::Dead => {}
+            }
+        }
+        left
+    }
+
+    fn leave_one(&mut self, leaving: LeavingMember) -> LeftMember {
+        let error = self.try_leave(&leaving).err();
+        LeftMember { member_id: leaving.member_id, group_instance_id: leaving.group_instance_id, error }
+    }
+
+    fn try_leave(&mut self, leaving: &LeavingMember) -> Result<(), ErrorCode> {
+        let instance = leaving.group_instance_id.as_deref();
+        let member_id = if leaving.member_id.is_empty() {
+            // Administrators know only the instance id.
+            let member_id = instance.and_then(|instance| self.group.static_members.get(instance));
+            member_id.cloned().ok_or(ErrorCode::UnknownMemberId)?
+        } else {
+            if !self.group.pending_members.contains(&leaving.member_id) {
+                self.group.validate_member(&leaving.member_id, instance)?;
+            }
+            leaving.member_id.clone()
+        };
+        let reason = leaving.reason.as_deref().unwrap_or("not provided");
+        info!(group = %self.group.group_id, member = %member_id, reason, "member left");
+        self.cancel_session(&member_id);
+        self.remove_member(member_id);
+        Ok(())
+    }
+
+    fn remove_member(&mut self, member_id: Arc<str>) {
+        self.refuse_held_join(&member_id, ErrorCode::UnknownMemberId, Arc::default());
+        // Otherwise the waiting SyncGroup of the removed member would never be answered.
+        self.answer_held_sync(&member_id, Err(ErrorCode::UnknownMemberId));
+        self.group.remove(&member_id);
+    }
+
+    /// Removes a member or pending member whose session timed out.
+    pub(super) fn session_expired(&mut self, member_id: &Arc<str>) {
+        if self.group.pending_members.contains(member_id) {
+            info!(group = %self.group.group_id, member = %member_id, "pending member timed out");
+            self.group.remove(member_id);
+            if self.group.state == GroupState::PreparingRebalance && self.group.all_members_joined() {
+                self.complete_join();
+            }
+            return;
+        }
+        let Some(member) = self.group.members.get(member_id) else { return };
+        if member.has_satisfied_heartbeat() {
+            return;
+        }
+        info!(group = %self.group.group_id, member = %member_id, "member session timed out");
+        self.remove_member(member_id.clone());
+        match self.group.state {
+            GroupState::Stable | GroupState::CompletingRebalance => {
+                self.prepare_rebalance("member session timed out")
+            }
+            GroupState::PreparingRebalance if self.group.all_members_joined() => self.complete_join(),
+            GroupState::PreparingRebalance | GroupState::Empty | GroupState::Dead => {}
+        }
+    }
+}
+
+impl ClassicGroup {
+    /// Returns the tombstone of the group.
+    pub(in crate::group) fn deletion(&self) -> Decision<GroupCore> {
+        let members = self.members.keys().chain(&self.pending_members);
+        let cancel = |member_id: &Arc<str>| TimerChange::Cancel {
+            timer: Timer::Session { group_id: self.group_id.clone(), member_id: member_id.clone() },
+        };
+        let gone = Event::Record(Record::Group { group_id: self.group_id.clone(), value: None });
+        Decision { events: vec![gone], timers: members.map(cancel).collect(), ..Decision::default() }
+    }
+}

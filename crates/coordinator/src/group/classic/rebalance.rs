@@ -1,0 +1,393 @@
+//! Update of a classic group within one decision, and the phases of a rebalance.
+//!
+//! A decision about a group is often a chain: a join adds a member, which starts a rebalance, which may complete at
+//! once. The update works on a copy of the group, so each step sees the result of the previous one.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_base::info;
+
+use super::group::{ClassicGroup, GroupState, InitialDelay, Member};
+use super::join::{JoinError, JoinToken, JoinedGroup};
+use super::sync::SyncedGroup;
+use crate::group::any_group::{Group, GroupCopy};
+use crate::group::core::{Event, GroupCore, Timer};
+use crate::group::group_record::{GroupMetadata, Record};
+use crate::group::settings::GroupSettings;
+use crate::{Decision, TimerChange, Token};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::TimestampMs;
+
+/// Changes to one classic group within a decision.
+pub(in crate::group) struct ClassicUpdate<'a> {
+    pub settings: &'a GroupSettings,
+    pub now_ms: TimestampMs,
+    pub group: GroupCopy<ClassicGroup>,
+    pub(super) decision: Decision<GroupCore>,
+}
+
+impl GroupCore {
+    pub(super) fn classic_update(&self, now_ms: TimestampMs, group: &ClassicGroup) -> ClassicUpdate<'_> {
+        ClassicUpdate::new(&self.settings, now_ms, group.clone())
+    }
+
+    /// Makes all members join again, for tests. The answer is `UNSUPPORTED_VERSION` for a group of another protocol.
+    pub fn rebalance(
+        &self,
+        now_ms: TimestampMs,
+        group_id: &Arc<str>,
+    ) -> Decision<Self, Result<(), ErrorCode>> {
+        let group = match self.groups.get(group_id) {
+            Some(Group::Classic(group)) => group,
+            Some(_) => return Decision::answer(Err(ErrorCode::UnsupportedVersion)),
+            None => return Decision::answer(Err(ErrorCode::GroupIdNotFound)),
+        };
+        let mut update = self.classic_update(now_ms, group);
+        if matches!(update.group.state, GroupState::Stable | GroupState::CompletingRebalance) {
+            update.prepare_rebalance("wanted by a test");
+        }
+        update.finish().with_answer(Ok(()))
+    }
+
+    /// Restarts all sessions, because heartbeats to the previous coordinator are not known.
+    pub(in crate::group) fn start_classic(
+        &self,
+        now_ms: TimestampMs,
+        group: &ClassicGroup,
+    ) -> Decision<Self> {
+        let mut update = self.classic_update(now_ms, group);
+        for member_id in group.members.keys() {
+            update.touch(member_id);
+        }
+        if group.members.len() > self.settings.max_size {
+            update.prepare_rebalance("group is larger than group.max.size");
+        }
+        update.finish()
+    }
+
+    /// Answers all waiting requests of a group with an error.
+    pub(in crate::group) fn refuse_waiting(
+        &self,
+        now_ms: TimestampMs,
+        group: &ClassicGroup,
+        code: ErrorCode,
+    ) -> Decision<Self> {
+        let mut update = self.classic_update(now_ms, group);
+        for member_id in group.members.keys() {
+            update.refuse_held_join(member_id, code, member_id.clone());
+            update.answer_held_sync(member_id, Err(code));
+        }
+        update.cancel_join();
+        update.cancel_sync();
+        update.finish()
+    }
+
+    /// Runs `decide` on a group.
+    pub(in crate::group) fn update_classic(
+        &self,
+        now_ms: TimestampMs,
+        group: &ClassicGroup,
+        decide: impl FnOnce(&mut ClassicUpdate<'_>),
+    ) -> Decision<Self> {
+        let mut update = self.classic_update(now_ms, group);
+        decide(&mut update);
+        update.finish()
+    }
+}
+
+impl<'a> ClassicUpdate<'a> {
+    pub(in crate::group) fn new(
+        settings: &'a GroupSettings,
+        now_ms: TimestampMs,
+        group: ClassicGroup,
+    ) -> Self {
+        Self { settings, now_ms, group: GroupCopy::of(group), decision: Decision::default() }
+    }
+
+    pub(in crate::group) fn finish(mut self) -> Decision<GroupCore> {
+        self.decision.events.extend(self.group.into_event());
+        self.decision
+    }
+
+    /// Applies a record and adds it to the decision.
+    pub(super) fn record(&mut self, value: GroupMetadata) {
+        let group_id = self.group.group_id.clone();
+        *self.group = ClassicGroup::from_record(&group_id, Some(&self.group), &value);
+        self.decision.events.push(Event::Record(Record::Group { group_id, value: Some(value) }));
+    }
+
+    /// Writes a group that was converted from a consumer group, and starts the sessions of its members.
+    pub(in crate::group) fn record_group(&mut self) {
+        let record = self.group.to_record(self.now_ms, |member| member.assignment.clone());
+        let members: Vec<_> = self.group.members.values().cloned().collect();
+        self.record(record);
+        for member in members {
+            // The record holds only one protocol.
+            self.group.update(&member.member_id, |written| written.protocols.clone_from(&member.protocols));
+            self.touch(&member.member_id);
+        }
+    }
+
+    pub(super) fn reply<T: Send + 'static>(&mut self, token: Token<T>, answer: T) {
+        self.decision.reply(token, answer);
+    }
+
+    pub(super) fn refuse_join(&mut self, token: JoinToken, code: ErrorCode, member_id: Arc<str>) {
+        self.reply(token, Err(JoinError { code, member_id }));
+    }
+
+    /// Answers a member's waiting JoinGroup with an error, if there is one.
+    pub(super) fn refuse_held_join(
+        &mut self,
+        member_id: &Arc<str>,
+        code: ErrorCode,
+        reply_member_id: Arc<str>,
+    ) {
+        if let Some(token) = self.group.members.get(member_id).and_then(|member| member.awaiting_join) {
+            self.refuse_join(token, code, reply_member_id);
+            self.group.update(member_id, |member| member.awaiting_join = None);
+        }
+    }
+
+    /// Answers a member's waiting SyncGroup. Returns false if there is none.
+    pub(super) fn answer_held_sync(
+        &mut self,
+        member_id: &Arc<str>,
+        result: Result<SyncedGroup, ErrorCode>,
+    ) -> bool {
+        let Some(token) = self.group.members.get(member_id).and_then(|member| member.awaiting_sync) else {
+            return false;
+        };
+        self.reply(token, result);
+        self.group.update(member_id, |member| member.awaiting_sync = None);
+        true
+    }
+
+    /// Restarts the session of a member.
+    pub(in crate::group) fn touch(&mut self, member_id: &Arc<str>) {
+        if let Some(member) = self.group.members.get(member_id) {
+            self.arm_session(member_id.clone(), member.session_timeout_ms);
+        }
+    }
+
+    /// Starts the session of a member or pending member.
+    pub(super) fn arm_session(&mut self, member_id: Arc<str>, timeout_ms: i32) {
+        let group_id = self.group.group_id.clone();
+        self.arm(Timer::Session { group_id, member_id }, timeout_ms);
+    }
+
+    pub(super) fn cancel_session(&mut self, member_id: &Arc<str>) {
+        let group_id = self.group.group_id.clone();
+        self.cancel(Timer::Session { group_id, member_id: member_id.clone() });
+    }
+
+    pub(super) fn arm_join(&mut self, timeout_ms: i32) {
+        self.arm(Timer::Join { group_id: self.group.group_id.clone() }, timeout_ms);
+    }
+
+    pub(super) fn cancel_join(&mut self) {
+        self.cancel(Timer::Join { group_id: self.group.group_id.clone() });
+    }
+
+    pub(super) fn arm_sync(&mut self, timeout_ms: i32) {
+        self.arm(Timer::Sync { group_id: self.group.group_id.clone() }, timeout_ms);
+    }
+
+    pub(super) fn cancel_sync(&mut self) {
+        self.cancel(Timer::Sync { group_id: self.group.group_id.clone() });
+    }
+
+    fn arm(&mut self, timer: Timer, timeout_ms: i32) {
+        let deadline_ms = self.now_ms.saturating_add(i64::from(timeout_ms));
+        self.decision.timers.push(TimerChange::Arm { timer, deadline_ms });
+    }
+
+    fn cancel(&mut self, timer: Timer) {
+        self.decision.timers.push(TimerChange::Cancel { timer });
+    }
+}
+
+impl ClassicUpdate<'_> {
+    /// Handles an expired timer.
+    pub(in crate::group) fn expire(&mut self, timer: &Timer) {
+        if let Timer::Session { member_id, .. } = timer {
+            self.session_expired(member_id);
+        } else if let Timer::Join { .. } = timer {
+            self.join_deadline_passed();
+        } else if let Timer::Sync { .. } = timer {
+            self.sync_deadline_passed();
+        }
+    }
+
+    /// Starts a rebalance if the state allows it. Otherwise completes the current one if all members have joined.
+    pub(super) fn rebalance_or_complete_join(&mut self, reason: &str) {
+        match self.group.state {
+            GroupState::Empty | GroupState::CompletingRebalance | GroupState::Stable => {
+                self.prepare_rebalance(reason);
+            }
+            GroupState::PreparingRebalance | GroupState::Dead => self.maybe_complete_join(),
+        }
+    }
+
+    /// Starts a rebalance: all members have to rejoin.
+    pub(in crate::group) fn prepare_rebalance(&mut self, reason: &str) {
+        if self.group.state == GroupState::CompletingRebalance {
+            self.refuse_held_syncs(ErrorCode::RebalanceInProgress);
+        }
+        self.cancel_sync();
+        let initial_delay = (self.group.state == GroupState::Empty).then(|| self.initial_delay());
+        info!(group = %self.group.group_id, generation = self.group.generation_id, reason, "preparing rebalance");
+        self.group.prepare_rebalance(self.now_ms, initial_delay);
+        match initial_delay {
+            Some(initial) => self.arm_join(initial.delay_ms),
+            None if self.group.all_members_joined() => self.complete_join(),
+            None => self.arm_join(self.group.rebalance_timeout_ms()),
+        }
+    }
+
+    fn initial_delay(&self) -> InitialDelay {
+        let delay_ms = self.settings.initial_rebalance_delay_ms;
+        let remaining_ms = self.group.rebalance_timeout_ms().saturating_sub(delay_ms).max(0);
+        InitialDelay { delay_ms, remaining_ms, new_member_added: false }
+    }
+
+    pub(super) fn refuse_held_syncs(&mut self, code: ErrorCode) {
+        let members: Vec<Arc<str>> = self.group.members.keys().cloned().collect();
+        for member_id in members {
+            if self.answer_held_sync(&member_id, Err(code)) {
+                self.touch(&member_id);
+            }
+        }
+    }
+
+    /// Completes the join phase if all members have joined. The first rebalance of a group always waits for the initial
+    /// delay.
+    pub(super) fn maybe_complete_join(&mut self) {
+        if self.group.state == GroupState::PreparingRebalance
+            && self.group.previous_state != GroupState::Empty
+            && self.group.all_members_joined()
+        {
+            self.complete_join();
+        }
+    }
+
+    /// Ends the join phase after its timeout. The initial delay may be extended.
+    fn join_deadline_passed(&mut self) {
+        if self.group.state != GroupState::PreparingRebalance {
+            return;
+        }
+        let Some(waited) = self.group.initial_delay.filter(|d| d.new_member_added && d.remaining_ms != 0)
+        else {
+            return self.complete_join();
+        };
+        let initial_delay = InitialDelay {
+            delay_ms: self.settings.initial_rebalance_delay_ms.min(waited.remaining_ms),
+            remaining_ms: waited.remaining_ms.saturating_sub(waited.delay_ms).max(0),
+            new_member_added: false,
+        };
+        self.group.initial_delay = Some(initial_delay);
+        self.arm_join(initial_delay.delay_ms);
+    }
+
+    /// Completes the join phase: removes members that have not rejoined, and starts the next generation.
+    pub(super) fn complete_join(&mut self) {
+        self.cancel_join();
+        self.remove_absent_members();
+        if !self.elect_joined_leader() && !self.group.members.is_empty() {
+            // Only static members are left and none has rejoined. Waits until one does, or its session expires.
+            self.group.initial_delay = None;
+            return self.arm_join(self.group.rebalance_timeout_ms());
+        }
+        match self.group.select_protocol() {
+            Some(protocol_name) if !self.group.members.is_empty() => self.start_generation(protocol_name),
+            _ => self.become_empty(),
+        }
+    }
+
+    fn remove_absent_members(&mut self) {
+        let absent =
+            |member: &&Arc<Member>| member.awaiting_join.is_none() && member.group_instance_id.is_none();
+        let absent: Vec<_> =
+            self.group.members.values().filter(absent).map(|m| m.member_id.clone()).collect();
+        for member_id in absent {
+            self.cancel_session(&member_id);
+            self.group.remove(&member_id);
+        }
+    }
+
+    /// Makes a joined member the leader. Returns false if none has joined.
+    fn elect_joined_leader(&mut self) -> bool {
+        let joined = |member: &Arc<Member>| member.awaiting_join.is_some();
+        let Some(leader) = self.group.leader.as_ref().and_then(|leader| self.group.members.get(leader))
+        else {
+            return false;
+        };
+        if joined(leader) {
+            return true;
+        }
+        let elected = self.group.members.values().find(|member| joined(member)).map(|m| m.member_id.clone());
+        let Some(member_id) = elected else { return false };
+        self.group.leader = Some(member_id);
+        true
+    }
+
+    fn start_generation(&mut self, protocol_name: Arc<str>) {
+        let held: Vec<_> =
+            self.group.members.values().map(|m| (m.member_id.clone(), m.awaiting_join)).collect();
+        self.group.start_generation(self.now_ms, protocol_name);
+        info!(
+            group = %self.group.group_id,
+            generation = self.group.generation_id,
+            members = held.len(),
+            "generation started"
+        );
+        for (member_id, awaiting_join) in held {
+            if let Some(token) = awaiting_join {
+                let joined = self.joined_group(&member_id);
+                self.reply(token, Ok(joined));
+            }
+            self.touch(&member_id);
+        }
+        self.arm_sync(self.group.rebalance_timeout_ms());
+    }
+
+    /// Returns the answer to a JoinGroup in the current generation. Only the leader gets the list of members.
+    pub(super) fn joined_group(&self, member_id: &Arc<str>) -> JoinedGroup {
+        let leads = self.group.is_leader(member_id);
+        JoinedGroup {
+            member_id: member_id.clone(),
+            generation_id: self.group.generation_id,
+            protocol_type: self.group.protocol_type.clone(),
+            protocol_name: self.group.protocol_name.clone(),
+            leader: self.group.leader_or_empty(),
+            skip_assignment: false,
+            members: if leads { self.group.joined_members() } else { Vec::new() },
+        }
+    }
+
+    fn become_empty(&mut self) {
+        let mut record = self.group.to_record(self.now_ms, |_| Bytes::new());
+        record.generation_id += 1;
+        record.protocol_name = None;
+        record.leader = None;
+        info!(group = %self.group.group_id, generation = record.generation_id, "group is empty");
+        self.record(record);
+    }
+
+    /// Removes members that have not synced in time.
+    fn sync_deadline_passed(&mut self) {
+        if !matches!(self.group.state, GroupState::CompletingRebalance | GroupState::Stable) {
+            return;
+        }
+        let missing: Vec<Arc<str>> = self.group.pending_sync.iter().cloned().collect();
+        if missing.is_empty() {
+            return;
+        }
+        for member_id in missing {
+            self.cancel_session(&member_id);
+            self.group.remove(&member_id);
+        }
+        self.prepare_rebalance("sync timeout");
+    }
+}

@@ -1,0 +1,198 @@
+//! SyncGroup and Heartbeat.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::group::{ClassicGroup, GroupState, Member};
+use super::rebalance::ClassicUpdate;
+use crate::group::any_group::Group;
+use crate::group::core::GroupCore;
+use crate::group::settings::GROUP_RECORD_BYTES_MAX;
+use crate::{Decision, Token};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::TimestampMs;
+
+/// SyncGroup request. The leader sends the assignments, every member receives its own.
+#[derive(Clone, Debug, Default)]
+pub struct SyncGroup {
+    pub group_id: Arc<str>,
+    pub generation_id: i32,
+    pub member_id: Arc<str>,
+    pub group_instance_id: Option<Arc<str>>,
+    /// Checked if the client sends it (version 5 and later).
+    pub protocol_type: Option<Arc<str>>,
+    pub protocol_name: Option<Arc<str>>,
+    pub assignments: Vec<(Arc<str>, Bytes)>,
+}
+
+/// Answer to a successful SyncGroup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SyncedGroup {
+    pub protocol_type: Option<Arc<str>>,
+    pub protocol_name: Option<Arc<str>>,
+    pub assignment: Bytes,
+}
+
+/// Heartbeat request.
+#[derive(Clone, Debug, Default)]
+pub struct Heartbeat {
+    pub group_id: Arc<str>,
+    pub generation_id: i32,
+    pub member_id: Arc<str>,
+    pub group_instance_id: Option<Arc<str>>,
+}
+
+/// Token of a waiting SyncGroup.
+pub type SyncToken = Token<Result<SyncedGroup, ErrorCode>>;
+
+impl GroupCore {
+    /// SyncGroup. Answered when the leader has sent the assignments.
+    pub fn sync(&self, now_ms: TimestampMs, token: SyncToken, request: SyncGroup) -> Decision<Self> {
+        if request.group_id.is_empty() {
+            return Decision::replied(token, Err(ErrorCode::InvalidGroupId));
+        }
+        match self.groups.get(&request.group_id) {
+            Some(Group::Classic(group)) if group.state != GroupState::Empty => {
+                let mut update = self.classic_update(now_ms, group);
+                update.sync(token, request);
+                update.finish()
+            }
+            Some(Group::Consumer(group)) if !group.members.is_empty() => {
+                let mut update = self.group_update(now_ms, group);
+                let synced = update.sync(&request);
+                let mut decision = update.finish();
+                decision.reply(token, synced);
+                decision
+            }
+            Some(_) | None => Decision::replied(token, Err(ErrorCode::UnknownMemberId)),
+        }
+    }
+
+    /// Heartbeat of a member that uses the classic protocol.
+    pub fn heartbeat(
+        &self,
+        now_ms: TimestampMs,
+        request: &Heartbeat,
+    ) -> Decision<Self, Result<(), ErrorCode>> {
+        if request.group_id.is_empty() {
+            return Decision::answer(Err(ErrorCode::InvalidGroupId));
+        }
+        match self.groups.get(&request.group_id) {
+            Some(Group::Classic(group)) => {
+                let mut update = self.classic_update(now_ms, group);
+                let alive = update.heartbeat(request);
+                update.finish().with_answer(alive)
+            }
+            Some(Group::Consumer(group)) => {
+                let mut update = self.group_update(now_ms, group);
+                let alive = update.classic_heartbeat(request);
+                update.finish().with_answer(alive)
+            }
+            Some(Group::Share(_) | Group::Streams(_)) | None => {
+                Decision::answer(Err(ErrorCode::UnknownMemberId))
+            }
+        }
+    }
+}
+
+impl ClassicUpdate<'_> {
+    /// Stores the leader's assignments and answers all members.
+    fn sync(&mut self, token: SyncToken, request: SyncGroup) {
+        if let Err(code) = validate_sync(&self.group, &request) {
+            return self.reply(token, Err(code));
+        }
+        let member_id = request.member_id.clone();
+        match self.group.state {
+            GroupState::CompletingRebalance => {
+                // The client repeated its request and no longer waits for the first one.
+                self.answer_held_sync(&member_id, Err(ErrorCode::RebalanceInProgress));
+                self.sync_received(&member_id, Some(token));
+                if self.group.is_leader(&member_id) {
+                    self.assign(request.assignments);
+                }
+            }
+            GroupState::Stable => {
+                self.sync_received(&member_id, None);
+                let synced =
+                    self.group.members.get(&member_id).map(|member| synced_group(&self.group, member));
+                self.reply(token, synced.ok_or(ErrorCode::UnknownMemberId));
+            }
+            GroupState::PreparingRebalance | GroupState::Empty | GroupState::Dead => {
+                self.reply(token, Err(ErrorCode::RebalanceInProgress));
+            }
+        }
+    }
+
+    fn sync_received(&mut self, member_id: &Arc<str>, awaiting_sync: Option<SyncToken>) {
+        self.group.pending_sync.remove(member_id);
+        self.group.update(member_id, |member| member.awaiting_sync = awaiting_sync);
+        if self.group.pending_sync.is_empty() {
+            self.cancel_sync();
+        }
+    }
+
+    fn assign(&mut self, assignments: Vec<(Arc<str>, Bytes)>) {
+        let assignments: HashMap<Arc<str>, Bytes> = assignments.into_iter().collect();
+        let record = self
+            .group
+            .to_record(self.now_ms, |member| assignments.get(&member.member_id).cloned().unwrap_or_default());
+        if record.size_bytes() > GROUP_RECORD_BYTES_MAX {
+            self.refuse_held_syncs(ErrorCode::UnknownServerError);
+            return self.prepare_rebalance("assignment too large");
+        }
+        self.record(record);
+        let members: Vec<Arc<Member>> = self.group.members.values().cloned().collect();
+        for member in members {
+            let synced = synced_group(&self.group, &member);
+            if self.answer_held_sync(&member.member_id, Ok(synced)) {
+                // Sessions do not expire while a SyncGroup waits, so the session restarts here.
+                self.touch(&member.member_id);
+            }
+        }
+    }
+
+    /// Restarts the member's session, and tells the member if it has to rejoin.
+    fn heartbeat(&mut self, request: &Heartbeat) -> Result<(), ErrorCode> {
+        self.group.validate_member(&request.member_id, request.group_instance_id.as_deref())?;
+        if request.generation_id != self.group.generation_id {
+            return Err(ErrorCode::IllegalGeneration);
+        }
+        match self.group.state {
+            GroupState::PreparingRebalance => {
+                self.touch(&request.member_id);
+                Err(ErrorCode::RebalanceInProgress)
+            }
+            GroupState::CompletingRebalance | GroupState::Stable => {
+                self.touch(&request.member_id);
+                Ok(())
+            }
+            GroupState::Empty | GroupState::Dead => Err(ErrorCode::UnknownMemberId),
+        }
+    }
+}
+
+fn validate_sync(group: &ClassicGroup, request: &SyncGroup) -> Result<(), ErrorCode> {
+    group.validate_member(&request.member_id, request.group_instance_id.as_deref())?;
+    if request.generation_id != group.generation_id {
+        return Err(ErrorCode::IllegalGeneration);
+    }
+    let differs = |sent: &Option<Arc<str>>, known: &Option<Arc<str>>| {
+        sent.is_some() && known.is_some() && sent != known
+    };
+    if differs(&request.protocol_type, &group.protocol_type)
+        || differs(&request.protocol_name, &group.protocol_name)
+    {
+        return Err(ErrorCode::InconsistentGroupProtocol);
+    }
+    Ok(())
+}
+
+fn synced_group(group: &ClassicGroup, member: &Member) -> SyncedGroup {
+    SyncedGroup {
+        protocol_type: group.protocol_type.clone(),
+        protocol_name: group.protocol_name.clone(),
+        assignment: member.assignment.clone(),
+    }
+}

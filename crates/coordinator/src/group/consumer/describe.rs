@@ -1,0 +1,83 @@
+//! ConsumerGroupDescribe.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::consumer_record::MemberMetadata;
+use super::group::ConsumerGroup;
+use super::member::{ConsumerMember, without_epochs};
+use crate::group::cluster::ClusterView;
+use crate::group::core::GroupCore;
+use klamm_assignor::Partitions;
+use klamm_base::error::ApiError;
+
+/// Partitions by topic id, with the topic's name.
+pub type NamedPartitions = BTreeMap<Uuid, (Arc<str>, Vec<i32>)>;
+
+/// Group as returned by ConsumerGroupDescribe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsumerGroupDescription {
+    pub state: &'static str,
+    pub epoch: i32,
+    pub target_epoch: i32,
+    pub assignor: Arc<str>,
+    pub members: Vec<ConsumerMemberDescription>,
+}
+
+/// Member as returned by ConsumerGroupDescribe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsumerMemberDescription {
+    pub member_id: Arc<str>,
+    pub member_epoch: i32,
+    pub metadata: MemberMetadata,
+    pub assignment: NamedPartitions,
+    pub target: NamedPartitions,
+}
+
+impl GroupCore {
+    /// ConsumerGroupDescribe for one group.
+    ///
+    /// # Errors
+    /// `GROUP_ID_NOT_FOUND`.
+    pub fn describe_consumer(&self, group_id: &str) -> Result<ConsumerGroupDescription, ApiError> {
+        let group: &ConsumerGroup = self.group_of(group_id)?;
+        Ok(group.describe(self.settings.default_assignor().name(), &self.cluster))
+    }
+}
+
+impl ConsumerGroup {
+    /// Describes the group. Leaves out topics that no longer exist.
+    fn describe(&self, default_assignor: &str, cluster: &ClusterView) -> ConsumerGroupDescription {
+        let describe = |member: &Arc<ConsumerMember>| {
+            let mut assignment = without_epochs(&member.current.assigned);
+            for (topic, partitions) in without_epochs(&member.current.revoking) {
+                // Partitions that are not revoked yet still belong to the member.
+                assignment.entry(topic).or_default().extend(partitions);
+            }
+            ConsumerMemberDescription {
+                member_id: member.member_id.clone(),
+                member_epoch: member.current.epoch,
+                metadata: member.metadata.clone(),
+                assignment: named(&assignment, cluster),
+                target: named(&self.target.of(&member.member_id), cluster),
+            }
+        };
+        ConsumerGroupDescription {
+            state: self.state().name(),
+            epoch: self.epoch,
+            target_epoch: self.target.epoch,
+            assignor: self.preferred_assignor().map_or_else(|| default_assignor.into(), Arc::clone),
+            members: self.members.values().map(describe).collect(),
+        }
+    }
+}
+
+fn named(partitions: &Partitions, cluster: &ClusterView) -> NamedPartitions {
+    let named = |(id, partitions): (&Uuid, &std::collections::BTreeSet<i32>)| {
+        let topic = cluster.topic_by_id(*id)?;
+        Some((*id, (topic.name.clone(), partitions.iter().copied().collect::<Vec<i32>>())))
+    };
+    partitions.iter().filter_map(named).collect::<BTreeMap<_, _>>()
+}

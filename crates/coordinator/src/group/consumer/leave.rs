@@ -1,0 +1,113 @@
+//! Removal of members from a consumer group.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use klamm_base::info;
+
+use super::consumer_record::{Body, CurrentAssignment, Extra};
+use super::heartbeat::{ConsumerHeartbeat, HeartbeatAnswer};
+use super::member::{ConsumerMember, MemberState};
+use super::update::ConsumerUpdate;
+use crate::group::epoch_group::LEAVE_STATIC_EPOCH;
+use crate::group::epoch_group::update::unknown_member;
+use klamm_base::error::ApiError;
+
+impl ConsumerUpdate<'_> {
+    /// Handles the heartbeat of a member that leaves, permanently or temporarily.
+    pub(super) fn leave(&mut self, request: &ConsumerHeartbeat) -> Result<HeartbeatAnswer, ApiError> {
+        let member = match &request.instance_id {
+            None => match self.group.members.get(&request.member_id) {
+                Some(member) => member.clone(),
+                None => return unknown_member(&self.group.group_id, &request.member_id),
+            },
+            Some(instance_id) => self.known_static_member(&request.member_id, instance_id)?,
+        };
+        if request.instance_id.is_some() && request.member_epoch == LEAVE_STATIC_EPOCH {
+            self.leave_temporarily(&member);
+        } else {
+            info!(group = %self.group.group_id, member = %member.member_id, "consumer group member left");
+            self.fence([member.member_id.clone()].into());
+        }
+        Ok(HeartbeatAnswer {
+            member_id: member.member_id.clone(),
+            member_epoch: request.member_epoch,
+            heartbeat_interval_ms: 0,
+            assignment: None,
+        })
+    }
+
+    /// Lets a static member leave temporarily. It keeps its partitions until its session expires. Their assignment
+    /// epochs are reset, so that they are valid for the member that returns.
+    fn leave_temporarily(&mut self, member: &ConsumerMember) {
+        info!(group = %self.group.group_id, member = %member.member_id, "static member left temporarily");
+        let mut assigned = (*member.current.assigned).clone();
+        assigned.values_mut().flat_map(|partitions| partitions.values_mut()).for_each(|epoch| *epoch = 0);
+        let value = CurrentAssignment {
+            epoch: LEAVE_STATIC_EPOCH,
+            assigned: Arc::new(assigned),
+            revoking: Arc::default(),
+            ..member.current.clone()
+        };
+        self.record(Body::Current { member_id: member.member_id.clone(), value: Some(value) });
+        // The member no longer has to revoke partitions.
+        let timer = self.revocation_timer(&member.member_id);
+        self.cancel(timer);
+    }
+
+    /// Removes members. If only classic members remain, the group is converted to the classic protocol.
+    pub(super) fn fence(&mut self, members: BTreeSet<Arc<str>>) {
+        if members.is_empty() {
+            return;
+        }
+        for member_id in &members {
+            self.cancel_timers(member_id);
+        }
+        if self.can_downgrade_without(&members) {
+            return self.downgrade(
+                &members,
+                self.group.epoch,
+                Some("last member of the consumer protocol left"),
+            );
+        }
+        let gone: Vec<Arc<ConsumerMember>> =
+            members.iter().filter_map(|member_id| self.group.members.get(member_id)).cloned().collect();
+        for member in &gone {
+            self.remove_member(&member.member_id);
+        }
+        let unused: BTreeSet<&Arc<str>> = gone.iter().filter_map(|member| member.expression()).collect();
+        for expression in unused {
+            if self.group.subscribers_of(expression) == 0 {
+                self.record(Body::Extra(Extra::Expression { expression: expression.clone(), value: None }));
+            }
+        }
+        self.refresh_topics(true);
+    }
+
+    /// Removes a member after a timeout.
+    pub(super) fn expire_member(&mut self, member_id: &Arc<str>, reason: &str) {
+        if self.group.members.contains_key(member_id) {
+            info!(group = %self.group.group_id, member = %member_id, reason, "consumer group member removed");
+            self.fence([member_id.clone()].into());
+        }
+    }
+
+    /// Removes a member that did not revoke its partitions within the rebalance timeout.
+    pub(super) fn revocation_expired(&mut self, member_id: &Arc<str>) {
+        let state = self.group.members.get(member_id).map(|member| member.current.state);
+        if state == Some(MemberState::UnrevokedPartitions) {
+            self.expire_member(member_id, "revocation timeout");
+        }
+    }
+
+    /// Writes the tombstones of the group.
+    pub(in crate::group) fn delete(&mut self) {
+        self.delete_members();
+        let expressions: Vec<Arc<str>> = self.group.expressions.keys().cloned().collect();
+        for expression in expressions {
+            self.record(Body::Extra(Extra::Expression { expression, value: None }));
+        }
+        self.record(Body::Extra(Extra::PartitionMetadata(None)));
+        self.record(Body::Epoch(None));
+    }
+}

@@ -1,0 +1,177 @@
+//! Conversion between the protocols while the group has members (`group.consumer.migration.policy`).
+//!
+//! Upgrade: when the first member with the consumer protocol joins, the existing assignments become the target and
+//! current assignments, and the existing members stay as classic members. Downgrade: when only classic members are
+//! left, the target assignments become their assignments, and they have to rejoin.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use klamm_base::info;
+
+use super::consumer_protocol;
+use super::consumer_record::{Body, CurrentAssignment, GroupEpoch, MemberMetadata, TargetEpoch};
+use super::member::{ClassicMetadata, ConsumerMember, MemberState, with_epoch};
+use super::update::ConsumerUpdate;
+use crate::group::classic::rebalance::ClassicUpdate;
+use crate::group::classic::{ClassicGroup, Member};
+use crate::group::epoch_group::update::refused;
+use klamm_assignor::Partitions;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_records::consumer_protocol::ConsumerProtocolError;
+
+impl ConsumerUpdate<'_> {
+    /// Converts a classic group. `self.group` is a new group, and the classic one is already deleted.
+    ///
+    /// # Errors
+    /// `GROUP_ID_NOT_FOUND`, as for every group that is not a consumer group.
+    pub(super) fn upgrade(&mut self, classic: &ClassicGroup) -> Result<(), ApiError> {
+        let not_possible = |reason: &str| {
+            let text = format!("Group {} cannot become a consumer group: {reason}.", classic.group_id);
+            refused(ErrorCode::GroupIdNotFound, text)
+        };
+        if !self.settings.migration.upgrade {
+            return not_possible("group.consumer.migration.policy does not allow it");
+        }
+        if !classic.uses_consumer_protocol() {
+            return not_possible("its members are not consumers");
+        }
+        if classic.members.len() > self.settings.consumer_max_size {
+            return not_possible("it has more members than group.consumer.max.size allows");
+        }
+        let members: Result<Vec<_>, ConsumerProtocolError> =
+            classic.members.values().map(|member| self.upgrade_member(classic, member)).collect();
+        match members {
+            Ok(members) => self.record_upgrade(classic, members),
+            Err(error) => return not_possible(&error.to_string()),
+        }
+        info!(group = %classic.group_id, "classic group upgraded");
+        Ok(())
+    }
+
+    fn upgrade_member(
+        &self,
+        classic: &ClassicGroup,
+        member: &Member,
+    ) -> Result<(ConsumerMember, Partitions), ConsumerProtocolError> {
+        // The group has no common protocol yet while its first members join.
+        let agreed = classic.protocol_name.as_ref().map(|name| member.metadata(name));
+        let preferred = || member.protocols.first().map(|protocol| protocol.metadata.clone());
+        let subscription = agreed.filter(|bytes| !bytes.is_empty()).or_else(preferred).unwrap_or_default();
+        let subscription = consumer_protocol::read_subscription(subscription)?;
+        let partitions = consumer_protocol::read_assignment(member.assignment.clone(), self.cluster)?;
+        let metadata = MemberMetadata {
+            instance_id: member.group_instance_id.clone(),
+            rack_id: subscription.rack_id,
+            client_id: member.client_id.clone(),
+            client_host: member.client_host.clone(),
+            topics: Arc::new(subscription.topics),
+            expression: Some(Arc::default()),
+            rebalance_timeout_ms: member.rebalance_timeout_ms,
+            assignor: None,
+            classic: Some(Arc::new(ClassicMetadata {
+                session_timeout_ms: member.session_timeout_ms,
+                protocols: member.protocols.clone(),
+            })),
+        };
+        let current = CurrentAssignment {
+            epoch: classic.generation_id,
+            previous_epoch: classic.generation_id,
+            state: MemberState::Stable,
+            assigned: Arc::new(with_epoch(&partitions, classic.generation_id)),
+            revoking: Arc::default(),
+        };
+        Ok((ConsumerMember { member_id: member.member_id.clone(), current, metadata }, partitions))
+    }
+
+    fn record_upgrade(&mut self, classic: &ClassicGroup, members: Vec<(ConsumerMember, Partitions)>) {
+        for (member, _) in &members {
+            let value = Some(member.metadata.clone());
+            self.record(Body::Member { member_id: member.member_id.clone(), value });
+        }
+        let metadata_hash = self.cluster.hash_of(self.group.subscribed_topics());
+        self.record(Body::Epoch(Some(GroupEpoch { epoch: classic.generation_id, metadata_hash })));
+        for (member, partitions) in &members {
+            let value = Some(Arc::new(partitions.clone()));
+            self.record(Body::Target { member_id: member.member_id.clone(), value });
+        }
+        let target_epoch = TargetEpoch { epoch: classic.generation_id, assigned_at_ms: 0 };
+        self.record(Body::TargetEpoch(Some(target_epoch)));
+        for (member, _) in members {
+            let timeout_ms = member.metadata.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms);
+            self.touch_with_timeout(&member.member_id, timeout_ms);
+            self.record(Body::Current { member_id: member.member_id, value: Some(member.current) });
+        }
+    }
+
+    /// Returns true if the group must be converted to the classic protocol when these members are removed.
+    pub(super) fn can_downgrade_without(&self, gone: &BTreeSet<Arc<str>>) -> bool {
+        let stay = |member: &&Arc<ConsumerMember>| !gone.contains(&member.member_id);
+        let mut stay = self.group.members.values().filter(stay).peekable();
+        let has_remaining = stay.peek().is_some();
+        has_remaining && self.can_be_classic(stay)
+    }
+
+    /// Returns true if the group must be converted to the classic protocol when a classic member replaces this one.
+    pub(super) fn can_downgrade_replacing(&self, replaced: &ConsumerMember) -> bool {
+        let others = self.group.members.values().filter(|member| member.member_id != replaced.member_id);
+        !replaced.is_classic() && self.can_be_classic(others)
+    }
+
+    fn can_be_classic<'a>(&self, mut members: impl Iterator<Item = &'a Arc<ConsumerMember>>) -> bool {
+        let mut count = 0;
+        let all_classic = members.all(|member| {
+            count += 1;
+            member.is_classic()
+        });
+        all_classic && self.settings.migration.downgrade && count <= self.settings.max_size
+    }
+
+    /// Converts the remaining members to a classic group with this generation. If `rebalance` has a reason, the members
+    /// have to rejoin.
+    pub(super) fn downgrade(
+        &mut self,
+        gone: &BTreeSet<Arc<str>>,
+        generation_id: i32,
+        rebalance: Option<&str>,
+    ) {
+        let stay = self.group.members.values().filter(|member| !gone.contains(&member.member_id));
+        let members: Vec<Member> = stay.filter_map(|member| self.downgrade_member(member)).collect();
+        let group_id = self.group.group_id.clone();
+        let members_before: Vec<Arc<str>> = self.group.members.keys().cloned().collect();
+        for member_id in &members_before {
+            self.cancel_timers(member_id);
+        }
+        self.delete();
+        let classic = ClassicGroup::of_consumers(group_id.clone(), generation_id, self.now_ms, members);
+        info!(group = %group_id, "consumer group downgraded");
+        let mut update = ClassicUpdate::new(self.settings, self.now_ms, classic);
+        update.record_group();
+        if let Some(reason) = rebalance {
+            update.prepare_rebalance(reason);
+        }
+        self.decision.extend(update.finish());
+    }
+
+    /// Converts a member. Its target becomes its assignment.
+    fn downgrade_member(&self, member: &ConsumerMember) -> Option<Member> {
+        let classic = member.metadata.classic.as_ref()?;
+        let subscription = classic.protocols.first().map(|protocol| protocol.metadata.clone());
+        let target = self.group.target.of(&member.member_id);
+        let assignment =
+            consumer_protocol::write_assignment(&target, subscription.unwrap_or_default(), self.cluster).ok();
+        Some(Member {
+            member_id: member.member_id.clone(),
+            group_instance_id: member.metadata.instance_id.clone(),
+            client_id: member.metadata.client_id.clone(),
+            client_host: member.metadata.client_host.clone(),
+            rebalance_timeout_ms: member.metadata.rebalance_timeout_ms,
+            session_timeout_ms: classic.session_timeout_ms,
+            protocols: classic.protocols.clone(),
+            assignment: assignment.unwrap_or_default(),
+            is_new: false,
+            awaiting_join: None,
+            awaiting_sync: None,
+        })
+    }
+}

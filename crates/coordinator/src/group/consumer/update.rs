@@ -1,0 +1,83 @@
+//! Update of a consumer group within one decision: timers and topics.
+
+use std::sync::Arc;
+
+use klamm_base::info;
+
+use super::consumer_record::{Body, Extra, GroupEpoch};
+use super::group::ConsumerGroup;
+use super::member::MemberState;
+use crate::group::core::Timer;
+use crate::group::epoch_group::update;
+
+/// Changes to one consumer group within a decision.
+pub(in crate::group) type ConsumerUpdate<'a> = update::GroupUpdate<'a, ConsumerGroup>;
+
+impl ConsumerUpdate<'_> {
+    /// Restarts all session and revocation timers after the state was loaded.
+    pub(in crate::group) fn start(&mut self) {
+        for (member_id, member) in &self.group.members.clone() {
+            self.touch(member_id);
+            if member.current.state == MemberState::UnrevokedPartitions {
+                self.arm(self.revocation_timer(member_id), member.metadata.rebalance_timeout_ms);
+            }
+        }
+    }
+
+    /// Handles an expired timer.
+    pub(in crate::group) fn expire(&mut self, timer: &Timer) {
+        if let Timer::Session { member_id, .. } = timer {
+            self.expire_member(member_id, "session timeout");
+        } else if let Timer::Revocation { member_id, .. } = timer {
+            self.revocation_expired(member_id);
+        } else if let Timer::Rejoin { member_id, .. } = timer {
+            self.expire_member(member_id, "rejoin timeout");
+        } else if let Timer::MemberSync { member_id, .. } = timer {
+            self.expire_member(member_id, "sync timeout");
+        } else if let Timer::Expressions { .. } = timer {
+            self.resolve_expressions();
+        }
+    }
+
+    /// Restarts the session of a classic member, which has its own session timeout.
+    pub(super) fn touch_with_timeout(&mut self, member_id: &Arc<str>, timeout_ms: i32) {
+        self.arm(self.session_timer(member_id), timeout_ms);
+    }
+
+    /// Returns the timer for a classic member's next join.
+    pub(super) fn rejoin_timer(&self, member_id: &Arc<str>) -> Timer {
+        Timer::Rejoin { group_id: self.group.group_id.clone(), member_id: member_id.clone() }
+    }
+
+    /// Returns the timer for a classic member's next sync.
+    pub(super) fn member_sync_timer(&self, member_id: &Arc<str>) -> Timer {
+        Timer::MemberSync { group_id: self.group.group_id.clone(), member_id: member_id.clone() }
+    }
+
+    /// Cancels all timers of a member.
+    pub(super) fn cancel_timers(&mut self, member_id: &Arc<str>) {
+        self.cancel(self.session_timer(member_id));
+        self.cancel(self.revocation_timer(member_id));
+        self.cancel(self.rejoin_timer(member_id));
+        self.cancel(self.member_sync_timer(member_id));
+    }
+
+    /// Checks the subscribed topics. Bumps the group epoch if they changed, or if `members_changed`.
+    pub(super) fn refresh_topics(&mut self, members_changed: bool) {
+        let metadata_hash = self.cluster.hash_of(self.group.subscribed_topics());
+        if members_changed || metadata_hash != self.group.metadata_hash {
+            let epoch = self.group.epoch.saturating_add(1);
+            info!(group = %self.group.group_id, epoch, "consumer group epoch bumped");
+            self.record(Body::Epoch(Some(GroupEpoch { epoch, metadata_hash })));
+        }
+        self.group.seen_topics_version = self.cluster.topics_version;
+        if self.group.has_partition_metadata {
+            self.record(Body::Extra(Extra::PartitionMetadata(None)));
+        }
+    }
+
+    /// Returns true if the cluster's topics changed since the group's last check.
+    pub(super) fn has_stale_topics(&self) -> bool {
+        self.group.seen_topics_version < self.cluster.topics_version
+    }
+}

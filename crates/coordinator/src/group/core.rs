@@ -1,0 +1,293 @@
+//! Groups and committed offsets of one partition of `__consumer_offsets`: decisions of requests, and replay of events.
+
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+use std::sync::Arc;
+
+use super::any_group::{Group, GroupFilter, ListedGroup};
+use super::classic::{ClassicGroup, GroupDescription};
+use super::cluster::ClusterView;
+use super::consumer::ConsumerUpdate;
+use super::group_record::Record;
+use super::offsets::{CommittedOffset, DeletedTopic, Offsets};
+use super::settings::GroupSettings;
+use super::share::ShareUpdate;
+use super::streams::StreamsUpdate;
+use super::transactions::{OffsetKey, PendingOffset, TransactionEvent, TransactionalOffsets};
+use crate::{Core, Decision, TimerChange, TimerKind};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{ProducerId, TimestampMs};
+
+/// State change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// Record that is written to the log.
+    Record(Record),
+    /// Group with state that is not persisted. Applied after the records of the same decision.
+    Group(Box<Group>),
+    /// New view of the cluster. Not written; a restart begins with the current one.
+    Cluster(Arc<ClusterView>),
+    /// Change of transactional offsets. Written to the log, to the view, or not at all, depending on its type.
+    Transaction(TransactionEvent),
+}
+
+/// Timers of a core.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Timer {
+    /// Session timeout of a member.
+    Session { group_id: Arc<str>, member_id: Arc<str> },
+    /// Rebalance timeout for joins in a classic group.
+    Join { group_id: Arc<str> },
+    /// Rebalance timeout for syncs in a classic group.
+    Sync { group_id: Arc<str> },
+    /// Rebalance timeout of a consumer or streams group member that has to revoke partitions or tasks.
+    Revocation { group_id: Arc<str>, member_id: Arc<str> },
+    /// Rebalance timeout of a classic member in a consumer group that has to rejoin.
+    Rejoin { group_id: Arc<str>, member_id: Arc<str> },
+    /// Rebalance timeout of a classic member in a consumer group that has to sync.
+    MemberSync { group_id: Arc<str>, member_id: Arc<str> },
+    /// Resolves the regular expressions of a consumer group.
+    Expressions { group_id: Arc<str> },
+    /// Ends the initial rebalance delay of a streams group.
+    InitialDelay { group_id: Arc<str> },
+    /// Checks for expired offsets.
+    Expiration,
+}
+
+impl Timer {
+    /// Returns the group of the timer; `None` if it is for the whole partition.
+    fn group_id(&self) -> Option<&Arc<str>> {
+        match self {
+            Self::Session { group_id, .. }
+            | Self::Join { group_id }
+            | Self::Sync { group_id }
+            | Self::Revocation { group_id, .. }
+            | Self::Rejoin { group_id, .. }
+            | Self::MemberSync { group_id, .. }
+            | Self::Expressions { group_id }
+            | Self::InitialDelay { group_id } => Some(group_id),
+            Self::Expiration => None,
+        }
+    }
+}
+
+/// Groups of one partition of `__consumer_offsets` (`GroupCoordinatorShard`).
+#[derive(Clone, Debug)]
+pub struct GroupCore {
+    pub(super) settings: Arc<GroupSettings>,
+    pub(super) cluster: Arc<ClusterView>,
+    pub(super) groups: BTreeMap<Arc<str>, Group>,
+    pub(super) offsets: Offsets,
+    pub(super) transactional: TransactionalOffsets,
+}
+
+impl GroupCore {
+    pub fn new(settings: Arc<GroupSettings>, cluster: Arc<ClusterView>) -> Self {
+        Self {
+            settings,
+            cluster,
+            groups: BTreeMap::new(),
+            offsets: Offsets::default(),
+            transactional: TransactionalOffsets::default(),
+        }
+    }
+
+    /// DescribeGroups for one classic group; `None` if it does not exist.
+    pub fn describe(&self, group_id: &str) -> Option<GroupDescription> {
+        match self.groups.get(group_id)? {
+            Group::Classic(group) => Some(group.describe()),
+            Group::Consumer(_) | Group::Share(_) | Group::Streams(_) => None,
+        }
+    }
+
+    /// ListGroups.
+    pub fn list(&self, filter: &GroupFilter) -> Vec<ListedGroup> {
+        let wanted = |filter: &[String], name: &str| {
+            let is_name = |wish: &str| wish.eq_ignore_ascii_case(name);
+            // Kafka uses another name for this state here (`StreamsGroupState.toLowerCaseString`).
+            let is_not_ready = |wish: &str| name == "NotReady" && wish.eq_ignore_ascii_case("not_ready");
+            filter.is_empty() || filter.iter().map(|wish| wish.trim()).any(|w| is_name(w) || is_not_ready(w))
+        };
+        let groups = self.groups.values().map(Group::listed);
+        groups.filter(|g| wanted(&filter.states, g.state) && wanted(&filter.types, g.group_type)).collect()
+    }
+
+    /// DeleteGroups for one group, including its offsets.
+    pub fn delete(&self, now_ms: TimestampMs, group_id: &Arc<str>) -> Decision<Self, Result<(), ErrorCode>> {
+        match self.groups.get(group_id) {
+            Some(group) if group.is_empty() => {
+                let mut decision =
+                    Decision { events: self.delete_all_offsets(group_id), ..Decision::default() };
+                decision.extend(self.deletion(now_ms, group));
+                decision.with_answer(Ok(()))
+            }
+            Some(_) => Decision::answer(Err(ErrorCode::NonEmptyGroup)),
+            None => Decision::answer(Err(ErrorCode::GroupIdNotFound)),
+        }
+    }
+
+    /// Returns the tombstones of a group, without those of its offsets.
+    pub(super) fn deletion(&self, now_ms: TimestampMs, group: &Group) -> Decision<Self> {
+        match group {
+            Group::Classic(group) => group.deletion(),
+            Group::Consumer(group) => self.update_group(now_ms, group, ConsumerUpdate::delete),
+            Group::Share(group) => self.update_group(now_ms, group, ShareUpdate::delete),
+            Group::Streams(group) => self.update_group(now_ms, group, StreamsUpdate::delete),
+        }
+    }
+
+    /// Deletes committed offsets and share partition states of deleted topics, in all groups.
+    pub fn topics_deleted(&self, now_ms: TimestampMs, topics: &[DeletedTopic]) -> Decision<Self> {
+        let offsets = topics.iter().flat_map(|topic| self.delete_topic_offsets(topic));
+        let events = offsets.chain(self.share_topics_deleted(now_ms, topics)).collect();
+        Decision { events, ..Decision::default() }
+    }
+
+    /// Sets a new view of the cluster. Older views are ignored, because they may arrive out of order.
+    pub fn cluster_changed(&self, cluster: Arc<ClusterView>) -> Decision<Self> {
+        let is_newer = cluster.version > self.cluster.version;
+        let events = is_newer.then_some(Event::Cluster(cluster)).into_iter().collect();
+        Decision { events, ..Decision::default() }
+    }
+
+    /// Deletes expired offsets, and empty groups without offsets (`cleanupGroupMetadata`).
+    fn expire_offsets(&self, now_ms: TimestampMs) -> Decision<Self> {
+        let mut decision = Decision::default();
+        for (group_id, group) in &self.groups {
+            let expired = self.expire_group_offsets(now_ms, group_id, group);
+            decision.events.extend(expired.tombstones);
+            // A share group never expires (`ShareGroup.shouldExpire`): its offsets are with the share coordinator.
+            if expired.is_last && group.is_empty() && !matches!(group, Group::Share(_)) {
+                decision.extend(self.deletion(now_ms, group));
+            }
+        }
+        decision.events.extend(self.transactional.forget(now_ms, self.settings.producer_id_expiration_ms));
+        decision.timers.push(self.next_expiration(now_ms));
+        decision
+    }
+
+    /// Creates a simple group for offsets that are committed without a group.
+    fn ensure_group(&mut self, group_id: &Arc<str>, now_ms: TimestampMs) {
+        let simple = || Group::Classic(ClassicGroup::simple(group_id.clone(), now_ms));
+        self.groups.entry(group_id.clone()).or_insert_with(simple);
+    }
+
+    /// Loads an offset whose transaction is open.
+    pub(super) fn load_pending(&mut self, producer_id: ProducerId, key: OffsetKey, pending: PendingOffset) {
+        let now_ms = pending.value.as_ref().map_or(0, |value| value.commit_timestamp_ms);
+        self.ensure_group(&key.group_id, now_ms);
+        self.transactional.load(producer_id, key, pending);
+    }
+
+    fn put_offset(
+        &mut self,
+        group_id: &Arc<str>,
+        topic: &Arc<str>,
+        partition: i32,
+        offset: &CommittedOffset,
+    ) {
+        self.ensure_group(group_id, offset.commit_timestamp_ms);
+        self.offsets.put(group_id, topic, partition, offset.clone());
+    }
+
+    fn next_expiration(&self, now_ms: TimestampMs) -> TimerChange<Timer> {
+        let deadline_ms = now_ms.saturating_add(self.settings.offsets_retention_check_interval_ms);
+        TimerChange::Arm { timer: Timer::Expiration, deadline_ms }
+    }
+}
+
+impl Core for GroupCore {
+    type Event = Event;
+    type Timer = Timer;
+
+    /// Restarts all sessions, because heartbeats to the previous coordinator are not known.
+    fn start(&self, now_ms: TimestampMs) -> Decision<Self> {
+        let mut decision = Decision { timers: vec![self.next_expiration(now_ms)], ..Decision::default() };
+        for group in self.groups.values() {
+            let started = match group {
+                Group::Classic(group) => self.start_classic(now_ms, group),
+                Group::Consumer(group) => self.update_group(now_ms, group, ConsumerUpdate::start),
+                Group::Share(group) => self.update_group(now_ms, group, ShareUpdate::start),
+                Group::Streams(group) => self.update_group(now_ms, group, StreamsUpdate::start),
+            };
+            decision.extend(started);
+        }
+        decision
+    }
+
+    fn kind(timer: &Timer) -> TimerKind {
+        match timer {
+            Timer::Expiration => TimerKind::Round,
+            Timer::Expressions { .. } | Timer::InitialDelay { .. } => TimerKind::Deadline,
+            Timer::Session { .. }
+            | Timer::Join { .. }
+            | Timer::Sync { .. }
+            | Timer::Revocation { .. }
+            | Timer::Rejoin { .. }
+            | Timer::MemberSync { .. } => TimerKind::Client,
+        }
+    }
+
+    fn expire(&self, now_ms: TimestampMs, timer: &Timer) -> Decision<Self> {
+        let Some(group_id) = timer.group_id() else { return self.expire_offsets(now_ms) };
+        match self.groups.get(group_id) {
+            Some(Group::Classic(group)) => self.update_classic(now_ms, group, |update| update.expire(timer)),
+            Some(Group::Consumer(group)) => self.update_group(now_ms, group, |update| update.expire(timer)),
+            Some(Group::Share(group)) => self.update_group(now_ms, group, |update| update.expire(timer)),
+            Some(Group::Streams(group)) => self.update_group(now_ms, group, |update| update.expire(timer)),
+            None => Decision::default(),
+        }
+    }
+
+    fn replay(&mut self, event: &Event) {
+        match event {
+            Event::Record(Record::Group { group_id, value: Some(value) }) => {
+                let before = match self.groups.get(group_id) {
+                    Some(Group::Classic(group)) => Some(group),
+                    Some(Group::Consumer(_) | Group::Share(_) | Group::Streams(_)) | None => None,
+                };
+                let group = ClassicGroup::from_record(group_id, before, value);
+                self.groups.insert(group_id.clone(), Group::Classic(group));
+            }
+            Event::Record(Record::Group { group_id, value: None }) => {
+                if let Some(Group::Classic(_)) = self.groups.get(group_id) {
+                    self.groups.remove(group_id);
+                }
+            }
+            Event::Record(Record::Consumer(record)) => self.replay_record(record),
+            Event::Record(Record::Share(record)) => self.replay_record(record),
+            Event::Record(Record::Streams(record)) => self.replay_record(record),
+            Event::Record(Record::Offset { group_id, topic, partition, value: Some(offset) }) => {
+                self.put_offset(group_id, topic, *partition, offset);
+            }
+            Event::Record(Record::Offset { group_id, topic, partition, value: None }) => {
+                self.offsets.remove(group_id, topic, *partition);
+            }
+            Event::Transaction(event) => {
+                if let TransactionEvent::Added {
+                    key,
+                    pending: PendingOffset { value: Some(value), .. },
+                    ..
+                } = event
+                {
+                    self.ensure_group(&key.group_id, value.commit_timestamp_ms);
+                }
+                if let TransactionEvent::Ended { committed, .. } = event {
+                    for (key, value) in committed {
+                        self.put_offset(&key.group_id, &key.topic, key.partition, value);
+                    }
+                }
+                self.transactional.replay(event);
+            }
+            Event::Group(changed) => {
+                // The records of the decision may have deleted the group, or replaced it by one of another type.
+                if let Some(group) = self.groups.get_mut(changed.group_id())
+                    && discriminant(group) == discriminant(&**changed)
+                {
+                    group.clone_from(changed);
+                }
+            }
+            Event::Cluster(cluster) => self.cluster = cluster.clone(),
+        }
+    }
+}

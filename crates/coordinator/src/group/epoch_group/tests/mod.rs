@@ -1,0 +1,3 @@
+//! Tests and their helpers.
+
+pub(crate) mod invariants;

@@ -1,0 +1,514 @@
+//! Committed offsets (`OffsetMetadataManager`).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::any_group::{ExpirationCondition, Group};
+use super::classic::GroupState;
+use super::core::{Event, GroupCore};
+use super::group_record::Record;
+use super::transactions::OffsetKey;
+use crate::Decision;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
+
+/// OffsetCommit request, for partitions that exist.
+#[derive(Clone, Debug)]
+pub struct CommitOffsets {
+    pub group_id: Arc<str>,
+    /// Generation or member epoch; -1 if the client is not a member.
+    pub generation_id: i32,
+    pub member_id: Arc<str>,
+    pub group_instance_id: Option<Arc<str>>,
+    /// Retention time set by the client (versions 2 to 4).
+    pub retention_time_ms: Option<i64>,
+    /// Error code for a member of an unknown group. It depends on the request version.
+    pub unknown_group: ErrorCode,
+    pub topics: Vec<CommittedTopic>,
+}
+
+impl CommitOffsets {
+    /// Returns true if the request can have a member epoch (version 9 and later).
+    pub fn knows_member_epochs(&self) -> bool {
+        self.unknown_group == ErrorCode::GroupIdNotFound
+    }
+}
+
+/// Offsets to commit for the partitions of a topic.
+#[derive(Clone, Debug)]
+pub struct CommittedTopic {
+    pub topic: Arc<str>,
+    /// Nil if unknown.
+    pub topic_id: Uuid,
+    pub partitions: Vec<CommittedPartition>,
+}
+
+/// Offset to commit for one partition.
+#[derive(Clone, Debug)]
+pub struct CommittedPartition {
+    pub partition: i32,
+    pub offset: Offset,
+    /// -1 if unknown.
+    pub leader_epoch: LeaderEpoch,
+    pub metadata: Option<String>,
+}
+
+/// Topic of a request with the result for each partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicOutcome {
+    pub topic: Arc<str>,
+    pub topic_id: Uuid,
+    pub partitions: Vec<(i32, Option<ErrorCode>)>,
+}
+
+/// OffsetFetch request for one group.
+#[derive(Clone, Debug, Default)]
+pub struct FetchOffsets {
+    pub group_id: Arc<str>,
+    /// Member id and epoch, if the client is a member (version 9 and later).
+    pub member: Option<(Arc<str>, i32)>,
+    /// `None` for all committed offsets.
+    pub topics: Option<Vec<FetchTopic>>,
+    /// True if offsets that an open transaction may change must not be returned.
+    pub require_stable: bool,
+}
+
+/// Topic whose committed offsets are requested.
+#[derive(Clone, Debug)]
+pub struct FetchTopic {
+    pub topic: Arc<str>,
+    /// Nil if unknown. Otherwise offsets of an older topic with the same name are not returned.
+    pub topic_id: Uuid,
+    pub partitions: Vec<i32>,
+}
+
+/// Committed offsets of a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FetchedTopic {
+    pub topic: Arc<str>,
+    pub topic_id: Uuid,
+    pub partitions: Vec<FetchedPartition>,
+}
+
+/// Committed offset of a partition; -1 if there is none.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FetchedPartition {
+    pub partition: i32,
+    pub offset: Offset,
+    pub leader_epoch: LeaderEpoch,
+    pub metadata: Arc<str>,
+    /// True if an open transaction may change the offset, so that it is not returned.
+    pub is_unstable: bool,
+}
+
+/// OffsetDelete request (KIP-496).
+#[derive(Clone, Debug, Default)]
+pub struct DeleteOffsets {
+    pub group_id: Arc<str>,
+    pub topics: Vec<(Arc<str>, Vec<i32>)>,
+}
+
+/// Deleted topic whose committed offsets are removed.
+#[derive(Clone, Debug)]
+pub struct DeletedTopic {
+    pub topic: Arc<str>,
+    pub topic_id: Uuid,
+}
+
+/// Committed offset with its metadata (`OffsetAndMetadata`).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommittedOffset {
+    pub offset: Offset,
+    pub leader_epoch: LeaderEpoch,
+    pub metadata: Arc<str>,
+    pub commit_timestamp_ms: TimestampMs,
+    /// Set by clients of OffsetCommit versions 2 to 4; otherwise -1.
+    pub expire_timestamp_ms: TimestampMs,
+    /// Nil if unknown.
+    pub topic_id: Uuid,
+}
+
+impl CommittedOffset {
+    pub(super) fn new(
+        committed: CommittedPartition,
+        now_ms: TimestampMs,
+        expire_timestamp_ms: TimestampMs,
+        topic_id: Uuid,
+    ) -> Self {
+        Self {
+            offset: committed.offset,
+            leader_epoch: committed.leader_epoch.max(-1),
+            metadata: committed.metadata.unwrap_or_default().into(),
+            commit_timestamp_ms: now_ms,
+            expire_timestamp_ms,
+            topic_id,
+        }
+    }
+}
+
+/// Returns the id that the topic with a name has now.
+pub(crate) type TopicIds<'a> = &'a dyn Fn(&str) -> Option<Uuid>;
+
+type ByPartition = BTreeMap<i32, CommittedOffset>;
+type ByTopic = BTreeMap<Arc<str>, ByPartition>;
+
+/// Committed offsets of all groups of a core. Contains no empty maps.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Offsets {
+    by_group: BTreeMap<Arc<str>, ByTopic>,
+}
+
+/// Result of [`Offsets::expire`].
+#[derive(Debug)]
+pub(super) struct Expired {
+    pub tombstones: Vec<Event>,
+    /// True if the group has no other offsets.
+    pub is_last: bool,
+}
+
+impl Offsets {
+    /// Returns the number of committed offsets.
+    pub fn count(&self) -> usize {
+        self.by_group.values().flat_map(BTreeMap::values).map(BTreeMap::len).sum()
+    }
+
+    /// Returns the committed offset of a partition.
+    pub fn get(&self, group_id: &str, topic: &str, partition: i32) -> Option<&CommittedOffset> {
+        self.by_group.get(group_id)?.get(topic)?.get(&partition)
+    }
+
+    pub(super) fn put(
+        &mut self,
+        group_id: &Arc<str>,
+        topic: &Arc<str>,
+        partition: i32,
+        offset: CommittedOffset,
+    ) {
+        let topics = self.by_group.entry(group_id.clone()).or_default();
+        topics.entry(topic.clone()).or_default().insert(partition, offset);
+    }
+
+    pub(super) fn remove(&mut self, group_id: &str, topic: &str, partition: i32) {
+        let Some(topics) = self.by_group.get_mut(group_id) else { return };
+        let Some(partitions) = topics.get_mut(topic) else { return };
+        partitions.remove(&partition);
+        if partitions.is_empty() {
+            topics.remove(topic);
+        }
+        if topics.is_empty() {
+            self.by_group.remove(group_id);
+        }
+    }
+
+    /// Answers OffsetFetch. The offset is -1 if none is committed, or only one for an older topic with that name.
+    pub(super) fn fetch(&self, request: FetchOffsets, id_of: TopicIds<'_>) -> Vec<FetchedTopic> {
+        let committed = self.by_group.get(&request.group_id);
+        match request.topics {
+            Some(topics) => topics.into_iter().map(|topic| fetch_topic(committed, topic, id_of)).collect(),
+            None => committed
+                .into_iter()
+                .flatten()
+                .filter_map(|(topic, offsets)| fetch_all(topic, offsets, id_of))
+                .collect(),
+        }
+    }
+
+    /// Returns tombstones for all offsets of a group.
+    pub(super) fn delete_all(&self, group_id: &Arc<str>) -> Vec<Event> {
+        let topics = self.by_group.get(group_id).into_iter().flatten();
+        topics.flat_map(|(topic, partitions)| tombstones(group_id, topic, partitions.keys())).collect()
+    }
+
+    /// Returns tombstones for all offsets of a deleted topic, in all groups.
+    pub(super) fn delete_topic(&self, deleted: &DeletedTopic) -> Vec<Event> {
+        let mut events = Vec::new();
+        for (group_id, topics) in &self.by_group {
+            let Some(partitions) = topics.get(&deleted.topic) else { continue };
+            let gone =
+                |offset: &CommittedOffset| offset.topic_id.is_nil() || offset.topic_id == deleted.topic_id;
+            let gone = partitions.iter().filter(|(_, offset)| gone(offset)).map(|(partition, _)| partition);
+            events.extend(tombstones(group_id, &deleted.topic, gone));
+        }
+        events
+    }
+
+    /// Returns tombstones for expired offsets of a group (KIP-211). Offsets of subscribed topics do not expire. The
+    /// retention time starts with the commit if the group has members, otherwise when it became empty.
+    pub(super) fn expire(
+        &self,
+        group_id: &Arc<str>,
+        group: &Group,
+        now_ms: TimestampMs,
+        retention_ms: i64,
+    ) -> Expired {
+        let Some(topics) = self.by_group.get(group_id) else {
+            return Expired { tombstones: Vec::new(), is_last: true };
+        };
+        let Some(condition) = group.expiration_condition() else {
+            return Expired { tombstones: Vec::new(), is_last: false };
+        };
+        let mut expired = Expired { tombstones: Vec::new(), is_last: true };
+        for (topic, partitions) in topics {
+            let subscribed = group.is_subscribed_to(topic);
+            for (partition, offset) in partitions {
+                if !subscribed && condition.is_expired(offset, now_ms, retention_ms) {
+                    expired.tombstones.push(tombstone(group_id, topic, *partition));
+                } else {
+                    expired.is_last = false;
+                }
+            }
+        }
+        expired
+    }
+}
+
+impl ExpirationCondition {
+    fn is_expired(self, offset: &CommittedOffset, now_ms: TimestampMs, retention_ms: i64) -> bool {
+        if offset.expire_timestamp_ms != -1 {
+            return now_ms >= offset.expire_timestamp_ms;
+        }
+        let since_ms = match self {
+            Self::SinceCommit => offset.commit_timestamp_ms,
+            Self::SinceEmpty(since_ms) => since_ms,
+        };
+        now_ms - since_ms >= retention_ms
+    }
+}
+
+fn tombstone(group_id: &Arc<str>, topic: &Arc<str>, partition: i32) -> Event {
+    Event::Record(Record::Offset { group_id: group_id.clone(), topic: topic.clone(), partition, value: None })
+}
+
+fn tombstones<'a>(
+    group_id: &Arc<str>,
+    topic: &Arc<str>,
+    partitions: impl Iterator<Item = &'a i32>,
+) -> Vec<Event> {
+    partitions.map(|partition| tombstone(group_id, topic, *partition)).collect()
+}
+
+impl GroupCore {
+    /// Deletes a committed offset and the pending commits of open transactions.
+    pub(super) fn delete_offset(&self, key: &OffsetKey) -> Vec<Event> {
+        let mut events = self.transactional.drop_pending(key);
+        let is_known = self.offsets.get(&key.group_id, &key.topic, key.partition).is_some();
+        if is_known || !events.is_empty() {
+            events.push(tombstone(&key.group_id, &key.topic, key.partition));
+        }
+        events
+    }
+
+    /// Deletes all offsets of a deleted group.
+    pub(super) fn delete_all_offsets(&self, group_id: &Arc<str>) -> Vec<Event> {
+        let pending = self.transactional.keys_of_group(group_id);
+        let mut events: Vec<_> = pending.iter().flat_map(|key| self.delete_pending(key)).collect();
+        events.extend(self.offsets.delete_all(group_id));
+        events
+    }
+
+    /// Deletes all offsets of a group that may have members, for tests.
+    pub fn forget_offsets(&self, group_id: &Arc<str>) -> Decision<Self, Result<(), ErrorCode>> {
+        Decision { events: self.delete_all_offsets(group_id), ..Decision::default() }.with_answer(Ok(()))
+    }
+
+    /// Deletes all offsets of a deleted topic, in all groups.
+    pub(super) fn delete_topic_offsets(&self, deleted: &DeletedTopic) -> Vec<Event> {
+        let pending = self.transactional.keys_of_topic(deleted);
+        let mut events: Vec<_> = pending.iter().flat_map(|key| self.delete_pending(key)).collect();
+        events.extend(self.offsets.delete_topic(deleted));
+        events
+    }
+
+    /// Deletes pending commits. Writes no tombstone if the offset is also committed, because that one gets its own.
+    fn delete_pending(&self, key: &OffsetKey) -> Vec<Event> {
+        let mut events = self.transactional.drop_pending(key);
+        if self.offsets.get(&key.group_id, &key.topic, key.partition).is_none() {
+            events.push(tombstone(&key.group_id, &key.topic, key.partition));
+        }
+        events
+    }
+
+    /// Deletes expired offsets of a group, except those that an open transaction may change.
+    pub(super) fn expire_group_offsets(
+        &self,
+        now_ms: TimestampMs,
+        group_id: &Arc<str>,
+        group: &Group,
+    ) -> Expired {
+        let retention_ms = self.settings.offsets_retention_ms;
+        let mut expired = self.offsets.expire(group_id, group, now_ms, retention_ms);
+        if self.transactional.has_group(group_id) {
+            expired.is_last = false;
+            expired.tombstones.retain(|event| {
+                let Event::Record(Record::Offset { group_id, topic, partition, .. }) = event else {
+                    return true;
+                };
+                let (group_id, topic) = (group_id.clone(), topic.clone());
+                !self.transactional.is_pending(&OffsetKey { group_id, topic, partition: *partition })
+            });
+        }
+        expired
+    }
+}
+
+/// True unless the offset belongs to another topic with the same name.
+fn is_of_topic(offset: &CommittedOffset, topic_id: Option<Uuid>) -> bool {
+    offset.topic_id.is_nil() || topic_id.is_none_or(|id| id == offset.topic_id)
+}
+
+fn fetch_topic(committed: Option<&ByTopic>, asked: FetchTopic, id_of: TopicIds<'_>) -> FetchedTopic {
+    let offsets = committed.and_then(|topics| topics.get(&asked.topic));
+    let topic_id = if asked.topic_id.is_nil() { id_of(&asked.topic) } else { Some(asked.topic_id) };
+    let fetch = |partition: i32| {
+        let offset = offsets
+            .and_then(|offsets| offsets.get(&partition))
+            .filter(|offset| is_of_topic(offset, topic_id));
+        offset.map_or_else(|| not_committed(partition), |offset| committed_partition(partition, offset))
+    };
+    let partitions = asked.partitions.into_iter().map(fetch).collect();
+    FetchedTopic { topic: asked.topic, topic_id: asked.topic_id, partitions }
+}
+
+fn fetch_all(topic: &Arc<str>, offsets: &ByPartition, id_of: TopicIds<'_>) -> Option<FetchedTopic> {
+    let current_id = id_of(topic);
+    let current = || offsets.iter().filter(|(_, offset)| is_of_topic(offset, current_id));
+    let topic_id = current().map(|(_, offset)| offset.topic_id).find(|id| !id.is_nil()).unwrap_or_default();
+    let partitions: Vec<_> =
+        current().map(|(partition, offset)| committed_partition(*partition, offset)).collect();
+    (!partitions.is_empty()).then(|| FetchedTopic { topic: topic.clone(), topic_id, partitions })
+}
+
+fn committed_partition(partition: i32, offset: &CommittedOffset) -> FetchedPartition {
+    FetchedPartition {
+        partition,
+        offset: offset.offset,
+        leader_epoch: offset.leader_epoch,
+        metadata: offset.metadata.clone(),
+        is_unstable: false,
+    }
+}
+
+fn not_committed(partition: i32) -> FetchedPartition {
+    FetchedPartition { partition, offset: -1, leader_epoch: -1, metadata: Arc::default(), is_unstable: false }
+}
+
+impl GroupCore {
+    /// OffsetCommit.
+    pub fn commit_offsets(
+        &self,
+        now_ms: TimestampMs,
+        request: CommitOffsets,
+    ) -> Decision<Self, Result<Vec<TopicOutcome>, ErrorCode>> {
+        if let Err(code) = self.validate_commit(&request) {
+            return Decision::answer(Err(code));
+        }
+        let mut decision = self.restart_session(now_ms, &request);
+        let expire_timestamp_ms =
+            request.retention_time_ms.map_or(-1, |retention_ms| now_ms.saturating_add(retention_ms));
+        let mut outcomes = Vec::with_capacity(request.topics.len());
+        for topic in request.topics {
+            let mut partitions = Vec::with_capacity(topic.partitions.len());
+            for committed in topic.partitions {
+                let partition = committed.partition;
+                let too_large = self.is_metadata_too_large(&committed);
+                partitions.push((partition, too_large.then_some(ErrorCode::OffsetMetadataTooLarge)));
+                if too_large {
+                    continue;
+                }
+                let value = CommittedOffset::new(committed, now_ms, expire_timestamp_ms, topic.topic_id);
+                let (group_id, topic) = (request.group_id.clone(), topic.topic.clone());
+                let key = OffsetKey { group_id: group_id.clone(), topic: topic.clone(), partition };
+                let value = Some(value);
+                decision.events.extend(self.transactional.supersede(&key));
+                decision.events.push(Event::Record(Record::Offset { group_id, topic, partition, value }));
+            }
+            outcomes.push(TopicOutcome { topic: topic.topic, topic_id: topic.topic_id, partitions });
+        }
+        decision.with_answer(Ok(outcomes))
+    }
+
+    /// Compares the length in UTF-16 code units, like Kafka.
+    pub(super) fn is_metadata_too_large(&self, committed: &CommittedPartition) -> bool {
+        let length = committed.metadata.as_ref().map_or(0, |metadata| metadata.encode_utf16().count());
+        length > self.settings.offset_metadata_max_bytes
+    }
+
+    fn validate_commit(&self, request: &CommitOffsets) -> Result<(), ErrorCode> {
+        let Some(group) = self.groups.get(&request.group_id) else {
+            return if request.generation_id < 0 { Ok(()) } else { Err(request.unknown_group) };
+        };
+        group.validate_commit(request)
+    }
+
+    /// Restarts the session of a committing member, except while the group completes a rebalance.
+    fn restart_session(&self, now_ms: TimestampMs, request: &CommitOffsets) -> Decision<Self> {
+        match self.groups.get(&request.group_id) {
+            Some(Group::Classic(group))
+                if matches!(group.state, GroupState::Stable | GroupState::PreparingRebalance) =>
+            {
+                self.update_classic(now_ms, group, |update| update.touch(&request.member_id))
+            }
+            Some(_) | None => Decision::default(),
+        }
+    }
+
+    /// OffsetFetch.
+    ///
+    /// # Errors
+    /// Kafka's codes, if they concern all partitions.
+    pub fn fetch_offsets(&self, request: FetchOffsets) -> Result<Vec<FetchedTopic>, ErrorCode> {
+        self.fetch_current_offsets(request, &|_| None)
+    }
+
+    /// OffsetFetch without the offsets of topics that were deleted and created again. A group still has them if it had
+    /// no coordinator at the deletion.
+    pub fn fetch_current_offsets(
+        &self,
+        request: FetchOffsets,
+        id_of: TopicIds<'_>,
+    ) -> Result<Vec<FetchedTopic>, ErrorCode> {
+        if let Some(group) = self.groups.get(&request.group_id) {
+            group.validate_fetch(request.member.as_ref())?;
+        }
+        let (group_id, require_stable) = (Arc::clone(&request.group_id), request.require_stable);
+        let mut topics = self.offsets.fetch(request, id_of);
+        if require_stable {
+            self.transactional.mark_unstable(&group_id, &mut topics);
+        }
+        Ok(topics)
+    }
+
+    /// OffsetDelete.
+    pub fn delete_offsets(
+        &self,
+        request: DeleteOffsets,
+    ) -> Decision<Self, Result<Vec<TopicOutcome>, ErrorCode>> {
+        if request.group_id.is_empty() {
+            return Decision::answer(Err(ErrorCode::InvalidGroupId));
+        }
+        let Some(group) = self.groups.get(&request.group_id) else {
+            return Decision::answer(Err(ErrorCode::GroupIdNotFound));
+        };
+        if let Err(code) = group.validate_offset_delete() {
+            return Decision::answer(Err(code));
+        }
+        let mut decision = Decision::default();
+        let mut outcomes = Vec::with_capacity(request.topics.len());
+        for (topic, partitions) in request.topics {
+            let subscribed = group.is_subscribed_to(&topic);
+            if !subscribed {
+                for partition in &partitions {
+                    let (group_id, topic) = (request.group_id.clone(), topic.clone());
+                    let key = OffsetKey { group_id, topic, partition: *partition };
+                    decision.events.extend(self.delete_offset(&key));
+                }
+            }
+            let error = subscribed.then_some(ErrorCode::GroupSubscribedToTopic);
+            let partitions = partitions.into_iter().map(|partition| (partition, error)).collect();
+            outcomes.push(TopicOutcome { topic, topic_id: Uuid::nil(), partitions });
+        }
+        decision.with_answer(Ok(outcomes))
+    }
+}

@@ -1,0 +1,61 @@
+//! ShareGroupDescribe.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::group::{ShareGroup, ShareMember};
+use super::share_record::MemberMetadata;
+use crate::group::consumer::describe::NamedPartitions;
+use crate::group::core::GroupCore;
+use klamm_assignor::simple;
+use klamm_base::error::ApiError;
+
+/// Group as returned by ShareGroupDescribe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShareGroupDescription {
+    pub state: &'static str,
+    pub epoch: i32,
+    pub target_epoch: i32,
+    pub assignor: &'static str,
+    pub members: Vec<ShareMemberDescription>,
+}
+
+/// Member as returned by ShareGroupDescribe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShareMemberDescription {
+    pub member_id: Arc<str>,
+    pub member_epoch: i32,
+    pub metadata: MemberMetadata,
+    pub assignment: NamedPartitions,
+}
+
+impl GroupCore {
+    /// ShareGroupDescribe for one group.
+    ///
+    /// # Errors
+    /// `GROUP_ID_NOT_FOUND`.
+    pub fn describe_share(&self, group_id: &str) -> Result<ShareGroupDescription, ApiError> {
+        let group: &ShareGroup = self.group_of(group_id)?;
+        let describe = |member: &Arc<ShareMember>| {
+            let named = |(id, partitions): (&Uuid, &BTreeSet<i32>)| {
+                let topic = self.cluster.topic_by_id(*id)?;
+                Some((*id, (topic.name.clone(), partitions.iter().copied().collect::<Vec<i32>>())))
+            };
+            ShareMemberDescription {
+                member_id: member.member_id.clone(),
+                member_epoch: member.current.epoch,
+                metadata: member.metadata.clone(),
+                assignment: member.current.assigned.iter().filter_map(named).collect(),
+            }
+        };
+        Ok(ShareGroupDescription {
+            state: group.state().name(),
+            epoch: group.epoch,
+            target_epoch: group.target.epoch,
+            assignor: simple::NAME,
+            members: group.members.values().map(describe).collect(),
+        })
+    }
+}

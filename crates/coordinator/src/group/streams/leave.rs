@@ -1,0 +1,52 @@
+//! Removal of members from a streams group.
+
+use std::sync::Arc;
+
+use klamm_base::info;
+
+use super::member::MemberState;
+use super::streams_record::{Body, Extra, GroupEpoch};
+use super::update::StreamsUpdate;
+
+impl StreamsUpdate<'_> {
+    /// Removes a member and bumps the group epoch.
+    pub(super) fn fence(&mut self, member_id: &Arc<str>) {
+        self.cancel(self.session_timer(member_id));
+        self.cancel(self.revocation_timer(member_id));
+        self.remove_member(member_id);
+        let epoch = self.group.epoch.saturating_add(1);
+        self.record(Body::Epoch(Some(GroupEpoch {
+            epoch,
+            metadata_hash: self.group.metadata_hash,
+            validated_topology_epoch: self.group.validated_topology_epoch,
+            assignment_configs: (*self.group.assignment_configs).clone(),
+        })));
+    }
+
+    /// Removes a member after a timeout.
+    pub(super) fn expire_member(&mut self, member_id: &Arc<str>, reason: &str) {
+        if self.group.members.contains_key(member_id) {
+            info!(group = %self.group.group_id, member = %member_id, reason, "streams group member removed");
+            self.fence(member_id);
+        }
+    }
+
+    /// Removes a member that did not revoke its tasks within the rebalance timeout.
+    pub(super) fn revocation_expired(&mut self, member_id: &Arc<str>) {
+        let state = self.group.members.get(member_id).map(|member| member.current.state);
+        if state == Some(MemberState::UnrevokedTasks) {
+            self.expire_member(member_id, "revocation timeout");
+        }
+    }
+
+    /// Writes the tombstones of the group.
+    pub(in crate::group) fn delete(&mut self) {
+        self.delete_members();
+        self.record(Body::Epoch(None));
+        self.record(Body::Extra(Extra::Topology(None)));
+        if self.group.is_delayed {
+            self.group.is_delayed = false;
+            self.cancel(self.delay_timer());
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Member of a streams group: one stream thread of a process.
+
+use super::group::StreamsGroup;
+use super::tasks::AssignedTasks;
+use crate::group::epoch_group::Member;
+
+/// Progress of a member towards its target assignment (`MemberState`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemberState {
+    /// The member has its target assignment.
+    Stable,
+    /// The member has to revoke tasks before it can move to the next epoch.
+    UnrevokedTasks,
+    /// The member is in the latest epoch and waits for tasks that other members have to release.
+    UnreleasedTasks,
+    /// State written by a newer version.
+    Unknown,
+}
+
+impl MemberState {
+    /// Returns the number of the state in records.
+    pub fn id(self) -> i8 {
+        match self {
+            Self::Stable => 1,
+            Self::UnrevokedTasks => 2,
+            Self::UnreleasedTasks => 3,
+            Self::Unknown => 127,
+        }
+    }
+
+    /// Returns the state with this number.
+    pub fn from_id(id: i8) -> Self {
+        let known = [Self::Stable, Self::UnrevokedTasks, Self::UnreleasedTasks];
+        known.into_iter().find(|state| state.id() == id).unwrap_or(Self::Unknown)
+    }
+}
+
+/// Member of a streams group (`StreamsGroupMember`).
+pub type StreamsMember = Member<StreamsGroup>;
+
+impl StreamsMember {
+    /// Returns true if the member has its target assignment of this epoch.
+    pub fn is_reconciled_to(&self, epoch: i32) -> bool {
+        self.current.state == MemberState::Stable && self.current.epoch == epoch
+    }
+
+    /// Returns the epoch in which an active task was assigned, if the member may still own it.
+    pub fn assigned_in(&self, subtopology_id: &str, task: i32) -> Option<i32> {
+        let of = |tasks: &AssignedTasks| tasks.assigned_in(subtopology_id, task);
+        of(&self.current.assigned).or_else(|| of(&self.current.revoking))
+    }
+}

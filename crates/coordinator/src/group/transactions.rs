@@ -1,0 +1,447 @@
+//! Offsets committed in a transaction. They take effect with the commit marker (`OffsetMetadataManager`: pending
+//! transactional offsets).
+//!
+//! This core is the only writer of its partition of `__consumer_offsets`. So it knows which producers have an open
+//! transaction there, and decides alone if one may begin or end. The first offset commit of a transaction must be
+//! verified with the transaction coordinator. A marker may arrive between the verification and the commit; the caller
+//! therefore returns the marker count from before the verification.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use super::core::{Event, GroupCore};
+use super::group_record::{Record, decode_offset, offset_value};
+use super::offsets::{CommitOffsets, CommittedOffset, DeletedTopic, FetchedTopic, TopicOutcome};
+use crate::{Decision, RecordError};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{ProducerEpoch, ProducerId, TimestampMs};
+use klamm_log::{ActiveProducer, Marker};
+use klamm_protocol::wire::{EncodeError, take};
+
+/// TxnOffsetCommit request, for partitions that exist.
+#[derive(Clone, Debug)]
+pub struct CommitTransactionalOffsets {
+    pub producer_id: ProducerId,
+    pub producer_epoch: ProducerEpoch,
+    /// True if the producer gets a new epoch with each transaction.
+    pub supports_epoch_bump: bool,
+    /// True if the client knows GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH; others get ILLEGAL_GENERATION.
+    pub reports_epochs: bool,
+    /// Marker count from [`TransactionalCommit::AskCoordinator`], once the coordinator has verified the transaction.
+    pub verified_at: Option<u64>,
+    pub offsets: CommitOffsets,
+}
+
+/// Result of TxnOffsetCommit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TransactionalCommit {
+    Done(Vec<TopicOutcome>),
+    /// The transaction coordinator must verify the transaction. The request is then repeated with this marker count.
+    AskCoordinator(u64),
+}
+
+/// Key of a committed offset.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct OffsetKey {
+    pub group_id: Arc<str>,
+    pub topic: Arc<str>,
+    pub partition: i32,
+}
+
+impl OffsetKey {
+    pub(super) fn record(&self, value: Option<CommittedOffset>) -> Record {
+        let (group_id, topic) = (Arc::clone(&self.group_id), Arc::clone(&self.topic));
+        Record::Offset { group_id, topic, partition: self.partition, value }
+    }
+}
+
+/// Offset whose transaction is still open.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PendingOffset {
+    /// Sequence number of the commit. The latest commit of an offset wins, in whatever order the markers arrive.
+    pub number: u64,
+    /// `None` if a later commit already took effect.
+    pub value: Option<CommittedOffset>,
+}
+
+impl PendingOffset {
+    /// Encodes the value in the view: the number as u64, then the value of the offset's record.
+    pub(super) fn encode(&self) -> Result<Bytes, EncodeError> {
+        let value = self.value.as_ref().map(offset_value).transpose()?.unwrap_or_default();
+        let mut out = BytesMut::with_capacity(8 + value.len());
+        out.put_u64(self.number);
+        out.put_slice(&value);
+        Ok(out.freeze())
+    }
+
+    /// Decodes the bytes of [`Self::encode`].
+    pub(super) fn decode(mut bytes: Bytes) -> Result<Self, RecordError> {
+        let number = take(&mut bytes, 8)?.get_u64();
+        let value = (!bytes.is_empty()).then(|| decode_offset(bytes)).transpose()?;
+        Ok(Self { number, value })
+    }
+}
+
+/// Change of the transactional offsets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TransactionEvent {
+    /// An offset was committed in a transaction. Written to the log.
+    Added { producer_id: ProducerId, producer_epoch: ProducerEpoch, key: OffsetKey, pending: PendingOffset },
+    /// A later commit of the same offset took effect. Written to the view.
+    Superseded { producer_id: ProducerId, key: OffsetKey, number: u64 },
+    /// The offset was deleted. Written to the view.
+    Dropped { producer_id: ProducerId, key: OffsetKey },
+    /// A transaction ended: its marker, the committed offsets, and all offsets that are no longer pending. Written to
+    /// the log.
+    Ended { marker: Marker, committed: Vec<(OffsetKey, CommittedOffset)>, decided: Vec<OffsetKey> },
+    /// Inactive producers were removed. Not written.
+    Forgotten(Vec<ProducerId>),
+}
+
+/// Producer that committed transactional offsets to this partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Producer {
+    epoch: ProducerEpoch,
+    coordinator_epoch: i32,
+    in_transaction: bool,
+    /// Marker count at the last marker of this producer.
+    last_marker: u64,
+    seen_ms: TimestampMs,
+}
+
+/// Transactional offsets of a core.
+#[derive(Clone, Debug, Default)]
+pub struct TransactionalOffsets {
+    pending: BTreeMap<OffsetKey, BTreeMap<ProducerId, PendingOffset>>,
+    by_producer: BTreeMap<ProducerId, BTreeSet<OffsetKey>>,
+    producers: BTreeMap<ProducerId, Producer>,
+    next_number: u64,
+    markers: u64,
+}
+
+impl TransactionalOffsets {
+    /// Loads the partition's producer state. The marker count continues from the log end offset, which is higher than
+    /// any count from before the load.
+    pub(super) fn load_producers(&mut self, producers: &[ActiveProducer], log_end: u64) {
+        self.markers = log_end;
+        let loaded = |known: &ActiveProducer| {
+            let producer = Producer {
+                epoch: known.producer_epoch,
+                coordinator_epoch: known.coordinator_epoch,
+                in_transaction: known.current_transaction_start_offset >= 0,
+                last_marker: log_end,
+                seen_ms: known.last_timestamp,
+            };
+            (known.producer_id, producer)
+        };
+        self.producers = producers.iter().map(loaded).collect();
+    }
+
+    /// Returns true if an open transaction may change the offset.
+    pub(super) fn is_pending(&self, key: &OffsetKey) -> bool {
+        self.pending.contains_key(key)
+    }
+
+    /// Returns true if open transactions may change offsets of the group.
+    pub(super) fn has_group(&self, group_id: &Arc<str>) -> bool {
+        self.of_group(group_id).next().is_some()
+    }
+
+    fn of_group<'a>(
+        &'a self,
+        group_id: &'a Arc<str>,
+    ) -> impl Iterator<Item = (&'a OffsetKey, &'a BTreeMap<ProducerId, PendingOffset>)> {
+        let first = OffsetKey { group_id: Arc::clone(group_id), topic: Arc::default(), partition: i32::MIN };
+        self.pending.range(first..).take_while(move |(key, _)| key.group_id == *group_id)
+    }
+
+    /// Marks pending commits as superseded, because the offset was committed again.
+    pub(super) fn supersede(&self, key: &OffsetKey) -> impl Iterator<Item = Event> {
+        let pending = self.pending.get(key).into_iter().flatten();
+        let counted = pending.filter(|(_, pending)| pending.value.is_some());
+        counted.map(move |(producer_id, pending)| {
+            let (key, number) = (key.clone(), pending.number);
+            Event::Transaction(TransactionEvent::Superseded { producer_id: *producer_id, key, number })
+        })
+    }
+
+    /// Drops pending commits, because the offset is deleted.
+    pub(super) fn drop_pending(&self, key: &OffsetKey) -> Vec<Event> {
+        let producers = self.pending.get(key).into_iter().flat_map(BTreeMap::keys);
+        let dropped = |producer_id: &ProducerId| {
+            Event::Transaction(TransactionEvent::Dropped { producer_id: *producer_id, key: key.clone() })
+        };
+        producers.map(dropped).collect()
+    }
+
+    /// Returns the pending offsets of a group.
+    pub(super) fn keys_of_group(&self, group_id: &Arc<str>) -> Vec<OffsetKey> {
+        self.of_group(group_id).map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Returns the pending offsets of a topic.
+    pub(super) fn keys_of_topic(&self, deleted: &DeletedTopic) -> Vec<OffsetKey> {
+        let gone = |pending: &PendingOffset| {
+            let id = pending.value.as_ref().map(|value| value.topic_id).unwrap_or_default();
+            id.is_nil() || id == deleted.topic_id
+        };
+        let of_topic = self.pending.iter().filter(|(key, _)| key.topic == deleted.topic);
+        of_topic.filter(|(_, pending)| pending.values().any(gone)).map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Marks offsets that an open transaction may change, for an OffsetFetch that requires stable offsets.
+    pub(super) fn mark_unstable(&self, group_id: &Arc<str>, topics: &mut [FetchedTopic]) {
+        for topic in topics {
+            for partition in &mut topic.partitions {
+                let key = OffsetKey {
+                    group_id: Arc::clone(group_id),
+                    topic: Arc::clone(&topic.topic),
+                    partition: partition.partition,
+                };
+                if self.is_pending(&key) {
+                    partition.offset = -1;
+                    partition.leader_epoch = -1;
+                    partition.metadata = Arc::default();
+                    partition.is_unstable = true;
+                }
+            }
+        }
+    }
+
+    /// Removes producers that were inactive for this long.
+    pub(super) fn forget(&self, now_ms: TimestampMs, expiration_ms: i64) -> Option<Event> {
+        let silent = |producer: &Producer| {
+            !producer.in_transaction && now_ms.saturating_sub(producer.seen_ms) >= expiration_ms
+        };
+        let silent = self.producers.iter().filter(|(_, producer)| silent(producer));
+        let silent: Vec<_> = silent.map(|(producer_id, _)| *producer_id).collect();
+        (!silent.is_empty()).then_some(Event::Transaction(TransactionEvent::Forgotten(silent)))
+    }
+
+    fn check_commit(&self, request: &CommitTransactionalOffsets) -> Result<Verified, ErrorCode> {
+        let known = self.producers.get(&request.producer_id);
+        let epoch = request.producer_epoch;
+        if known.is_some_and(|known| epoch < known.epoch) {
+            return Err(ErrorCode::InvalidProducerEpoch);
+        }
+        if known.is_some_and(|known| known.in_transaction && known.epoch == epoch) {
+            return Ok(Verified::Yes);
+        }
+        let Some(markers) = request.verified_at else { return Ok(Verified::Not) };
+        // With a new epoch per transaction, the marker of the previous transaction has the epoch of this one.
+        let is_next = |known: &Producer| request.supports_epoch_bump && known.epoch == epoch;
+        if known.is_some_and(|known| known.last_marker > markers && !is_next(known)) {
+            return Err(ErrorCode::InvalidTxnState);
+        }
+        Ok(Verified::Yes)
+    }
+
+    fn check_marker(&self, marker: &Marker) -> Result<(), ErrorCode> {
+        self.producers
+            .get(&marker.producer_id)
+            .map_or(Ok(()), |known| marker.check(known.epoch, known.coordinator_epoch, known.in_transaction))
+    }
+
+    /// Loads a pending offset. The producer's own state comes from the partition.
+    pub(super) fn load(&mut self, producer_id: ProducerId, key: OffsetKey, pending: PendingOffset) {
+        self.next_number = self.next_number.max(pending.number + 1);
+        self.by_producer.entry(producer_id).or_default().insert(key.clone());
+        self.pending.entry(key).or_default().insert(producer_id, pending);
+    }
+
+    pub(super) fn replay(&mut self, event: &TransactionEvent) {
+        match event {
+            TransactionEvent::Added { producer_id, producer_epoch, key, pending } => {
+                let seen_ms = pending.value.as_ref().map_or(0, |value| value.commit_timestamp_ms);
+                let producer = self.producers.entry(*producer_id).or_insert_with(|| Producer {
+                    epoch: *producer_epoch,
+                    coordinator_epoch: -1,
+                    in_transaction: true,
+                    last_marker: 0,
+                    seen_ms,
+                });
+                producer.epoch = *producer_epoch;
+                producer.in_transaction = true;
+                producer.seen_ms = producer.seen_ms.max(seen_ms);
+                self.load(*producer_id, key.clone(), pending.clone());
+            }
+            TransactionEvent::Superseded { producer_id, key, .. } => {
+                let pending = self.pending.get_mut(key).and_then(|pending| pending.get_mut(producer_id));
+                if let Some(pending) = pending {
+                    pending.value = None;
+                }
+            }
+            TransactionEvent::Dropped { producer_id, key } => self.remove(*producer_id, key),
+            TransactionEvent::Ended { marker, decided, .. } => {
+                self.markers += 1;
+                let producer = Producer {
+                    epoch: marker.producer_epoch,
+                    coordinator_epoch: marker.coordinator_epoch,
+                    in_transaction: false,
+                    last_marker: self.markers,
+                    seen_ms: self.producers.get(&marker.producer_id).map_or(0, |known| known.seen_ms),
+                };
+                self.producers.insert(marker.producer_id, producer);
+                for key in decided {
+                    self.remove(marker.producer_id, key);
+                }
+            }
+            TransactionEvent::Forgotten(producers) => {
+                for producer_id in producers {
+                    self.producers.remove(producer_id);
+                }
+            }
+        }
+    }
+
+    /// Formats the part of the state that survives a restart: the commits of each offset in order, without their
+    /// numbers.
+    #[cfg(test)]
+    pub(super) fn lasting(&self) -> String {
+        let in_order = |pending: &BTreeMap<ProducerId, PendingOffset>| {
+            let mut pending: Vec<_> = pending.iter().collect();
+            pending.sort_by_key(|(_, pending)| pending.number);
+            let commits = pending.into_iter().map(|(producer_id, pending)| (*producer_id, &pending.value));
+            format!("{:?}", commits.collect::<Vec<_>>())
+        };
+        let offsets = self.pending.iter().map(|(key, pending)| format!("{key:?}: {}", in_order(pending)));
+        offsets.collect::<Vec<_>>().join("\n")
+    }
+
+    fn remove(&mut self, producer_id: ProducerId, key: &OffsetKey) {
+        if let Some(pending) = self.pending.get_mut(key) {
+            pending.remove(&producer_id);
+            if pending.is_empty() {
+                self.pending.remove(key);
+            }
+        }
+        if let Some(keys) = self.by_producer.get_mut(&producer_id) {
+            keys.remove(key);
+            if keys.is_empty() {
+                self.by_producer.remove(&producer_id);
+            }
+        }
+    }
+}
+
+/// Verification state of a transaction.
+enum Verified {
+    Yes,
+    /// The transaction coordinator has to verify it.
+    Not,
+}
+
+impl GroupCore {
+    /// TxnOffsetCommit.
+    pub fn commit_transactional_offsets(
+        &self,
+        now_ms: TimestampMs,
+        request: CommitTransactionalOffsets,
+    ) -> Decision<Self, Result<TransactionalCommit, ErrorCode>> {
+        match self.transactional.check_commit(&request) {
+            Ok(Verified::Yes) => {}
+            Ok(Verified::Not) => {
+                return Decision::answer(Ok(TransactionalCommit::AskCoordinator(self.transactional.markers)));
+            }
+            Err(code) => return Decision::answer(Err(code)),
+        }
+        let (producer_id, producer_epoch) = (request.producer_id, request.producer_epoch);
+        let offsets = request.offsets;
+        let allowed = match self.groups.get(&offsets.group_id) {
+            Some(group) => group.validate_transactional_commit(&offsets),
+            None if offsets.generation_id < 0 => Ok(()),
+            None if request.reports_epochs => Err(ErrorCode::GroupIdNotFound),
+            None => Err(ErrorCode::IllegalGeneration),
+        };
+        match allowed {
+            Ok(()) => {}
+            Err(ErrorCode::StaleMemberEpoch) if !request.reports_epochs => {
+                return Decision::answer(Err(ErrorCode::IllegalGeneration));
+            }
+            Err(code) => return Decision::answer(Err(code)),
+        }
+        let mut events = Vec::new();
+        let mut number = self.transactional.next_number;
+        let mut outcomes = Vec::with_capacity(offsets.topics.len());
+        for topic in offsets.topics {
+            let mut partitions = Vec::with_capacity(topic.partitions.len());
+            for committed in topic.partitions {
+                let partition = committed.partition;
+                let too_large = self.is_metadata_too_large(&committed);
+                partitions.push((partition, too_large.then_some(ErrorCode::OffsetMetadataTooLarge)));
+                if too_large {
+                    continue;
+                }
+                let value = CommittedOffset::new(committed, now_ms, -1, topic.topic_id);
+                let (group_id, topic) = (Arc::clone(&offsets.group_id), Arc::clone(&topic.topic));
+                let key = OffsetKey { group_id, topic, partition };
+                let pending = PendingOffset { number, value: Some(value) };
+                let added = TransactionEvent::Added { producer_id, producer_epoch, key, pending };
+                events.push(Event::Transaction(added));
+                number += 1;
+            }
+            outcomes.push(TopicOutcome { topic: topic.topic, topic_id: topic.topic_id, partitions });
+        }
+        Decision { events, ..Decision::default() }.with_answer(Ok(TransactionalCommit::Done(outcomes)))
+    }
+
+    /// Ends the transaction of a producer in this partition: its offset commits take effect or are dropped.
+    pub fn end_transaction(&self, marker: Marker) -> Decision<Self, Result<(), ErrorCode>> {
+        match self.transactional.check_marker(&marker) {
+            Ok(()) => Decision { events: self.ended(marker), ..Decision::default() }.with_answer(Ok(())),
+            Err(code) => Decision::answer(Err(code)),
+        }
+    }
+
+    /// Returns the events that follow from a marker.
+    pub(super) fn ended(&self, marker: Marker) -> Vec<Event> {
+        let mut events = Vec::new();
+        let keys = self.transactional.by_producer.get(&marker.producer_id);
+        let decided: Vec<_> = keys.into_iter().flatten().cloned().collect();
+        let mut committed = Vec::new();
+        for key in decided.iter().filter(|_| marker.is_commit) {
+            let Some(pending) = self.transactional.pending.get(key) else { continue };
+            let Some(own) = pending.get(&marker.producer_id) else { continue };
+            let Some(value) = own.value.clone() else { continue };
+            // Earlier commits of other transactions no longer take effect.
+            let earlier =
+                pending.iter().filter(|(_, other)| other.number < own.number && other.value.is_some());
+            events.extend(earlier.map(|(producer_id, other)| {
+                let (producer_id, number) = (*producer_id, other.number);
+                Event::Transaction(TransactionEvent::Superseded { producer_id, key: key.clone(), number })
+            }));
+            committed.push((key.clone(), value));
+        }
+        let ended = TransactionEvent::Ended { marker, committed, decided };
+        events.push(Event::Transaction(ended));
+        events
+    }
+
+    /// Returns the events for a record that is replayed from the log; they are the same as when the record was written.
+    /// `producer` is set for a transactional record.
+    pub(super) fn replayed(
+        &self,
+        record: Record,
+        producer: Option<(ProducerId, ProducerEpoch)>,
+    ) -> Vec<Event> {
+        let Record::Offset { group_id, topic, partition, value } = &record else {
+            return vec![Event::Record(record)];
+        };
+        let (group_id, topic, partition) = (Arc::clone(group_id), Arc::clone(topic), *partition);
+        let key = OffsetKey { group_id, topic, partition };
+        let mut events: Vec<_> = match (value, producer) {
+            (Some(value), Some((producer_id, producer_epoch))) => {
+                let number = self.transactional.next_number;
+                let pending = PendingOffset { number, value: Some(value.clone()) };
+                let added = TransactionEvent::Added { producer_id, producer_epoch, key, pending };
+                return vec![Event::Transaction(added)];
+            }
+            (Some(_), None) => self.transactional.supersede(&key).collect(),
+            (None, _) => self.transactional.drop_pending(&key),
+        };
+        events.push(Event::Record(record));
+        events
+    }
+}

@@ -1,0 +1,419 @@
+//! Writes the events of a core to its partition. The same atomic write updates the view: the last value of every key,
+//! stored beside the log.
+
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use klamm_base::error;
+use parking_lot::{Mutex, MutexGuard};
+
+use super::{Coordinator, Core, Journal, Loaded, PendingAppend, load};
+use klamm_base::error::{ErrorCode, StorageError};
+use klamm_base::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
+use klamm_log::{AppendError, Marker, Origin, Partition, PendingAppend as LogAppend};
+use klamm_protocol::batch::{BatchBuilder, TRANSACTIONAL};
+use klamm_protocol::compression::Compression;
+use klamm_protocol::wire::{DecodeError, EncodeError};
+use klamm_storage::{Durability, Key, KeyPrefix, Ops, Purpose, Store};
+
+/// Approximate batch size, so that consumers of the topic need no large buffers.
+const BATCH_BYTES: usize = 256 * 1024;
+/// Number of log bytes read at a time (the default of `offsets.load.buffer.size`).
+const READ_BYTES: usize = 5 << 20;
+/// Maximum length of an id. Kafka's strings end at 32767 bytes, and a member id is a client id followed by a UUID.
+pub(crate) const ID_BYTES_MAX: usize = 32_000;
+
+/// Core whose events are records of a partition.
+pub trait Persistent: Core {
+    /// Settings of the coordinator, and the cluster state that its cores need.
+    type Context: Send + Sync + 'static;
+    /// State about the log of one partition that is not part of the core.
+    type LogTracker: Default + Send + 'static;
+
+    /// Checks an id before its partition is looked up.
+    ///
+    /// # Errors
+    /// If the id does not fit into a record.
+    fn check_id(id: &str) -> Result<(), ErrorCode> {
+        if id.len() > ID_BYTES_MAX { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
+    }
+
+    /// Returns the state of an empty log.
+    fn empty(context: &Self::Context) -> Self;
+
+    /// Returns true if the event is written to the log or the view.
+    fn is_written(event: &Self::Event) -> bool;
+
+    /// Writes an event, or registers an effect that runs once it is committed.
+    ///
+    /// # Errors
+    /// If the event cannot be written.
+    fn write(event: &Self::Event, writer: &mut Writer<'_, Self>) -> Result<(), WriteError>;
+
+    /// Returns the key prefix of a partition's view, or `None` for a topic whose log stays short and is loaded without
+    /// a view.
+    fn view(partition: i32) -> Option<KeyPrefix>;
+
+    /// Applies an entry of the view to the state.
+    ///
+    /// # Errors
+    /// If the entry cannot be read.
+    fn load_entry(&mut self, key: &Key, value: Bytes) -> Result<(), StorageError>;
+
+    /// Applies a record of the log to the state and the view. Returns false if the record type is unknown.
+    ///
+    /// # Errors
+    /// If the record cannot be read.
+    fn load_record(
+        &mut self,
+        record: StoredRecord,
+        log_tracker: &mut Self::LogTracker,
+        view: &mut Ops,
+    ) -> Result<bool, RecordError>;
+
+    /// Applies a transaction marker to the state and the view.
+    ///
+    /// # Errors
+    /// If the view cannot be written.
+    fn load_marker(&mut self, _marker: Marker, _partition: i32, _view: &mut Ops) -> Result<(), RecordError> {
+        Ok(())
+    }
+
+    /// Applies the partition's own producer state after all records are loaded.
+    fn loaded(&mut self, _partition: &Partition) {}
+
+    /// Number of log bytes read at a time.
+    fn read_bytes(_context: &Self::Context) -> usize {
+        READ_BYTES
+    }
+
+    /// Compression of the records.
+    fn compression(_context: &Self::Context) -> Compression {
+        Compression::None
+    }
+}
+
+/// Record of a coordinator topic.
+pub struct StoredRecord {
+    pub key: Bytes,
+    pub value: Option<Bytes>,
+    pub partition: i32,
+    pub offset: Offset,
+    /// Producer, if the record is part of a transaction.
+    pub producer: Option<(ProducerId, ProducerEpoch)>,
+}
+
+/// Error while reading a record.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RecordError {
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    #[error(transparent)]
+    Encode(#[from] EncodeError),
+    #[error("the key has no record type")]
+    NoType,
+    #[error("the update has no value")]
+    NoValue,
+    #[error("unknown transaction state {0}")]
+    TransactionState(i8),
+}
+
+/// Error while writing an event.
+#[derive(Debug)]
+pub enum WriteError {
+    Encode(EncodeError),
+    Refused(AppendError),
+}
+
+impl From<EncodeError> for WriteError {
+    fn from(error: EncodeError) -> Self {
+        Self::Encode(error)
+    }
+}
+
+impl From<AppendError> for WriteError {
+    fn from(error: AppendError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+/// Tells if the state that made a decision is still the current one. Effects of an older state are dropped; the newer
+/// state triggers them again.
+#[derive(Clone, Debug)]
+pub struct Generation {
+    current: Arc<Mutex<u64>>,
+    number: u64,
+}
+
+impl Generation {
+    /// Returns true if the state is current.
+    pub fn is_current(&self) -> bool {
+        *self.current.lock() == self.number
+    }
+
+    /// Runs `act` if the state is current, and keeps it current meanwhile.
+    pub fn run_if_current<T>(&self, act: impl FnOnce() -> T) -> Option<T> {
+        let current = self.current.lock();
+        (*current == self.number).then(act)
+    }
+}
+
+/// Journal of one partition.
+pub(crate) struct PartitionJournal<C: Persistent> {
+    pub partition: Arc<Partition>,
+    pub leader_epoch: LeaderEpoch,
+    pub store: Store,
+    pub context: Arc<C::Context>,
+    pub(crate) log_tracker: Mutex<C::LogTracker>,
+    coordinator: Weak<Coordinator<C>>,
+    /// Number of times the state was loaded.
+    generation: Arc<Mutex<u64>>,
+}
+
+impl<C: Persistent> PartitionJournal<C> {
+    pub fn new(
+        partition: Arc<Partition>,
+        leader_epoch: LeaderEpoch,
+        store: Store,
+        context: Arc<C::Context>,
+        coordinator: Weak<Coordinator<C>>,
+    ) -> Self {
+        let (log_tracker, generation) = (Mutex::default(), Arc::default());
+        Self { partition, leader_epoch, store, context, log_tracker, coordinator, generation }
+    }
+
+    fn failed(&self, failed: WriteError) -> ErrorCode {
+        let partition = self.partition.name();
+        match failed {
+            WriteError::Encode(error) => {
+                error!(partition, %error, "cannot encode coordinator record");
+                ErrorCode::UnknownServerError
+            }
+            WriteError::Refused(refused) => {
+                let reason = refused.message.unwrap_or_default();
+                error!(partition, reason, "coordinator append refused");
+                client_error(refused.code)
+            }
+        }
+    }
+}
+
+impl<C: Persistent> Journal<C> for PartitionJournal<C> {
+    fn load(&self) -> Result<Loaded<C>, StorageError> {
+        *self.generation.lock() += 1;
+        load::load(self)
+    }
+
+    fn append(&self, now_ms: TimestampMs, events: &[C::Event]) -> Result<Option<PendingAppend>, ErrorCode> {
+        let mut writer = Writer::new(self, now_ms);
+        let written = events.iter().try_for_each(|event| C::write(event, &mut writer));
+        written.and_then(|()| writer.finish()).map_err(|failed| self.failed(failed))
+    }
+
+    fn check(&self, events: &[C::Event]) -> Result<(), ErrorCode> {
+        if !events.iter().any(C::is_written) {
+            return Ok(());
+        }
+        if self.store.refusal(Purpose::State).is_some() {
+            return Err(client_error(ErrorCode::KafkaStorageError));
+        }
+        self.partition.may_append_in_sync().map_err(|refused| client_error(refused.code))
+    }
+
+    fn close(&self) {
+        *self.generation.lock() += 1;
+    }
+}
+
+/// Collects the records and view changes of one append.
+pub struct Writer<'a, C: Persistent> {
+    journal: &'a PartitionJournal<C>,
+    now_ms: TimestampMs,
+    /// Producer of the current batch. Transactional records are in batches of their producer.
+    producer: Option<(ProducerId, ProducerEpoch)>,
+    batch: BatchBuilder,
+    view: Ops,
+    /// View changes to write together with the next record or marker.
+    next_view: Ops,
+    pending: Vec<LogAppend>,
+    effects: Vec<Box<dyn FnOnce() + Send>>,
+}
+
+impl<'a, C: Persistent> Writer<'a, C> {
+    fn new(journal: &'a PartitionJournal<C>, now_ms: TimestampMs) -> Self {
+        let (batch, view, next_view) = (BatchBuilder::new(), Ops::new(), Ops::new());
+        Self {
+            journal,
+            now_ms,
+            producer: None,
+            batch,
+            view,
+            next_view,
+            pending: Vec::new(),
+            effects: Vec::new(),
+        }
+    }
+
+    /// Returns the index of the partition.
+    pub fn partition(&self) -> i32 {
+        self.journal.partition.index()
+    }
+
+    pub fn context(&self) -> &'a C::Context {
+        &self.journal.context
+    }
+
+    pub fn log_tracker(&self) -> MutexGuard<'a, C::LogTracker> {
+        self.journal.log_tracker.lock()
+    }
+
+    /// Returns the offset of the next record. Nothing else writes to the partition.
+    pub fn next_offset(&self) -> Offset {
+        let queued = Offset::from(self.batch.record_count());
+        self.journal.partition.offsets().log_end + queued
+    }
+
+    /// Adds a record; `view` adds its view changes. `producer` is set for a transactional record.
+    ///
+    /// # Errors
+    /// If a full batch is refused.
+    pub fn record(
+        &mut self,
+        producer: Option<(ProducerId, ProducerEpoch)>,
+        (key, value): (Bytes, Option<Bytes>),
+        view: impl FnOnce(&mut Ops) -> Result<(), EncodeError>,
+    ) -> Result<(), WriteError> {
+        if self.producer != producer {
+            self.flush()?;
+            self.producer = producer;
+        }
+        if self.batch.record_count() == 0 {
+            let batch = BatchBuilder::new().compression(C::compression(&self.journal.context));
+            self.batch = match producer {
+                Some((id, epoch)) => batch.attributes(TRANSACTIONAL).producer(id, epoch, -1),
+                None => batch,
+            };
+        }
+        view(&mut self.view)?;
+        self.view.extend(std::mem::take(&mut self.next_view));
+        let batch = std::mem::take(&mut self.batch);
+        self.batch = batch.record(self.now_ms, Some(&key), value.as_deref());
+        if self.batch.size_bytes() >= BATCH_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    /// View changes that are written together with the next record or marker.
+    pub fn next_view(&mut self) -> &mut Ops {
+        &mut self.next_view
+    }
+
+    /// Adds a transaction marker; `view` adds its view changes.
+    ///
+    /// # Errors
+    /// If the marker is refused.
+    pub fn marker(
+        &mut self,
+        marker: &Marker,
+        view: impl FnOnce(&mut Ops) -> Result<(), EncodeError>,
+    ) -> Result<(), WriteError> {
+        self.flush()?;
+        let mut ops = std::mem::take(&mut self.next_view);
+        view(&mut ops)?;
+        let origin = Origin::Coordinator { leader_epoch: self.journal.leader_epoch };
+        self.pending.push(self.journal.partition.append_marker(marker, origin, ops)?);
+        Ok(())
+    }
+
+    /// Calls the coordinator after all records so far are committed. If the state is reloaded meanwhile, it makes the
+    /// decision again: see [`Generation`].
+    pub fn after_commit(&mut self, act: impl FnOnce(Arc<Coordinator<C>>, Committed) + Send + 'static) {
+        let coordinator = self.journal.coordinator.clone();
+        let current = Arc::clone(&self.journal.generation);
+        let number = *current.lock();
+        let committed = Committed {
+            partition: Arc::clone(&self.journal.partition),
+            leader_epoch: self.journal.leader_epoch,
+            generation: Generation { current, number },
+        };
+        self.effects.push(Box::new(move || {
+            if let Some(coordinator) = coordinator.upgrade() {
+                act(coordinator, committed);
+            }
+        }));
+    }
+
+    fn flush(&mut self) -> Result<(), WriteError> {
+        if self.batch.record_count() > 0 {
+            let (batch, view) = (std::mem::take(&mut self.batch), std::mem::take(&mut self.view));
+            let origin = Origin::Coordinator { leader_epoch: self.journal.leader_epoch };
+            self.pending.push(self.journal.partition.append(batch.build(), origin, view)?);
+        }
+        Ok(())
+    }
+
+    fn finish(mut self) -> Result<Option<PendingAppend>, WriteError> {
+        self.flush()?;
+        if !self.next_view.is_empty() {
+            drop(self.journal.store.commit(self.next_view, Durability::Process));
+        }
+        let (partition, leader_epoch) = (Arc::clone(&self.journal.partition), self.journal.leader_epoch);
+        let (pending, effects) = (self.pending, self.effects);
+        if !pending.is_empty() {
+            return Ok(Some(Box::pin(async move {
+                let committed = try_join_all(pending.into_iter().map(LogAppend::committed)).await;
+                committed.map_err(|error| {
+                    // A leader change or a shutdown is no failure: clients retry at the next coordinator.
+                    if is_resignation(error.code) {
+                        klamm_base::debug!(partition = partition.name(), %error, "coordinator append abandoned");
+                    } else {
+                        error!(partition = partition.name(), %error, "coordinator append failed");
+                    }
+                    client_error(error.code)
+                })?;
+                effects.into_iter().for_each(|act| act());
+                Ok(())
+            })));
+        }
+        let offsets = partition.offsets();
+        if effects.is_empty() || offsets.high_watermark >= offsets.log_end {
+            effects.into_iter().for_each(|act| act());
+            return Ok(None);
+        }
+        // A state that was just loaded repeats the effects of records from before the load.
+        Ok(Some(Box::pin(async move {
+            load::committed(&partition, leader_epoch, offsets.log_end).await?;
+            effects.into_iter().for_each(|act| act());
+            Ok(())
+        })))
+    }
+}
+
+/// Context of a call after a commit.
+pub struct Committed {
+    pub partition: Arc<Partition>,
+    pub leader_epoch: LeaderEpoch,
+    /// Generation of the state that wrote the records.
+    pub generation: Generation,
+}
+
+/// True if an append failed because this broker no longer leads the partition.
+fn is_resignation(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch)
+}
+
+/// Maps the error of a failed append to the one that clients get (`CoordinatorOperationExceptionHelper`): codes that
+/// make them look up the coordinator again, not those meant for producers.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other codes are passed on")]
+fn client_error(code: ErrorCode) -> ErrorCode {
+    match code {
+        ErrorCode::UnknownTopicOrPartition
+        | ErrorCode::NotEnoughReplicas
+        | ErrorCode::NotEnoughReplicasAfterAppend
+        | ErrorCode::RequestTimedOut => ErrorCode::CoordinatorNotAvailable,
+        ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError => ErrorCode::NotCoordinator,
+        ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge | ErrorCode::InvalidFetchSize => {
+            ErrorCode::UnknownServerError
+        }
+        other => other,
+    }
+}

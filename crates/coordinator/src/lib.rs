@@ -1,0 +1,480 @@
+//! Coordinators of groups, transactions and share group state.
+//!
+//! A coordinator keeps its state in an internal topic. Each partition of the topic that this broker leads has a *core*,
+//! a deterministic state machine, and a *runtime* around it (Kafka's `CoordinatorRuntime`), a task with a queue:
+//! ```text
+//! ask → queue → decide on &core → append records and view in one atomic write → replay on &mut core → answer
+//! ```
+//! - A [`Core`] is synchronous and does no IO: time is an argument, and its decisions are returned as a [`Decision`].
+//! - A request is a closure over the core. A new request needs a method of the core and an API that calls
+//!   [`Coordinator::ask`].
+//! - Events are records and changes that are not persisted. One function replays both, so the live state and a reloaded
+//!   one differ only in what was never persisted.
+//!
+//! Parts:
+//! - `runtime`: queue, decisions, appends, answers and timers of one partition;
+//! - `journal`: writes the events of a core to the partition and its view; `load` reads them back;
+//! - [`group`], [`transaction`], [`share_state`]: the cores;
+//! - `pattern`: regular expressions of clients.
+
+pub mod group;
+mod journal;
+mod load;
+mod recent_times;
+mod runtime;
+pub mod share_state;
+#[cfg(test)]
+pub(crate) mod tests;
+mod timers;
+pub mod transaction;
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::fmt::{self, Debug};
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::{Arc, Weak};
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+pub use self::journal::{Committed, Generation, Persistent, RecordError, StoredRecord, WriteError, Writer};
+use self::journal::{ID_BYTES_MAX, PartitionJournal};
+pub use self::recent_times::RecentTimes;
+use self::runtime::{Runtime, RuntimeOptions};
+use klamm_base::clock::Clock;
+use klamm_base::error::{ErrorCode, StorageError};
+use klamm_base::types::{LeaderEpoch, TimestampMs, coordinator_partition};
+use klamm_log::{LogManager, Partition};
+
+type RequestId = u64;
+
+/// Handle of a request that is answered later, with a `T`, by another request or a timer.
+pub struct Token<T> {
+    request: RequestId,
+    answer: PhantomData<fn() -> T>,
+}
+
+impl<T> Token<T> {
+    fn new(request: RequestId) -> Self {
+        Self { request, answer: PhantomData }
+    }
+}
+
+impl<T> Clone for Token<T> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<T> Copy for Token<T> {}
+
+impl<T> PartialEq for Token<T> {
+    fn eq(&self, other: &Self) -> bool {
+        self.request == other.request
+    }
+}
+
+impl<T> Eq for Token<T> {}
+
+impl<T> Debug for Token<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Token({})", self.request)
+    }
+}
+
+/// Meaning of a timer to a test that sets the clock forward.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimerKind {
+    /// Waits for a client, which cannot act meanwhile.
+    Client,
+    /// Ends something at its deadline.
+    Deadline,
+    /// Finds at any later time what it would have found now.
+    Round,
+}
+
+/// Deterministic state machine: no clock, no randomness, no storage, no tasks.
+pub trait Core: Sized + Send + 'static {
+    /// State change: persisted (a record) or not.
+    type Event: Send + 'static;
+    /// Key of a timer. Arming it again moves its deadline.
+    type Timer: Clone + Ord + Debug + Send + 'static;
+
+    /// Decides what follows from the state that was just loaded, such as session timers of all members.
+    fn start(&self, now_ms: TimestampMs) -> Decision<Self>;
+    /// Says what a timer means to a test that sets the clock forward.
+    fn kind(_timer: &Self::Timer) -> TimerKind {
+        TimerKind::Round
+    }
+    /// Decides what follows from an expired timer.
+    fn expire(&self, now_ms: TimestampMs, timer: &Self::Timer) -> Decision<Self>;
+    /// Changes the state. No other function does.
+    fn replay(&mut self, event: &Self::Event);
+}
+
+/// Decision of a [`Core`] (Kafka's `CoordinatorResult`): events to append, and the answer to the request.
+pub struct Decision<C: Core, A = ()> {
+    pub answer: A,
+    pub events: Vec<C::Event>,
+    pub timers: Vec<TimerChange<C::Timer>>,
+    /// Answers to requests that were waiting.
+    replies: Vec<(RequestId, Box<dyn Any + Send>)>,
+}
+
+impl<C: Core> Default for Decision<C> {
+    fn default() -> Self {
+        Self::answer(())
+    }
+}
+
+impl<C: Core> Decision<C> {
+    /// Answers a waiting request without changing the state.
+    pub fn replied<T: Send + 'static>(token: Token<T>, answer: T) -> Self {
+        let mut decision = Self::default();
+        decision.reply(token, answer);
+        decision
+    }
+
+    /// Appends the events, timers and replies of another decision.
+    pub fn extend(&mut self, other: Self) {
+        self.events.extend(other.events);
+        self.timers.extend(other.timers);
+        self.replies.extend(other.replies);
+    }
+}
+
+impl<C: Core, A> Decision<C, A> {
+    /// Answers without changing the state.
+    pub fn answer(answer: A) -> Self {
+        Self { answer, events: Vec::new(), timers: Vec::new(), replies: Vec::new() }
+    }
+
+    /// Replaces the answer.
+    pub fn with_answer<B>(self, answer: B) -> Decision<C, B> {
+        self.map(|_| answer)
+    }
+
+    fn map<B>(self, change: impl FnOnce(A) -> B) -> Decision<C, B> {
+        let Self { answer, events, timers, replies } = self;
+        Decision { answer: change(answer), events, timers, replies }
+    }
+
+    fn split(self) -> (Decision<C>, A) {
+        let Self { answer, events, timers, replies } = self;
+        (Decision { answer: (), events, timers, replies }, answer)
+    }
+
+    /// Answers a waiting request.
+    pub fn reply<T: Send + 'static>(&mut self, token: Token<T>, answer: T) {
+        self.replies.push((token.request, Box::new(answer)));
+    }
+}
+
+impl<C: Core, T, E> Decision<C, Result<T, E>> {
+    /// Turns an error into an answer that changes nothing.
+    pub fn or_error(decided: Result<Decision<C, T>, E>) -> Self {
+        match decided {
+            Ok(decision) => decision.map(Ok),
+            Err(error) => Self::answer(Err(error)),
+        }
+    }
+}
+
+/// Change of a timer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TimerChange<T> {
+    Arm { timer: T, deadline_ms: TimestampMs },
+    Cancel { timer: T },
+}
+
+/// State loaded from the log.
+struct Loaded<C> {
+    core: C,
+    /// Resolves when the whole log is committed; `None` if it is already. No request is answered before that.
+    committed: Option<PendingAppend>,
+}
+
+/// Resolves when an append is committed, at the durability that the partition's replication gives.
+type PendingAppend = Pin<Box<dyn Future<Output = Result<(), ErrorCode>> + Send>>;
+
+/// Destination of a runtime's events and source of its state.
+trait Journal<C: Core>: Send + Sync + 'static {
+    /// Reads the state. Blocks.
+    fn load(&self) -> Result<Loaded<C>, StorageError>;
+    /// Enqueues the persistent `events` and their view as one atomic write, in call order. Returns `None` if there was
+    /// nothing to persist.
+    fn append(&self, now_ms: TimestampMs, events: &[C::Event]) -> Result<Option<PendingAppend>, ErrorCode>;
+    /// Checks if these events would be accepted now. Called before a decision changes the state, so that a full disk
+    /// does not force a reload for each request.
+    fn check(&self, _events: &[C::Event]) -> Result<(), ErrorCode> {
+        Ok(())
+    }
+    /// Called when the runtime has ended. Effects of its events that are still pending are dropped.
+    fn close(&self) {}
+}
+
+/// Coordinator topic as the metadata describes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CoordinatorTopic {
+    pub id: Uuid,
+    pub partition_count: i32,
+    /// Partitions led by this broker, with their leader epochs.
+    pub led_partitions: Vec<(i32, LeaderEpoch)>,
+}
+
+/// Configuration common to all coordinators.
+#[derive(Clone, Copy, Debug)]
+pub struct CoordinatorOptions {
+    /// Number of partitions with which the topic is created.
+    pub partitions: i32,
+    /// Timeout for committing the records of a request.
+    pub write_timeout_ms: i64,
+}
+
+/// Coordinator with one runtime for each partition of its topic that this broker leads. A partition without records
+/// gets its runtime with the first request.
+pub struct Coordinator<C: Persistent> {
+    context: Arc<C::Context>,
+    logs: Arc<LogManager>,
+    clock: Clock,
+    options: CoordinatorOptions,
+    load_times: Arc<RecentTimes>,
+    state: Mutex<State<C>>,
+    /// Cancelled when the broker stops.
+    stopped: CancellationToken,
+    this: Weak<Self>,
+}
+
+struct State<C: Core> {
+    topic_id: Uuid,
+    /// Number of partitions over which ids are hashed: the topic's partition count when it was first seen. Partitions
+    /// that are added later count from the next start, as in Kafka; otherwise groups would move away from their state.
+    count: i32,
+    partitions: BTreeMap<i32, LeadingPartition<C>>,
+    stopped: bool,
+}
+
+struct LeadingPartition<C: Core> {
+    log: Arc<Partition>,
+    leader_epoch: LeaderEpoch,
+    runtime: Option<Runtime<C>>,
+}
+
+impl<C: Core> LeadingPartition<C> {
+    fn stop(self) {
+        if let Some(runtime) = self.runtime {
+            runtime.stop();
+        }
+    }
+}
+
+impl<C: Core> State<C> {
+    fn resign(&mut self) {
+        std::mem::take(&mut self.partitions).into_values().for_each(LeadingPartition::stop);
+    }
+}
+
+impl<C: Persistent> Coordinator<C> {
+    /// Creates a coordinator that leads no partition yet. All cores are created with the same `context`.
+    pub fn new(
+        clock: Clock,
+        logs: Arc<LogManager>,
+        options: CoordinatorOptions,
+        context: C::Context,
+    ) -> Arc<Self> {
+        let state = State { topic_id: Uuid::nil(), count: 0, partitions: BTreeMap::new(), stopped: false };
+        Arc::new_cyclic(|this| Self {
+            context: Arc::new(context),
+            logs,
+            clock,
+            options,
+            load_times: Arc::default(),
+            state: Mutex::new(state),
+            stopped: CancellationToken::new(),
+            this: this.clone(),
+        })
+    }
+
+    /// Sets the partitions that this broker leads. A runtime continues while the leader epoch of its partition stays
+    /// the same; otherwise its waiting requests are answered with `NOT_COORDINATOR`.
+    pub fn lead(&self, topic: &CoordinatorTopic) {
+        let mut state = self.state.lock();
+        if state.topic_id != topic.id {
+            state.resign();
+            state.count = 0;
+        }
+        state.topic_id = topic.id;
+        if state.count == 0 {
+            state.count = topic.partition_count;
+        }
+        let mut before = std::mem::take(&mut state.partitions);
+        for (index, leader_epoch) in topic.led_partitions.iter().copied() {
+            match before.remove(&index) {
+                Some(leading) if leading.leader_epoch == leader_epoch && !leading.log.is_deleted() => {
+                    state.partitions.insert(index, leading);
+                    continue;
+                }
+                // Waiting requests would keep the runtime alive, although nothing can answer them any more.
+                Some(leading) => leading.stop(),
+                None => {}
+            }
+            let log = self.logs.get(topic.id, index).filter(|log| log.is_leader());
+            let Some(log) = log.filter(|_| !state.stopped) else { continue };
+            let is_used = log.offsets().log_end > 0;
+            let mut leading = LeadingPartition { log, leader_epoch, runtime: None };
+            if is_used {
+                self.runtime_of(&mut leading);
+            }
+            state.partitions.insert(index, leading);
+        }
+        before.into_values().for_each(LeadingPartition::stop);
+    }
+
+    /// Stops all runtimes because the topic was deleted.
+    pub fn resign(&self) {
+        let mut state = self.state.lock();
+        state.resign();
+        state.count = 0;
+    }
+
+    /// Stops all runtimes permanently because the broker stops. Waiting requests are answered with `NOT_COORDINATOR`.
+    pub fn stop(&self) {
+        self.stopped.cancel();
+        let mut state = self.state.lock();
+        state.resign();
+        state.stopped = true;
+    }
+
+    /// Number of partitions of the topic that this broker leads.
+    pub fn partition_count(&self) -> usize {
+        self.state.lock().partitions.len()
+    }
+
+    /// Returns the partition of the topic whose leader coordinates this id.
+    pub fn partition_for(&self, id: &str) -> i32 {
+        let count = match self.state.lock().count {
+            count @ 1.. => count,
+            _ => self.options.partitions,
+        };
+        coordinator_partition(id, count)
+    }
+
+    /// True if this broker leads the partition of this id.
+    pub fn is_coordinator(&self, id: &str) -> bool {
+        let partition = self.partition_for(id);
+        self.state.lock().partitions.contains_key(&partition)
+    }
+
+    /// Load times of partitions.
+    pub fn load_times(&self) -> &RecentTimes {
+        &self.load_times
+    }
+
+    /// Runs `decide` on the core that owns this id, and returns its answer when its records are committed.
+    ///
+    /// # Errors
+    /// `NOT_COORDINATOR` if another broker coordinates the id, `COORDINATOR_LOAD_IN_PROGRESS`,
+    /// `COORDINATOR_NOT_AVAILABLE` if the records are not committed in time, and the errors of the decision.
+    pub async fn ask<T, E>(
+        &self,
+        id: &str,
+        decide: impl FnOnce(&C, TimestampMs) -> Decision<C, Result<T, E>> + Send + 'static,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<ErrorCode> + Send + 'static,
+    {
+        C::check_id(id)?;
+        self.ask_partition(self.partition_for(id), decide).await
+    }
+
+    /// Like [`Self::ask`], for a request that may have to wait: `decide` keeps the token, and a later decision answers
+    /// it.
+    ///
+    /// # Errors
+    /// The same as [`Self::ask`].
+    pub async fn ask_and_wait<T, E>(
+        &self,
+        id: &str,
+        decide: impl FnOnce(&C, TimestampMs, Token<Result<T, E>>) -> Decision<C> + Send + 'static,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<ErrorCode> + Send + 'static,
+    {
+        C::check_id(id)?;
+        let runtime = self.runtime(self.partition_for(id))?;
+        runtime.ask(|core, now_ms, token| decide(core, now_ms, token).with_answer(None)).await
+    }
+
+    /// Runs `decide` on the core of a partition.
+    async fn ask_partition<T, E>(
+        &self,
+        partition: i32,
+        decide: impl FnOnce(&C, TimestampMs) -> Decision<C, Result<T, E>> + Send + 'static,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<ErrorCode> + Send + 'static,
+    {
+        let runtime = self.runtime(partition)?;
+        runtime.ask(|core, now_ms, _| decide(core, now_ms).map(Some)).await
+    }
+
+    /// Runs `decide` on the core of every partition that has state. Partitions that moved to another broker meanwhile
+    /// are left out.
+    async fn ask_all<T: Send + 'static>(
+        &self,
+        decide: impl Fn(&C, TimestampMs) -> Decision<C, T> + Clone + Send + 'static,
+    ) -> Vec<Result<T, ErrorCode>> {
+        let runtimes = self.runtimes();
+        let answers = join_all(runtimes.iter().map(|runtime| {
+            let decide = decide.clone();
+            runtime.ask(move |core, now_ms, _| decide(core, now_ms).map(|answer| Some(Ok(answer))))
+        }));
+        answers.await.into_iter().filter(|answer| !matches!(answer, Err(ErrorCode::NotCoordinator))).collect()
+    }
+
+    /// Passes a metadata change to the core of every partition that has state, and waits for those that load.
+    async fn update_all(&self, decide: impl Fn(&C, TimestampMs) -> Decision<C> + Clone + Send + 'static) {
+        let runtimes = self.runtimes();
+        let updates: Vec<_> =
+            runtimes.iter().map(|runtime| runtime.update(&self.clock, decide.clone())).collect();
+        for code in join_all(updates).await.into_iter().filter_map(Result::err) {
+            if code != ErrorCode::NotCoordinator {
+                klamm_base::warn!(%code, "cannot apply a metadata change to a coordinator");
+            }
+        }
+    }
+
+    fn runtimes(&self) -> Vec<Runtime<C>> {
+        self.state.lock().partitions.values().filter_map(|leading| leading.runtime.clone()).collect()
+    }
+
+    fn runtime(&self, partition: i32) -> Result<Runtime<C>, ErrorCode> {
+        let mut state = self.state.lock();
+        let leading = state.partitions.get_mut(&partition).ok_or(ErrorCode::NotCoordinator)?;
+        Ok(self.runtime_of(leading))
+    }
+
+    fn runtime_of(&self, leading: &mut LeadingPartition<C>) -> Runtime<C> {
+        if let Some(runtime) = leading.runtime.as_ref().filter(|runtime| !runtime.is_closed()) {
+            return runtime.clone();
+        }
+        let (log, context) = (Arc::clone(&leading.log), Arc::clone(&self.context));
+        let options = RuntimeOptions {
+            name: log.name().to_owned(),
+            write_timeout_ms: self.options.write_timeout_ms,
+            load_times: Arc::clone(&self.load_times),
+            ends_loaded_timers: self.logs.is_rewound(),
+        };
+        let store = self.logs.store().clone();
+        let journal = PartitionJournal::new(log, leading.leader_epoch, store, context, self.this.clone());
+        let runtime = Runtime::spawn(options, Arc::new(journal), self.logs.clock().clone());
+        leading.runtime = Some(runtime.clone());
+        runtime
+    }
+}

@@ -1,0 +1,205 @@
+//! Loads the state of a partition from the view stored beside its log, and from the part of the log after the view.
+//!
+//! The view is written together with each append, so a broker that has always led the partition reads nothing from the
+//! log. Followers have only the log, and so has a broker that takes over from another one or from Apache Kafka. They
+//! replay the part of the log that the view does not cover and write it into the view. If the log was truncated below
+//! the end of the view, the view is dropped and the whole log is replayed.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use klamm_base::{info, warn};
+
+use super::journal::{PartitionJournal, Persistent, RecordError, StoredRecord};
+use super::{Core, Loaded};
+use klamm_base::error::{ErrorCode, StorageError};
+use klamm_base::types::{LeaderEpoch, Offset};
+use klamm_log::{Marker, Ops, Partition, ReadUpTo, Watch};
+use klamm_protocol::batch::BatchView;
+use klamm_storage::Durability;
+
+/// Loads the state. Blocks.
+///
+/// # Errors
+/// If the store or the log cannot be read, or if another broker leads the partition by now.
+pub fn load<C: Persistent>(journal: &PartitionJournal<C>) -> Result<Loaded<C>, StorageError> {
+    let partition = &journal.partition;
+    // Waits for writes that this broker queued when it led the partition before.
+    journal.store.commit_blocking(Ops::new(), Durability::Process)?;
+    *journal.log_tracker.lock() = C::LogTracker::default();
+    let offsets = partition.offsets();
+    let mut core = C::empty(&journal.context);
+    let mut view = Ops::new();
+    let mut start = offsets.log_start;
+    if let Some(prefix) = C::view(partition.index()) {
+        if let Some(end) = partition.view_end()? {
+            for entry in journal.store.reader()?.scan(&prefix) {
+                let (key, value) = entry?;
+                core.load_entry(&key, value)?;
+            }
+            start = end.max(start);
+        } else {
+            // Removes entries of a deleted topic with this name, or of a truncated log.
+            view.delete_prefix(&prefix);
+        }
+    }
+    replay(journal, &mut core, view, start..offsets.log_end)?;
+    core.loaded(partition);
+    Ok(with_commit(core, partition, journal.leader_epoch, offsets.log_end))
+}
+
+fn with_commit<C: Core>(
+    core: C,
+    partition: &Arc<Partition>,
+    leader_epoch: LeaderEpoch,
+    log_end: Offset,
+) -> Loaded<C> {
+    let waiting = Arc::clone(partition);
+    let is_committed = partition.offsets().high_watermark >= log_end;
+    let committed = async move { committed(&waiting, leader_epoch, log_end).await };
+    Loaded { core, committed: (!is_committed).then(|| Box::pin(committed) as _) }
+}
+
+/// Replays a range of the log into the state and the view, some batches at a time.
+fn replay<C: Persistent>(
+    journal: &PartitionJournal<C>,
+    core: &mut C,
+    mut view: Ops,
+    range: Range<Offset>,
+) -> Result<(), StorageError> {
+    let (partition, leader_epoch) = (&journal.partition, journal.leader_epoch);
+    let has_view = C::view(partition.index()).is_some();
+    let (mut next, mut count) = (range.start, 0);
+    while next < range.end {
+        let (batches, end) = read(journal, next, range.end)?;
+        for batch in &batches {
+            replay_batch(journal, core, batch, &mut view)?;
+        }
+        if has_view {
+            partition.save_view(std::mem::take(&mut view), end, leader_epoch)?;
+        }
+        next = end;
+        count += batches.len();
+    }
+    if !view.is_empty() {
+        partition.save_view(view, range.end, leader_epoch)?;
+    }
+    if count > 0 {
+        let (from, to) = (range.start, range.end);
+        info!(partition = partition.name(), from, to, batches = count, "coordinator log replayed");
+    }
+    Ok(())
+}
+
+/// Reads some batches. Returns them with the offset after the last one.
+fn read<C: Persistent>(
+    journal: &PartitionJournal<C>,
+    from: Offset,
+    log_end: Offset,
+) -> Result<(Vec<BatchView>, Offset), StorageError> {
+    let partition = &journal.partition;
+    if partition.leader_epoch() != journal.leader_epoch || !partition.is_leader() {
+        return Err(StorageError::Read(format!("{} is led by another broker", partition.name())));
+    }
+    let read = partition.read(from, C::read_bytes(&journal.context), true, ReadUpTo::LogEnd);
+    let read = read.map_err(|error| StorageError::Read(format!("{}: {error}", partition.name())))?;
+    let (mut batches, mut end) = (Vec::new(), from);
+    for batch in read.batches.iter().flat_map(BatchView::all) {
+        let batch = batch.map_err(|error| damaged(partition, end, &error))?;
+        let batch_end = batch.last_offset() + 1;
+        if batch_end > end {
+            batches.push(batch);
+            end = batch_end;
+        }
+    }
+    // Compaction may have removed the last batches.
+    Ok((batches, if end == from { log_end } else { end }))
+}
+
+fn replay_batch<C: Persistent>(
+    journal: &PartitionJournal<C>,
+    core: &mut C,
+    batch: &BatchView,
+    view: &mut Ops,
+) -> Result<(), StorageError> {
+    let (log, partition, at) = (&journal.partition, journal.partition.index(), batch.base_offset());
+    if batch.is_control() {
+        let Some(marker) = Marker::of(batch) else { return Ok(()) };
+        return core.load_marker(marker, partition, view).map_err(|error| damaged(log, at, &error));
+    }
+    let producer = batch.is_transactional().then(|| (batch.producer_id(), batch.producer_epoch()));
+    for record in batch.records().map_err(|error| damaged(log, at, &error))? {
+        let record = record.map_err(|error| damaged(log, at, &error))?;
+        let (offset, Some(key)) = (record.offset, record.key) else { continue };
+        let stored = StoredRecord { key, value: record.value, partition, offset, producer };
+        let is_known = core.load_record(stored, &mut journal.log_tracker.lock(), view);
+        if !is_known.map_err(|error: RecordError| damaged(log, offset, &error))? {
+            warn!(partition = log.name(), offset, "unknown record type, skipped");
+        }
+    }
+    Ok(())
+}
+
+fn damaged(partition: &Partition, offset: Offset, problem: &dyn std::fmt::Display) -> StorageError {
+    StorageError::Damaged(format!("{} at offset {offset}: {problem}", partition.name()))
+}
+
+/// Waits until everything below `end` is committed.
+///
+/// # Errors
+/// `NOT_COORDINATOR` if this broker no longer leads the partition in this epoch.
+pub async fn committed(
+    partition: &Partition,
+    leader_epoch: LeaderEpoch,
+    end: Offset,
+) -> Result<(), ErrorCode> {
+    let check = || {
+        let high_watermark = partition.offsets().high_watermark;
+        // The high watermark is read first: if the epoch changed, it belongs to another log.
+        if partition.leader_epoch() != leader_epoch || !partition.is_leader() || partition.is_deleted() {
+            return Some(Err(ErrorCode::NotCoordinator));
+        }
+        (high_watermark >= end).then_some(Ok(()))
+    };
+    if let Some(result) = check() {
+        return result;
+    }
+    let watch = Arc::<Watch>::default();
+    partition.watch(&watch, 0);
+    loop {
+        watch.take();
+        if let Some(result) = check() {
+            partition.unwatch(&watch);
+            return result;
+        }
+        watch.changed(1).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "a test")]
+
+    use uuid::Uuid;
+
+    use super::*;
+    use klamm_base::clock::Clock;
+    use klamm_config::TopicConfig;
+    use klamm_config::meta_properties::StoreOptions;
+    use klamm_log::{LogManager, LogSettings};
+    use klamm_storage::Store;
+
+    /// Clients of a group look up their coordinator after this error. They give up after that of a producer.
+    #[tokio::test]
+    async fn a_coordinator_that_lost_its_partition_says_so() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store::open(directory.path(), &StoreOptions { node_id: 1, cluster_id: None }).unwrap();
+        let logs = LogManager::open(store, Clock::system(), LogSettings::default()).unwrap();
+        let partition =
+            logs.create("__consumer_offsets", Uuid::from_u128(1), 0, Arc::new(TopicConfig::default()));
+        let partition = partition.unwrap();
+        let epoch = partition.leader_epoch();
+        assert_eq!(committed(&partition, epoch, 0).await, Ok(()));
+        assert_eq!(committed(&partition, epoch - 1, 0).await, Err(ErrorCode::NotCoordinator));
+    }
+}

@@ -1,0 +1,563 @@
+//! Runtime of one partition of a coordinator topic (Kafka's `CoordinatorRuntime`): the task that owns the core.
+//!
+//! - Requests that are queued together are decided one after the other and appended together.
+//! - Appends are pipelined. A request is answered when every earlier append is committed (stored here and on all
+//!   replicas in the ISR), so no client sees state that a crash or a new leader could take back. A request that waits
+//!   too long gets an error; the state stays, because the log may have its records.
+//! - Timers run on the injected clock and are decided like requests.
+//! - A decision is dropped if its records would be refused now, because the disk is full or too few replicas are in
+//!   sync: requests are answered with the error, timers are retried later.
+//! - After a failed append the state is ahead of the log. It is dropped and loaded again, and all waiting requests are
+//!   answered with an error that makes clients look up the coordinator again. (Kafka's runtime reverts to a snapshot
+//!   instead.)
+
+use std::any::Any;
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+
+use klamm_base::{error, info, warn};
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use super::timers::Timers;
+use super::{
+    Core, Decision, Journal, Loaded, PendingAppend, RecentTimes, RequestId, TimerChange, TimerKind, Token,
+};
+use klamm_base::clock::{Clock, Reading, StoryClock};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::TimestampMs;
+
+/// Maximum number of queued requests. Further requests wait in their connections.
+const QUEUED_REQUESTS_MAX: usize = 1024;
+/// Maximum number of requests per append: enough to write a burst at once, few enough to answer soon.
+const BATCH_REQUESTS_MAX: usize = 256;
+/// Maximum number of appends in flight; more would only wait in the store's queue.
+const APPENDS_IN_FLIGHT_MAX: usize = 16;
+/// Delay between a failed load and the next attempt.
+const RELOAD_DELAY_MS: i64 = 1_000;
+/// Time that requests wait for the state to load before they get an error. Most states load faster.
+const LOAD_WAIT_MS: i64 = 500;
+/// Delay after which a timer is retried whose records were refused.
+const REFUSED_TIMER_DELAY_MS: i64 = 1_000;
+/// Delay after which a refused update is repeated.
+const UPDATE_DELAY_MS: i64 = 250;
+
+/// Request, from the queue to its answer.
+pub trait Request<C: Core>: Send {
+    /// Runs the closure. Returns true if the request is answered, false if it waits for its answer.
+    fn decide(&mut self, core: &C, now_ms: TimestampMs, id: RequestId) -> (Decision<C>, bool);
+    /// Stores the answer of a request that was waiting.
+    fn resume(&mut self, answer: Box<dyn Any + Send>);
+    /// Sends the answer, or the error for which the decision does not count. Does nothing if the caller is gone.
+    fn finish(self: Box<Self>, result: Result<(), ErrorCode>);
+}
+
+struct QueuedRequest<F, T, E> {
+    decide: Option<F>,
+    answer: Option<Result<T, E>>,
+    caller: oneshot::Sender<Result<T, E>>,
+}
+
+impl<C, F, T, E> Request<C> for QueuedRequest<F, T, E>
+where
+    C: Core,
+    F: FnOnce(&C, TimestampMs, Token<Result<T, E>>) -> Decision<C, Option<Result<T, E>>> + Send,
+    T: Send + 'static,
+    E: From<ErrorCode> + Send + 'static,
+{
+    fn decide(&mut self, core: &C, now_ms: TimestampMs, id: RequestId) -> (Decision<C>, bool) {
+        let Some(decide) = self.decide.take() else { return (Decision::default(), false) };
+        let (decision, answer) = decide(core, now_ms, Token::new(id)).split();
+        self.answer = answer;
+        (decision, self.answer.is_some())
+    }
+
+    fn resume(&mut self, answer: Box<dyn Any + Send>) {
+        self.answer = answer.downcast().ok().map(|answer| *answer);
+    }
+
+    fn finish(self: Box<Self>, result: Result<(), ErrorCode>) {
+        let answer = match result {
+            Ok(()) => self.answer.unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into())),
+            Err(code) => Err(code.into()),
+        };
+        let _ = self.caller.send(answer);
+    }
+}
+
+/// Handle of a runtime. The runtime ends when it is stopped or when its last handle is dropped.
+pub(crate) struct Runtime<C: Core> {
+    queue: mpsc::Sender<Box<dyn Request<C>>>,
+    stopped: CancellationToken,
+}
+
+impl<C: Core> Clone for Runtime<C> {
+    fn clone(&self) -> Self {
+        Self { queue: self.queue.clone(), stopped: self.stopped.clone() }
+    }
+}
+
+/// Options of the runtime of one partition.
+#[derive(Clone, Debug)]
+pub(crate) struct RuntimeOptions {
+    /// Partition name for log messages.
+    pub name: String,
+    /// Timeout for committing the records of a request.
+    pub write_timeout_ms: i64,
+    /// Statistics to which load times are added.
+    pub load_times: Arc<RecentTimes>,
+    /// True if all that the loaded state waits for is over, such as the sessions of its members.
+    pub(crate) ends_loaded_timers: bool,
+}
+
+impl<C: Core> Runtime<C> {
+    /// Spawns the task, which loads the state first.
+    pub fn spawn(options: RuntimeOptions, journal: Arc<dyn Journal<C>>, clock: StoryClock) -> Self {
+        let (queue, requests) = mpsc::channel(QUEUED_REQUESTS_MAX);
+        let stopped = CancellationToken::new();
+        tokio::spawn(Task { options, journal, clock, requests, stopped: stopped.clone() }.run());
+        Self { queue, stopped }
+    }
+
+    /// Stops the runtime: it waits for appends in flight and answers waiting requests with `NOT_COORDINATOR`.
+    pub fn stop(&self) {
+        self.stopped.cancel();
+    }
+
+    /// Returns true if the runtime has ended.
+    pub fn is_closed(&self) -> bool {
+        self.queue.is_closed()
+    }
+
+    /// Enqueues a request without waiting, so that it is decided before any later one. The returned future resolves to
+    /// the answer.
+    ///
+    /// `COORDINATOR_NOT_AVAILABLE` if the queue is full, `NOT_COORDINATOR` if the runtime has ended.
+    pub fn post<F, T, E>(
+        &self,
+        decide: F,
+    ) -> Result<impl Future<Output = Result<T, E>> + Send + use<C, F, T, E>, ErrorCode>
+    where
+        F: FnOnce(&C, TimestampMs) -> Decision<C, Result<T, E>> + Send + 'static,
+        T: Send + 'static,
+        E: From<ErrorCode> + Send + 'static,
+    {
+        let (request, answered) =
+            request(|core: &C, now_ms, _: Token<Result<T, E>>| decide(core, now_ms).map(Some));
+        self.queue.try_send(request).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => ErrorCode::CoordinatorNotAvailable,
+            mpsc::error::TrySendError::Closed(_) => ErrorCode::NotCoordinator,
+        })?;
+        Ok(async move { answered.await.unwrap_or_else(|_| Err(ErrorCode::NotCoordinator.into())) })
+    }
+
+    /// Runs a closure on the core. Waits for room in the queue and for the answer.
+    ///
+    /// # Errors
+    /// `COORDINATOR_LOAD_IN_PROGRESS` while the state cannot be loaded, `NOT_COORDINATOR` if the runtime ends, and the
+    /// journal's error for a failed append.
+    pub async fn ask<T, E>(
+        &self,
+        decide: impl FnOnce(&C, TimestampMs, Token<Result<T, E>>) -> Decision<C, Option<Result<T, E>>>
+        + Send
+        + 'static,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<ErrorCode> + Send + 'static,
+    {
+        let (request, answered) = request(decide);
+        self.queue.send(request).await.map_err(|_| ErrorCode::NotCoordinator)?;
+        answered.await.unwrap_or_else(|_| Err(ErrorCode::NotCoordinator.into()))
+    }
+
+    /// Runs an idempotent closure that no client would repeat: again and again while the state loads or commits stall.
+    ///
+    /// # Errors
+    /// The other errors of [`Self::ask`].
+    pub async fn update(
+        &self,
+        clock: &Clock,
+        decide: impl Fn(&C, TimestampMs) -> Decision<C> + Clone + Send + 'static,
+    ) -> Result<(), ErrorCode> {
+        let temporary = [Err(ErrorCode::CoordinatorLoadInProgress), Err(ErrorCode::CoordinatorNotAvailable)];
+        loop {
+            let decide = decide.clone();
+            let result: Result<(), ErrorCode> =
+                self.ask(move |core, now_ms, _| decide(core, now_ms).with_answer(Some(Ok(())))).await;
+            if !temporary.contains(&result) {
+                return result;
+            }
+            clock.sleep_until(clock.steady_ms() + UPDATE_DELAY_MS).await;
+        }
+    }
+}
+
+fn request<C, T, E>(
+    decide: impl FnOnce(&C, TimestampMs, Token<Result<T, E>>) -> Decision<C, Option<Result<T, E>>>
+    + Send
+    + 'static,
+) -> (Box<dyn Request<C>>, oneshot::Receiver<Result<T, E>>)
+where
+    C: Core,
+    T: Send + 'static,
+    E: From<ErrorCode> + Send + 'static,
+{
+    let (caller, answered) = oneshot::channel();
+    (Box::new(QueuedRequest { decide: Some(decide), answer: None, caller }), answered)
+}
+
+fn finish_all<C: Core>(
+    requests: impl IntoIterator<Item = Box<dyn Request<C>>>,
+    result: Result<(), ErrorCode>,
+) {
+    for request in requests {
+        request.finish(result);
+    }
+}
+
+struct Task<C: Core> {
+    options: RuntimeOptions,
+    journal: Arc<dyn Journal<C>>,
+    clock: StoryClock,
+    requests: mpsc::Receiver<Box<dyn Request<C>>>,
+    stopped: CancellationToken,
+}
+
+/// Reason for which the serve loop ended.
+enum StopReason {
+    /// All handles are dropped, or the runtime was stopped.
+    Closed,
+    /// The state is ahead of the log.
+    AppendFailed,
+    /// The records that follow from the loaded state cannot be written.
+    StartFailed,
+}
+
+impl<C: Core> Task<C> {
+    async fn run(mut self) {
+        self.load_and_serve().await;
+        self.journal.close();
+    }
+
+    async fn load_and_serve(&mut self) {
+        while let Some(loaded) = self.load().await {
+            let mut running = RunningCore::new(
+                loaded,
+                self.journal.clone(),
+                self.clock.clone(),
+                self.options.write_timeout_ms,
+            );
+            match self.serve(&mut running).await {
+                StopReason::Closed => return running.close(ErrorCode::NotCoordinator).await,
+                StopReason::AppendFailed => {
+                    warn!(partition = self.options.name, "append failed, reloading state");
+                    running.close(ErrorCode::NotCoordinator).await;
+                }
+                StopReason::StartFailed => {
+                    running.close(ErrorCode::NotCoordinator).await;
+                    if self.refuse_for(RELOAD_DELAY_MS).await.is_none() {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Loads the state. Returns `None` if the runtime was stopped or all handles are dropped.
+    async fn load(&mut self) -> Option<Loaded<C>> {
+        let name = self.options.name.clone();
+        loop {
+            let journal = self.journal.clone();
+            let mut loading = tokio::task::spawn_blocking(move || journal.load());
+            let clock = self.clock.pace().clone();
+            let began_ms = clock.steady_ms();
+            let timeout = clock.sleep_until(began_ms + LOAD_WAIT_MS);
+            let loaded = tokio::select! {
+                biased;
+                () = self.stopped.cancelled() => return None,
+                loaded = &mut loading => loaded,
+                () = timeout => self.refuse_until(&mut loading).await?,
+            };
+            match loaded {
+                Ok(Ok(loaded)) => {
+                    let now_ms = clock.steady_ms();
+                    self.options.load_times.add(now_ms, now_ms - began_ms);
+                    info!(partition = name, took_ms = now_ms - began_ms, "coordinator state loaded");
+                    return Some(loaded);
+                }
+                Ok(Err(error)) => error!(partition = name, %error, "cannot load coordinator state"),
+                Err(error) => error!(partition = name, %error, "cannot load coordinator state"),
+            }
+            self.refuse_for(RELOAD_DELAY_MS).await?;
+        }
+    }
+
+    async fn refuse_for(&mut self, delay_ms: i64) -> Option<()> {
+        let clock = self.clock.pace().clone();
+        let over = std::pin::pin!(clock.sleep_until(clock.steady_ms() + delay_ms));
+        self.refuse_until(over).await
+    }
+
+    /// Answers requests with `COORDINATOR_LOAD_IN_PROGRESS` until the future resolves. Returns `None` if the runtime
+    /// was stopped or all handles are dropped.
+    async fn refuse_until<T>(&mut self, mut over: impl Future<Output = T> + Unpin) -> Option<T> {
+        loop {
+            tokio::select! {
+                biased;
+                over = &mut over => return Some(over),
+                () = self.stopped.cancelled() => return None,
+                request = self.requests.recv() => request?.finish(Err(ErrorCode::CoordinatorLoadInProgress)),
+            }
+        }
+    }
+
+    async fn serve(&mut self, running: &mut RunningCore<C>) -> StopReason {
+        let mut batch = Vec::new();
+        let now = self.clock.read();
+        let ends_timers = self.options.ends_loaded_timers;
+        if running.decide_and_append(|running| running.start(now, ends_timers), now).is_err() {
+            return StopReason::StartFailed;
+        }
+        loop {
+            let pace = self.clock.pace();
+            let pace_ms = pace.steady_ms();
+            let has_room = running.in_flight.len() < APPENDS_IN_FLIGHT_MAX;
+            // Commits are stalled: requests get an error at once.
+            let stalls = !has_room && running.in_flight[0].deadline_ms <= pace_ms;
+            let answer_ms = running.next_answer(has_room, pace_ms);
+            let is_round = |timer: &C::Timer| C::kind(timer) == TimerKind::Round;
+            let (timer_ms, round_ms) = running.timers.next_deadlines(is_round);
+            let has_timer = has_room && timer_ms.min(round_ms) < i64::MAX;
+            tokio::select! {
+                biased;
+                () = self.stopped.cancelled() => return StopReason::Closed,
+                result = oldest_append(&mut running.in_flight) => {
+                    if let Err(code) = result {
+                        running.fail_first(code);
+                        return StopReason::AppendFailed;
+                    }
+                    running.answer_first();
+                    continue;
+                }
+                count = self.requests.recv_many(&mut batch, BATCH_REQUESTS_MAX), if has_room || stalls => {
+                    if count == 0 {
+                        return StopReason::Closed;
+                    }
+                }
+                () = self.clock.sleep_until_next(timer_ms, round_ms), if has_timer => {}
+                () = pace.sleep_until(answer_ms.unwrap_or(i64::MAX)), if answer_ms.is_some() => {}
+            }
+            let now = self.clock.read();
+            running.time_out(pace.steady_ms());
+            if !has_room {
+                finish_all(batch.drain(..), Err(ErrorCode::CoordinatorNotAvailable));
+                continue;
+            }
+            if running.decide_and_append(|running| running.decide(now, &mut batch), now).is_err() {
+                return StopReason::AppendFailed;
+            }
+        }
+    }
+}
+
+/// Cores get the wall clock, which dates their records; timers run on the monotonic clock.
+fn on_steady_clock<C: Core>(now: Reading, change: TimerChange<C::Timer>) -> TimerChange<C::Timer> {
+    match change {
+        TimerChange::Arm { timer, deadline_ms } => {
+            let left_ms = deadline_ms.saturating_sub(now.wall_ms);
+            let start_ms = now.skips_until_ms.filter(|_| C::kind(&timer) == TimerKind::Client);
+            TimerChange::Arm { timer, deadline_ms: start_ms.unwrap_or(now.steady_ms).saturating_add(left_ms) }
+        }
+        TimerChange::Cancel { timer } => TimerChange::Cancel { timer },
+    }
+}
+
+/// Waits for the oldest append in flight, forever if there is none.
+async fn oldest_append<C: Core>(in_flight: &mut VecDeque<InFlight<C>>) -> Result<(), ErrorCode> {
+    match in_flight.front_mut() {
+        Some(first) => first.pending.as_mut().await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Append in flight, with the requests that are answered when it is committed.
+struct InFlight<C: Core> {
+    pending: PendingAppend,
+    /// Deadline of these requests on the monotonic clock.
+    deadline_ms: i64,
+    answered: Vec<Box<dyn Request<C>>>,
+}
+
+/// Loaded core with its timers, waiting requests and appends in flight.
+struct RunningCore<C: Core> {
+    core: C,
+    journal: Arc<dyn Journal<C>>,
+    clock: StoryClock,
+    timers: Timers<C::Timer>,
+    /// Length of the clock's jumps by which the timers of clients were postponed.
+    skipped_ms: i64,
+    /// Requests that are answered later by another request or a timer.
+    waiting: HashMap<RequestId, Box<dyn Request<C>>>,
+    last_id: RequestId,
+    in_flight: VecDeque<InFlight<C>>,
+    /// Error of the oldest failed append. Later appends were decided on a state that is not in the log.
+    failed: Option<ErrorCode>,
+    write_timeout_ms: i64,
+    events: Vec<C::Event>,
+    answered: Vec<Box<dyn Request<C>>>,
+}
+
+impl<C: Core> RunningCore<C> {
+    fn new(
+        loaded: Loaded<C>,
+        journal: Arc<dyn Journal<C>>,
+        clock: StoryClock,
+        write_timeout_ms: i64,
+    ) -> Self {
+        let deadline_ms = clock.pace().steady_ms().saturating_add(write_timeout_ms);
+        let load = |pending| InFlight { pending, deadline_ms, answered: Vec::new() };
+        Self {
+            core: loaded.core,
+            journal,
+            clock,
+            timers: Timers::default(),
+            skipped_ms: 0,
+            waiting: HashMap::new(),
+            last_id: 0,
+            in_flight: loaded.committed.map(load).into_iter().collect(),
+            failed: None,
+            write_timeout_ms,
+            events: Vec::new(),
+            answered: Vec::new(),
+        }
+    }
+
+    fn start(&mut self, now: Reading, ends_timers: bool) {
+        self.skipped_ms = now.skipped_ms;
+        let mut decision = self.core.start(now.wall_ms);
+        if ends_timers {
+            for change in &mut decision.timers {
+                if let TimerChange::Arm { deadline_ms, .. } = change {
+                    *deadline_ms = now.wall_ms;
+                }
+            }
+        }
+        self.replay(now, decision);
+    }
+
+    /// Handles expired timers first, then the requests in their order.
+    fn decide(&mut self, now: Reading, batch: &mut Vec<Box<dyn Request<C>>>) {
+        // No client can send a heartbeat during a jump, so each keeps the time that it had left.
+        let jumped_ms = now.skipped_ms - std::mem::replace(&mut self.skipped_ms, now.skipped_ms);
+        if jumped_ms > 0 {
+            self.timers.postpone(jumped_ms, |timer| C::kind(timer) == TimerKind::Client);
+        }
+        while let Some(timer) = self.timers.pop_due(now.steady_ms) {
+            let decision = self.core.expire(now.wall_ms, &timer);
+            if self.journal.check(&decision.events).is_err() {
+                let deadline_ms = now.steady_ms.saturating_add(REFUSED_TIMER_DELAY_MS);
+                self.timers.change(TimerChange::Arm { timer, deadline_ms });
+                continue;
+            }
+            self.replay(now, decision);
+        }
+        for mut request in batch.drain(..) {
+            self.last_id += 1;
+            let id = self.last_id;
+            let (decision, is_answered) = request.decide(&self.core, now.wall_ms, id);
+            if let Err(code) = self.journal.check(&decision.events) {
+                request.finish(Err(code));
+            } else if is_answered {
+                self.replay(now, decision);
+                self.answered.push(request);
+            } else {
+                // The decision may already contain the answer.
+                self.waiting.insert(id, request);
+                self.replay(now, decision);
+            }
+        }
+    }
+
+    fn replay(&mut self, now: Reading, decision: Decision<C>) {
+        for event in decision.events {
+            self.core.replay(&event);
+            self.events.push(event);
+        }
+        for change in decision.timers {
+            self.timers.change(on_steady_clock::<C>(now, change));
+        }
+        for (id, answer) in decision.replies {
+            if let Some(mut request) = self.waiting.remove(&id) {
+                request.resume(answer);
+                self.answered.push(request);
+            }
+        }
+    }
+
+    /// Runs `work` and appends its events. Its requests are answered when everything so far is committed.
+    fn decide_and_append(&mut self, work: impl FnOnce(&mut Self), now: Reading) -> Result<(), ()> {
+        work(self);
+        let events = std::mem::take(&mut self.events);
+        let appended = self.journal.append(now.wall_ms, &events);
+        let answered = std::mem::take(&mut self.answered);
+        match appended {
+            Ok(Some(pending)) => {
+                let deadline_ms = self.clock.pace().steady_ms().saturating_add(self.write_timeout_ms);
+                self.in_flight.push_back(InFlight { pending, deadline_ms, answered });
+            }
+            Ok(None) => match self.in_flight.back_mut() {
+                Some(last) => last.answered.extend(answered),
+                None => finish_all(answered, Ok(())),
+            },
+            Err(code) => {
+                finish_all(answered, Err(code));
+                return Err(());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the time at which requests have waited long enough for an append.
+    fn next_answer(&self, has_room: bool, pace_ms: i64) -> Option<i64> {
+        let asks = |append: &&InFlight<C>| !append.answered.is_empty();
+        let answer = self.in_flight.iter().find(asks).map(|append| append.deadline_ms);
+        let stall = self.in_flight.front().map(|append| append.deadline_ms);
+        let stall = stall.filter(|deadline_ms| !has_room && *deadline_ms > pace_ms);
+        answer.into_iter().chain(stall).min()
+    }
+
+    /// Answers requests that waited too long. Their records may still be committed later.
+    fn time_out(&mut self, pace_ms: i64) {
+        for append in self.in_flight.iter_mut().take_while(|append| append.deadline_ms <= pace_ms) {
+            finish_all(append.answered.drain(..), Err(ErrorCode::CoordinatorNotAvailable));
+        }
+    }
+
+    fn answer_first(&mut self) {
+        if let Some(first) = self.in_flight.pop_front() {
+            finish_all(first.answered, Ok(()));
+        }
+    }
+
+    fn fail_first(&mut self, code: ErrorCode) {
+        self.failed = Some(code);
+        if let Some(first) = self.in_flight.pop_front() {
+            finish_all(first.answered, Err(code));
+        }
+    }
+
+    /// Waits for the appends in flight until their deadlines, and answers all requests.
+    async fn close(mut self, code: ErrorCode) {
+        while let Some(first) = self.in_flight.pop_front() {
+            let result = tokio::select! {
+                biased;
+                result = first.pending => result,
+                () = self.clock.pace().sleep_until(first.deadline_ms) => Err(ErrorCode::CoordinatorNotAvailable),
+            };
+            self.failed = self.failed.or(result.err());
+            finish_all(first.answered, self.failed.map_or(Ok(()), Err));
+        }
+        finish_all(self.waiting.into_values(), Err(code));
+    }
+}

@@ -1,0 +1,451 @@
+//! Share partitions of one partition of `__share_group_state`: decisions of requests, and replay of events
+//! (`ShareCoordinatorShard`).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::combine::combine;
+use super::settings::ShareCoordinatorSettings;
+use super::share_state_record::{Record, Snapshot, Update, Value};
+use super::types::{
+    PartitionState, SharePartition, StateSummary, StateUpdate, UNINITIALIZED_DELIVERY_COMPLETE_COUNT,
+    UNINITIALIZED_START_OFFSET,
+};
+use crate::{Core, Decision, TimerChange};
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
+
+/// Request about a share partition.
+#[derive(Clone, Debug)]
+pub enum StateRequest {
+    /// InitializeShareGroupState: starts the state over.
+    Initialize { state_epoch: i32, start_offset: Offset },
+    /// ReadShareGroupState. A leader epoch above the last one fences older leaders; -1 does not.
+    Read { leader_epoch: LeaderEpoch },
+    /// WriteShareGroupState.
+    Write(StateUpdate),
+    /// DeleteShareGroupState.
+    Delete,
+    /// ReadShareGroupStateSummary. The leader epoch is only sent to other brokers, and changes nothing.
+    ReadSummary { leader_epoch: LeaderEpoch },
+}
+
+/// Answer to a [`StateRequest`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StateResponse {
+    /// Answer to a request that changes the state.
+    Done,
+    /// Answer to [`StateRequest::Read`].
+    State(PartitionState),
+    /// Answer to [`StateRequest::ReadSummary`].
+    Summary(StateSummary),
+}
+
+impl StateResponse {
+    /// Returns the answer to a request that changes the state.
+    ///
+    /// # Errors
+    /// `UNKNOWN_SERVER_ERROR` if it answers another request.
+    pub fn done(self) -> Result<(), ApiError> {
+        match self {
+            Self::Done => Ok(()),
+            Self::State(_) | Self::Summary(_) => Err(ErrorCode::UnknownServerError.into()),
+        }
+    }
+
+    /// Returns the answer to [`StateRequest::Read`].
+    ///
+    /// # Errors
+    /// `UNKNOWN_SERVER_ERROR` if it answers another request.
+    pub fn state(self) -> Result<PartitionState, ApiError> {
+        match self {
+            Self::State(state) => Ok(state),
+            Self::Done | Self::Summary(_) => Err(ErrorCode::UnknownServerError.into()),
+        }
+    }
+
+    /// Returns the answer to [`StateRequest::ReadSummary`].
+    ///
+    /// # Errors
+    /// `UNKNOWN_SERVER_ERROR` if it answers another request.
+    pub fn summary(self) -> Result<StateSummary, ApiError> {
+        match self {
+            Self::Summary(summary) => Ok(summary),
+            Self::Done | Self::State(_) => Err(ErrorCode::UnknownServerError.into()),
+        }
+    }
+}
+
+/// State change or side effect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// Record that is written to the log.
+    Record(Record),
+    /// Deletes the records that no share partition needs.
+    Prune,
+}
+
+/// Timers of a core.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Timer {
+    /// Writes snapshots of share partitions that had none for long and keep the log from being pruned.
+    ColdSnapshots,
+    /// Prunes the log.
+    Prune,
+}
+
+/// State of a share partition, with the epochs that fence older requests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Entry {
+    pub(super) state: Snapshot,
+    /// Highest leader epoch so far.
+    pub(super) leader_epoch: LeaderEpoch,
+    /// Highest state epoch so far; `None` if the log does not contain it.
+    pub(super) state_epoch: Option<i32>,
+    /// Number of updates since the last snapshot.
+    pub(super) updates: u32,
+}
+
+impl Entry {
+    fn apply(&mut self, update: &Update) {
+        let state = &mut self.state;
+        if update.start_offset != -1 {
+            state.start_offset = update.start_offset;
+        }
+        if update.leader_epoch != -1 {
+            state.leader_epoch = update.leader_epoch;
+        }
+        state.delivery_complete_count = update.delivery_complete_count;
+        state.batches = combine(&state.batches, &update.batches, state.start_offset);
+    }
+}
+
+/// Share partitions of one partition of `__share_group_state`.
+#[derive(Clone, Debug)]
+pub struct ShareStateCore {
+    settings: Arc<ShareCoordinatorSettings>,
+    pub(super) entries: BTreeMap<SharePartition, Entry>,
+}
+
+impl ShareStateCore {
+    pub fn new(settings: Arc<ShareCoordinatorSettings>) -> Self {
+        Self { settings, entries: BTreeMap::new() }
+    }
+
+    /// Decides a request about a share partition. `topic_partitions` is the partition count of its topic, 0 if the
+    /// topic does not exist.
+    pub fn decide(
+        &self,
+        now_ms: TimestampMs,
+        key: SharePartition,
+        topic_partitions: i32,
+        request: StateRequest,
+    ) -> Decision<Self, Result<StateResponse, ApiError>> {
+        Decision::or_error(self.try_decide(now_ms, &key, topic_partitions, request).map(
+            |(response, value)| {
+                let events = value.map(|value| Event::Record(Record { key, value })).into_iter().collect();
+                Decision { events, ..Decision::default() }.with_answer(response)
+            },
+        ))
+    }
+
+    fn try_decide(
+        &self,
+        now_ms: TimestampMs,
+        key: &SharePartition,
+        topic_partitions: i32,
+        request: StateRequest,
+    ) -> Result<(StateResponse, Option<Value>), ApiError> {
+        Ok(match request {
+            StateRequest::Initialize { state_epoch, start_offset } => {
+                let value = self.initialize(now_ms, key, (state_epoch, start_offset), topic_partitions)?;
+                (StateResponse::Done, Some(value))
+            }
+            StateRequest::Write(update) => {
+                (StateResponse::Done, Some(self.write(now_ms, key, &update, topic_partitions)?))
+            }
+            StateRequest::Delete => (StateResponse::Done, self.delete(key, topic_partitions)?),
+            StateRequest::Read { leader_epoch } => {
+                let (state, value) = self.read(now_ms, key, leader_epoch, topic_partitions)?;
+                (StateResponse::State(state), value)
+            }
+            StateRequest::ReadSummary { .. } => {
+                (StateResponse::Summary(self.read_summary(key, topic_partitions)?), None)
+            }
+        })
+    }
+
+    fn initialize(
+        &self,
+        now_ms: TimestampMs,
+        key: &SharePartition,
+        (state_epoch, start_offset): (i32, Offset),
+        topic_partitions: i32,
+    ) -> Result<Value, ApiError> {
+        check_partition(key)?;
+        let known = self.entries.get(key);
+        check_state_epoch(known, state_epoch)?;
+        check_topic(key, topic_partitions)?;
+        let uncounted = start_offset == UNINITIALIZED_START_OFFSET;
+        Ok(Value::Snapshot(Snapshot {
+            snapshot_epoch: known.map_or(0, |known| known.state.snapshot_epoch.wrapping_add(1)),
+            state_epoch,
+            leader_epoch: 0,
+            start_offset,
+            delivery_complete_count: if uncounted { UNINITIALIZED_DELIVERY_COMPLETE_COUNT } else { 0 },
+            created_ms: now_ms,
+            written_ms: now_ms,
+            batches: Vec::new(),
+        }))
+    }
+
+    fn entry(&self, key: &SharePartition, what: &str) -> Result<&Entry, ApiError> {
+        self.entries.get(key).ok_or_else(|| {
+            let message = format!("the share partition is not initialized and cannot be {what}");
+            ApiError::with(ErrorCode::InvalidRequest, message)
+        })
+    }
+
+    fn read(
+        &self,
+        now_ms: TimestampMs,
+        key: &SharePartition,
+        leader_epoch: LeaderEpoch,
+        topic_partitions: i32,
+    ) -> Result<(PartitionState, Option<Value>), ApiError> {
+        check_partition(key)?;
+        let known = self.entry(key, "read")?;
+        check_leader_epoch(known, leader_epoch)?;
+        check_topic(key, topic_partitions)?;
+        let state = &known.state;
+        let read = PartitionState {
+            state_epoch: state.state_epoch,
+            start_offset: state.start_offset,
+            batches: state.batches.clone(),
+        };
+        if leader_epoch == -1 || known.leader_epoch == leader_epoch {
+            return Ok((read, None));
+        }
+        let update = StateUpdate {
+            state_epoch: state.state_epoch,
+            leader_epoch,
+            start_offset: state.start_offset,
+            delivery_complete_count: state.delivery_complete_count,
+            batches: Vec::new(),
+        };
+        Ok((read, Some(self.change_record(now_ms, known, leader_epoch, &update))))
+    }
+
+    fn write(
+        &self,
+        now_ms: TimestampMs,
+        key: &SharePartition,
+        update: &StateUpdate,
+        topic_partitions: i32,
+    ) -> Result<Value, ApiError> {
+        check_partition(key)?;
+        let known = self.entry(key, "written")?;
+        check_leader_epoch(known, update.leader_epoch)?;
+        check_state_epoch(Some(known), update.state_epoch)?;
+        check_topic(key, topic_partitions)?;
+        Ok(self.change_record(now_ms, known, known.state.leader_epoch, update))
+    }
+
+    /// Returns the record of a change: an update, or a snapshot after many updates.
+    fn change_record(
+        &self,
+        now_ms: TimestampMs,
+        known: &Entry,
+        leader_epoch: LeaderEpoch,
+        update: &StateUpdate,
+    ) -> Value {
+        let state = &known.state;
+        if known.updates < self.settings.updates_per_snapshot {
+            return Value::Update(Update {
+                snapshot_epoch: state.snapshot_epoch,
+                leader_epoch,
+                start_offset: update.start_offset,
+                delivery_complete_count: update.delivery_complete_count,
+                batches: combine(&[], &update.batches, update.start_offset),
+            });
+        }
+        let start_offset = if update.start_offset == -1 { state.start_offset } else { update.start_offset };
+        Value::Snapshot(Snapshot {
+            snapshot_epoch: state.snapshot_epoch.wrapping_add(1),
+            state_epoch: state.state_epoch,
+            leader_epoch,
+            start_offset,
+            delivery_complete_count: update.delivery_complete_count,
+            created_ms: now_ms,
+            written_ms: now_ms,
+            batches: combine(&state.batches, &update.batches, start_offset),
+        })
+    }
+
+    fn delete(&self, key: &SharePartition, topic_partitions: i32) -> Result<Option<Value>, ApiError> {
+        check_partition(key)?;
+        check_topic(key, topic_partitions)?;
+        Ok(self.entries.contains_key(key).then_some(Value::Deleted))
+    }
+
+    fn read_summary(&self, key: &SharePartition, topic_partitions: i32) -> Result<StateSummary, ApiError> {
+        check_partition(key)?;
+        check_topic(key, topic_partitions)?;
+        Ok(match self.entries.get(key) {
+            Some(Entry { state, .. }) => StateSummary {
+                state_epoch: state.state_epoch,
+                leader_epoch: state.leader_epoch,
+                start_offset: state.start_offset,
+                delivery_complete_count: state.delivery_complete_count,
+            },
+            None => StateSummary {
+                state_epoch: 0,
+                leader_epoch: 0,
+                start_offset: UNINITIALIZED_START_OFFSET,
+                delivery_complete_count: UNINITIALIZED_DELIVERY_COMPLETE_COUNT,
+            },
+        })
+    }
+
+    /// Returns snapshots of share partitions that had none for long. Does nothing if no share partition was written
+    /// since its last one.
+    fn cold_snapshots(&self, now_ms: TimestampMs) -> Vec<Event> {
+        let is_cold = |entry: &Entry| entry.state.created_ms != entry.state.written_ms;
+        if self.entries.values().all(is_cold) {
+            return Vec::new();
+        }
+        let interval_ms = self.settings.cold_snapshot_interval_ms;
+        let old = self
+            .entries
+            .iter()
+            .filter(|(_, entry)| now_ms.saturating_sub(entry.state.written_ms) >= interval_ms);
+        let snapshots = old.map(|(key, Entry { state, .. })| {
+            let snapshot_epoch = state.snapshot_epoch.wrapping_add(1);
+            record(key, Value::Snapshot(Snapshot { snapshot_epoch, written_ms: now_ms, ..state.clone() }))
+        });
+        snapshots.collect()
+    }
+
+    /// Deletes the share partitions of deleted topics.
+    pub(super) fn topics_deleted(&self, topic_ids: &[Uuid]) -> Decision<Self> {
+        let gone = self.entries.keys().filter(|key| topic_ids.contains(&key.topic_id));
+        let events = gone.map(|key| record(key, Value::Deleted)).collect();
+        Decision { events, ..Decision::default() }
+    }
+
+    fn arm(&self, timer: Timer, now_ms: TimestampMs) -> TimerChange<Timer> {
+        let interval_ms = match timer {
+            Timer::ColdSnapshots => self.settings.cold_snapshot_interval_ms,
+            Timer::Prune => self.settings.prune_interval_ms,
+        };
+        TimerChange::Arm { timer, deadline_ms: now_ms.saturating_add(interval_ms) }
+    }
+
+    fn replay_record(&mut self, Record { key, value }: &Record) {
+        match value {
+            Value::Deleted => {
+                self.entries.remove(key);
+            }
+            Value::Snapshot(state) => {
+                let known = self.entries.get(key);
+                let updates = known.map_or(0, |known| known.updates);
+                let is_due = updates >= self.settings.updates_per_snapshot;
+                let state_epoch = known.and_then(|known| known.state_epoch);
+                let entry = Entry {
+                    state: state.clone(),
+                    leader_epoch: known
+                        .map_or(state.leader_epoch, |known| known.leader_epoch.max(state.leader_epoch)),
+                    state_epoch: state_epoch.max(Some(state.state_epoch)),
+                    // Snapshots that were not written because of updates do not reset the count.
+                    updates: if is_due { 0 } else { updates },
+                };
+                self.entries.insert(key.clone(), entry);
+            }
+            Value::Update(update) => {
+                let entry = self.entries.entry(key.clone());
+                let entry = entry.and_modify(|known| known.apply(update)).or_insert_with(|| Entry {
+                    state: without_snapshot(update),
+                    leader_epoch: update.leader_epoch,
+                    state_epoch: None,
+                    updates: 0,
+                });
+                entry.leader_epoch = entry.leader_epoch.max(update.leader_epoch);
+                entry.updates += 1;
+            }
+        }
+    }
+}
+
+fn record(key: &SharePartition, value: Value) -> Event {
+    Event::Record(Record { key: key.clone(), value })
+}
+
+/// Returns the state of a share partition whose snapshot is not in the log.
+fn without_snapshot(update: &Update) -> Snapshot {
+    Snapshot {
+        snapshot_epoch: update.snapshot_epoch,
+        state_epoch: 0,
+        leader_epoch: update.leader_epoch,
+        start_offset: update.start_offset,
+        delivery_complete_count: update.delivery_complete_count,
+        created_ms: 0,
+        written_ms: 0,
+        batches: update.batches.clone(),
+    }
+}
+
+fn check_partition(key: &SharePartition) -> Result<(), ApiError> {
+    if key.partition < 0 {
+        return Err(ApiError::with(ErrorCode::InvalidRequest, "the partition is negative"));
+    }
+    Ok(())
+}
+
+fn check_topic(key: &SharePartition, topic_partitions: i32) -> Result<(), ApiError> {
+    if key.partition >= topic_partitions {
+        return Err(ErrorCode::UnknownTopicOrPartition.into());
+    }
+    Ok(())
+}
+
+fn check_leader_epoch(known: &Entry, leader_epoch: LeaderEpoch) -> Result<(), ApiError> {
+    if leader_epoch != -1 && leader_epoch < known.leader_epoch {
+        return Err(ErrorCode::FencedLeaderEpoch.into());
+    }
+    Ok(())
+}
+
+fn check_state_epoch(known: Option<&Entry>, state_epoch: i32) -> Result<(), ApiError> {
+    let highest = known.and_then(|known| known.state_epoch);
+    if state_epoch != -1 && highest.is_some_and(|highest| state_epoch < highest) {
+        return Err(ErrorCode::FencedStateEpoch.into());
+    }
+    Ok(())
+}
+
+impl Core for ShareStateCore {
+    type Event = Event;
+    type Timer = Timer;
+
+    fn start(&self, now_ms: TimestampMs) -> Decision<Self> {
+        let timers = [Timer::ColdSnapshots, Timer::Prune].map(|timer| self.arm(timer, now_ms));
+        Decision { timers: timers.into(), ..Decision::default() }
+    }
+
+    fn expire(&self, now_ms: TimestampMs, timer: &Timer) -> Decision<Self> {
+        let events = match timer {
+            Timer::ColdSnapshots => self.cold_snapshots(now_ms),
+            Timer::Prune => vec![Event::Prune],
+        };
+        Decision { events, timers: vec![self.arm(*timer, now_ms)], ..Decision::default() }
+    }
+
+    fn replay(&mut self, event: &Event) {
+        match event {
+            Event::Record(record) => self.replay_record(record),
+            Event::Prune => {}
+        }
+    }
+}

@@ -1,0 +1,196 @@
+#![expect(clippy::unwrap_used, reason = "a test")]
+
+pub(crate) mod script;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::core::{Event, InitProducerId, Producer, ProducerError, TransactionCore, TransactionPartitions};
+use super::end::EndTransaction;
+use super::state::{NO_EPOCH, Transaction};
+use super::transaction_record::{Record, decode_value, value};
+use crate::{Core as _, Decision};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::TopicPartition;
+use klamm_records::transaction::TransactionState;
+
+// Written by the classes of Apache Kafka 4.3.1 (TransactionLog) at the levels 0, 1 and 2 of transaction.version.
+const KEY: &str = "000000027478";
+const VALUES: [&str; 3] = [
+    "0000000000000000002a00050000ea60020000000100066f726465727300000001000000030000018bcfe56be80000018bcfe56800",
+    "0001000000000000002a00050000ea600202076f72646572730200000003000000018bcfe56be80000018bcfe568000300080000000000000029\
+     0108000000000000002b02020001",
+    "0001000000000000002a00050000ea600202076f72646572730200000003000000018bcfe56be80000018bcfe568000300080000000000000029\
+     0108000000000000002b02020002",
+];
+const EMPTY: &str = "0001000000000000002a00000000ea6000000000018bcfe56be8ffffffffffffffff00";
+
+fn hex(text: &str) -> Bytes {
+    let digits: Vec<char> = text.chars().collect();
+    digits.chunks(2).map(|two| u8::from_str_radix(&two.iter().collect::<String>(), 16).unwrap()).collect()
+}
+
+fn orders() -> TopicPartition {
+    TopicPartition { topic: "orders".into(), partition: 3 }
+}
+
+fn committing(client_version: i16) -> Transaction {
+    Transaction {
+        state: TransactionState::PrepareCommit,
+        producer_epoch: 5,
+        previous_producer_id: 41,
+        next_producer_id: 43,
+        partitions: BTreeSet::from([orders()]),
+        started_ms: 1_700_000_000_000,
+        client_version,
+        ..Transaction::new(42, 60_000, 1_700_000_001_000)
+    }
+}
+
+#[test]
+fn encoded_transactions_equal_those_of_kafka() {
+    let record = Record { transactional_id: "tx".into(), value: None };
+    assert_eq!(record.key().unwrap(), hex(KEY));
+    for (level, bytes) in (0..).zip(VALUES) {
+        assert_eq!(value(&committing(level), level).unwrap(), hex(bytes), "level {level}");
+    }
+    let empty = Transaction { producer_epoch: 0, ..Transaction::new(42, 60_000, 1_700_000_001_000) };
+    assert_eq!(value(&empty, 2).unwrap(), hex(EMPTY));
+}
+
+#[test]
+fn all_value_versions_are_decoded() {
+    for (level, bytes) in (1..).zip(&VALUES[1..]) {
+        assert_eq!(decode_value(hex(bytes)).unwrap(), committing(level));
+    }
+    let oldest = decode_value(hex(VALUES[0])).unwrap();
+    assert_eq!(oldest, Transaction { previous_producer_id: -1, next_producer_id: -1, ..committing(0) });
+    assert_eq!(decode_value(hex(EMPTY)).unwrap().partitions, BTreeSet::new());
+    for end in 0..hex(VALUES[2]).len() {
+        assert!(decode_value(hex(VALUES[2]).slice(..end)).is_err());
+    }
+}
+
+/// Core with one transactional id.
+struct World {
+    core: TransactionCore,
+    events: Vec<Event>,
+}
+
+impl World {
+    fn new(version: i16, epoch: i16) -> Self {
+        let mut core = TransactionCore::new(Arc::default(), version);
+        let value = Transaction { producer_epoch: epoch, ..Transaction::new(1, 60_000, 0) };
+        core.replay(&Event::Record(Record { transactional_id: "p".into(), value: Some(value) }));
+        Self { core, events: Vec::new() }
+    }
+
+    fn ask<A>(&mut self, decide: impl FnOnce(&TransactionCore) -> Decision<TransactionCore, A>) -> A {
+        let Decision { answer, events, .. } = decide(&self.core);
+        events.iter().for_each(|event| self.core.replay(event));
+        self.events = events;
+        answer
+    }
+
+    fn init(&mut self, expected: Option<Producer>, new_id: Option<i64>) -> Result<(i64, i16), ProducerError> {
+        let request = InitProducerId { transactional_id: "p".into(), timeout_ms: 60_000, expected };
+        self.ask(|core| core.init(1_000, &request, new_id)).map(|producer| (producer.id, producer.epoch))
+    }
+
+    fn add(&mut self, id: i64, epoch: i16) -> Result<(), ErrorCode> {
+        let request = TransactionPartitions {
+            transactional_id: "p".into(),
+            producer: Producer { id, epoch },
+            partitions: vec![orders()],
+            client_version: 2,
+        };
+        self.ask(|core| core.add_partitions(1_000, &request))
+    }
+
+    fn commit(&mut self, id: i64, epoch: i16, new_id: Option<i64>) -> Result<(i64, i16), ProducerError> {
+        let request = EndTransaction {
+            transactional_id: "p".into(),
+            producer: Producer { id, epoch },
+            is_commit: true,
+            client_version: 2,
+        };
+        self.ask(|core| core.end(1_000, &request, new_id)).map(|producer| (producer.id, producer.epoch))
+    }
+
+    fn complete(&mut self, id: i64, epoch: i16) {
+        self.ask(|core| core.complete(1_000, &"p".into(), Producer { id, epoch }));
+    }
+
+    fn transaction(&self) -> &Transaction {
+        &self.core.transactions["p"]
+    }
+}
+
+const LAST: i16 = i16::MAX - 1;
+
+#[test]
+fn producer_with_exhausted_epoch_gets_a_new_id() {
+    let mut world = World::new(2, LAST);
+    assert_eq!(world.init(None, None), Err(ProducerError::NeedsProducerId));
+    let wrong = Some(Producer { id: 1, epoch: 7 });
+    assert_eq!(world.init(wrong, Some(2)), Err(ProducerError::Code(ErrorCode::UnknownServerError)));
+    assert_eq!(world.init(None, Some(2)), Ok((2, 0)));
+    // The response was lost, and the producer repeats the request with its old id and epoch.
+    let older = Some(Producer { id: 1, epoch: LAST });
+    assert_eq!(world.init(older, Some(3)), Err(ProducerError::Code(ErrorCode::ProducerFenced)));
+    let mut world = World::new(2, LAST);
+    assert_eq!(world.init(older, Some(2)), Ok((2, 0)));
+    assert_eq!(world.init(older, Some(3)), Ok((2, 0)));
+}
+
+#[test]
+fn transaction_in_the_last_epoch_ends_and_switches_to_a_new_id() {
+    let mut world = World::new(2, LAST);
+    assert_eq!(world.add(1, LAST), Ok(()));
+    assert_eq!(world.commit(1, LAST, None), Err(ProducerError::NeedsProducerId));
+    assert_eq!(world.commit(1, LAST, Some(2)), Ok((2, 0)));
+    let markers = world.events.iter().find_map(|event| match event {
+        Event::WriteMarkers(ended) => Some(ended.producer),
+        Event::Record(_) | Event::NeedsProducerId { .. } | Event::Version(_) => None,
+    });
+    assert_eq!(markers, Some(Producer { id: 1, epoch: i16::MAX }), "last epoch fences the old id");
+    assert_eq!(world.add(2, 0), Err(ErrorCode::InvalidProducerIdMapping));
+    world.complete(1, i16::MAX);
+    assert_eq!((world.transaction().producer_id, world.transaction().producer_epoch), (2, 0));
+    assert_eq!(world.commit(1, LAST, Some(3)), Ok((2, 0)), "repeated request");
+    assert_eq!(world.add(2, 0), Ok(()));
+}
+
+#[test]
+fn timeout_in_the_last_epoch_waits_for_a_new_id() {
+    let mut world = World::new(2, LAST);
+    assert_eq!(world.add(1, LAST), Ok(()));
+    let decision = world.core.expire(100_000, &super::core::Timer::TimedOut);
+    let asked = Producer { id: 1, epoch: LAST };
+    assert_eq!(decision.events, [Event::NeedsProducerId { transactional_id: "p".into(), producer: asked }]);
+    world.ask(|core| core.abort_timed_out(100_000, &"p".into(), asked, Some(9)));
+    assert_eq!(world.transaction().state, TransactionState::PrepareAbort);
+    world.complete(1, i16::MAX);
+    assert_eq!((world.transaction().producer_id, world.transaction().producer_epoch), (9, 0));
+}
+
+#[test]
+fn epochs_grow_until_the_producer_id_changes() {
+    let mut world = World::new(2, NO_EPOCH);
+    let mut new_id = 1;
+    let mut seen = BTreeSet::new();
+    for _ in 0..40_000 {
+        let producer = match world.init(None, None) {
+            Err(ProducerError::NeedsProducerId) => {
+                new_id += 1;
+                world.init(None, Some(new_id)).unwrap()
+            }
+            other => other.unwrap(),
+        };
+        assert!(seen.insert(producer), "{producer:?} was given twice");
+        assert!(producer.1 <= LAST);
+    }
+    assert_eq!(new_id, 2);
+}

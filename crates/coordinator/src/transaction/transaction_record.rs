@@ -1,0 +1,106 @@
+//! Records of `__transaction_state` in Kafka's format (`TransactionLog`).
+//!
+//! Keys and values start with an i16: the record type in a key, the version in a value. A record without value is a
+//! tombstone.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+
+use super::state::{NO_EPOCH, Transaction};
+use crate::RecordError;
+use klamm_base::types::TopicPartition;
+use klamm_protocol::schema::{Schema as _, prefixed, versioned};
+use klamm_protocol::wire::EncodeError;
+use klamm_records::transaction::TransactionState;
+use klamm_records::transaction::{PartitionsSchema, TRANSACTION_LOG, TransactionLogKey, TransactionLogValue};
+
+/// Change of a transactional id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    pub transactional_id: Arc<str>,
+    /// `None` for a tombstone.
+    pub value: Option<Transaction>,
+}
+
+/// Returns the version of values for a level of `transaction.version`.
+fn value_version(transaction_version: i16) -> i16 {
+    i16::from(transaction_version >= 1)
+}
+
+impl Record {
+    /// Encodes the key.
+    pub fn key(&self) -> Result<Bytes, EncodeError> {
+        let key =
+            TransactionLogKey { transactional_id: self.transactional_id.to_string(), ..Default::default() };
+        prefixed(TRANSACTION_LOG, &key, TRANSACTION_LOG)
+    }
+
+    /// Decodes a record; `None` for an unknown record type.
+    pub fn decode(mut key: Bytes, value: Option<Bytes>) -> Result<Option<Self>, RecordError> {
+        if key.try_get_i16().map_err(|_| RecordError::NoType)? != TRANSACTION_LOG {
+            return Ok(None);
+        }
+        let key = TransactionLogKey::decode(&mut key, TRANSACTION_LOG)?;
+        let value = value.map(decode_value).transpose()?;
+        Ok(Some(Self { transactional_id: key.transactional_id.into(), value }))
+    }
+}
+
+/// Encodes a value for a level of `transaction.version`. The view stores the same bytes.
+pub fn value(transaction: &Transaction, transaction_version: i16) -> Result<Bytes, EncodeError> {
+    let mut by_topic = BTreeMap::<&str, Vec<i32>>::new();
+    for TopicPartition { topic, partition } in &transaction.partitions {
+        by_topic.entry(topic).or_default().push(*partition);
+    }
+    let partitions = by_topic.into_iter().map(|(topic, partition_ids)| PartitionsSchema {
+        topic: topic.to_owned(),
+        partition_ids,
+        ..Default::default()
+    });
+    let is_empty = transaction.state == TransactionState::Empty;
+    let value = TransactionLogValue {
+        producer_id: transaction.producer_id,
+        previous_producer_id: transaction.previous_producer_id,
+        next_producer_id: transaction.next_producer_id,
+        producer_epoch: transaction.producer_epoch,
+        transaction_timeout_ms: transaction.timeout_ms,
+        transaction_status: transaction.state.id(),
+        transaction_partitions: (!is_empty).then(|| partitions.collect()),
+        transaction_last_update_timestamp_ms: transaction.updated_ms,
+        transaction_start_timestamp_ms: transaction.started_ms,
+        client_transaction_version: transaction.client_version,
+        ..Default::default()
+    };
+    let version = value_version(transaction_version);
+    prefixed(version, &value, version)
+}
+
+/// Decodes a [`value`] of any version.
+pub fn decode_value(bytes: Bytes) -> Result<Transaction, RecordError> {
+    let value: TransactionLogValue = versioned(bytes)?;
+    let status = value.transaction_status;
+    let state = TransactionState::from_id(status).ok_or(RecordError::TransactionState(status))?;
+    let topics = value.transaction_partitions.unwrap_or_default().into_iter();
+    let partitions = topics.flat_map(|topic| {
+        let name: Arc<str> = topic.topic.into();
+        topic
+            .partition_ids
+            .into_iter()
+            .map(move |partition| TopicPartition { topic: Arc::clone(&name), partition })
+    });
+    Ok(Transaction {
+        producer_id: value.producer_id,
+        previous_producer_id: value.previous_producer_id,
+        next_producer_id: value.next_producer_id,
+        producer_epoch: value.producer_epoch,
+        last_producer_epoch: NO_EPOCH,
+        timeout_ms: value.transaction_timeout_ms,
+        state,
+        partitions: partitions.collect(),
+        started_ms: value.transaction_start_timestamp_ms,
+        updated_ms: value.transaction_last_update_timestamp_ms,
+        client_version: value.client_transaction_version,
+    })
+}

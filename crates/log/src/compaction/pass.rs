@@ -1,0 +1,213 @@
+//! One cleaning of one log, in short steps, so that the caller can throttle and cancel it.
+//!
+//! The first steps read the dirty part of the log and collect the last offset of each key. The others go
+//! through the log from its start and rewrite extents that lose records. They commit their changes from time
+//! to time: new extents, and the updates of segments and of the time index, in one atomic write. The last
+//! commit stores how far the log is clean. After a crash between two commits the log is intact and partly
+//! cleaned, and is cleaned again.
+
+use std::hash::RandomState;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+
+use super::filter::index;
+use super::offset_map::{MapBound, OffsetMap};
+use super::output::OutputBounds;
+use super::range::Dirtiness;
+use super::rewrite::{Commit, Rewrite};
+use super::transactions::Transactions;
+use crate::partition::Partition;
+use klamm_base::error::StorageError;
+use klamm_base::types::Offset;
+use klamm_protocol::batch::BatchView;
+
+/// Statistics of a cleaning.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct PassStats {
+    /// Bytes read while the keys were collected.
+    pub(super) indexed_bytes: u64,
+    /// Data read while the log was rewritten.
+    pub(super) read_bytes: u64,
+    pub(super) read_records: u64,
+    /// Remaining part of that data.
+    pub(super) kept_bytes: u64,
+    pub(super) kept_records: u64,
+    /// Size of the new extents.
+    pub(super) written_bytes: u64,
+    /// Size of the deleted extents, including those that were rewritten.
+    pub(super) deleted_bytes: u64,
+    /// Used part of the offset map.
+    pub(super) utilization: f64,
+}
+
+/// Limits of a cleaning.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PassSettings {
+    pub(super) map: MapBound,
+    pub(super) output: OutputBounds,
+    /// Approximate number of bytes that a step reads.
+    pub(super) step_bytes: usize,
+}
+
+/// Result of a step.
+pub(super) struct Step {
+    /// Number of bytes that were read and written.
+    pub(super) bytes: u64,
+    /// Write that must complete before the next step.
+    pub(super) committed: Option<oneshot::Receiver<Result<(), StorageError>>>,
+    pub(super) state: PassState,
+}
+
+/// Progress of a cleaning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PassState {
+    GoesOn,
+    /// The log is clean up to the end of the range.
+    Finished,
+    /// The log changed so that the cleaning is useless: it was deleted, is no longer compacted, or its start
+    /// moved into the range that is being rewritten.
+    Obsolete,
+}
+
+pub(super) struct Pass {
+    partition: Arc<Partition>,
+    settings: PassSettings,
+    range: Dirtiness,
+    /// Log start and number of truncations at the beginning.
+    began: (Offset, u32),
+    phase: Phase,
+    pub(super) stats: PassStats,
+}
+
+enum Phase {
+    Start,
+    /// Collects keys, from the extent after `last_read` on.
+    Index {
+        last_read: Option<Offset>,
+        map: OffsetMap,
+        transactions: Box<Transactions>,
+    },
+    Rewrite(Box<Rewrite>),
+    Over,
+}
+
+impl Pass {
+    pub(super) fn new(partition: Arc<Partition>, range: Dirtiness, settings: PassSettings) -> Self {
+        let began = {
+            let inner = partition.inner.lock();
+            (inner.log_start, inner.truncations)
+        };
+        Self { partition, settings, range, began, phase: Phase::Start, stats: PassStats::default() }
+    }
+
+    /// Returns the log that is cleaned.
+    pub(super) fn partition(&self) -> &Arc<Partition> {
+        &self.partition
+    }
+
+    /// Clears the cached batches of the log, so that consumers see the compacted ones, as with Kafka.
+    pub(super) fn clear_caches(&self) {
+        self.partition.tail.remove_below(self.range.first_uncleanable);
+    }
+
+    /// Does a small part of the work.
+    ///
+    /// # Errors
+    /// When the log cannot be read or has invalid batches.
+    pub(super) fn step(&mut self) -> Result<Step, StorageError> {
+        match std::mem::replace(&mut self.phase, Phase::Over) {
+            Phase::Start => self.start(),
+            Phase::Index { last_read, map, transactions } => self.index(last_read, map, transactions),
+            Phase::Rewrite(rewrite) => self.rewrite(rewrite),
+            Phase::Over => Ok(Step { bytes: 0, committed: None, state: PassState::Finished }),
+        }
+    }
+
+    fn start(&mut self) -> Result<Step, StorageError> {
+        self.partition.delete_view_unless_leader()?;
+        let Dirtiness { first_dirty, first_uncleanable, .. } = self.range;
+        let map = OffsetMap::new(self.settings.map, [RandomState::new(), RandomState::new()]);
+        let aborted = self.partition.aborted_transactions(first_dirty, first_uncleanable)?;
+        self.index(None, map, Box::new(Transactions::new(aborted)))
+    }
+
+    fn index(
+        &mut self,
+        last_read: Option<Offset>,
+        mut map: OffsetMap,
+        mut transactions: Box<Transactions>,
+    ) -> Result<Step, StorageError> {
+        let Dirtiness { first_dirty, first_uncleanable: end, .. } = self.range;
+        let reader = self.partition.shared.store.reader()?;
+        let mut extents = match last_read {
+            None => reader.extents(self.partition.id(), first_dirty),
+            Some(last) => reader.extents_after(self.partition.id(), last),
+        };
+        let mut last_read = last_read;
+        let mut bytes = 0;
+        let mut is_over = false;
+        while !is_over && bytes < self.settings.step_bytes {
+            let extent = extents.next_extent()?.filter(|(base_offset, _)| *base_offset < end);
+            let Some((base_offset, extent)) = extent else {
+                map.update_latest_offset(end - 1);
+                is_over = true;
+                break;
+            };
+            last_read = Some(base_offset);
+            bytes += extent.len();
+            for batch in BatchView::all(&Bytes::copy_from_slice(extent)) {
+                let batch = batch.map_err(damaged)?;
+                let is_dirty = batch.last_offset() >= first_dirty && batch.base_offset() < end;
+                if is_dirty && !index(&batch, first_dirty, &mut map, &mut transactions).map_err(damaged)? {
+                    is_over = true;
+                    break;
+                }
+            }
+        }
+        drop(extents);
+        self.stats.indexed_bytes += bytes as u64;
+        self.phase = if is_over {
+            self.stats.utilization = map.utilization();
+            Phase::Rewrite(Box::new(self.start_rewrite(map)?))
+        } else {
+            Phase::Index { last_read, map, transactions }
+        };
+        Ok(Step { bytes: bytes as u64, committed: None, state: PassState::GoesOn })
+    }
+
+    /// Starts to rewrite the log when all keys are known.
+    fn start_rewrite(&self, map: OffsetMap) -> Result<Rewrite, StorageError> {
+        let upper_bound = self.range.first_uncleanable;
+        Rewrite::new(&self.partition, map, upper_bound, self.began, self.settings.output)
+    }
+
+    fn rewrite(&mut self, mut rewrite: Box<Rewrite>) -> Result<Step, StorageError> {
+        let bytes = rewrite.read(&self.partition, self.settings.step_bytes, &mut self.stats)?;
+        let mut step = Step { bytes, committed: None, state: PassState::GoesOn };
+        if rewrite.wants_commit() {
+            match rewrite.commit(&self.partition, &mut self.stats)? {
+                Commit::Obsolete => step.state = PassState::Obsolete,
+                Commit::Nothing => {}
+                Commit::Queued { bytes, stored } => {
+                    step.bytes += bytes;
+                    step.committed = Some(stored);
+                }
+            }
+        }
+        if step.state == PassState::GoesOn {
+            if rewrite.is_over() {
+                step.state = PassState::Finished;
+            } else {
+                self.phase = Phase::Rewrite(rewrite);
+            }
+        }
+        Ok(step)
+    }
+}
+
+/// Makes an error for damaged data.
+pub(super) fn damaged(problem: impl std::fmt::Display) -> StorageError {
+    StorageError::Damaged(problem.to_string())
+}

@@ -1,0 +1,83 @@
+//! Transactions in the cleaned range (Kafka's `CleanedTransactionMetadata`).
+
+use std::collections::{HashMap, HashSet, VecDeque};
+
+use crate::transactions::AbortedTransaction;
+use klamm_base::types::{Offset, ProducerId};
+use klamm_protocol::batch::{BatchError, BatchView, CONTROL_ABORT, CONTROL_COMMIT};
+
+/// Tracks the open transactions at the present position. It must see every batch of the range in order.
+#[derive(Debug, Default)]
+pub(super) struct Transactions {
+    /// Aborted transactions that start later, ordered by first offset.
+    coming: VecDeque<AbortedTransaction>,
+    /// Open aborted transactions, and whether a data batch was found.
+    aborted: HashMap<ProducerId, (AbortedTransaction, bool)>,
+    /// Producers of open committed transactions.
+    committed: HashSet<ProducerId>,
+    /// Aborted transactions of which only the marker was found.
+    emptied: Vec<AbortedTransaction>,
+}
+
+impl Transactions {
+    /// Starts with the aborted transactions that overlap the range.
+    pub(super) fn new(mut aborted: Vec<AbortedTransaction>) -> Self {
+        aborted.sort_unstable_by_key(|transaction| transaction.first_offset);
+        Self { coming: aborted.into(), ..Self::default() }
+    }
+
+    /// Processes a batch. Returns true if it can be removed: data of an aborted transaction, or a marker
+    /// whose transaction has no data left.
+    pub(super) fn observe(&mut self, batch: &BatchView) -> Result<bool, BatchError> {
+        self.start_up_to(batch.last_offset());
+        if batch.is_control() {
+            return self.observe_marker(batch);
+        }
+        if !batch.is_transactional() {
+            return Ok(false);
+        }
+        match self.aborted.get_mut(&batch.producer_id()) {
+            Some((_, met)) => {
+                *met = true;
+                Ok(true)
+            }
+            None => {
+                self.committed.insert(batch.producer_id());
+                Ok(false)
+            }
+        }
+    }
+
+    fn observe_marker(&mut self, batch: &BatchView) -> Result<bool, BatchError> {
+        // A marker without its record was already cleaned.
+        let Some(record) = batch.records()?.next() else { return Ok(true) };
+        let kind = match record?.key.as_deref() {
+            Some([_, _, high, low, ..]) => i16::from_be_bytes([*high, *low]),
+            _ => return Ok(false),
+        };
+        Ok(match kind {
+            CONTROL_ABORT => match self.aborted.remove(&batch.producer_id()) {
+                Some((_, true)) => false,
+                Some((transaction, false)) => {
+                    self.emptied.push(transaction);
+                    true
+                }
+                None => true,
+            },
+            CONTROL_COMMIT => !self.committed.remove(&batch.producer_id()),
+            _ => false,
+        })
+    }
+
+    fn start_up_to(&mut self, offset: Offset) {
+        while let Some(next) = self.coming.pop_front_if(|next| next.first_offset <= offset) {
+            self.aborted.entry(next.producer_id).or_insert((next, false));
+        }
+    }
+
+    /// Returns the aborted transactions of which only the marker was left since the last call. Their index
+    /// entries can be removed.
+    pub(super) fn take_emptied(&mut self) -> Vec<AbortedTransaction> {
+        std::mem::take(&mut self.emptied)
+    }
+}

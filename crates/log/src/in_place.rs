@@ -1,0 +1,108 @@
+//! Reads that leave record batches in the store's files.
+//!
+//! They are sent from the page cache to the consumer's socket with sendfile, which costs half as much as a copy in this
+//! process. klamm only looks at their headers. The consumer compares the checksums, as it does with Apache Kafka.
+
+use std::ops::Range;
+
+use super::partition::Partition;
+use super::read::{Budget, Header};
+use super::types::{Read, ReadUpTo};
+use klamm_base::error::ApiError;
+use klamm_base::types::Offset;
+use klamm_protocol::batch::{HEADER_BYTES, stated_length};
+use klamm_storage::FilePart;
+
+/// Smaller batches are better read: a look at each header would cost more than the copy.
+const BATCH_BYTES_MIN: usize = 8 << 10;
+
+impl Partition {
+    /// Finds batches as [`Self::read_memory`] does, in files that are in the page cache. The result has none in
+    /// [`Read::batches`]. Returns `None` if the records have to be read.
+    ///
+    /// # Errors
+    /// Those of [`Self::read`].
+    pub fn read_in_place(
+        &self,
+        offset: Offset,
+        max_bytes: usize,
+        at_least_one_batch: bool,
+        upto: ReadUpTo,
+    ) -> Result<Option<(Read, Vec<FilePart>)>, ApiError> {
+        let found = self.find_in_place(offset, max_bytes, at_least_one_batch, upto)?;
+        Ok(found.map(|(read, parts, _)| (read, parts)))
+    }
+
+    /// Like [`Self::read_in_place`], and also returns the offset after the last batch.
+    pub fn find_in_place(
+        &self,
+        offset: Offset,
+        max_bytes: usize,
+        at_least_one_batch: bool,
+        upto: ReadUpTo,
+    ) -> Result<Option<(Read, Vec<FilePart>, Offset)>, ApiError> {
+        let (mut read, end) = self.readable(offset, upto)?;
+        let mut walk = Walk { offset, end, budget: Budget::new(max_bytes, at_least_one_batch) };
+        let mut parts = Vec::new();
+        while !walk.is_over() {
+            let Some(extent) = self.shared.store.extent_in_file(self.id(), walk.offset) else { break };
+            let chosen = walk.choose(&extent);
+            if chosen.is_empty() {
+                break;
+            }
+            parts.push(extent.slice(chosen));
+        }
+        if parts.is_empty() && !walk.is_over() {
+            return Ok(None);
+        }
+        if read.aborted.is_some() {
+            read.aborted = Some(self.aborted_between(offset, walk.offset)?);
+        }
+        self.check_still_readable(offset)?;
+        Ok(Some((read, parts, walk.offset)))
+    }
+}
+
+/// Way through the headers of the batches.
+struct Walk {
+    /// Offset after the last chosen batch.
+    offset: Offset,
+    /// Offset from which on nothing is chosen.
+    end: Offset,
+    budget: Budget,
+}
+
+impl Walk {
+    fn is_over(&self) -> bool {
+        self.offset >= self.end || self.budget.is_spent()
+    }
+
+    /// Chooses the batches of an extent that hold or follow the offset and end before the end, as far as they fit.
+    fn choose(&mut self, extent: &FilePart) -> Range<usize> {
+        let mut chosen = 0..0;
+        let mut at = 0;
+        let mut header = [0; HEADER_BYTES];
+        while !self.is_over() && extent.peek(at, &mut header) {
+            // A read finds the damage.
+            let Ok(Some(length)) = stated_length(&header) else { break };
+            let last_offset = Header::of(&header).last_offset;
+            // The kernel evicts pages individually.
+            if length < BATCH_BYTES_MIN || !extent.peek(at + length - 1, &mut [0]) {
+                break;
+            }
+            if last_offset >= self.offset {
+                if last_offset >= self.end || !self.budget.take(length) {
+                    self.end = self.offset;
+                    break;
+                }
+                if chosen.is_empty() {
+                    chosen.start = at;
+                }
+                chosen.end = at + length;
+                self.offset = last_offset + 1;
+            }
+            at += length;
+        }
+        chosen
+    }
+}

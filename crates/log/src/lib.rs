@@ -1,0 +1,69 @@
+//! Partition logs: Kafka record batches in the order of their offsets.
+//!
+//! - [`LogManager`] owns all partitions of this broker, and [`Partition`] is one log.
+//! - An append has two stages. The first is synchronous. `validate` checks the batch, `producers` detects
+//!   duplicates, and offsets are assigned. The batch is then queued for the store together with all state
+//!   that it changes. The order of these calls is the order of the log. The second stage is
+//!   [`PendingAppend`], which resolves when the store has written the batch.
+//! - State derived from the records (offsets, segments, leader epochs, producers) is stored in the same
+//!   atomic write. So a start reads a few small values and no records, and a crash leaves nothing to repair.
+//! - The high watermark moves when a write is stored, and [`Partition::watch`] reports that to a [`Watch`].
+//!   Batches that are not stored yet are invisible. `checkpoint` stores it for replicated partitions.
+//! - A read uses three sources. `tail` holds the newest batches of all partitions in memory, within one
+//!   budget. The store caches extents that were read recently. The rest is on disk.
+//!   [`Partition::read_memory`] never blocks, and [`Partition::read`] may.
+//! - `transactions` tracks the start of open transactions, which is the end of the log for `read_committed`
+//!   consumers, and the index of aborted transactions. `verification` ensures that no transaction begins
+//!   without the knowledge of its coordinator.
+//! - `compaction` keeps the newest record of each key in compacted topics.
+//! - [`batch`](klamm_protocol::batch) encodes and decodes record batches, and [`compression`](klamm_protocol::compression) their records.
+
+mod checkpoint;
+mod compaction;
+mod dating;
+mod epochs;
+mod follow;
+mod in_place;
+mod leadership;
+mod manager;
+mod partition;
+mod producers;
+mod read;
+mod retention;
+mod role;
+mod scan;
+mod settings;
+#[cfg(any(test, feature = "test-util"))]
+mod simulated;
+mod state;
+mod tail;
+#[cfg(test)]
+mod tests;
+mod transactions;
+mod truncate;
+mod types;
+mod validate;
+mod verification;
+mod waiters;
+mod walk;
+mod watch;
+
+pub use compaction::{CleanerMetrics, CleanerSettings};
+pub use follow::LeaderResponse;
+pub use klamm_storage::{FilePart, GroupCommit, Ops};
+pub use leadership::{
+    ANY_BROKER_EPOCH, BrokerStatus, Brokers, FollowerFetch, IsrAccepted, IsrMember, IsrOutcome, IsrProposal,
+    LeaderAssignment, LeaderContext, Leadership,
+};
+pub use manager::{LogManager, LogSettings};
+pub use partition::{Partition, PendingAppend};
+pub use role::{FollowerAssignment, IsrChanges, ReplicaFetch};
+#[cfg(any(test, feature = "test-util"))]
+pub use simulated::{SequencedRecord, SimulatedProducers};
+pub use transactions::{AbortedTransaction, Marker};
+pub use types::{
+    Acks, ActiveProducer, AppendError, Appended, FoundOffset, Isolation, OffsetQuery, Offsets, Origin, Read,
+    ReadUpTo,
+};
+pub use verification::{TransactionalBatch, Verification};
+pub use watch::Watch;

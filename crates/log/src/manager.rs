@@ -1,0 +1,620 @@
+//! All partitions of this broker.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, Weak};
+
+use arc_swap::ArcSwap;
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::Notify;
+use uuid::Uuid;
+
+use super::checkpoint::Checkpoints;
+use super::compaction::Cleaner;
+use super::epochs::Epochs;
+use super::partition::{Partition, Shared, StoredPartition};
+use super::producers::Producers;
+use super::role::IsrCandidates;
+use super::state::{PartitionState, Segment, decode_name, delete_records, encode_name};
+use super::tail::Tails;
+use super::transactions::partitions_with_aborted;
+use klamm_base::clock::StoryClock;
+use klamm_base::error::StorageError;
+use klamm_base::types::{LeaderEpoch, Offset, PartitionId, TimestampMs};
+use klamm_config::TopicConfig;
+use klamm_storage::{Durability, GroupCommit, Key, KeyPrefix, Ops, Recovery, Store};
+
+/// Settings for all logs of a broker.
+#[derive(Clone, Debug)]
+pub struct LogSettings {
+    /// `producer.id.expiration.ms`: time that the state of an inactive producer is kept.
+    pub producer_id_expiration_ms: i64,
+    /// Memory for the newest batches of all partitions.
+    pub tail_bytes: usize,
+    /// `replica.lag.time.max.ms`: time that a follower may lag and stay in the ISR.
+    pub replica_lag_time_max_ms: i64,
+}
+
+/// Holds some tenths of a second at full speed, so that consumers that keep up read from memory.
+const TAIL_BYTES: usize = 24 << 20;
+
+impl Default for LogSettings {
+    fn default() -> Self {
+        Self {
+            producer_id_expiration_ms: 86_400_000,
+            tail_bytes: TAIL_BYTES,
+            replica_lag_time_max_ms: 30_000,
+        }
+    }
+}
+
+/// All partitions of this broker.
+pub struct LogManager {
+    shared: Arc<Shared>,
+    pub cleaner: Cleaner,
+    topics: RwLock<HashMap<Uuid, Topic>>,
+    /// Next unused partition id. Locked while partitions are created or deleted.
+    next_id: Mutex<u32>,
+    /// Deleted partitions that are still in the store, because a write failed.
+    failed_deletions: Mutex<Vec<Deletion>>,
+    producer_id_expiration_ms: AtomicI64,
+    /// See [`Self::rewind`].
+    is_rewound: AtomicBool,
+    /// See [`Self::note_start_query`].
+    start_queries: Mutex<BTreeMap<(String, String), bool>>,
+    /// See [`Self::add_stale_position`].
+    stale_positions: Mutex<HashMap<(String, PartitionId), usize>>,
+}
+
+/// Partitions to delete from the store.
+struct Deletion {
+    topic_id: Uuid,
+    /// By their numbers in the topic.
+    partitions: Vec<(i32, PartitionId)>,
+}
+
+struct Topic {
+    config: Arc<TopicConfig>,
+    partitions: BTreeMap<i32, Arc<Partition>>,
+}
+
+/// Maximum number of pairs of client id and topic that [`LogManager::note_start_query`] keeps.
+const START_QUERIES_MAX: usize = 10_000;
+
+/// Smallest forward jump of the clock that delays retention.
+const CLOCK_JUMP_MS: i64 = 60_000;
+
+impl LogManager {
+    /// Reads the state of every partition: a few small values each, whatever their size. Topics have the
+    /// default configuration until [`Self::set_config`] is called.
+    ///
+    /// # Errors
+    /// When the store cannot be read or holds invalid values.
+    pub fn open(
+        store: Store,
+        clock: impl Into<StoryClock>,
+        settings: LogSettings,
+    ) -> Result<Arc<Self>, StorageError> {
+        let next_id = read_next_id(&store)?;
+        let shared = Arc::new(Shared {
+            store: store.clone(),
+            clock: clock.into(),
+            tails: Arc::new(Tails::new(settings.tail_bytes)),
+            sync_at_ms: AtomicI64::new(i64::MAX),
+            sync_sooner: Notify::new(),
+            brokers: ArcSwap::default(),
+            lag_time_max_ms: settings.replica_lag_time_max_ms,
+            isr_candidates: IsrCandidates::default(),
+            isr_changes: Mutex::default(),
+            checkpoints: Checkpoints::default(),
+        });
+        let config = Arc::new(TopicConfig::default());
+        let mut topics: HashMap<Uuid, Topic> = HashMap::new();
+        for stored in read_partitions(&store)? {
+            let (topic_id, index) = (stored.topic_id, stored.index);
+            let partition = Arc::new(Partition::new(stored, Arc::clone(&shared), &config));
+            let new_topic = || Topic { config: Arc::clone(&config), partitions: BTreeMap::new() };
+            topics.entry(topic_id).or_insert_with(new_topic).partitions.insert(index, partition);
+        }
+        let manager = Arc::new(Self {
+            shared,
+            cleaner: Cleaner::default(),
+            topics: RwLock::new(topics),
+            next_id: Mutex::new(next_id),
+            failed_deletions: Mutex::default(),
+            producer_id_expiration_ms: AtomicI64::new(settings.producer_id_expiration_ms),
+            is_rewound: AtomicBool::new(false),
+            start_queries: Mutex::default(),
+            stale_positions: Mutex::default(),
+        });
+        let recovery: Weak<dyn Recovery> = Arc::downgrade(&(Arc::clone(&manager) as Arc<dyn Recovery>));
+        store.on_recovery(recovery);
+        Ok(manager)
+    }
+
+    /// Returns a partition if this broker has it.
+    pub fn get(&self, topic_id: Uuid, partition: i32) -> Option<Arc<Partition>> {
+        self.topics.read().get(&topic_id)?.partitions.get(&partition).cloned()
+    }
+
+    /// Creates a partition durably, or returns the existing one.
+    ///
+    /// # Errors
+    /// When the store cannot be written.
+    pub fn create(
+        &self,
+        topic: &str,
+        topic_id: Uuid,
+        partition: i32,
+        config: Arc<TopicConfig>,
+    ) -> Result<Arc<Partition>, StorageError> {
+        let mut created = self.create_many(topic, topic_id, &[partition], config)?;
+        created.pop().ok_or_else(|| StorageError::Write("no partition was created".to_owned()))
+    }
+
+    /// Creates several partitions of a topic durably in one write. Existing ones are kept. All partitions of
+    /// the topic get this configuration. Blocks for a small write.
+    ///
+    /// # Errors
+    /// When the store cannot be written.
+    pub fn create_many(
+        &self,
+        topic: &str,
+        topic_id: Uuid,
+        partitions: &[i32],
+        config: Arc<TopicConfig>,
+    ) -> Result<Vec<Arc<Partition>>, StorageError> {
+        let mut next_id = self.next_id.lock();
+        let now_ms = self.shared.clock.now_ms();
+        let name: Arc<str> = Arc::from(topic);
+        let mut ops = Ops::new();
+        let mut id = *next_id;
+        let mut all = Vec::with_capacity(partitions.len());
+        let mut created = Vec::new();
+        for index in partitions {
+            if let Some(existing) = self.get(topic_id, *index) {
+                all.push(existing);
+                continue;
+            }
+            let partition = PartitionId(id);
+            id = id
+                .checked_add(1)
+                .ok_or_else(|| StorageError::Write("all partition ids are used".to_owned()))?;
+            let state = PartitionState::new(now_ms);
+            ops.put(&Key::Partition { topic_id, partition: *index }, encode_name(partition, topic));
+            ops.put(&Key::PartitionState { partition }, state.encode());
+            let stored = StoredPartition {
+                topic: Arc::clone(&name),
+                topic_id,
+                index: *index,
+                id: partition,
+                state,
+                epochs: Epochs::default(),
+                producers: Producers::default(),
+                closed: VecDeque::new(),
+                cleaned_to: None,
+            };
+            let new = Arc::new(Partition::new(stored, Arc::clone(&self.shared), &config));
+            created.push(Arc::clone(&new));
+            all.push(new);
+        }
+        if !created.is_empty() {
+            ops.put(&Key::NextPartitionId, id.to_be_bytes().to_vec());
+            self.shared.store.commit_blocking(ops, Durability::Process)?;
+            *next_id = id;
+        }
+        let mut topics = self.topics.write();
+        let new_topic = || Topic { config: Arc::clone(&config), partitions: BTreeMap::new() };
+        let entry = topics.entry(topic_id).or_insert_with(new_topic);
+        entry.partitions.extend(created.into_iter().map(|partition| (partition.index(), partition)));
+        drop(topics);
+        self.set_config(topic_id, config);
+        Ok(all)
+    }
+
+    /// Deletes a topic with its records. Callers that wait for its partitions are woken with an error. Blocks
+    /// for a small write.
+    ///
+    /// # Errors
+    /// When the store cannot be written.
+    pub fn delete_topic(&self, topic_id: Uuid) -> Result<(), StorageError> {
+        let _creating = self.next_id.lock();
+        let Some(topic) = self.topics.write().remove(&topic_id) else { return Ok(()) };
+        // The partitions refuse appends from now on, so none is queued behind the deletion.
+        topic.partitions.values().for_each(|partition| partition.mark_deleted());
+        let numbered = |partition: &Arc<Partition>| (partition.index(), partition.id());
+        let partitions = topic.partitions.values().map(numbered).collect();
+        self.delete_from_store(Deletion { topic_id, partitions })
+    }
+
+    /// Returns the numbers of a topic's partitions on this broker.
+    pub fn partitions_of(&self, topic_id: Uuid) -> Vec<i32> {
+        self.topics
+            .read()
+            .get(&topic_id)
+            .map(|topic| topic.partitions.keys().copied().collect())
+            .unwrap_or_default()
+    }
+
+    /// Deletes some partitions of a topic, which other brokers continue. Blocks for a small write.
+    ///
+    /// # Errors
+    /// When the store cannot be written.
+    pub fn delete_partitions(&self, topic_id: Uuid, partitions: &[i32]) -> Result<(), StorageError> {
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        let _creating = self.next_id.lock();
+        let removed: Vec<_> = {
+            let mut topics = self.topics.write();
+            let Some(topic) = topics.get_mut(&topic_id) else { return Ok(()) };
+            let removed = partitions.iter().filter_map(|number| topic.partitions.remove(number)).collect();
+            if topic.partitions.is_empty() {
+                topics.remove(&topic_id);
+            }
+            removed
+        };
+        // The partitions refuse appends from now on, so none is queued behind the deletion.
+        removed.iter().for_each(|partition| partition.mark_deleted());
+        let partitions = removed.iter().map(|partition| (partition.index(), partition.id())).collect();
+        self.delete_from_store(Deletion { topic_id, partitions })
+    }
+
+    /// Deletes partitions from the store. The retention task retries a failed deletion.
+    fn delete_from_store(&self, deleted: Deletion) -> Result<(), StorageError> {
+        let erased = self.shared.store.commit_blocking(
+            deleted.ops(|topic_id, number| self.get(topic_id, number).is_some()),
+            Durability::Process,
+        );
+        if erased.is_err() {
+            self.failed_deletions.lock().push(deleted);
+        }
+        erased
+    }
+
+    /// Sets the configuration of a topic's partitions.
+    pub fn set_config(&self, topic_id: Uuid, config: Arc<TopicConfig>) {
+        if let Some(topic) = self.topics.write().get_mut(&topic_id) {
+            topic.partitions.values().for_each(|partition| partition.set_config(&config));
+            topic.config = config;
+        }
+    }
+
+    /// Returns all partitions.
+    pub fn all(&self) -> Vec<Arc<Partition>> {
+        let topics = self.topics.read();
+        topics.values().flat_map(|topic| topic.partitions.values().cloned()).collect()
+    }
+
+    pub fn shared(&self) -> &Arc<Shared> {
+        &self.shared
+    }
+
+    /// Clock that dates the records.
+    pub fn clock(&self) -> &StoryClock {
+        &self.shared.clock
+    }
+
+    /// Returns the store of the logs.
+    pub fn store(&self) -> &Store {
+        &self.shared.store
+    }
+
+    /// Waits until the store accepts more data. Await this before [`Partition::append`], which does not wait.
+    /// See back-pressure in [`klamm_storage`].
+    pub async fn admit(&self) {
+        self.shared.store.admit().await;
+    }
+
+    /// Returns a function that loads large batches into the page cache, so that [`Partition::read_in_place`] finds
+    /// them: those of several partitions, each from an offset on and up to a size. `None` if there is nothing to do.
+    pub fn load(&self, wanted: &[(PartitionId, Offset, usize)]) -> Option<impl FnOnce() + Send + use<>> {
+        self.shared.store.load_extents(wanted)
+    }
+
+    /// Holds back appends, so that those of several requests are written together.
+    pub fn group_commit(&self) -> GroupCommit {
+        self.shared.store.group_commit()
+    }
+
+    /// Applies retention every `interval_ms`, first after `initial_delay_ms`. Never returns; drop the future to stop it.
+    pub async fn run_retention(self: Arc<Self>, initial_delay_ms: i64, interval_ms: i64) {
+        let clock = self.shared.clock.clone();
+        let mut watch = RetentionClock::new(&clock);
+        clock.sleep_until_round(clock.steady_ms().saturating_add(initial_delay_ms)).await;
+        loop {
+            // Blocking, because it may read keys from the disk.
+            let (logs, now_ms) = (Arc::clone(&self), watch.now_ms(&clock));
+            let round = tokio::task::spawn_blocking(move || {
+                logs.apply_retention_at(now_ms);
+                logs.retry_deletions();
+            });
+            if let Err(error) = round.await {
+                klamm_base::error!(%error, "retention task panicked");
+            }
+            clock.sleep_until_round(clock.steady_ms().saturating_add(interval_ms)).await;
+        }
+    }
+
+    /// Sets `producer.id.expiration.ms`.
+    pub fn set_producer_id_expiration(&self, expiration_ms: i64) {
+        self.producer_id_expiration_ms.store(expiration_ms, Ordering::Relaxed);
+    }
+
+    /// Removes the state of inactive producers every `interval_ms`. Never returns; drop the future to stop
+    /// it.
+    pub async fn run_producer_id_expiration(self: Arc<Self>, interval_ms: i64) {
+        let clock = self.shared.clock.clone();
+        let mut watch = RetentionClock::new(&clock);
+        loop {
+            clock.sleep_until_round(clock.steady_ms().saturating_add(interval_ms)).await;
+            self.expire_producers(watch.now_ms(&clock));
+        }
+    }
+
+    fn expire_producers(&self, now_ms: TimestampMs) {
+        let expiration_ms = self.producer_id_expiration_ms.load(Ordering::Relaxed);
+        self.all().iter().for_each(|partition| partition.expire_producers(now_ms, expiration_ms));
+    }
+
+    /// Takes the stored state for an earlier one of a cluster whose clients have gone on since. Producers without an open transaction are
+    /// forgotten, as the next number of an unknown one may be any. Members of groups are removed when their coordinator loads them.
+    pub fn rewind(&self) {
+        self.is_rewound.store(true, Ordering::Relaxed);
+        self.all().iter().for_each(|partition| partition.expire_producers(TimestampMs::MAX, 0));
+    }
+
+    pub fn is_rewound(&self) -> bool {
+        self.is_rewound.load(Ordering::Relaxed)
+    }
+
+    /// Notes that a client asked for the earliest or the latest offset of a topic. Nothing else tells the lab the
+    /// `auto.offset.reset` of a consumer.
+    pub fn note_start_query(&self, client_id: &str, topic: &str, is_earliest: bool) {
+        let (mut queries, key) = (self.start_queries.lock(), (client_id.to_owned(), topic.to_owned()));
+        if queries.len() < START_QUERIES_MAX || queries.contains_key(&key) {
+            *queries.entry(key).or_default() |= is_earliest;
+        }
+    }
+
+    /// Takes the notes by client id and topic: true if one of the queries was for the earliest offset.
+    pub fn take_start_queries(&self) -> BTreeMap<(String, String), bool> {
+        std::mem::take(&mut self.start_queries.lock())
+    }
+
+    /// Notes that a consumer with this client id has a position in the partition from before [`Self::rewind`].
+    pub fn add_stale_position(&self, client_id: &str, partition: &Partition) {
+        *self.stale_positions.lock().entry((client_id.to_owned(), partition.id())).or_default() += 1;
+    }
+
+    /// Removes one such note. Returns false if there is none.
+    pub fn take_stale_position(&self, client_id: &str, partition: &Partition) -> bool {
+        let mut positions = self.stale_positions.lock();
+        let count = positions.get_mut(&(client_id.to_owned(), partition.id()));
+        count.filter(|count| **count > 0).map(|count| *count -= 1).is_some()
+    }
+
+    /// Syncs the store when the `flush.ms` of a topic requires it. One sync serves all partitions. Never
+    /// returns; drop the future to stop it.
+    pub async fn run_syncs(self: Arc<Self>) {
+        let clock = self.shared.clock.pace().clone();
+        loop {
+            let at_ms = self.shared.sync_at_ms.load(Ordering::Relaxed);
+            if clock.steady_ms() >= at_ms {
+                // Reset before the sync, because later appends need another one.
+                self.shared.sync_at_ms.store(i64::MAX, Ordering::Relaxed);
+                // Every writer learns of a failed write.
+                let _ = self.shared.store.commit(Ops::new(), Durability::Disk).await;
+                continue;
+            }
+            tokio::select! {
+                () = clock.sleep_until(at_ms) => {}
+                () = self.shared.sync_sooner.notified() => {}
+            }
+        }
+    }
+
+    /// Retries deletions that failed.
+    fn retry_deletions(&self) {
+        if self.shared.store.failure().is_none() {
+            for deleted in std::mem::take(&mut *self.failed_deletions.lock()) {
+                // A failed deletion is added to the list again.
+                let _ = self.delete_from_store(deleted);
+            }
+        }
+    }
+
+    /// Applies retention and expires producers once, for tests.
+    #[cfg(test)]
+    pub(crate) fn apply_retention(&self) {
+        self.apply_retention_at(self.shared.clock.now_ms());
+        self.expire_producers(self.shared.clock.now_ms());
+    }
+
+    /// Applies retention to all partitions at this time.
+    pub fn apply_retention_at(&self, now_ms: TimestampMs) {
+        self.all().iter().for_each(|partition| partition.apply_retention(now_ms));
+    }
+}
+
+/// Clock of retention, protected against a clock that is set forward by mistake, which must not delete all
+/// records. A forward jump takes effect one interval later, unless the clock was corrected by then.
+struct RetentionClock {
+    wall_ms: TimestampMs,
+    steady_ms: i64,
+}
+
+impl RetentionClock {
+    fn new(clock: &StoryClock) -> Self {
+        Self { wall_ms: clock.now_ms(), steady_ms: clock.steady_ms() }
+    }
+
+    fn now_ms(&mut self, clock: &StoryClock) -> TimestampMs {
+        let now = Self::new(clock);
+        let before = std::mem::replace(self, now);
+        let jump_ms = (self.wall_ms - before.wall_ms) - (self.steady_ms - before.steady_ms);
+        if jump_ms < CLOCK_JUMP_MS {
+            return self.wall_ms;
+        }
+        klamm_base::warn!(jump_ms, "clock set forward, retention ignores the jump for one interval");
+        self.wall_ms - jump_ms
+    }
+}
+
+impl Recovery for LogManager {
+    fn recover(&self) -> Result<(), StorageError> {
+        // Prevents the creation of partitions meanwhile.
+        let mut next_id = self.next_id.lock();
+        // A failed write may have been stored all the same. So used ids are not used again, and partitions
+        // whose creation failed are deleted.
+        *next_id = read_next_id(&self.shared.store)?.max(*next_id);
+        for stored in read_partitions(&self.shared.store)? {
+            let StoredPartition { topic_id, index, id, .. } = stored;
+            match self.get(topic_id, index) {
+                Some(partition) if partition.id() == id => partition.restore(stored),
+                Some(_) | None => {
+                    self.failed_deletions.lock().push(Deletion { topic_id, partitions: vec![(index, id)] });
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Deletion {
+    /// Builds the deletion. `exists` tells which partitions were created again in the meantime and keep their
+    /// names.
+    fn ops(&self, exists: impl Fn(Uuid, i32) -> bool) -> Ops {
+        let mut ops = Ops::new();
+        for (number, partition) in self.partitions.iter().copied() {
+            if !exists(self.topic_id, number) {
+                ops.delete(&Key::Partition { topic_id: self.topic_id, partition: number });
+            }
+            ops.delete(&Key::PartitionState { partition });
+            ops.delete(&Key::CoordinatorView { partition });
+            delete_records(&mut ops, partition);
+        }
+        ops
+    }
+}
+
+fn read_next_id(store: &Store) -> Result<u32, StorageError> {
+    let Some(value) = store.get(&Key::NextPartitionId)? else { return Ok(0) };
+    let bytes = <[u8; 4]>::try_from(&value[..]).map_err(|_| damaged("next partition id"))?;
+    Ok(u32::from_be_bytes(bytes))
+}
+
+/// Reads all partitions from the store.
+fn read_partitions(store: &Store) -> Result<Vec<StoredPartition>, StorageError> {
+    let mut loaded = Loaded::read(store)?;
+    let mut names: HashMap<Uuid, Arc<str>> = HashMap::new();
+    let reader = store.reader()?;
+    let partitions = reader.scan(&KeyPrefix::Partitions).map(|entry| {
+        let (key, value) = entry?;
+        let Key::Partition { topic_id, partition: index } = key else {
+            return Err(damaged("name of a partition"));
+        };
+        let (id, name) = decode_name(&value).ok_or_else(|| damaged("name of a partition"))?;
+        let topic = Arc::clone(names.entry(topic_id).or_insert_with(|| Arc::from(name)));
+        loaded.take(topic, topic_id, index, id)
+    });
+    partitions.collect()
+}
+
+fn damaged(what: &str) -> StorageError {
+    StorageError::Damaged(format!("invalid value: {what}"))
+}
+
+/// Values read from the store, by partition.
+#[derive(Default)]
+struct Loaded {
+    states: HashMap<PartitionId, PartitionState>,
+    segments: HashMap<PartitionId, VecDeque<Segment>>,
+    epochs: HashMap<PartitionId, Vec<(LeaderEpoch, Offset)>>,
+    producers: HashMap<PartitionId, Producers>,
+    cleaned_to: HashMap<PartitionId, Offset>,
+}
+
+impl Loaded {
+    fn read(store: &Store) -> Result<Self, StorageError> {
+        let mut loaded = Self::default();
+        let reader = store.reader()?;
+        let prefixes = [
+            KeyPrefix::PartitionStates,
+            KeyPrefix::Segments,
+            KeyPrefix::LeaderEpochs,
+            KeyPrefix::Producers,
+            KeyPrefix::CleanerCheckpoints,
+        ];
+        for prefix in prefixes {
+            for entry in reader.scan(&prefix) {
+                let (key, value) = entry?;
+                loaded.add(&key, &value).ok_or_else(|| damaged(&format!("{key:?}")))?;
+            }
+        }
+        for partition in partitions_with_aborted(store)? {
+            let log_end = loaded.states.get(&partition).map_or(0, |state| state.log_end);
+            loaded.producers.entry(partition).or_default().transactions.load_aborted(log_end);
+        }
+        Ok(loaded)
+    }
+
+    fn add(&mut self, key: &Key, value: &[u8]) -> Option<()> {
+        match key {
+            Key::PartitionState { partition } => {
+                self.states.insert(*partition, PartitionState::decode(value)?);
+            }
+            Key::Segment { partition, .. } => {
+                self.segments.entry(*partition).or_default().push_back(Segment::decode(value)?);
+            }
+            Key::LeaderEpoch { partition, epoch } => {
+                let start = Offset::from_be_bytes(value.try_into().ok()?);
+                self.epochs.entry(*partition).or_default().push((*epoch, start));
+            }
+            Key::Producer { partition, producer_id } => {
+                self.producers.entry(*partition).or_default().load(*producer_id, value)?;
+            }
+            Key::CleanerCheckpoint { partition } => {
+                self.cleaned_to.insert(*partition, Offset::from_be_bytes(value.try_into().ok()?));
+            }
+            Key::Extent { .. }
+            | Key::TimeIndex { .. }
+            | Key::MetaProperties
+            | Key::QuorumState
+            | Key::NextPartitionId
+            | Key::WriteProbe
+            | Key::BootId
+            | Key::GroupRecord { .. }
+            | Key::Partition { .. }
+            | Key::AbortedTransaction { .. }
+            | Key::CoordinatorView { .. }
+            | Key::Group { .. }
+            | Key::GroupOffset { .. }
+            | Key::PendingOffset { .. }
+            | Key::TransactionalId { .. } => return None,
+        }
+        Some(())
+    }
+
+    fn take(
+        &mut self,
+        topic: Arc<str>,
+        topic_id: Uuid,
+        index: i32,
+        id: PartitionId,
+    ) -> Result<StoredPartition, StorageError> {
+        let state = self.states.remove(&id);
+        let state = state.ok_or_else(|| damaged(&format!("missing state of {topic}-{index}")))?;
+        Ok(StoredPartition {
+            topic,
+            topic_id,
+            index,
+            id,
+            state,
+            epochs: Epochs::load(self.epochs.remove(&id).unwrap_or_default()),
+            producers: self.producers.remove(&id).unwrap_or_default(),
+            closed: self.segments.remove(&id).unwrap_or_default(),
+            cleaned_to: self.cleaned_to.remove(&id),
+        })
+    }
+}

@@ -1,0 +1,734 @@
+//! State of idempotent and transactional producers: their last batches, to detect duplicates and gaps, and
+//! their transactions, to refuse records that no coordinator knows of (Kafka's `ProducerStateManager`,
+//! `ProducerAppendInfo`).
+
+use std::collections::{HashMap, HashSet, VecDeque};
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use super::compaction::LastRecord;
+use super::transactions::{AbortedTransaction, Marker, Transactions};
+use super::types::{ActiveProducer, AppendError, Origin};
+use super::verification::{GuardNumber, Verifications};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{Offset, PartitionId, ProducerEpoch, ProducerId, TimestampMs};
+use klamm_protocol::batch::{BatchView, add_sequence};
+use klamm_storage::{Key, Ops};
+
+/// Number of batches that are remembered per producer. Clients have at most this many requests in flight.
+const BATCHES: usize = 5;
+
+/// Limit of [`Producer::contiguous`].
+const CONTIGUOUS_MAX: i64 = 1 << 29;
+
+/// Appended batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KnownBatch {
+    last_sequence: i32,
+    pub last_offset: Offset,
+    offset_delta: i32,
+    pub timestamp: TimestampMs,
+}
+
+impl KnownBatch {
+    fn of(batch: &BatchView, base_offset: Offset) -> Self {
+        let offset_delta = batch.last_offset_delta();
+        Self {
+            last_sequence: batch.last_sequence(),
+            last_offset: base_offset + i64::from(offset_delta),
+            offset_delta,
+            timestamp: batch.max_timestamp(),
+        }
+    }
+
+    /// Returns the number of its sequence numbers.
+    fn length(&self) -> i64 {
+        i64::from(self.offset_delta) + 1
+    }
+
+    fn first_sequence(&self) -> i32 {
+        match self.last_sequence.checked_sub(self.offset_delta) {
+            Some(first @ 0..) => first,
+            // The sequence numbers wrapped to 0 within the batch.
+            _ => i32::MAX - (self.offset_delta - self.last_sequence) + 1,
+        }
+    }
+
+    pub fn base_offset(&self) -> Offset {
+        self.last_offset - i64::from(self.offset_delta)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Producer {
+    epoch: ProducerEpoch,
+    coordinator_epoch: i32,
+    last_timestamp: TimestampMs,
+    transaction_start: Option<Offset>,
+    /// Offset of the first known batch or marker, or 0 if it was not stored.
+    since: Offset,
+    /// First offset and marker of the last finished transaction. It includes earlier transactions whose
+    /// markers were not below the high watermark yet.
+    ended: Option<(Offset, Offset)>,
+    batches: VecDeque<KnownBatch>,
+    /// Number of consecutive sequence numbers, up to the last one, that are known to be in the log. It can
+    /// cover more than the remembered batches, but only since the start of this process.
+    contiguous: i64,
+}
+
+impl Producer {
+    fn new(epoch: ProducerEpoch, since: Offset) -> Self {
+        Self {
+            epoch,
+            coordinator_epoch: -1,
+            last_timestamp: -1,
+            transaction_start: None,
+            since,
+            ended: None,
+            batches: VecDeque::with_capacity(BATCHES),
+            contiguous: 0,
+        }
+    }
+
+    /// Returns the next expected sequence number.
+    fn next_sequence(&self) -> i32 {
+        self.batches.back().map_or(0, |batch| add_sequence(batch.last_sequence, 1))
+    }
+
+    fn add(&mut self, batch: KnownBatch) {
+        let goes_on = !self.batches.is_empty() && batch.first_sequence() == self.next_sequence();
+        // Bounded well below the range in which sequence numbers wrap.
+        self.contiguous = if goes_on { self.contiguous.min(CONTIGUOUS_MAX) } else { 0 } + batch.length();
+        if self.batches.len() == BATCHES {
+            self.batches.pop_front();
+        }
+        self.batches.push_back(batch);
+    }
+
+    /// Replaces the remembered batches.
+    fn with_batches(self, batches: impl IntoIterator<Item = KnownBatch>) -> Self {
+        batches.into_iter().fold(
+            Self { batches: VecDeque::with_capacity(BATCHES), ..self },
+            |mut producer, batch| {
+                producer.add(batch);
+                producer
+            },
+        )
+    }
+
+    /// True if all these sequence numbers are in the log, even if their batches are not remembered.
+    fn has(&self, first: i32, last: i32) -> bool {
+        let Some(newest) = self.batches.back() else { return false };
+        let back = distance(first, newest.last_sequence) + 1;
+        back <= self.contiguous && distance(first, last) < back
+    }
+}
+
+/// Returns the distance between two sequence numbers, which wrap to 0 after the largest one.
+fn distance(from: i32, to: i32) -> i64 {
+    i64::from(to.wrapping_sub(from) & i32::MAX)
+}
+
+/// Relation of a batch to the producer's earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// New batch, or one without a producer id.
+    Append,
+    /// Duplicate of this batch.
+    Duplicate(KnownBatch),
+    /// Duplicate of an older batch, somewhere below this offset.
+    Older(Offset),
+}
+
+/// Producers of a partition, and their transactions.
+#[derive(Clone, Debug, Default)]
+pub struct Producers {
+    by_id: HashMap<ProducerId, Producer>,
+    pub transactions: Transactions,
+    pub verifications: Verifications,
+    /// Producers that were asked to resend missing batches first, with the epoch and the sequence number of
+    /// the early batch.
+    early: HashMap<ProducerId, (ProducerEpoch, i32)>,
+}
+
+impl Producers {
+    /// Checks a batch against the producer's state. A `guard` proves that the coordinator knows of its
+    /// transaction.
+    pub fn check(
+        &mut self,
+        batch: &BatchView,
+        origin: Origin,
+        guard: Option<GuardNumber>,
+        partition: &str,
+    ) -> Result<Verdict, AppendError> {
+        let id = batch.producer_id();
+        if id < 0 || origin.is_trusted() {
+            return Ok(Verdict::Append);
+        }
+        let epoch = batch.producer_epoch();
+        let (first, last) = (batch.base_sequence(), batch.last_sequence());
+        if let Some(producer) = self.by_id.get(&id)
+            && origin == Origin::Client
+            && producer.epoch == epoch
+        {
+            let same = |known: &&KnownBatch| known.first_sequence() == first && known.last_sequence == last;
+            if let Some(known) = producer.batches.iter().find(same) {
+                return Ok(Verdict::Duplicate(*known));
+            }
+            // A producer that switched to this leader before it got the old one's responses may resend more
+            // than the remembered batches.
+            if let Some(oldest) = producer.batches.front().filter(|_| producer.has(first, last)) {
+                return Ok(Verdict::Older(oldest.base_offset()));
+            }
+        }
+        self.check_epoch(id, epoch, partition)?;
+        if origin == Origin::Client {
+            self.check_early(id, epoch, first, partition)?;
+        }
+        let known = self.by_id.get(&id);
+        let begins = batch.is_transactional() && !self.has_ongoing_transaction(id, epoch);
+        if begins && !self.verifications.allows(id, guard) {
+            let message = "Record was not part of an ongoing transaction";
+            return Err(AppendError::with(ErrorCode::InvalidTxnState, message));
+        }
+        if origin == Origin::Client {
+            self.check_sequence(id, epoch, first, partition)?;
+        }
+        let in_transaction = known.is_some_and(|producer| producer.transaction_start.is_some());
+        if in_transaction && !batch.is_transactional() {
+            let message = format!("Expected transactional write from producer {id} in partition {partition}");
+            return Err(AppendError::with(ErrorCode::InvalidTxnState, message));
+        }
+        Ok(Verdict::Append)
+    }
+
+    /// Refuses a batch that arrives before the batches that its producer sent earlier. The error makes the
+    /// client resend all of them in order. This happens once per gap, because the producer may have given up
+    /// the missing batches, or their state may have been deleted here.
+    ///
+    /// Kafka accepts or rejects such a batch at once, which can lose or duplicate records. A client has
+    /// several batches in flight. The first may fail for a temporary reason that is gone when the second
+    /// arrives: this node is not the leader yet, does not know the topic yet, or has too few in-sync
+    /// replicas. Or the leader changes while the first batches are still on their way to the old one.
+    /// - An unknown producer may start with any sequence number. So the second batch would be stored without
+    ///   the first, and librdkafka would take that as an acknowledgement of both.
+    /// - For a known producer the batch is out of order. librdkafka then continues with a new epoch and
+    ///   resends everything that is not acknowledged, in all partitions. Batches that were stored, but whose
+    ///   responses were lost, are stored twice.
+    fn check_early(
+        &mut self,
+        id: ProducerId,
+        epoch: ProducerEpoch,
+        first: i32,
+        partition: &str,
+    ) -> Result<(), AppendError> {
+        let known = self.by_id.get(&id).filter(|producer| producer.epoch == epoch);
+        let next = known.map_or(0, Producer::next_sequence);
+        let is_ahead = (1..=CONTIGUOUS_MAX).contains(&distance(next, first));
+        if !is_ahead {
+            self.clear_early(id);
+            return Ok(());
+        }
+        let before = self.early.get(&id).copied();
+        if before == Some((epoch, first)) {
+            self.early.remove(&id);
+            return Ok(());
+        }
+        // Keep the first of several early batches.
+        let is_behind = |(other, missed)| other == epoch && distance(missed, first) <= CONTIGUOUS_MAX;
+        if !before.is_some_and(is_behind) {
+            self.early.insert(id, (epoch, first));
+        }
+        let message = format!(
+            "Producer {id} sent sequence number {first} to partition {partition} before {next}: resend in order"
+        );
+        Err(AppendError::with(ErrorCode::NotLeaderOrFollower, message))
+    }
+
+    /// Clears the mark of an early batch, because the producer must resend a batch and everything after it.
+    pub(crate) fn clear_early(&mut self, id: ProducerId) {
+        if !self.early.is_empty() {
+            self.early.remove(&id);
+        }
+    }
+
+    /// Clears all marks of early batches, because any producer may have to resend.
+    pub(crate) fn clear_all_early(&mut self) {
+        self.early.clear();
+    }
+
+    fn check_sequence(
+        &self,
+        id: ProducerId,
+        epoch: ProducerEpoch,
+        first: i32,
+        partition: &str,
+    ) -> Result<(), AppendError> {
+        let known = self.by_id.get(&id);
+        let out_of_order = |message| Err(AppendError::with(ErrorCode::OutOfOrderSequenceNumber, message));
+        if let Some(guard) = self.verifications.guard(id) {
+            // A producer with transaction protocol v2 starts each transaction with a new epoch and sequence
+            // number 0.
+            let has_written = known.is_some_and(|producer| !producer.batches.is_empty());
+            if guard.supports_epoch_bump && first != 0 && !has_written {
+                return out_of_order(format!(
+                    "Invalid sequence number for producer {id} in partition {partition}: {first} (incoming \
+                     seq. number). Expected sequence 0 for transactions v2 idempotent producer with no \
+                     existing state."
+                ));
+            }
+            if first > guard.lowest_sequence {
+                return out_of_order(format!(
+                    "Out of order sequence number for producer {id} in partition {partition}: {first} \
+                     (incoming seq. number), {} (earliest seen sequence)",
+                    guard.lowest_sequence
+                ));
+            }
+        }
+        // An unknown producer may start anywhere, because its earlier state may have been deleted.
+        let Some(producer) = known else { return Ok(()) };
+        if producer.epoch != epoch {
+            if first == 0 {
+                return Ok(());
+            }
+            return out_of_order(format!(
+                "Invalid sequence number for new epoch of producer {id} in partition {partition}: \
+                 {epoch} (request epoch), {first} (seq. number), {} (current producer epoch)",
+                producer.epoch
+            ));
+        }
+        let last = producer.batches.back().map_or(-1, |batch| batch.last_sequence);
+        let expected = if last == -1 { 0 } else { add_sequence(last, 1) };
+        if first == expected {
+            return Ok(());
+        }
+        out_of_order(format!(
+            "Out of order sequence number for producer {id} in partition {partition}: {first} \
+             (incoming seq. number), {last} (current end sequence number)"
+        ))
+    }
+
+    /// Refuses a fenced producer.
+    pub fn check_epoch(
+        &self,
+        id: ProducerId,
+        epoch: ProducerEpoch,
+        partition: &str,
+    ) -> Result<(), AppendError> {
+        match self.by_id.get(&id) {
+            Some(producer) if epoch < producer.epoch => {
+                let message = format!(
+                    "Epoch of producer {id} in {partition} is {epoch}, which is smaller than the last \
+                     seen epoch {}",
+                    producer.epoch
+                );
+                Err(AppendError::with(ErrorCode::InvalidProducerEpoch, message))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// True if the producer has an open transaction here. Under a newer epoch, the transaction may have ended
+    /// without a marker here, so that epoch has none.
+    pub(crate) fn has_ongoing_transaction(&self, id: ProducerId, epoch: ProducerEpoch) -> bool {
+        let producer = self.by_id.get(&id);
+        producer.is_some_and(|producer| producer.transaction_start.is_some() && producer.epoch == epoch)
+    }
+
+    /// Checks that a marker may end the producer's transaction.
+    pub fn check_marker(&self, marker: &Marker, partition: &str) -> Result<(), AppendError> {
+        let Some(producer) = self.by_id.get(&marker.producer_id) else { return Ok(()) };
+        let in_transaction = producer.transaction_start.is_some();
+        marker.check(producer.epoch, producer.coordinator_epoch, in_transaction).map_err(|code| {
+            let Marker { producer_id: id, producer_epoch, coordinator_epoch, transaction_version, .. } =
+                marker;
+            let message = if code == ErrorCode::InvalidProducerEpoch {
+                format!(
+                    "Epoch of producer {id} in {partition} is {producer_epoch}, which is {} the last seen \
+                     epoch {} (TV{transaction_version})",
+                    if *transaction_version >= 2 { "<=" } else { "<" },
+                    producer.epoch
+                )
+            } else {
+                format!(
+                    "Invalid coordinator epoch for producerId {id} in partition {partition}: \
+                     {coordinator_epoch} (zombie), {} (current)",
+                    producer.coordinator_epoch
+                )
+            };
+            AppendError::with(code, message)
+        })
+    }
+
+    /// Updates the state for an appended batch, in memory and in `ops`.
+    pub fn update(&mut self, batch: &BatchView, base_offset: Offset, partition: PartitionId, ops: &mut Ops) {
+        let producer_id = batch.producer_id();
+        if producer_id < 0 {
+            return;
+        }
+        let producer = if batch.is_control() {
+            let Some(marker) = Marker::of(batch) else { return };
+            self.end_transaction(&marker, base_offset, batch.max_timestamp(), partition, ops)
+        } else {
+            self.add_batch(batch, base_offset)
+        };
+        ops.put(&Key::Producer { partition, producer_id }, producer);
+        if batch.is_transactional() {
+            self.verifications.appended(producer_id, batch.producer_epoch(), batch.is_control());
+        }
+    }
+
+    fn producer(
+        by_id: &mut HashMap<ProducerId, Producer>,
+        id: ProducerId,
+        epoch: ProducerEpoch,
+        offset: Offset,
+    ) -> &mut Producer {
+        let producer = by_id.entry(id).or_insert_with(|| Producer::new(epoch, offset));
+        if producer.epoch != epoch {
+            producer.epoch = epoch;
+            producer.batches.clear();
+        }
+        producer
+    }
+
+    fn add_batch(&mut self, batch: &BatchView, base_offset: Offset) -> Bytes {
+        let (id, timestamp) = (batch.producer_id(), batch.max_timestamp());
+        let producer = Self::producer(&mut self.by_id, id, batch.producer_epoch(), base_offset);
+        producer.add(KnownBatch::of(batch, base_offset));
+        producer.last_timestamp = timestamp;
+        if batch.is_transactional() && producer.transaction_start.is_none() {
+            producer.transaction_start = Some(base_offset);
+            self.transactions.begin(base_offset, id);
+        }
+        encode(producer)
+    }
+
+    fn end_transaction(
+        &mut self,
+        marker: &Marker,
+        offset: Offset,
+        timestamp: TimestampMs,
+        partition: PartitionId,
+        ops: &mut Ops,
+    ) -> Bytes {
+        let Marker { producer_id, producer_epoch, .. } = *marker;
+        let producer = Self::producer(&mut self.by_id, producer_id, producer_epoch, offset);
+        producer.coordinator_epoch = marker.coordinator_epoch;
+        producer.last_timestamp = timestamp;
+        // A marker without earlier records does not matter to consumers.
+        if let Some(first_offset) = producer.transaction_start.take() {
+            let earlier = producer.ended.filter(|(first, _)| self.transactions.is_unreplicated(*first));
+            producer.ended = Some((earlier.map_or(first_offset, |(first, _)| first), offset));
+            let last_stable = self.transactions.end(first_offset, offset);
+            if !marker.is_commit {
+                let producer_id = marker.producer_id;
+                let aborted =
+                    AbortedTransaction { producer_id, first_offset, last_offset: offset, last_stable };
+                self.transactions.add_aborted(&aborted, partition, ops);
+            }
+        }
+        encode(producer)
+    }
+
+    /// Loads a producer's stored state; `None` if the value is invalid.
+    pub fn load(&mut self, id: ProducerId, value: &[u8]) -> Option<()> {
+        let producer = decode(value)?;
+        if let Some(first_offset) = producer.transaction_start {
+            self.transactions.begin(first_offset, id);
+        }
+        if let Some((first_offset, marker)) = producer.ended {
+            self.transactions.load_ended(first_offset, marker);
+        }
+        self.by_id.insert(id, producer);
+        Some(())
+    }
+
+    /// Removes producers that were inactive for this time, and returns their ids.
+    pub fn expire(&mut self, now_ms: TimestampMs, expiration_ms: i64) -> Vec<ProducerId> {
+        let expired: Vec<_> = self
+            .by_id
+            .iter()
+            .filter(|(_, producer)| {
+                producer.transaction_start.is_none()
+                    && now_ms.saturating_sub(producer.last_timestamp) >= expiration_ms
+            })
+            .map(|(id, _)| *id)
+            .collect();
+        for id in &expired {
+            self.by_id.remove(id);
+        }
+        self.verifications.expire(now_ms, expiration_ms);
+        // A removed producer may be asked to resend once more.
+        self.early.clear();
+        expired
+    }
+
+    /// Returns the last offset and epoch of each producer, for compaction.
+    pub(crate) fn last_records(&self) -> HashMap<ProducerId, LastRecord> {
+        let last_record = |producer: &Producer| LastRecord {
+            data_offset: producer.batches.back().map(|batch| batch.last_offset),
+            epoch: producer.epoch,
+        };
+        self.by_id.iter().map(|(id, producer)| (*id, last_record(producer))).collect()
+    }
+
+    /// Returns the state as it is after a restart.
+    #[cfg(any(test, feature = "test-util"))]
+    pub fn stored(&self) -> Self {
+        let mut stored = Self::default();
+        for (id, producer) in &self.by_id {
+            assert!(stored.load(*id, &encode(producer)).is_some(), "stored state is valid");
+        }
+        stored
+    }
+
+    /// Returns the state that follows from the log alone, for comparisons.
+    #[cfg(test)]
+    pub fn facts(&self) -> std::collections::BTreeMap<ProducerId, String> {
+        let fact = |(id, producer): (&ProducerId, &Producer)| {
+            let producer =
+                Producer { coordinator_epoch: 0, since: 0, ended: None, contiguous: 0, ..producer.clone() };
+            (*id, format!("{producer:?}"))
+        };
+        self.by_id.iter().map(fact).collect()
+    }
+
+    pub fn count(&self) -> usize {
+        self.by_id.len()
+    }
+
+    pub fn describe(&self) -> Vec<ActiveProducer> {
+        let mut all: Vec<_> = self
+            .by_id
+            .iter()
+            .map(|(id, producer)| ActiveProducer {
+                producer_id: *id,
+                producer_epoch: producer.epoch,
+                last_sequence: producer.batches.back().map_or(-1, |batch| batch.last_sequence),
+                last_timestamp: producer.last_timestamp,
+                coordinator_epoch: producer.coordinator_epoch,
+                current_transaction_start_offset: producer.transaction_start.unwrap_or(-1),
+            })
+            .collect();
+        all.sort_unstable_by_key(|producer| producer.producer_id);
+        all
+    }
+}
+
+/// Producers whose last batches are truncated. The log is read backwards to find what they wrote before.
+#[derive(Debug, Default)]
+pub struct Rebuilding {
+    producers: HashMap<ProducerId, Rebuilt>,
+    /// Number of producers that need more of the log.
+    open: usize,
+}
+
+#[derive(Debug)]
+struct Rebuilt {
+    /// State found so far; `None` if no batch was found.
+    producer: Option<Producer>,
+    since: Offset,
+    /// Remembered part of the remaining batches, in case the log no longer has them.
+    remembered: Option<Producer>,
+    coordinator_epoch: i32,
+    has_batches: bool,
+    has_transaction: bool,
+}
+
+impl Rebuilt {
+    fn is_done(&self) -> bool {
+        self.has_batches && self.has_transaction
+    }
+
+    /// Returns the found state. For batches that were deleted at the log start, uses the remembered ones.
+    fn into_producer(self) -> Option<Producer> {
+        let (mut producer, remembered) = match (self.producer, self.remembered) {
+            (Some(producer), Some(remembered)) => (producer, remembered),
+            (producer, remembered) => return producer.or(remembered),
+        };
+        if remembered.epoch == producer.epoch {
+            let first = producer.batches.front().map_or(Offset::MAX, |batch| batch.last_offset);
+            let older = remembered.batches.iter().rev().filter(|batch| batch.last_offset < first);
+            for batch in older.take(BATCHES - producer.batches.len()) {
+                producer.batches.push_front(*batch);
+            }
+            if let (Some(start), Some(earlier)) = (producer.transaction_start, remembered.transaction_start) {
+                producer.transaction_start = Some(start.min(earlier));
+            }
+        }
+        Some(producer)
+    }
+
+    fn process(&mut self, batch: &BatchView) {
+        let (epoch, since, coordinator_epoch) = (batch.producer_epoch(), self.since, self.coordinator_epoch);
+        let producer = self.producer.get_or_insert_with(|| {
+            let last_timestamp = batch.max_timestamp();
+            Producer { coordinator_epoch, last_timestamp, ..Producer::new(epoch, since) }
+        });
+        // Batches of an older epoch are not remembered.
+        self.has_batches |= epoch != producer.epoch;
+        if batch.is_control() {
+            self.has_transaction |= Marker::of(batch).is_some();
+            return;
+        }
+        if !self.has_batches {
+            producer.batches.push_front(KnownBatch::of(batch, batch.base_offset()));
+            self.has_batches = producer.batches.len() == BATCHES;
+        }
+        if !self.has_transaction {
+            match batch.is_transactional() {
+                true => producer.transaction_start = Some(batch.base_offset()),
+                false => self.has_transaction = true,
+            }
+        }
+    }
+}
+
+impl Rebuilding {
+    /// True if the rest of the log need not be read.
+    pub fn is_done(&self) -> bool {
+        self.open == 0
+    }
+
+    /// Processes a remaining batch. Call this from the last batch to the first.
+    pub fn process(&mut self, batch: &BatchView) {
+        let Some(rebuilt) = self.producers.get_mut(&batch.producer_id()) else { return };
+        if rebuilt.is_done() || batch.base_offset() < rebuilt.since {
+            return;
+        }
+        rebuilt.process(batch);
+        // Nothing older was known of this producer.
+        if rebuilt.is_done() || batch.base_offset() <= rebuilt.since {
+            (rebuilt.has_batches, rebuilt.has_transaction) = (true, true);
+            self.open -= 1;
+        }
+    }
+}
+
+impl Producers {
+    /// Starts to restore these producers' state for a log that ends at `end`.
+    pub(crate) fn rebuilding(&self, end: Offset, affected: HashSet<ProducerId>) -> Rebuilding {
+        let mut rebuilding = Rebuilding::default();
+        for id in affected {
+            let known = self.by_id.get(&id);
+            // An expired producer is unknown now, and was new or unknown before.
+            let since = known.map_or(Offset::MAX, |producer| producer.since);
+            let is_new = since >= end;
+            let remembered = known.map(|producer| {
+                let mut producer = producer.clone();
+                producer.batches.retain(|batch| batch.last_offset < end);
+                producer.transaction_start = producer.transaction_start.filter(|start| *start < end);
+                producer
+            });
+            let remembered = remembered.filter(|producer| !is_new && !producer.batches.is_empty());
+            let rebuilt = Rebuilt {
+                producer: None,
+                since,
+                remembered,
+                // Fences older coordinators, even if the marker that brought this epoch is truncated.
+                coordinator_epoch: known.map_or(-1, |producer| producer.coordinator_epoch),
+                has_batches: is_new,
+                has_transaction: is_new,
+            };
+            rebuilding.open += usize::from(!is_new);
+            rebuilding.producers.insert(id, rebuilt);
+        }
+        rebuilding
+    }
+
+    /// Removes all producers. Callers that wait for a coordinator keep waiting.
+    pub fn clear(&mut self) {
+        let verifications = std::mem::take(&mut self.verifications);
+        *self = Self { verifications, ..Self::default() };
+    }
+
+    /// Removes what was written at or above `end`.
+    pub fn truncate(&mut self, rebuilding: Rebuilding, end: Offset, partition: PartitionId, ops: &mut Ops) {
+        self.transactions.truncate(end, partition, ops);
+        for (producer_id, rebuilt) in rebuilding.producers {
+            let key = Key::Producer { partition, producer_id };
+            let ended = self.by_id.get(&producer_id).and_then(|producer| producer.ended);
+            match rebuilt.into_producer() {
+                Some(mut producer) => {
+                    producer.ended = ended.and_then(|(first, _)| self.transactions.ended(first));
+                    ops.put(&key, encode(&producer));
+                    let batches = std::mem::take(&mut producer.batches);
+                    self.by_id.insert(producer_id, producer.with_batches(batches));
+                }
+                None => {
+                    ops.delete(&key);
+                    self.by_id.remove(&producer_id);
+                }
+            }
+        }
+        for (id, producer) in &self.by_id {
+            if let Some(first_offset) = producer.transaction_start {
+                self.transactions.begin(first_offset, *id);
+            }
+        }
+    }
+}
+
+/// Version of the encoding.
+const VERSION: u8 = 2;
+/// Previous version, without `since`.
+const VERSION_WITHOUT_SINCE: u8 = 1;
+const HEAD_BYTES: usize = 1 + 2 + 4 + 8 + 8;
+const BATCH_BYTES: usize = 4 + 8 + 4 + 8;
+
+/// Encodes the value of [`klamm_storage::Key::Producer`]: version u8, epoch i16, coordinator epoch i32, last
+/// timestamp i64, start of the open transaction i64 or -1. Since version 2: first known offset i64, start and
+/// marker of the last finished transaction i64 or -1 each. Then for each batch: last sequence i32, last
+/// offset i64, offset delta i32, timestamp i64.
+fn encode(producer: &Producer) -> Bytes {
+    let mut out = BytesMut::with_capacity(HEAD_BYTES + 24 + BATCHES * BATCH_BYTES);
+    out.put_u8(VERSION);
+    out.put_i16(producer.epoch);
+    out.put_i32(producer.coordinator_epoch);
+    out.put_i64(producer.last_timestamp);
+    out.put_i64(producer.transaction_start.unwrap_or(-1));
+    out.put_i64(producer.since);
+    let (first, marker) = producer.ended.unwrap_or((-1, -1));
+    out.put_i64(first);
+    out.put_i64(marker);
+    for batch in &producer.batches {
+        out.put_i32(batch.last_sequence);
+        out.put_i64(batch.last_offset);
+        out.put_i32(batch.offset_delta);
+        out.put_i64(batch.timestamp);
+    }
+    out.freeze()
+}
+
+fn decode(mut value: &[u8]) -> Option<Producer> {
+    if value.len() < HEAD_BYTES {
+        return None;
+    }
+    let version = value.get_u8();
+    let mut producer = Producer::new(value.get_i16(), 0);
+    producer.coordinator_epoch = value.get_i32();
+    producer.last_timestamp = value.get_i64();
+    producer.transaction_start = Some(value.get_i64()).filter(|offset| *offset >= 0);
+    match version {
+        VERSION => {
+            producer.since = value.try_get_i64().ok()?;
+            let (first, marker) = (value.try_get_i64().ok()?, value.try_get_i64().ok()?);
+            producer.ended = (first >= 0).then_some((first, marker));
+        }
+        VERSION_WITHOUT_SINCE => {}
+        _ => return None,
+    }
+    while !value.is_empty() {
+        if value.len() < BATCH_BYTES || producer.batches.len() == BATCHES {
+            return None;
+        }
+        producer.add(KnownBatch {
+            last_sequence: value.get_i32(),
+            last_offset: value.get_i64(),
+            offset_delta: value.get_i32(),
+            timestamp: value.get_i64(),
+        });
+    }
+    Some(producer)
+}

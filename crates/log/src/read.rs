@@ -1,0 +1,443 @@
+//! Reads of a partition's log: records by offset, and offsets by timestamp.
+
+use bytes::Bytes;
+
+use super::partition::Partition;
+use super::types::{FoundOffset, OffsetQuery, Offsets, Read, ReadUpTo};
+use klamm_base::error::{ApiError, ErrorCode, StorageError};
+use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
+use klamm_protocol::batch::{BatchView, batch_length};
+use klamm_storage::{Key, KeyPrefix};
+
+/// A slice keeps its whole extent in memory. If it is smaller than this fraction of the extent, it is copied
+/// instead.
+const SLICE_PART_MIN: usize = 4;
+
+impl Partition {
+    /// Reads whole batches, starting with the one that holds `offset`, up to `max_bytes`. With
+    /// `at_least_one_batch` the first one may be larger. Ignores batches that are not stored yet, whatever
+    /// `upto` is. May block for the disk.
+    ///
+    /// # Errors
+    /// `OFFSET_OUT_OF_RANGE`, and `KAFKA_STORAGE_ERROR` when the store cannot be read.
+    pub fn read(
+        &self,
+        offset: Offset,
+        max_bytes: usize,
+        at_least_one_batch: bool,
+        upto: ReadUpTo,
+    ) -> Result<Read, ApiError> {
+        let budget = Budget::new(max_bytes, at_least_one_batch);
+        let read = self.read_from(offset, budget, upto, Sources::All)?;
+        read.ok_or_else(|| damaged("read ended without a result"))
+    }
+
+    /// Reads from memory without blocking; `None` if the disk has to be read.
+    ///
+    /// # Errors
+    /// Those of [`Self::read`].
+    pub fn read_memory(
+        &self,
+        offset: Offset,
+        max_bytes: usize,
+        at_least_one_batch: bool,
+        upto: ReadUpTo,
+    ) -> Result<Option<Read>, ApiError> {
+        self.read_from(offset, Budget::new(max_bytes, at_least_one_batch), upto, Sources::Memory)
+    }
+
+    /// Returns a result without batches, and the end of what `upto` allows to read.
+    pub(crate) fn readable(&self, offset: Offset, upto: ReadUpTo) -> Result<(Read, Offset), ApiError> {
+        let (offsets, stored_end) = {
+            let inner = self.inner.lock();
+            if inner.is_deleted {
+                return Err(ErrorCode::UnknownTopicOrPartition.into());
+            }
+            (inner.offsets(), inner.stored_end)
+        };
+        if offset < offsets.log_start || offset > offsets.log_end {
+            let Offsets { log_start, log_end, .. } = offsets;
+            let message = format!(
+                "Received request for offset {offset} for partition {}, but the log holds \
+                 {log_start} to {log_end}.",
+                self.name()
+            );
+            return Err(ApiError::with(ErrorCode::OffsetOutOfRange, message));
+        }
+        let end = match upto {
+            ReadUpTo::HighWatermark => offsets.high_watermark,
+            ReadUpTo::LastStable => offsets.last_stable,
+            ReadUpTo::LogEnd => stored_end,
+        };
+        let aborted = (upto == ReadUpTo::LastStable).then(Vec::new);
+        Ok((Read { batches: Vec::new(), offsets, stored_end, aborted }, end))
+    }
+
+    fn read_from(
+        &self,
+        offset: Offset,
+        mut budget: Budget,
+        upto: ReadUpTo,
+        sources: Sources,
+    ) -> Result<Option<Read>, ApiError> {
+        let (mut read, end) = self.readable(offset, upto)?;
+        if offset >= end || budget.is_spent() {
+            return Ok(Some(read));
+        }
+        let mut progress = ReadProgress { offset, end, budget: &mut budget, pieces: &mut read.batches };
+        let in_memory = self.read_tail_or_cache(&mut progress);
+        if !in_memory {
+            if sources == Sources::Memory {
+                return Ok(None);
+            }
+            self.read_stored(&mut progress)?;
+        }
+        if read.aborted.is_some() {
+            read.aborted = Some(self.aborted_within(offset, &read.batches)?);
+        }
+        if read.aborted.is_some() || !in_memory {
+            self.check_still_readable(offset)?;
+        }
+        Ok(Some(read))
+    }
+
+    /// Repeats the checks after a read. If the log start moved or the topic was deleted meanwhile, records or
+    /// the index of aborted transactions may have been missing.
+    pub(crate) fn check_still_readable(&self, offset: Offset) -> Result<(), ApiError> {
+        let inner = self.inner.lock();
+        if inner.is_deleted {
+            return Err(ErrorCode::UnknownTopicOrPartition.into());
+        }
+        if offset < inner.log_start { Err(ErrorCode::OffsetOutOfRange.into()) } else { Ok(()) }
+    }
+
+    /// Reads from the tail and the store's cache. Returns false if the disk may have more.
+    fn read_tail_or_cache(&self, progress: &mut ReadProgress<'_>) -> bool {
+        loop {
+            if progress.is_over()
+                || self.tail.read(progress.offset, progress.end, progress.budget, progress.pieces)
+            {
+                return true;
+            }
+            let Some(extent) = self.shared.store.cached_extent(self.id(), progress.offset) else {
+                return false;
+            };
+            match progress.take_batches(&extent) {
+                // The cached extent ends before the offset, or is damaged: read the disk.
+                Ok(Taken { nothing: true, more: true }) | Err(_) => return false,
+                Ok(Taken { more, .. }) if !more => return true,
+                Ok(_) => {}
+            }
+        }
+    }
+
+    fn read_stored(&self, progress: &mut ReadProgress<'_>) -> Result<(), ApiError> {
+        let reader = self.shared.store.reader()?;
+        while let Some(extent) = reader.recent_extent(self.id(), progress.offset) {
+            match progress.take_batches(&extent) {
+                Ok(Taken { more: false, .. }) => return Ok(()),
+                // Only the store knows the extent that holds the offset, or why this one is damaged.
+                Ok(Taken { nothing: true, .. }) | Err(_) => break,
+                Ok(_) => {}
+            }
+            if progress.is_over()
+                || self.tail.read(progress.offset, progress.end, progress.budget, progress.pieces)
+            {
+                return Ok(());
+            }
+        }
+        let mut extents = reader.extents(self.id(), progress.offset);
+        while !progress.is_over() {
+            let next = extents
+                .next_cached()
+                .and_then(|extent| extent.map(|extent| progress.take_batches(&extent)).transpose());
+            match next {
+                Ok(Some(Taken { more: true, .. })) => {}
+                Ok(Some(_) | None) => break,
+                // Batches before the damaged bytes are returned, and the next read gets the error.
+                Err(_) if !progress.pieces.is_empty() => break,
+                Err(error) => {
+                    let offset = progress.offset;
+                    klamm_base::error!(partition = self.name(), offset, %error, "cannot read records");
+                    return Err(error.into());
+                }
+            }
+            if self.tail.read(progress.offset, progress.end, progress.budget, progress.pieces) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Finds an offset; `None` if no record matches.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn offset_for(&self, query: OffsetQuery) -> Result<Option<FoundOffset>, ApiError> {
+        let (offsets, earliest_epoch, leader_epoch) = {
+            let inner = self.inner.lock();
+            (inner.offsets(), inner.epochs.at(inner.log_start), inner.leader_epoch)
+        };
+        let special = |offset, leader_epoch| Ok(Some(FoundOffset { offset, timestamp: -1, leader_epoch }));
+        match query {
+            OffsetQuery::Latest(super::Isolation::ReadUncommitted) => {
+                special(offsets.high_watermark, leader_epoch)
+            }
+            OffsetQuery::Latest(super::Isolation::ReadCommitted) => {
+                special(offsets.last_stable, leader_epoch)
+            }
+            OffsetQuery::LogEnd => special(offsets.log_end, leader_epoch),
+            OffsetQuery::Earliest | OffsetQuery::EarliestLocal => {
+                special(offsets.log_start, earliest_epoch.unwrap_or(-1))
+            }
+            OffsetQuery::LatestTiered | OffsetQuery::EarliestPendingUpload => special(-1, -1),
+            OffsetQuery::MaxTimestamp => self.max_timestamp(),
+            OffsetQuery::Timestamp(target) => self.first_at_least(target),
+        }
+    }
+
+    /// Finds the first record with the largest timestamp.
+    fn max_timestamp(&self) -> Result<Option<FoundOffset>, ApiError> {
+        let (segment, log_start, high_watermark) = {
+            let inner = self.inner.lock();
+            let segments = inner.closed.iter().chain(std::iter::once(&inner.active));
+            // The first of equal ones.
+            let latest = segments.copied().reduce(|latest, segment| {
+                if segment.max_timestamp > latest.max_timestamp { segment } else { latest }
+            });
+            let Some(latest) = latest else { return Ok(None) };
+            (latest, inner.log_start, inner.high_watermark)
+        };
+        if segment.max_timestamp < 0 {
+            return Ok(None);
+        }
+        let from = segment.max_timestamp_offset.max(log_start);
+        if segment.max_timestamp_offset < log_start {
+            // The record was deleted, but its segment remains: search what is left.
+            return self.largest_from(log_start);
+        }
+        match self.walk_from(from, segment.max_timestamp)? {
+            Some(found) => Ok(Some(found)),
+            None if from >= high_watermark => Ok(None),
+            // Compaction removed the record, and the segment's value was not updated.
+            None => self.largest_from(log_start),
+        }
+    }
+
+    /// Finds the first record with the largest timestamp from `offset` on.
+    fn largest_from(&self, offset: Offset) -> Result<Option<FoundOffset>, ApiError> {
+        let mut largest: TimestampMs = -1;
+        let end = self.offsets().high_watermark;
+        let reader = self.shared.store.reader()?;
+        let mut extents = reader.extents(self.id(), offset);
+        while let Some((_, extent)) = extents.next_extent()? {
+            for batch in BatchView::all(&Bytes::copy_from_slice(extent)) {
+                let batch = batch.map_err(damaged)?;
+                // Compaction may have left an empty batch.
+                if batch.last_offset() < offset || batch.last_offset() >= end || batch.record_count() == 0 {
+                    continue;
+                }
+                if batch.base_offset() >= offset {
+                    largest = largest.max(batch.max_timestamp());
+                } else {
+                    for record in batch.records().map_err(damaged)? {
+                        let record = record.map_err(damaged)?;
+                        if record.offset >= offset {
+                            largest = largest.max(record.timestamp);
+                        }
+                    }
+                }
+            }
+        }
+        if largest < 0 { Ok(None) } else { self.walk_from(offset, largest) }
+    }
+
+    /// Finds the first record whose timestamp is at least `target`.
+    fn first_at_least(&self, target: TimestampMs) -> Result<Option<FoundOffset>, ApiError> {
+        let segment = {
+            let inner = self.inner.lock();
+            let mut segments = inner.closed.iter().chain(std::iter::once(&inner.active));
+            let found = segments.find(|segment| segment.max_timestamp >= target);
+            found.map(|segment| segment.base_offset.max(inner.log_start))
+        };
+        let Some(from) = segment else { return Ok(None) };
+        // All records before the extent that first raised the largest timestamp to the target are older. If
+        // that extent was deleted, the index does not help.
+        let key = Key::TimeIndex { partition: self.id(), timestamp: target };
+        let prefix = KeyPrefix::TimeIndexOf { partition: self.id() };
+        let indexed = self.shared.store.reader()?.scan_from(&key, &prefix).next().transpose()?;
+        let indexed = indexed.map(|(_, value)| <[u8; 8]>::try_from(&value[..]).map(Offset::from_be_bytes));
+        let indexed = indexed.transpose().map_err(|_| damaged("truncated entry of the time index"))?;
+        self.walk_from(indexed.map_or(from, |offset| offset.max(from)), target)
+    }
+
+    /// Finds the first record from `from` on, and below the high watermark, whose timestamp is at least
+    /// `target`.
+    fn walk_from(&self, from: Offset, target: TimestampMs) -> Result<Option<FoundOffset>, ApiError> {
+        let Offsets { log_start, high_watermark, .. } = self.offsets();
+        let from = from.max(log_start);
+        let reader = self.shared.store.reader()?;
+        let mut extents = reader.extents(self.id(), from);
+        while let Some((_, extent)) = extents.next_extent()? {
+            let mut rest = extent;
+            while !rest.is_empty() {
+                let length = batch_length(rest).map_err(damaged)?;
+                let length = length.ok_or_else(|| damaged("truncated batch"))?;
+                let (head, tail) = rest.split_at(length);
+                rest = tail;
+                let header = Header::of(head);
+                if header.base_offset >= high_watermark {
+                    return Ok(None);
+                }
+                if header.last_offset < from || header.max_timestamp < target {
+                    continue;
+                }
+                let batch = BatchView::first(&Bytes::copy_from_slice(head)).map_err(damaged)?;
+                if let Some(found) = record_at_least(&batch, from, target)? {
+                    return Ok(Some(found));
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn record_at_least(
+    batch: &BatchView,
+    from: Offset,
+    target: TimestampMs,
+) -> Result<Option<FoundOffset>, ApiError> {
+    let leader_epoch: LeaderEpoch = batch.leader_epoch();
+    for record in batch.records().map_err(damaged)? {
+        let record = record.map_err(damaged)?;
+        if record.offset >= from && record.timestamp >= target {
+            let (offset, timestamp) = (record.offset, record.timestamp);
+            return Ok(Some(FoundOffset { offset, timestamp, leader_epoch }));
+        }
+    }
+    Ok(None)
+}
+
+/// Sources that a read may use.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sources {
+    Memory,
+    All,
+}
+
+/// Progress of a read through the log.
+struct ReadProgress<'a> {
+    /// Offset of the next batch.
+    offset: Offset,
+    end: Offset,
+    budget: &'a mut Budget,
+    pieces: &'a mut Vec<Bytes>,
+}
+
+/// Result of taking batches from an extent.
+struct Taken {
+    nothing: bool,
+    /// True if the next extent may have more.
+    more: bool,
+}
+
+impl ReadProgress<'_> {
+    fn is_over(&self) -> bool {
+        self.offset >= self.end || self.budget.is_spent()
+    }
+
+    /// Takes the batches of an extent that hold or follow the offset and end before the end, as far as they
+    /// fit. Stops at invalid bytes, which are an error if nothing was read before.
+    fn take_batches(&mut self, extent: &Bytes) -> Result<Taken, StorageError> {
+        let mut start = None;
+        let mut at = 0;
+        let mut more = true;
+        while at < extent.len() {
+            let batch = &extent[at..];
+            let length = match batch_length(batch) {
+                Ok(Some(length)) => length,
+                Ok(None) | Err(_) if start.is_some() => {
+                    more = false;
+                    break;
+                }
+                Ok(None) => return Err(StorageError::Damaged("truncated batch".to_owned())),
+                Err(error) => return Err(StorageError::Damaged(error.to_string())),
+            };
+            let header = Header::of(batch);
+            if header.last_offset >= self.offset {
+                if header.last_offset >= self.end || self.budget.is_spent() || !self.budget.take(length) {
+                    more = false;
+                    break;
+                }
+                start.get_or_insert(at);
+                self.offset = header.last_offset + 1;
+            }
+            at += length;
+        }
+        let chosen = start.unwrap_or(at)..at;
+        let nothing = chosen.is_empty();
+        if chosen.len() < extent.len() / SLICE_PART_MIN && !nothing {
+            self.pieces.push(Bytes::copy_from_slice(&extent[chosen]));
+        } else if !nothing {
+            self.pieces.push(extent.slice(chosen));
+        }
+        Ok(Taken { nothing, more })
+    }
+}
+
+/// Remaining size of a read.
+#[derive(Debug)]
+pub(crate) struct Budget {
+    left: usize,
+    at_least_one: bool,
+}
+
+impl Budget {
+    /// Creates a budget of `bytes_max` bytes. With `at_least_one` the first batch may exceed it.
+    pub fn new(bytes_max: usize, at_least_one: bool) -> Self {
+        Self { left: bytes_max, at_least_one }
+    }
+
+    /// True if no further batch fits.
+    pub(crate) fn is_spent(&self) -> bool {
+        self.left == 0 && !self.at_least_one
+    }
+
+    /// Takes a batch from the budget if it fits.
+    pub fn take(&mut self, bytes: usize) -> bool {
+        let fits = bytes <= self.left || self.at_least_one;
+        if fits {
+            self.left = self.left.saturating_sub(bytes);
+            self.at_least_one = false;
+        }
+        fits
+    }
+}
+
+/// Header fields that a read uses. The length was checked before.
+pub struct Header {
+    base_offset: Offset,
+    pub last_offset: Offset,
+    max_timestamp: TimestampMs,
+}
+
+impl Header {
+    pub fn of(batch: &[u8]) -> Self {
+        let i64_at = |at: usize| {
+            let mut bytes = [0; 8];
+            bytes.copy_from_slice(&batch[at..at + 8]);
+            i64::from_be_bytes(bytes)
+        };
+        let base_offset = i64_at(0);
+        let last_offset_delta = i32::from_be_bytes([batch[23], batch[24], batch[25], batch[26]]);
+        Self {
+            base_offset,
+            last_offset: base_offset.saturating_add(i64::from(last_offset_delta)),
+            max_timestamp: i64_at(klamm_protocol::batch::MAX_TIMESTAMP_AT),
+        }
+    }
+}
+
+fn damaged(problem: impl std::fmt::Display) -> ApiError {
+    StorageError::Damaged(problem.to_string()).into()
+}

@@ -1,0 +1,221 @@
+//! Deletion of old records: by time, by size, and on request (DeleteRecords).
+//!
+//! Kafka deletes whole segment files. klamm has none, but tracks segments by the same rules (`segment.bytes`,
+//! `segment.ms`), so that the same records are deleted at the same time. Retention removes whole segments,
+//! oldest first, and the active one only by time. Records below the log start are deleted at once, even
+//! within a segment. The log size includes segments that are deleted in part.
+//!
+//! A deletion is a small write: a tombstone for a range of keys and the new log start, in one atomic step.
+//! The store then frees the space in the background.
+
+use std::sync::Arc;
+
+use super::partition::{Inner, Partition, put_epochs};
+use super::state::Segment;
+use super::types::Acks;
+use klamm_base::error::{ApiError, ErrorCode, StorageError};
+use klamm_base::types::{Offset, TimestampMs};
+use klamm_storage::{Committed, Durability, Key, KeyPrefix, Ops, Purpose};
+
+/// `DeleteRecordsRequest.HIGH_WATERMARK`.
+const HIGH_WATERMARK: Offset = -1;
+
+impl Partition {
+    /// Moves the log start to `before` (-1 for the high watermark) and deletes everything below. Returns the
+    /// log start once that is stored.
+    ///
+    /// # Errors
+    /// `OFFSET_OUT_OF_RANGE` above the high watermark; `POLICY_VIOLATION` if the topic is compacted but not
+    /// deleted.
+    pub async fn delete_records(self: &Arc<Self>, before: Offset) -> Result<Offset, ApiError> {
+        let (log_start, committed) = self.start_delete_records(before)?;
+        if let Some(committed) = committed {
+            committed.await?;
+        }
+        Ok(log_start)
+    }
+
+    fn start_delete_records(&self, before: Offset) -> Result<(Offset, Option<Committed>), ApiError> {
+        let config = self.log_config();
+        if !config.deletes && config.compacts {
+            let message = format!(
+                "Records of partition {} cannot be deleted due to the configured policy",
+                self.name()
+            );
+            return Err(ApiError::with(ErrorCode::PolicyViolation, message));
+        }
+        let mut inner = self.inner.lock();
+        self.check_writable(&inner, Purpose::Metadata).map_err(ApiError::from)?;
+        inner.role.check_append(Acks::Leader, 1, self.name()).map_err(ApiError::from)?;
+        let before = if before == HIGH_WATERMARK { inner.high_watermark } else { before };
+        if before < 0 || before > inner.high_watermark {
+            let message = format!(
+                "Cannot increment the log start offset to {before} of partition {} since it is \
+                 larger than the high watermark {}",
+                self.name(),
+                inner.high_watermark
+            );
+            return Err(ApiError::with(ErrorCode::OffsetOutOfRange, message));
+        }
+        if before <= inner.log_start {
+            return Ok((inner.log_start, None));
+        }
+        let committed = self.move_log_start(&mut inner, before);
+        Ok((before, Some(committed)))
+    }
+
+    /// Applies the topic's retention settings.
+    pub(crate) fn apply_retention(&self, now_ms: TimestampMs) {
+        let config = self.log_config();
+        if !config.deletes {
+            return;
+        }
+        let mut inner = self.inner.lock();
+        if inner.is_deleted || inner.is_truncating || self.shared.store.failure().is_some() {
+            return;
+        }
+        let by_size = by_size(&inner, config.retention_bytes);
+        let by_time = by_time(&inner, config.retention_ms, now_ms, by_size);
+        let before = by_size.max(by_time);
+        if before <= inner.log_start && before <= inner.active.base_offset {
+            return;
+        }
+        if before > inner.active.base_offset {
+            // The active segment is deleted too, and a new one starts.
+            let old = std::mem::replace(&mut inner.active, Segment::new(before, now_ms));
+            inner.closed.push_back(old);
+        }
+        let reason = if by_size >= by_time { "size" } else { "time" };
+        klamm_base::info!(partition = self.name(), log_start = before, reason, "retention deleted records");
+        drop(self.move_log_start(&mut inner, before));
+    }
+
+    /// Removes the state of inactive producers.
+    pub(crate) fn expire_producers(&self, now_ms: TimestampMs, expiration_ms: i64) {
+        let mut inner = self.inner.lock();
+        if inner.is_truncating || self.shared.store.failure().is_some() {
+            return;
+        }
+        let expired = inner.producers.expire(now_ms, expiration_ms);
+        if expired.is_empty() || inner.is_deleted {
+            return;
+        }
+        let mut ops = Ops::new();
+        for producer_id in expired {
+            ops.delete(&Key::Producer { partition: self.id(), producer_id });
+        }
+        drop(self.shared.store.commit(ops, Durability::Process));
+    }
+
+    /// Deletes everything below a stored offset. The caller holds the lock.
+    pub(crate) fn move_log_start(&self, inner: &mut Inner, before: Offset) -> Committed {
+        let partition = self.id();
+        let mut ops = Ops::new();
+        // A read error must not prevent the deletion. The space is freed by the next one.
+        if let Err(error) = self.cut(inner, before, &mut ops) {
+            klamm_base::error!(partition = self.name(), %error, "cannot free the space of deleted records yet");
+        }
+        inner.log_start = before;
+        let active_base = inner.active.base_offset;
+        while let Some(first) = inner.closed.front().copied() {
+            let next = inner.closed.get(1).map_or(active_base, |segment| segment.base_offset);
+            if next > before {
+                break;
+            }
+            ops.delete(&Key::Segment { partition, base_offset: first.base_offset });
+            inner.closed.pop_front();
+        }
+        let changes = inner.epochs.truncate_front(before);
+        put_epochs(&mut ops, partition, changes);
+        inner.producers.transactions.trim_aborted(partition, before, &mut ops);
+        ops.put(&Key::PartitionState { partition }, inner.state().encode());
+        inner.wake();
+        self.shared.store.commit(ops, Durability::Process)
+    }
+
+    /// Deletes the extents below an offset, and their entries in the time index.
+    fn cut(&self, inner: &Inner, before: Offset, ops: &mut Ops) -> Result<(), StorageError> {
+        let partition = self.id();
+        let extent = |base_offset| Key::Extent { partition, base_offset };
+        // The extent that holds the new log start stays as a whole.
+        let kept = match self.shared.store.reader()?.extents(partition, before).next_extent()? {
+            Some((base_offset, _)) if before < inner.stored_end => base_offset.min(before),
+            _ => before,
+        };
+        // A rewrite may join extents into one that starts with the first of them.
+        let kept = match inner.rewriting {
+            Some((first, last)) if first < kept && kept <= last => first,
+            _ => kept,
+        };
+        ops.delete_range(&extent(0), &extent(kept));
+        self.trim_time_index(kept, ops)
+    }
+
+    /// Deletes the entries of deleted extents except the last one, which records the largest timestamp before
+    /// the remaining records.
+    fn trim_time_index(&self, kept: Offset, ops: &mut Ops) -> Result<(), StorageError> {
+        let partition = self.id();
+        let prefix = KeyPrefix::TimeIndexOf { partition };
+        let mut last_below = None;
+        for entry in self.shared.store.reader()?.scan(&prefix) {
+            let (key, value) = entry?;
+            let offset = <[u8; 8]>::try_from(&value[..]).map(Offset::from_be_bytes);
+            let offset =
+                offset.map_err(|_| StorageError::Damaged("truncated entry of the time index".to_owned()))?;
+            if offset >= kept {
+                break;
+            }
+            last_below = Some(key);
+        }
+        if let Some(last) = last_below {
+            ops.delete_range(&Key::TimeIndex { partition, timestamp: TimestampMs::MIN }, &last);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the log start after deleting the oldest segments beyond `retention.bytes`. The active segment
+/// stays (`deleteRetentionSizeBreachedSegments`).
+fn by_size(inner: &Inner, retention_bytes: i64) -> Offset {
+    let Ok(retention_bytes) = u64::try_from(retention_bytes) else { return 0 };
+    let Some(mut excess) = inner.size_bytes().checked_sub(retention_bytes) else { return 0 };
+    let mut before = 0;
+    for (segment, end) in segments(inner) {
+        if segment.size_bytes > excess || end > inner.high_watermark || is_empty_end(inner, segment) {
+            break;
+        }
+        excess -= segment.size_bytes;
+        before = end;
+    }
+    before
+}
+
+/// Returns the log start after deleting the oldest segments whose records are all older than `retention.ms`
+/// (`deleteRetentionMsBreachedSegments`). Everything below `from` is deleted anyway.
+fn by_time(inner: &Inner, retention_ms: i64, now_ms: TimestampMs, from: Offset) -> Offset {
+    if retention_ms < 0 {
+        return 0;
+    }
+    let mut before = 0;
+    for (segment, end) in segments(inner).filter(|(_, end)| *end > from) {
+        let age_ms = now_ms.saturating_sub(segment.largest_timestamp());
+        if age_ms <= retention_ms || end > inner.high_watermark || is_empty_end(inner, segment) {
+            break;
+        }
+        before = end;
+    }
+    before
+}
+
+/// True for an active segment without records, which needs no deletion. Earlier segments may be empty too, by
+/// compaction.
+fn is_empty_end(inner: &Inner, segment: &Segment) -> bool {
+    segment.size_bytes == 0 && segment.base_offset == inner.active.base_offset
+}
+
+/// Iterates over all segments with the end offset of each.
+fn segments(inner: &Inner) -> impl Iterator<Item = (&Segment, Offset)> {
+    let all = || inner.closed.iter().chain(std::iter::once(&inner.active));
+    let ends = all().skip(1).map(|segment| segment.base_offset).chain(std::iter::once(inner.log_end));
+    all().zip(ends)
+}

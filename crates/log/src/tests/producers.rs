@@ -1,0 +1,185 @@
+//! Idempotent producers: every record exists once and in order, whatever is resent.
+
+use super::replica::lead;
+use super::*;
+use crate::{Acks, FollowerAssignment};
+use klamm_base::error::ErrorCode;
+use klamm_protocol::batch::TRANSACTIONAL;
+use klamm_storage::Durability;
+
+/// Returns a batch of an idempotent producer.
+fn from(producer: (i64, i16), sequence: i32, count: usize) -> Bytes {
+    let builder = BatchBuilder::new().producer(producer.0, producer.1, sequence);
+    (0..count).fold(builder, |builder, _| builder.record(NOW_MS, None, Some(b"v"))).build()
+}
+
+#[tokio::test]
+async fn a_duplicate_batch_gets_its_original_offset() {
+    let mut world = World::new();
+    let partition = world.partition();
+    // Seven batches of two records, with the sequence numbers 0 to 13.
+    for batch in 0..7 {
+        assert_eq!(append(&partition, from((9, 0), batch * 2, 2)).await.base_offset, i64::from(batch) * 2);
+    }
+    drop(partition);
+    for is_remembered in [true, false] {
+        let partition = world.partition();
+        for batch in 2..7 {
+            let again = append(&partition, from((9, 0), batch * 2, 2)).await;
+            assert_eq!(again.base_offset, i64::from(batch) * 2, "batch {batch}");
+            assert_eq!(again.last_offset, i64::from(batch) * 2 + 1);
+        }
+        for batch in 0..2 {
+            let older = partition.append(from((9, 0), batch * 2, 2), Origin::Client, Ops::new());
+            let found = match older {
+                Ok(pending) => Ok(pending.await.unwrap().base_offset),
+                Err(error) => Err(error.code),
+            };
+            // Only a process that saw these batches knows that there is no gap between them and the last
+            // five.
+            let expected = if is_remembered { Ok(-1) } else { Err(ErrorCode::OutOfOrderSequenceNumber) };
+            assert_eq!(found, expected, "older than five batches");
+        }
+        assert_eq!(partition.offsets().log_end, 14, "no duplicate was appended");
+        drop(partition);
+        world.reopen();
+    }
+}
+
+#[tokio::test]
+async fn sequence_numbers_and_epochs_are_checked_as_in_kafka() {
+    use ErrorCode::{InvalidProducerEpoch, InvalidTxnState, NotLeaderOrFollower, OutOfOrderSequenceNumber};
+    let world = World::new();
+    let partition = world.partition();
+    let steps: Vec<(&str, Bytes, Result<i64, ErrorCode>)> = vec![
+        ("earlier batches may still arrive", from((1, 5), 40, 2), Err(NotLeaderOrFollower)),
+        ("an unknown producer may start with any sequence number", from((1, 5), 40, 2), Ok(0)),
+        ("the next sequence number", from((1, 5), 42, 1), Ok(2)),
+        ("a gap", from((1, 5), 44, 1), Err(NotLeaderOrFollower)),
+        ("the same gap again", from((1, 5), 44, 1), Err(OutOfOrderSequenceNumber)),
+        ("an overlap", from((1, 5), 42, 2), Err(OutOfOrderSequenceNumber)),
+        ("an older epoch", from((1, 4), 43, 1), Err(InvalidProducerEpoch)),
+        ("a new epoch that does not start at 0", from((1, 6), 43, 1), Err(NotLeaderOrFollower)),
+        ("a new epoch with the same gap again", from((1, 6), 43, 1), Err(OutOfOrderSequenceNumber)),
+        ("a new epoch", from((1, 6), 0, 1), Ok(3)),
+        ("the previous epoch", from((1, 5), 43, 1), Err(InvalidProducerEpoch)),
+        ("another producer", from((2, 0), 0, 1), Ok(4)),
+        ("the largest sequence numbers", from((3, 0), i32::MAX - 1, 2), Ok(5)),
+        ("wrapped to 0", from((3, 0), 0, 3), Ok(7)),
+        ("a batch that wraps within", from((4, 0), i32::MAX, 3), Ok(10)),
+        ("its duplicate", from((4, 0), i32::MAX, 3), Ok(10)),
+        ("the sequence number after it", from((4, 0), 2, 1), Ok(13)),
+        (
+            "a transaction without a coordinator",
+            BatchBuilder::new()
+                .producer(7, 0, 0)
+                .attributes(TRANSACTIONAL)
+                .record(NOW_MS, None, None)
+                .build(),
+            Err(InvalidTxnState),
+        ),
+    ];
+    for (name, batch, expected) in steps {
+        let result = offer(&partition, batch).map(|appended| appended.base_offset);
+        assert_eq!(result.map_err(|error| error.code), expected, "{name}");
+    }
+    let producers = partition.producers();
+    let ids: Vec<_> = producers.iter().map(|p| (p.producer_id, p.producer_epoch, p.last_sequence)).collect();
+    assert_eq!(ids, [(1, 6, 0), (2, 0, 0), (3, 0, 2), (4, 0, 2)]);
+}
+
+#[tokio::test]
+async fn inactive_producers_expire() {
+    let mut world = World::new();
+    let partition = world.partition();
+    append(&partition, from((1, 0), 0, 1)).await;
+    world.clock.advance(86_400_000 - 1);
+    world.logs().apply_retention();
+    assert_eq!(partition.producers().len(), 1);
+    world.clock.advance(1);
+    world.logs().apply_retention();
+    assert_eq!(partition.producers().len(), 0);
+    assert!(offer(&partition, from((1, 0), 9, 1)).is_err(), "earlier batches may still arrive");
+    append(&partition, from((1, 0), 9, 1)).await;
+    drop(partition);
+    for left in [1, 0] {
+        world.reopen();
+        assert_eq!(world.partition().producers().len(), left, "its last record is a day old");
+        world.logs().apply_retention();
+        world.logs().store().commit(Ops::new(), Durability::Process).await.unwrap();
+    }
+}
+
+/// Returns the error code or the base offset of the response.
+fn told(partition: &Arc<Partition>, producer: (i64, i16), sequence: i32) -> Result<i64, ErrorCode> {
+    let offered = offer(partition, from(producer, sequence, 1));
+    offered.map(|appended| appended.base_offset).map_err(|error| error.code)
+}
+
+const EARLY: Result<i64, ErrorCode> = Err(ErrorCode::NotLeaderOrFollower);
+
+/// Simulates producers with five batches in flight, of which the first are refused or truncated.
+#[tokio::test]
+async fn early_batches_are_resent_after_the_missing_ones() {
+    let world = World::new();
+    let partition = world.partition();
+    lead(&partition, 1, &[1]);
+    assert_eq!(told(&partition, (1, 0), 0), Ok(0));
+    for (producer, missing, base_offset) in [((1, 0), 1, 1), ((2, 0), 0, 6), ((1, 1), 0, 11)] {
+        for sequence in missing + 2..missing + 5 {
+            assert_eq!(told(&partition, producer, sequence), EARLY, "{producer:?}: {sequence}");
+        }
+        for sequence in missing..missing + 5 {
+            let expected = Ok(base_offset + i64::from(sequence - missing));
+            assert_eq!(told(&partition, producer, sequence), expected, "{producer:?}: {sequence}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn batches_that_the_producer_gave_up_are_not_waited_for() {
+    let world = World::new();
+    let partition = world.partition();
+    assert_eq!(told(&partition, (1, 0), 0), Ok(0));
+    let out_of_order = Err(ErrorCode::OutOfOrderSequenceNumber);
+    // The producer gives up batch 1 and sends 2 to 4 twice.
+    assert_eq!([2, 3, 4].map(|sequence| told(&partition, (1, 0), sequence)), [EARLY; 3]);
+    assert_eq!(told(&partition, (1, 0), 2), out_of_order);
+    // The last records of the producer, and its state, were deleted. It continues.
+    assert_eq!([70, 71, 72].map(|sequence| told(&partition, (2, 0), sequence)), [EARLY; 3]);
+    assert_eq!([70, 71, 72].map(|sequence| told(&partition, (2, 0), sequence)), [Ok(1), Ok(2), Ok(3)]);
+}
+
+#[tokio::test]
+async fn a_second_refusal_restarts_the_wait() {
+    let world = World::new();
+    let partition = world.partition_with(|config| config.min_insync_replicas = 2);
+    lead(&partition, 1, &[1, 2]);
+    let offer_all = |sequence| {
+        let terms = (Origin::Client, Acks::InSync);
+        let offered = partition.append_with(from((1, 0), sequence, 1), terms, Ops::new(), None);
+        offered.map(|pending| pending.expected().base_offset).map_err(|error| error.code)
+    };
+    assert_eq!(offer_all(1), EARLY);
+    lead(&partition, 2, &[1]);
+    assert_eq!(offer_all(0), Err(ErrorCode::NotEnoughReplicas));
+    lead(&partition, 3, &[1, 2]);
+    assert_eq!(offer_all(1), EARLY, "the first batch was refused again");
+    assert_eq!([offer_all(0), offer_all(1)], [Ok(0), Ok(1)]);
+}
+
+#[tokio::test]
+async fn batches_after_lost_ones_are_not_stored_before_them() {
+    let world = World::new();
+    let partition = world.partition();
+    lead(&partition, 1, &[1]);
+    for sequence in 0..3 {
+        assert!(told(&partition, (1, 0), sequence).is_ok());
+    }
+    // Another broker leads for a while, without these records.
+    partition.follow(FollowerAssignment { leader: Some(2), leader_epoch: 2, partition_epoch: 2 });
+    assert_eq!(partition.truncate_to(0).unwrap(), 0);
+    lead(&partition, 3, &[1]);
+    assert_eq!(told(&partition, (1, 0), 3), EARLY);
+    assert_eq!([0, 1, 2, 3].map(|sequence| told(&partition, (1, 0), sequence)), [Ok(0), Ok(1), Ok(2), Ok(3)]);
+}

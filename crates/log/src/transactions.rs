@@ -1,0 +1,341 @@
+//! Transactions of a partition (Kafka's `ProducerStateManager`, `TransactionIndex`). The start of the first
+//! open transaction bounds what `read_committed` consumers see. They also get a list of aborted transactions,
+//! whose records they skip.
+//!
+//! Open transactions are part of the stored state of their producers. Aborted ones are an index in the store,
+//! with one small value each that is written together with the marker.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use super::partition::{Partition, PendingAppend};
+use super::producers::{Producers, Verdict};
+use super::types::{Acks, AppendError, Origin};
+use super::validate::ValidBatch;
+use klamm_base::error::{ErrorCode, StorageError};
+use klamm_base::types::{Offset, PartitionId, ProducerEpoch, ProducerId, TimestampMs};
+use klamm_protocol::batch::{
+    BatchBuilder, BatchView, CONTROL_ABORT, CONTROL_COMMIT, LOG_APPEND_TIME, TRANSACTIONAL, batch_length,
+    control_key,
+};
+use klamm_storage::{Key, KeyPrefix, Ops, Store};
+
+/// Version of a marker's value.
+/// Version of an index entry.
+const MARKER_VERSION: i16 = 0;
+const INDEX_VERSION: u8 = 1;
+
+/// Marker that ends a producer's transaction (`EndTransactionMarker`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Marker {
+    pub producer_id: ProducerId,
+    pub producer_epoch: ProducerEpoch,
+    /// Leader epoch of the coordinator's partition, which fences older coordinators.
+    pub coordinator_epoch: i32,
+    /// True for a committed transaction, false for an aborted one.
+    pub is_commit: bool,
+    /// Level of `transaction.version` with which the transaction was ended; -1 for a marker read from a log,
+    /// which does not contain it.
+    pub transaction_version: i16,
+}
+
+impl Marker {
+    /// Decodes the marker of a control batch; `None` for another control record.
+    pub fn of(batch: &BatchView) -> Option<Self> {
+        let record = batch.records().ok()?.next()?.ok()?;
+        let is_commit = match record.key {
+            Some(key) if *key == control_key(CONTROL_COMMIT) => true,
+            Some(key) if *key == control_key(CONTROL_ABORT) => false,
+            Some(_) | None => return None,
+        };
+        let mut value = record.value?;
+        let _version = value.try_get_i16().ok()?;
+        let coordinator_epoch = value.try_get_i32().ok()?;
+        Some(Self {
+            producer_id: batch.producer_id(),
+            producer_epoch: batch.producer_epoch(),
+            coordinator_epoch,
+            is_commit,
+            transaction_version: -1,
+        })
+    }
+
+    /// Checks the marker against the producer's epoch and the coordinator epoch of its last marker.
+    ///
+    /// # Errors
+    /// `INVALID_PRODUCER_EPOCH` for a late marker, `TRANSACTION_COORDINATOR_FENCED` for one of an older
+    /// coordinator.
+    pub fn check(
+        &self,
+        epoch: ProducerEpoch,
+        coordinator_epoch: i32,
+        in_transaction: bool,
+    ) -> Result<(), ErrorCode> {
+        // Since version 2 every transaction ends with a new epoch, so that a marker with the same epoch is
+        // late.
+        let bumps = self.transaction_version >= 2;
+        let is_old = if bumps { self.producer_epoch <= epoch } else { self.producer_epoch < epoch };
+        // A repeated marker after a restart of the coordinator is harmless (KAFKA-19999), and so is one of a
+        // producer whose epochs are exhausted.
+        let is_repeated =
+            bumps && self.producer_epoch == epoch && (!in_transaction || epoch == ProducerEpoch::MAX);
+        if is_old && !is_repeated {
+            return Err(ErrorCode::InvalidProducerEpoch);
+        }
+        if coordinator_epoch > self.coordinator_epoch {
+            return Err(ErrorCode::TransactionCoordinatorFenced);
+        }
+        Ok(())
+    }
+
+    fn batch(&self, timestamp: TimestampMs, attributes: i16) -> Bytes {
+        let key = control_key(if self.is_commit { CONTROL_COMMIT } else { CONTROL_ABORT });
+        let mut value = BytesMut::with_capacity(6);
+        value.put_i16(MARKER_VERSION);
+        value.put_i32(self.coordinator_epoch);
+        BatchBuilder::new()
+            .control()
+            .attributes(TRANSACTIONAL | attributes)
+            .producer(self.producer_id, self.producer_epoch, -1)
+            .record(timestamp, Some(&key), Some(&value))
+            .build()
+    }
+}
+
+/// Aborted transaction, whose records consumers skip.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AbortedTransaction {
+    pub producer_id: ProducerId,
+    /// Offset of its first record.
+    pub first_offset: Offset,
+    /// Offset of its marker.
+    pub last_offset: Offset,
+    /// Last stable offset after the transaction ended. Later aborted transactions begin at or above it.
+    pub last_stable: Offset,
+}
+
+impl AbortedTransaction {
+    /// Encodes the value of [`Key::AbortedTransaction`]: version u8, producer id i64, first offset i64, last
+    /// stable offset i64.
+    fn encode(&self) -> Bytes {
+        let mut out = BytesMut::with_capacity(25);
+        out.put_u8(INDEX_VERSION);
+        out.put_i64(self.producer_id);
+        out.put_i64(self.first_offset);
+        out.put_i64(self.last_stable);
+        out.freeze()
+    }
+
+    fn decode(last_offset: Offset, mut value: &[u8]) -> Option<Self> {
+        if value.len() != 25 || value.get_u8() != INDEX_VERSION {
+            return None;
+        }
+        Some(Self {
+            producer_id: value.get_i64(),
+            first_offset: value.get_i64(),
+            last_offset,
+            last_stable: value.get_i64(),
+        })
+    }
+}
+
+/// Open and recently ended transactions of a partition.
+#[derive(Clone, Debug, Default)]
+pub struct Transactions {
+    /// Producers of open transactions, by first offset.
+    ongoing: BTreeMap<Offset, ProducerId>,
+    /// Markers of ended transactions at or above the high watermark, by first offset.
+    unreplicated: BTreeMap<Offset, Offset>,
+    /// Upper bound of the markers of aborted transactions.
+    aborted_below: Offset,
+}
+
+impl Transactions {
+    pub fn begin(&mut self, first_offset: Offset, producer_id: ProducerId) {
+        self.ongoing.insert(first_offset, producer_id);
+    }
+
+    /// Ends a transaction. Returns the last stable offset for the time when the marker is stored.
+    pub fn end(&mut self, first_offset: Offset, marker: Offset) -> Offset {
+        self.ongoing.remove(&first_offset);
+        self.unreplicated.insert(first_offset, marker);
+        self.ongoing.first_key_value().map_or(marker + 1, |(first_offset, _)| *first_offset)
+    }
+
+    /// Adds a stored transaction that has ended. Call [`Self::on_high_watermark`] afterwards.
+    pub(crate) fn load_ended(&mut self, first_offset: Offset, marker: Offset) {
+        self.unreplicated.insert(first_offset, marker);
+    }
+
+    /// True if an ended transaction starts here whose marker is not below the high watermark.
+    pub(crate) fn is_unreplicated(&self, first_offset: Offset) -> bool {
+        self.unreplicated.contains_key(&first_offset)
+    }
+
+    /// Returns the ended transaction that starts here, if its marker is not below the high watermark.
+    pub fn ended(&self, first_offset: Offset) -> Option<(Offset, Offset)> {
+        self.unreplicated.get(&first_offset).map(|marker| (first_offset, *marker))
+    }
+
+    /// Removes ended transactions whose markers are below the high watermark.
+    pub(crate) fn on_high_watermark(&mut self, high_watermark: Offset) {
+        if !self.unreplicated.is_empty() {
+            self.unreplicated.retain(|_, marker| *marker >= high_watermark);
+        }
+    }
+
+    /// Returns the start of the first transaction that is open or whose marker is not committed.
+    pub(crate) fn first_unstable(&self) -> Option<Offset> {
+        let ongoing = self.ongoing.first_key_value().map(|(first_offset, _)| *first_offset);
+        let unreplicated = self.unreplicated.first_key_value().map(|(first_offset, _)| *first_offset);
+        ongoing.into_iter().chain(unreplicated).min()
+    }
+
+    pub(crate) fn add_aborted(
+        &mut self,
+        aborted: &AbortedTransaction,
+        partition: PartitionId,
+        ops: &mut Ops,
+    ) {
+        self.aborted_below = aborted.last_offset + 1;
+        ops.put(&Key::AbortedTransaction { partition, last_offset: aborted.last_offset }, aborted.encode());
+    }
+
+    /// Removes index entries whose markers are below the log start.
+    pub(crate) fn trim_aborted(&self, partition: PartitionId, log_start: Offset, ops: &mut Ops) {
+        if self.aborted_below > 0 {
+            let entry = |last_offset| Key::AbortedTransaction { partition, last_offset };
+            ops.delete_range(&entry(0), &entry(log_start));
+        }
+    }
+
+    /// Removes transactions at or above the new log end. Call [`Self::begin`] afterwards for those that are
+    /// open again.
+    pub fn truncate(&mut self, end: Offset, partition: PartitionId, ops: &mut Ops) {
+        self.ongoing.clear();
+        self.unreplicated.retain(|_, marker| *marker < end);
+        if self.aborted_below > end {
+            let entry = |last_offset| Key::AbortedTransaction { partition, last_offset };
+            ops.delete_range(&entry(end), &entry(Offset::MAX));
+            self.aborted_below = end;
+        }
+    }
+
+    /// Marks that the index has entries, for a log that ends here.
+    pub(crate) fn load_aborted(&mut self, log_end: Offset) {
+        self.aborted_below = log_end;
+    }
+}
+
+/// Returns the partitions that have an index, with one read for each.
+pub(crate) fn partitions_with_aborted(store: &Store) -> Result<Vec<PartitionId>, StorageError> {
+    let reader = store.reader()?;
+    let mut found = Vec::new();
+    let mut from = Key::AbortedTransaction { partition: PartitionId(0), last_offset: 0 };
+    loop {
+        let first = reader.scan_from(&from, &KeyPrefix::AbortedTransactions).next().transpose()?;
+        let Some((Key::AbortedTransaction { partition, .. }, _)) = first else { break };
+        found.push(partition);
+        let Some(next) = partition.0.checked_add(1) else { break };
+        from = Key::AbortedTransaction { partition: PartitionId(next), last_offset: 0 };
+    }
+    Ok(found)
+}
+
+impl Partition {
+    /// Appends the marker that ends a producer's transaction, together with `extra` in the same atomic write.
+    ///
+    /// # Errors
+    /// `INVALID_PRODUCER_EPOCH` for a late marker, `TRANSACTION_COORDINATOR_FENCED` for one of an older
+    /// coordinator, `NOT_ENOUGH_REPLICAS` when fewer than `min.insync.replicas` are in sync.
+    pub fn append_marker(
+        self: &Arc<Self>,
+        marker: &Marker,
+        origin: Origin,
+        extra: Ops,
+    ) -> Result<PendingAppend, AppendError> {
+        let now_ms = self.shared.clock.now_ms();
+        let config = self.log_config();
+        let (attributes, log_append_time) =
+            if config.log_append_time { (LOG_APPEND_TIME, Some(now_ms)) } else { (0, None) };
+        let batch = BatchView::trusted(marker.batch(now_ms, attributes));
+        let check = |producers: &mut Producers, _: &BatchView| {
+            producers.check_marker(marker, self.name()).map(|()| Verdict::Append)
+        };
+        let acks = match origin {
+            // The coordinator waits for the replication of all its writes itself.
+            Origin::Coordinator { .. } => Acks::Leader,
+            Origin::Client | Origin::Internal => Acks::InSync,
+        };
+        let terms = (origin, acks);
+        self.enqueue(ValidBatch { batch, log_append_time }, terms, extra, &config, now_ms, check)
+    }
+
+    /// Returns the aborted transactions with a marker at or above `from` and a first record below `to`, in
+    /// the order of their markers.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn aborted_transactions(
+        &self,
+        from: Offset,
+        to: Offset,
+    ) -> Result<Vec<AbortedTransaction>, StorageError> {
+        let mut found = Vec::new();
+        if from >= to || from >= self.inner.lock().producers.transactions.aborted_below {
+            return Ok(found);
+        }
+        let partition = self.id();
+        let start = Key::AbortedTransaction { partition, last_offset: from.max(0) };
+        let prefix = KeyPrefix::AbortedTransactionsOf { partition };
+        for entry in self.shared.store.reader()?.scan_from(&start, &prefix) {
+            let (key, value) = entry?;
+            let Key::AbortedTransaction { last_offset, .. } = key else { break };
+            let aborted = AbortedTransaction::decode(last_offset, &value);
+            let aborted = aborted.ok_or_else(|| {
+                StorageError::Damaged("truncated entry of the transaction index".to_owned())
+            })?;
+            if aborted.first_offset < to {
+                found.push(aborted);
+            }
+            if aborted.last_stable >= to {
+                break;
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns the aborted transactions for a `read_committed` consumer that gets these batches.
+    pub(crate) fn aborted_within(
+        &self,
+        from: Offset,
+        batches: &[Bytes],
+    ) -> Result<Vec<(ProducerId, Offset)>, StorageError> {
+        let end = batches.last().and_then(|batches| end_of(batches));
+        self.aborted_between(from, end.unwrap_or(from))
+    }
+
+    /// Returns the aborted transactions for a `read_committed` consumer that gets the records up to this offset.
+    pub(crate) fn aborted_between(
+        &self,
+        from: Offset,
+        to: Offset,
+    ) -> Result<Vec<(ProducerId, Offset)>, StorageError> {
+        let aborted = self.aborted_transactions(from, to)?;
+        Ok(aborted.into_iter().map(|aborted| (aborted.producer_id, aborted.first_offset)).collect())
+    }
+}
+
+/// Returns the offset after the last of these batches.
+fn end_of(batches: &[u8]) -> Option<Offset> {
+    let (mut rest, mut end) = (batches, None);
+    while let Ok(Some(length)) = batch_length(rest) {
+        let base_offset = i64::from_be_bytes(rest.get(..8)?.try_into().ok()?);
+        let last_offset_delta = i32::from_be_bytes(rest.get(23..27)?.try_into().ok()?);
+        end = Some(base_offset.saturating_add(i64::from(last_offset_delta)).saturating_add(1));
+        rest = rest.get(length..)?;
+    }
+    end
+}

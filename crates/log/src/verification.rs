@@ -1,0 +1,165 @@
+//! Verification that a transaction's coordinator knows a partition (KIP-890).
+//!
+//! The first batch of a transaction may be appended only when the coordinator has added the partition to the
+//! transaction. Otherwise nobody would ever end the transaction there. A marker may arrive between the
+//! coordinator's response and the append. So a guard is created before the request to the coordinator, and
+//! removed when the transaction begins or ends (Kafka's `VerificationStateEntry`).
+//!
+//! Batches that wait for a response are kept in order: while there are any, later batches of the same
+//! producer wait too, even if the transaction has begun meanwhile.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use super::partition::Partition;
+use super::types::AppendError;
+use klamm_base::types::{ProducerEpoch, ProducerId, TimestampMs};
+
+/// Id of a guard.
+pub(crate) type GuardNumber = u64;
+
+/// Batch that may have to wait for the coordinator.
+#[derive(Clone, Copy, Debug)]
+pub struct TransactionalBatch {
+    pub producer_id: ProducerId,
+    pub producer_epoch: ProducerEpoch,
+    /// First sequence number, or -1 for a batch of a coordinator.
+    pub base_sequence: i32,
+    /// True if the producer gets a new epoch with each transaction.
+    pub supports_epoch_bump: bool,
+}
+
+/// Pending verification of a transaction. Drop it after the append.
+pub struct Verification {
+    partition: Arc<Partition>,
+    producer_id: ProducerId,
+    guard: Option<GuardNumber>,
+}
+
+impl Verification {
+    /// True if the coordinator must be asked. Otherwise it is enough to wait for earlier batches.
+    pub fn asks_coordinator(&self) -> bool {
+        self.guard.is_some()
+    }
+
+    pub fn guard(&self) -> Option<GuardNumber> {
+        self.guard
+    }
+}
+
+impl Drop for Verification {
+    fn drop(&mut self) {
+        self.partition.inner.lock().producers.verifications.leave(self.producer_id);
+    }
+}
+
+impl Partition {
+    /// Starts the verification of a transactional batch; `None` if it needs none. Pass the result to
+    /// [`Partition::append_with`].
+    ///
+    /// # Errors
+    /// `INVALID_PRODUCER_EPOCH` for a fenced producer.
+    pub fn start_verification(
+        self: &Arc<Self>,
+        batch: TransactionalBatch,
+    ) -> Result<Option<Verification>, AppendError> {
+        let TransactionalBatch { producer_id, producer_epoch, .. } = batch;
+        let now_ms = self.shared.clock.now_ms();
+        let mut inner = self.inner.lock();
+        let producers = &mut inner.producers;
+        producers.check_epoch(producer_id, producer_epoch, self.name())?;
+        let guard = if producers.has_ongoing_transaction(producer_id, producer_epoch) {
+            if !producers.verifications.has_waiting(producer_id) {
+                return Ok(None);
+            }
+            None
+        } else {
+            Some(producers.verifications.start(batch, now_ms))
+        };
+        producers.verifications.enter(producer_id);
+        Ok(Some(Verification { partition: Arc::clone(self), producer_id, guard }))
+    }
+}
+
+/// Guard of a transaction that has not begun on this partition.
+#[derive(Clone, Copy, Debug)]
+pub struct Guard {
+    number: GuardNumber,
+    since_ms: TimestampMs,
+    epoch: ProducerEpoch,
+    /// Lowest sequence number that waited. A higher one would leave a gap if it were appended first.
+    pub(crate) lowest_sequence: i32,
+    pub supports_epoch_bump: bool,
+}
+
+/// Guards and waiting batches of a partition.
+#[derive(Clone, Debug, Default)]
+pub struct Verifications {
+    guards: HashMap<ProducerId, Guard>,
+    waiting: HashMap<ProducerId, usize>,
+    next_number: GuardNumber,
+}
+
+impl Verifications {
+    pub fn guard(&self, id: ProducerId) -> Option<&Guard> {
+        self.guards.get(&id)
+    }
+
+    /// True if a transaction may begin with this guard.
+    pub fn allows(&self, id: ProducerId, guard: Option<GuardNumber>) -> bool {
+        guard.is_some() && self.guards.get(&id).map(|known| known.number) == guard
+    }
+
+    fn start(&mut self, batch: TransactionalBatch, now_ms: TimestampMs) -> GuardNumber {
+        let TransactionalBatch { producer_id, producer_epoch, base_sequence, supports_epoch_bump } = batch;
+        let guard = self.guards.entry(producer_id).or_insert_with(|| {
+            self.next_number += 1;
+            Guard {
+                number: self.next_number,
+                since_ms: now_ms,
+                epoch: producer_epoch,
+                lowest_sequence: base_sequence,
+                supports_epoch_bump,
+            }
+        });
+        if producer_epoch > guard.epoch {
+            guard.epoch = producer_epoch;
+            guard.lowest_sequence = base_sequence;
+        } else if producer_epoch == guard.epoch {
+            guard.lowest_sequence = guard.lowest_sequence.min(base_sequence);
+        }
+        guard.number
+    }
+
+    /// Removes the guard of a transaction that has begun or ended. A guard for the next transaction, which
+    /// has the epoch of the marker, stays.
+    pub fn appended(&mut self, id: ProducerId, epoch: ProducerEpoch, is_control: bool) {
+        let Some(guard) = self.guards.get(&id) else { return };
+        let is_next = guard.supports_epoch_bump && is_control && epoch == guard.epoch;
+        if !is_next {
+            self.guards.remove(&id);
+        }
+    }
+
+    fn has_waiting(&self, id: ProducerId) -> bool {
+        self.waiting.contains_key(&id)
+    }
+
+    fn enter(&mut self, id: ProducerId) {
+        *self.waiting.entry(id).or_default() += 1;
+    }
+
+    fn leave(&mut self, id: ProducerId) {
+        if let Some(count) = self.waiting.get_mut(&id) {
+            *count -= 1;
+            if *count == 0 {
+                self.waiting.remove(&id);
+            }
+        }
+    }
+
+    /// Removes guards whose batches never arrived.
+    pub fn expire(&mut self, now_ms: TimestampMs, expiration_ms: i64) {
+        self.guards.retain(|_, guard| now_ms.saturating_sub(guard.since_ms) < expiration_ms);
+    }
+}

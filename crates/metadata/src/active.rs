@@ -1,0 +1,289 @@
+//! Task of the active controller.
+//!
+//! ```text
+//! mailbox → decide(&head) → append → apply to head → … → committed → response
+//! ```
+//! Requests are processed one after the other on the head image, which includes uncommitted records. A response is
+//! sent once all records that it depends on are committed. When another node becomes the leader, the head is dropped
+//! and waiting requests fail, although the new leader may still commit their records.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use klamm_base::{error, info};
+use rand::rngs::StdRng;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::command::Registration;
+use super::controller::{
+    Context, Decision, RECORDS_PER_REQUEST_MAX, Settings, SoftState, next_deadline_ms, tick,
+};
+use super::follow::{LeadershipStart, Progress};
+use super::handle::Shared;
+use super::image::Image;
+use super::start::{self, Node};
+use klamm_base::clock::Clock;
+use klamm_base::error::{ApiError, ErrorCode, StorageError};
+use klamm_base::types::Offset;
+use klamm_quorum::Quorum;
+use klamm_records::features::METADATA_VERSION_LATEST;
+use klamm_records::metadata_record::{
+    AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, Record,
+};
+use klamm_storage::Store;
+
+/// Limit of requests that wait for their records to be committed.
+const WAITING_MAX: usize = 4_096;
+/// Limit of records in one batch. The records of a client's request always fit; those for the partitions of a broker
+/// that fails or returns may not.
+const BATCH_RECORDS_MAX: usize = RECORDS_PER_REQUEST_MAX;
+/// FirstImage `metadata.version` with transactions: 3.6-IV1.
+const TRANSACTIONS_SINCE: i16 = 13;
+
+/// Message to the controller task.
+pub(crate) enum Job {
+    /// Request, with its time on the monotonic clock.
+    Decide(Box<dyn Command>, i64),
+    /// Complete earlier requests, then stop.
+    Stop(oneshot::Sender<()>),
+}
+
+/// Request with the way to return its result.
+pub trait Command: Send {
+    /// Computes the records and the response.
+    fn decide(self: Box<Self>, context: &mut Context<'_>) -> Decision<Answer>;
+    /// Fails the request.
+    fn refuse(self: Box<Self>, error: ApiError);
+}
+
+/// Sends the response once all records up to this offset are committed.
+pub(crate) type Answer = Box<dyn FnOnce(Result<Offset, ApiError>) + Send>;
+
+/// State of the task.
+pub(crate) struct ControllerTask {
+    pub quorum: Arc<Quorum>,
+    pub store: Store,
+    pub shared: Arc<Shared>,
+    pub progress: watch::Receiver<Progress>,
+    pub random: StdRng,
+    pub settings: Settings,
+    pub node: Node,
+    /// Registration of this node's broker in the first records; only set if the node is the only voter.
+    pub registration: Option<Registration>,
+    pub clock: Clock,
+    pub leading: Option<ActiveState>,
+}
+
+/// State of the controller while it is active.
+pub(crate) struct ActiveState {
+    lead: Arc<LeadershipStart>,
+    /// Image with all appended records, committed or not.
+    head: Image,
+    /// Offset of the next record.
+    next_offset: Offset,
+    /// State that is not in the log.
+    soft: SoftState,
+    /// Responses to send, with the offset that has to be committed.
+    waiting: VecDeque<(Offset, Answer)>,
+}
+
+impl ActiveState {
+    fn new(lead: Arc<LeadershipStart>, soft: SoftState) -> Self {
+        let (head, next_offset) = (lead.image.clone(), lead.next_offset);
+        Self { lead, head, next_offset, soft, waiting: VecDeque::new() }
+    }
+
+    /// Appends records in one batch and applies them to the head.
+    fn append(&mut self, quorum: &Quorum, records: &[Record]) -> Result<(), ApiError> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        let metadata_version = self.head.metadata_version().unwrap_or(METADATA_VERSION_LATEST);
+        let encode = |record: &Record| record.encode(record.version_at(metadata_version));
+        let values: Result<Vec<Bytes>, _> = records.iter().map(encode).collect();
+        let values =
+            values.map_err(|error| unexpected(&format!("cannot encode metadata record: {error}")))?;
+        let mut head = self.head.clone();
+        for record in records {
+            head.apply(record).map_err(|error| {
+                unexpected(&format!("the controller's records contradict the metadata: {error}"))
+            })?;
+        }
+        let appended = quorum.append(self.lead.epoch, values)?;
+        head.offset = appended.end - 1;
+        head.epoch = self.lead.epoch;
+        self.head = head;
+        self.next_offset = appended.end;
+        Ok(())
+    }
+
+    /// Offset of the last appended record.
+    fn last_offset(&self) -> Offset {
+        self.head.offset
+    }
+}
+
+impl ControllerTask {
+    /// Runs until the mailbox is closed or a stop is requested.
+    pub async fn run(mut self, mut mailbox: mpsc::Receiver<Job>) {
+        let mut stopped = None;
+        loop {
+            let waiting = self.leading.as_ref().map_or(0, |leading| leading.waiting.len());
+            if stopped.is_some() && waiting == 0 {
+                break;
+            }
+            let deadline_ms =
+                self.leading.as_ref().and_then(|leading| next_deadline_ms(&leading.head, &leading.soft));
+            let due = self.clock.sleep_until(deadline_ms.unwrap_or(i64::MAX));
+            tokio::select! {
+                biased;
+                changed = self.progress.changed() => match changed {
+                    Ok(()) => self.progressed(),
+                    Err(_) => break,
+                },
+                job = mailbox.recv(), if stopped.is_none() && waiting < WAITING_MAX => match job {
+                    Some(Job::Decide(command, requested_ms)) => {
+                        let waited_ms = self.clock.steady_ms() - requested_ms;
+                        self.shared.counters.queue_ms.store(waited_ms, Relaxed);
+                        self.process(command);
+                    },
+                    Some(Job::Stop(reply)) => stopped = Some(reply),
+                    None => break,
+                },
+                () = due, if deadline_ms.is_some() => self.tick(),
+            }
+        }
+        self.resign();
+        drop(self);
+        if let Some(stopped) = stopped {
+            // The receiver may be gone.
+            let _ = stopped.send(());
+        }
+    }
+
+    /// Runs the periodic tasks that are due.
+    fn tick(&mut self) {
+        let Some(mut context) = self.context() else { return };
+        let Decision { records, reply: () } = tick(&mut context);
+        if let Err(error) = self.append(records) {
+            error!(%error, "cannot write records of periodic task");
+        }
+    }
+
+    /// Handles new commits and changes of the leader.
+    fn progressed(&mut self) {
+        let Progress { committed, lead } = self.progress.borrow_and_update().clone();
+        let same = match (&self.leading, &lead) {
+            (Some(leading), Some(lead)) => Arc::ptr_eq(&leading.lead, lead),
+            (None, None) => true,
+            (Some(_), None) | (None, Some(_)) => false,
+        };
+        if !same {
+            self.resign();
+            if let Some(lead) = lead {
+                self.activate(lead);
+            }
+        }
+        let Some(leading) = &mut self.leading else { return };
+        while leading.waiting.front().is_some_and(|(offset, _)| *offset <= committed) {
+            if let Some((offset, answer)) = leading.waiting.pop_front() {
+                answer(Ok(offset));
+            }
+        }
+    }
+
+    /// Becomes the active controller, and appends its first records.
+    fn activate(&mut self, lead: Arc<LeadershipStart>) {
+        info!(epoch = lead.epoch, next_offset = lead.next_offset, "controller became active");
+        let registration = self.registration.take();
+        let is_first = registration.is_some();
+        let mut soft = SoftState::activate(&lead.image, &self.settings, self.clock.steady_ms());
+        let activated = start::activate(self, &lead, &mut soft, registration.as_ref());
+        self.leading = Some(ActiveState::new(lead, soft));
+        if let Err(error) = activated.and_then(|records| self.append(records)) {
+            error!(%error, "cannot activate controller");
+            if is_first {
+                // The start of this node waits for these records.
+                self.shared.set_started(Err(StorageError::Write(error.to_string())));
+            }
+        }
+    }
+
+    /// Stops being the active controller. Uncommitted records may be lost.
+    fn resign(&mut self) {
+        let Some(leading) = self.leading.take() else { return };
+        info!(epoch = leading.lead.epoch, waiting = leading.waiting.len(), "controller is no longer active");
+        let error = self.inactive();
+        for (_, answer) in leading.waiting {
+            answer(Err(error.clone()));
+        }
+    }
+
+    /// Error for requests while the controller is inactive.
+    fn inactive(&self) -> ApiError {
+        match self.store.failure() {
+            Some(failure) => failure.into(),
+            None => ApiError::with(ErrorCode::NotController, "this node is not the active controller"),
+        }
+    }
+
+    fn process(&mut self, command: Box<dyn Command>) {
+        let Some(mut context) = self.context() else { return command.refuse(self.inactive()) };
+        let Decision { records, reply } = command.decide(&mut context);
+        match self.append(records) {
+            Ok(()) => self.answer_when_committed(reply),
+            Err(error) => reply(Err(error)),
+        }
+    }
+
+    fn answer_when_committed(&mut self, answer: Answer) {
+        let committed = self.progress.borrow().committed;
+        match &mut self.leading {
+            Some(leading) if leading.last_offset() > committed => {
+                leading.waiting.push_back((leading.last_offset(), answer));
+            }
+            Some(leading) => answer(Ok(leading.last_offset())),
+            None => answer(Err(self.inactive())),
+        }
+    }
+
+    /// Context of a decision; `None` if the controller is inactive.
+    fn context(&mut self) -> Option<Context<'_>> {
+        let Self { leading, settings, random, clock, .. } = self;
+        let ActiveState { head, next_offset, soft, .. } = leading.as_mut()?;
+        let now_ms = clock.steady_ms();
+        Some(Context { image: head, next_offset: *next_offset, settings, random, now_ms, soft })
+    }
+
+    /// Appends the records of one decision and applies them to the head. If they exceed one batch, they form a
+    /// transaction, so that they take effect together (KIP-868).
+    fn append(&mut self, records: Vec<Record>) -> Result<(), ApiError> {
+        let Some(leading) = &mut self.leading else { return Err(self.inactive()) };
+        let level = leading.head.metadata_version().unwrap_or(METADATA_VERSION_LATEST);
+        if records.len() <= BATCH_RECORDS_MAX || level < TRANSACTIONS_SINCE {
+            return records
+                .chunks(BATCH_RECORDS_MAX)
+                .try_for_each(|batch| leading.append(&self.quorum, batch));
+        }
+        let before = leading.head.clone();
+        let begin = BeginTransactionRecord { name: Some("Large decision".to_owned()), ..Default::default() };
+        leading.append(&self.quorum, &[begin.into()])?;
+        let written =
+            records.chunks(BATCH_RECORDS_MAX).try_for_each(|batch| leading.append(&self.quorum, batch));
+        match written {
+            Ok(()) => leading.append(&self.quorum, &[EndTransactionRecord::default().into()]),
+            Err(error) => {
+                leading.head = before;
+                let abort = AbortTransactionRecord { reason: Some(error.to_string()), ..Default::default() };
+                leading.append(&self.quorum, &[abort.into()])?;
+                Err(error)
+            }
+        }
+    }
+}
+
+fn unexpected(problem: &str) -> ApiError {
+    ApiError::with(ErrorCode::UnknownServerError, problem)
+}

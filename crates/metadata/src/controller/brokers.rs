@@ -1,0 +1,383 @@
+//! Registration of brokers and controllers, heartbeats, fencing and controlled shutdown.
+
+use uuid::Uuid;
+
+use super::leaders::{self, BrokerEvent};
+use super::partition_change::DIRECTORIES;
+use super::{Context, Decision};
+use crate::command::{Heartbeat, HeartbeatReply, Registration};
+use crate::image::{BrokerImage, Endpoint, PartitionImage};
+use klamm_base::error::{ApiError, CONTROLLER_ID_NOT_REGISTERED, ErrorCode};
+use klamm_base::types::NodeId;
+use klamm_records::features::{FeatureRange, METADATA_VERSION};
+use klamm_records::metadata_record::{
+    BrokerRegistrationChangeRecord, Record, RegisterBrokerRecord, RegisterControllerRecord,
+    UnregisterBrokerRecord, UnregisterControllerRecord,
+};
+
+/// Highest reserved directory id (`DirectoryId.reserved`).
+const RESERVED_DIRECTORY_MAX: u128 = 100;
+/// First `metadata.version` with registrations of controllers (3.7-IV0).
+const CONTROLLERS_REGISTER: i16 = 15;
+/// First `metadata.version` in which registrations of controllers can be removed (4.4-IV2).
+const CONTROLLERS_UNREGISTER: i16 = 33;
+/// First `metadata.version` with cordoned directories (4.3-IV0).
+pub const CORDONS: i16 = 30;
+
+/// Registers a broker, which starts fenced. A new process loses the leaderships of the former one: its log may lack
+/// records that others have seen, and the new leader epoch reveals that. If the only node has lost no record, it
+/// keeps the leadership of partitions without other replicas, so that a restart writes no partition records. (Kafka
+/// does not do that.) Returns the broker epoch.
+pub fn register(context: &mut Context<'_>, registration: &Registration) -> Decision<Result<i64, ApiError>> {
+    if let Err(error) = check(context, registration) {
+        return Decision::reply(Err(error));
+    }
+    let image = context.image;
+    let id = registration.broker_id;
+    let existing = image.brokers.get(&id);
+    let same_life = existing.filter(|broker| broker.incarnation_id == registration.incarnation_id);
+    let mut records = Vec::new();
+    if same_life.is_none() {
+        let last = registration.previous_broker_epoch;
+        let kept = registration.kept_everything || existing.is_some_and(|broker| broker.epoch == last);
+        let event = if kept { BrokerEvent::Failed(id) } else { BrokerEvent::LostRecords(id) };
+        let goes_on = |partition: &PartitionImage| registration.kept_everything && partition.replicas == [id];
+        records.extend(leaders::updates(context, event, goes_on));
+    }
+    // As in Kafka, this is the offset of the decision's first record, which may be another one than the
+    // registration.
+    let broker_epoch = same_life.map_or(context.next_offset, |broker| broker.epoch);
+    let has_directories = metadata_version(context) >= DIRECTORIES;
+    let record = RegisterBrokerRecord {
+        broker_id: id,
+        incarnation_id: registration.incarnation_id,
+        broker_epoch,
+        end_points: registration.endpoints.iter().map(Into::into).collect(),
+        features: registration.features.iter().map(Into::into).collect(),
+        rack: registration.rack.as_deref().map(str::to_owned),
+        fenced: same_life.is_none_or(|broker| broker.fenced),
+        in_controlled_shutdown: same_life.is_some_and(|broker| broker.in_controlled_shutdown),
+        log_dirs: if has_directories { registration.log_dirs.clone() } else { Vec::new() },
+        ..RegisterBrokerRecord::default()
+    };
+    let offset = context.offset_after(records.len());
+    context.soft.heartbeats.registered(id, broker_epoch, offset);
+    records.push(record.into());
+    Decision { records, reply: Ok(broker_epoch) }
+}
+
+fn metadata_version(context: &Context<'_>) -> i16 {
+    context.image.metadata_version().unwrap_or_default()
+}
+
+fn check(context: &Context<'_>, registration: &Registration) -> Result<(), ApiError> {
+    let Context { image, settings, now_ms, soft, .. } = context;
+    if *registration.cluster_id != *settings.cluster_id {
+        let text = format!("the cluster id is {}, not {}", settings.cluster_id, registration.cluster_id);
+        return Err(ApiError::with(ErrorCode::InconsistentClusterId, text));
+    }
+    if let Some(broker) = image.brokers.get(&registration.broker_id)
+        && broker.incarnation_id != registration.incarnation_id
+        && soft.heartbeats.has_session(broker, *now_ms)
+    {
+        let text = format!(
+            "another broker is registered with id {}; after a restart of the same broker, its old session expires soon",
+            broker.id
+        );
+        return Err(ApiError::with(ErrorCode::DuplicateBrokerRegistration, text));
+    }
+    if metadata_version(context) >= DIRECTORIES {
+        check_directories(context, registration)?;
+    }
+    let range = |name: &str| registration.features.iter().find(|range| &*range.name == name);
+    let unsupported = |name: &str, level| !range(name).map_or(level == 0, |range| range.contains(level));
+    if range(METADATA_VERSION).is_none() {
+        let text = format!("the registration lacks the supported levels of {METADATA_VERSION}");
+        return Err(ApiError::with(ErrorCode::InvalidRegistration, text));
+    }
+    let finalised = image.features().find(|(name, level)| unsupported(name, *level));
+    let unfinalised = || {
+        let excludes_zero = |range: &&FeatureRange| image.feature(&range.name) == 0 && !range.contains(0);
+        registration.features.iter().find(excludes_zero).map(|range| (&*range.name, 0))
+    };
+    if let Some((name, level)) = finalised.or_else(unfinalised) {
+        let text = format!("the cluster uses {name} {level}, which the broker does not support");
+        return Err(ApiError::with(ErrorCode::UnsupportedVersion, text));
+    }
+    Ok(())
+}
+
+fn check_directories(context: &Context<'_>, registration: &Registration) -> Result<(), ApiError> {
+    let invalid = |text: String| Err(ApiError::with(ErrorCode::InvalidRegistration, text));
+    let directories = &registration.log_dirs;
+    if directories.is_empty() {
+        return invalid("the registration contains no directory".to_owned());
+    }
+    for (at, directory) in directories.iter().enumerate() {
+        if directory.as_u128() <= RESERVED_DIRECTORY_MAX {
+            return invalid(format!("the directory id {directory} is reserved"));
+        }
+        if directories[..at].contains(directory) {
+            return invalid(format!("the directory id {directory} is listed twice"));
+        }
+        let other = |broker: &&BrokerImage| {
+            broker.log_dirs.contains(directory) && broker.id != registration.broker_id
+        };
+        if let Some(broker) = context.image.brokers.values().map(|broker| &**broker).find(other) {
+            return invalid(format!("the directory id {directory} belongs to broker {}", broker.id));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the broker if the request comes from its registered process.
+///
+/// # Errors
+/// STALE_BROKER_EPOCH.
+pub(super) fn check_epoch<'a>(
+    context: &Context<'a>,
+    id: NodeId,
+    broker_epoch: i64,
+) -> Result<&'a BrokerImage, ApiError> {
+    match context.image.brokers.get(&id) {
+        Some(broker) if broker.epoch == broker_epoch => Ok(broker),
+        Some(broker) => {
+            let text = format!("the epoch of broker {id} is {}, not {broker_epoch}", broker.epoch);
+            Err(ApiError::with(ErrorCode::StaleBrokerEpoch, text))
+        }
+        None => Err(ApiError::with(ErrorCode::StaleBrokerEpoch, format!("broker {id} is not registered"))),
+    }
+}
+
+/// Unfences a broker. It becomes the leader of partitions without one if it is in their ISR.
+pub fn unfence(context: &Context<'_>, id: NodeId, broker_epoch: i64) -> Decision<Result<(), ApiError>> {
+    if let Err(error) = check_epoch(context, id, broker_epoch) {
+        return Decision::reply(Err(error));
+    }
+    Decision { records: unfenced(context, id, broker_epoch), reply: Ok(()) }
+}
+
+fn unfenced(context: &Context<'_>, broker_id: NodeId, broker_epoch: i64) -> Vec<Record> {
+    let change = BrokerRegistrationChangeRecord { broker_id, broker_epoch, fenced: -1, ..Default::default() };
+    let mut records = vec![change.into()];
+    records.extend(leaders::updates(context, BrokerEvent::Returned(broker_id), |_| false));
+    records
+}
+
+/// Handles the end of the connection with a broker's heartbeats; returns whether the broker has to be probed.
+pub fn disconnected(context: &mut Context<'_>, id: NodeId, broker_epoch: i64) -> Decision<bool> {
+    context.soft.heartbeats.disconnected(id, broker_epoch);
+    let broker = context.image.brokers.get(&id).filter(|broker| broker.epoch == broker_epoch);
+    Decision::reply(broker.is_some_and(|broker| !broker.fenced))
+}
+
+/// Fences a broker whose listener is closed, as its process has ended. That is sooner than the end of its session.
+/// Does nothing if a heartbeat has arrived meanwhile.
+pub fn listener_closed(context: &mut Context<'_>, id: NodeId, broker_epoch: i64) -> Decision<()> {
+    let broker = context.image.brokers.get(&id).filter(|broker| broker.epoch == broker_epoch);
+    match broker {
+        Some(broker) if !broker.fenced && context.soft.heartbeats.may_have_stopped(id, broker_epoch) => {
+            fence(context, id)
+        }
+        Some(_) | None => Decision::reply(()),
+    }
+}
+
+/// Fences a broker and moves its leaderships.
+pub(super) fn fence(context: &Context<'_>, id: NodeId) -> Decision<()> {
+    let Some(broker) = context.image.brokers.get(&id) else { return Decision::reply(()) };
+    Decision { records: fenced(context, broker), reply: () }
+}
+
+fn fenced(context: &Context<'_>, broker: &BrokerImage) -> Vec<Record> {
+    let mut records = leaders::updates(context, BrokerEvent::Failed(broker.id), |_| false);
+    if !broker.fenced {
+        let change = BrokerRegistrationChangeRecord {
+            broker_id: broker.id,
+            broker_epoch: broker.epoch,
+            fenced: 1,
+            ..Default::default()
+        };
+        records.push(change.into());
+    }
+    records
+}
+
+/// State of a broker (`BrokerControlState`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Fenced,
+    Unfenced,
+    ShuttingDown,
+    ShutDown,
+}
+
+/// Processes a heartbeat, with which a broker stays alive, changes its state and reports failed directories.
+pub fn heartbeat(
+    context: &mut Context<'_>,
+    heartbeat: &Heartbeat,
+) -> Decision<Result<HeartbeatReply, ApiError>> {
+    let (id, epoch) = (heartbeat.broker_id, heartbeat.broker_epoch);
+    let broker = match check_epoch(context, id, epoch) {
+        Ok(broker) => broker,
+        Err(error) => return Decision::reply(Err(error)),
+    };
+    let Context { image, now_ms, .. } = *context;
+    context.soft.heartbeats.received(image, id, epoch, now_ms);
+    let registered_at = context.soft.heartbeats.registered_at(image, id, epoch);
+    let is_caught_up = heartbeat.metadata_offset >= registered_at;
+    let current = match (broker.fenced, broker.in_controlled_shutdown) {
+        (true, _) => State::Fenced,
+        (false, true) => State::ShuttingDown,
+        (false, false) => State::Unfenced,
+    };
+    let next = next_state(context, heartbeat, current, is_caught_up);
+    let mut records = match next {
+        _ if next == current => Vec::new(),
+        State::Fenced | State::ShutDown => fenced(context, broker),
+        State::Unfenced => unfenced(context, id, epoch),
+        State::ShuttingDown => shutting_down(context, broker),
+    };
+    records.extend(directories(context, broker, heartbeat));
+    context.soft.heartbeats.set_metadata_offset(image, id, epoch, heartbeat.metadata_offset);
+    if next == State::ShuttingDown {
+        let last = context.offset_after(records.len()) - 1;
+        context.soft.heartbeats.set_shutdown_offset(image, id, epoch, last);
+    }
+    let reply = HeartbeatReply {
+        is_caught_up,
+        is_fenced: matches!(next, State::Fenced | State::ShutDown),
+        should_shut_down: next == State::ShutDown,
+    };
+    Decision { records, reply: Ok(reply) }
+}
+
+/// `BrokerHeartbeatManager.calculateNextBrokerState`.
+fn next_state(context: &Context<'_>, heartbeat: &Heartbeat, current: State, is_caught_up: bool) -> State {
+    let id = heartbeat.broker_id;
+    let leads = || {
+        let mut partitions = context.image.topics.iter().flat_map(|topic| topic.partitions());
+        partitions.any(|(_, partition)| partition.leader == id)
+    };
+    match current {
+        State::Fenced if heartbeat.want_shut_down => State::ShutDown,
+        State::Fenced if !heartbeat.want_fence && is_caught_up => State::Unfenced,
+        State::Fenced => State::Fenced,
+        State::Unfenced => match (heartbeat.want_fence, heartbeat.want_shut_down) {
+            (true, true) => State::ShutDown,
+            (true, false) => State::Fenced,
+            (false, true) if leads() => State::ShuttingDown,
+            (false, true) => State::ShutDown,
+            (false, false) => State::Unfenced,
+        },
+        State::ShuttingDown if leads() || !context.soft.heartbeats.may_stop(context.image, id) => {
+            State::ShuttingDown
+        }
+        State::ShuttingDown | State::ShutDown => State::ShutDown,
+    }
+}
+
+fn shutting_down(context: &Context<'_>, broker: &BrokerImage) -> Vec<Record> {
+    let change = BrokerRegistrationChangeRecord {
+        broker_id: broker.id,
+        broker_epoch: broker.epoch,
+        in_controlled_shutdown: 1,
+        ..Default::default()
+    };
+    let mut records = vec![change.into()];
+    records.extend(leaders::updates(context, BrokerEvent::Failed(broker.id), |_| false));
+    records
+}
+
+/// Processes the directories in a heartbeat.
+fn directories(context: &Context<'_>, broker: &BrokerImage, heartbeat: &Heartbeat) -> Vec<Record> {
+    let mut records = Vec::new();
+    let change = BrokerRegistrationChangeRecord {
+        broker_id: broker.id,
+        broker_epoch: broker.epoch,
+        ..Default::default()
+    };
+    let failed = |directory: &&Uuid| heartbeat.offline_log_dirs.contains(directory);
+    let offline: Vec<Uuid> = broker.log_dirs.iter().filter(failed).copied().collect();
+    if metadata_version(context) >= DIRECTORIES && !offline.is_empty() {
+        let concerned = |partition: &PartitionImage| {
+            partition.directory(broker.id).is_some_and(|directory| offline.contains(&directory))
+        };
+        records.extend(leaders::updates(context, BrokerEvent::Failed(broker.id), |partition| {
+            !concerned(partition)
+        }));
+        let log_dirs = broker.log_dirs.iter().filter(|directory| !failed(directory)).copied().collect();
+        records.push(BrokerRegistrationChangeRecord { log_dirs, ..change.clone() }.into());
+    }
+    if metadata_version(context) >= CORDONS
+        && let Some(cordoned) = &heartbeat.cordoned_log_dirs
+    {
+        let sorted = |directories: &[Uuid]| {
+            let mut directories = directories.to_vec();
+            directories.sort_unstable();
+            directories.dedup();
+            directories
+        };
+        if broker.cordoned_log_dirs.as_deref().map(sorted) != Some(sorted(cordoned)) {
+            let cordoned_log_dirs = Some(cordoned.clone());
+            records.push(BrokerRegistrationChangeRecord { cordoned_log_dirs, ..change }.into());
+        }
+    }
+    records
+}
+
+/// Removes the registration of a broker (`kafka-cluster.sh unregister`).
+pub fn unregister(context: &Context<'_>, id: NodeId) -> Decision<Result<(), ApiError>> {
+    let Some(broker) = context.image.brokers.get(&id) else {
+        let text = format!("Broker {id} is not registered.");
+        return Decision::reply(Err(ApiError::with(ErrorCode::BrokerIdNotRegistered, text)));
+    };
+    let mut records = leaders::updates(context, BrokerEvent::Failed(id), |_| false);
+    let record = UnregisterBrokerRecord { broker_id: id, broker_epoch: broker.epoch, ..Default::default() };
+    records.push(record.into());
+    Decision { records, reply: Ok(()) }
+}
+
+/// Registers a controller.
+pub fn register_controller(
+    context: &Context<'_>,
+    controller_id: NodeId,
+    incarnation_id: Uuid,
+    endpoints: &[Endpoint],
+    features: &[FeatureRange],
+) -> Decision<Result<(), ApiError>> {
+    if metadata_version(context) < CONTROLLERS_REGISTER {
+        let text = "the metadata.version is too old to register controllers";
+        return Decision::reply(Err(ApiError::with(ErrorCode::UnsupportedVersion, text)));
+    }
+    let record = RegisterControllerRecord {
+        controller_id,
+        incarnation_id,
+        zk_migration_ready: false,
+        end_points: endpoints.iter().map(Into::into).collect(),
+        features: features.iter().map(Into::into).collect(),
+        ..RegisterControllerRecord::default()
+    };
+    Decision { records: vec![record.into()], reply: Ok(()) }
+}
+
+/// Removes the registration of a controller that is gone (`kafka-cluster.sh unregister-controller`).
+pub fn unregister_controller(context: &Context<'_>, id: NodeId) -> Decision<Result<(), ApiError>> {
+    let refuse = |code, text: String| Decision::reply(Err(ApiError::with(code, text)));
+    if id == context.settings.node_id {
+        let text = "Controller cannot unregister itself while it is active.";
+        return refuse(ErrorCode::InvalidRequest, text.to_owned());
+    }
+    if metadata_version(context) < CONTROLLERS_UNREGISTER {
+        let text = "The current MetadataVersion is too old to support controller unregistration.";
+        return refuse(ErrorCode::UnsupportedVersion, text.to_owned());
+    }
+    if !context.image.controllers.contains_key(&id) {
+        return refuse(
+            CONTROLLER_ID_NOT_REGISTERED,
+            format!("Controller ID {id} is not currently registered."),
+        );
+    }
+    let record = UnregisterControllerRecord { controller_id: id, ..UnregisterControllerRecord::default() };
+    Decision { records: vec![record.into()], reply: Ok(()) }
+}

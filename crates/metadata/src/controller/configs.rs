@@ -1,0 +1,255 @@
+//! Configurations of topics, brokers, groups and metrics subscriptions.
+
+use std::collections::BTreeMap;
+
+use super::topics::{check_name, config_record};
+use super::{Context, Decision, Results};
+use crate::command::{ConfigChange, ConfigReplacement};
+use crate::image::{ConfigResource, ConfigValues, Image, ResourceType};
+use crate::publisher::broker_config;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_config::BrokerConfig;
+use klamm_config::dynamic::{self, MIN_ISR_OF_FILES};
+use klamm_records::features::ELR_VERSION;
+use klamm_records::metadata_record::{ClearElrRecord, ConfigRecord, Record};
+
+/// Key of the minimum size of the ISR.
+const MIN_ISR: &str = "min.insync.replicas";
+const MIN_ISR_DEFAULT: i32 = 1;
+
+/// Changes single keys; each resource succeeds or fails alone, with all of its keys.
+pub fn alter_incrementally(
+    context: &mut Context<'_>,
+    changes: &[ConfigChange],
+    validate_only: bool,
+) -> Decision<Results<()>> {
+    let one = |ConfigChange { resource, changes }: &ConfigChange| {
+        let before = values_of(context, resource);
+        let target = target(resource)?;
+        let after = match &target {
+            dynamic::ConfigResource::Broker(id) => {
+                dynamic::incremental(&target, &before, changes, &config_of(context, *id))?
+            }
+            dynamic::ConfigResource::Topic(_)
+            | dynamic::ConfigResource::ClientMetrics(_)
+            | dynamic::ConfigResource::Group(_) => {
+                dynamic::incremental(&target, &before, changes, &context.settings.config)?
+            }
+        };
+        check_exists(context, resource)?;
+        let records = records(resource, &before, &after, changes.iter().map(|(name, _)| name));
+        check_min_isr(context, resource, &records)?;
+        check_cordons(context, resource, &records)?;
+        Ok(records)
+    };
+    let results: Vec<_> = changes.iter().map(one).collect();
+    decide(context, results, validate_only)
+}
+
+/// Replaces configurations (the older AlterConfigs); each resource succeeds or fails alone.
+pub fn replace(
+    context: &mut Context<'_>,
+    replacements: &[ConfigReplacement],
+    validate_only: bool,
+) -> Decision<Results<()>> {
+    let one = |ConfigReplacement { resource, values }: &ConfigReplacement| {
+        let before = values_of(context, resource);
+        check(context, resource, values)?;
+        check_exists(context, resource)?;
+        let gone = before.keys().filter(|name| !values.contains_key(*name) && *name != MIN_ISR_OF_FILES);
+        let records = records(resource, &before, values, values.keys().chain(gone));
+        check_min_isr(context, resource, &records)?;
+        check_cordons(context, resource, &records)?;
+        Ok(records)
+    };
+    let results: Vec<_> = replacements.iter().map(one).collect();
+    decide(context, results, validate_only)
+}
+
+fn decide(
+    context: &mut Context<'_>,
+    changes: Vec<Result<Vec<ConfigRecord>, ApiError>>,
+    validate_only: bool,
+) -> Decision<Results<()>> {
+    let mut records = Vec::new();
+    let reply = changes.into_iter().map(|change| change.map(|new| records.extend(new))).collect();
+    if validate_only {
+        records.clear();
+    }
+    if records.iter().any(|record| record.name == "unclean.leader.election.enable") {
+        context.soft.hold_unclean_elections();
+    }
+    let cleared = elr_resets(context.image, &records);
+    let records = records.into_iter().map(Record::from).chain(cleared).collect();
+    Decision { records, reply }
+}
+
+/// Removes eligible leader replicas after a change of the minimum ISR, as it would have led to others.
+pub(super) fn elr_resets(image: &Image, records: &[ConfigRecord]) -> Vec<Record> {
+    if !keeps_eligible_replicas(image) {
+        return Vec::new();
+    }
+    let cleared = |record: &ConfigRecord| {
+        let is_topic = record.resource_type == ResourceType::Topic.id();
+        let topic_name = if is_topic { record.resource_name.clone() } else { String::new() };
+        ClearElrRecord { topic_name, ..ClearElrRecord::default() }.into()
+    };
+    records.iter().filter(|record| record.name == MIN_ISR).map(cleared).collect()
+}
+
+fn keeps_eligible_replicas(image: &Image) -> bool {
+    image.feature(ELR_VERSION) > 0
+}
+
+/// Refuses `cordoned.log.dirs` while the metadata cannot hold cordoned directories.
+fn check_cordons(
+    context: &Context<'_>,
+    resource: &ConfigResource,
+    records: &[ConfigRecord],
+) -> Result<(), ApiError> {
+    let sets = |record: &ConfigRecord| record.name == "cordoned.log.dirs" && record.value.is_some();
+    let is_supported = context.image.metadata_version() >= Some(super::brokers::CORDONS);
+    if is_supported || resource.kind != ResourceType::Broker || !records.iter().any(sets) {
+        return Ok(());
+    }
+    let text = "The cordoned.log.dirs configuration value cannot be set because it requires metadata.version >= 4.3-IV0";
+    Err(ApiError::with(ErrorCode::InvalidConfig, text))
+}
+
+/// Checks that `min.insync.replicas` has one value for all brokers while there are eligible leader replicas, as all
+/// nodes have to agree on them.
+fn check_min_isr(
+    context: &Context<'_>,
+    resource: &ConfigResource,
+    records: &[ConfigRecord],
+) -> Result<(), ApiError> {
+    if !keeps_eligible_replicas(context.image) || resource.kind != ResourceType::Broker {
+        return Ok(());
+    }
+    let refused = |text: &str| Err(ApiError::with(ErrorCode::InvalidConfig, text));
+    match records.iter().find(|record| record.name == MIN_ISR) {
+        Some(_) if !resource.name.is_empty() => {
+            refused("Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
+        }
+        Some(record) if record.value.is_none() => {
+            refused("Cluster-level min.insync.replicas cannot be removed while ELR is enabled.")
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Records to write before eligible leader replicas are enabled
+/// (`ConfigurationControlManager.maybeGenerateElrSafetyRecords`).
+pub(super) fn records_before_elr(context: &Context<'_>) -> Vec<ConfigRecord> {
+    let mut records = min_isr_of_files(context.image, context.settings.config.min_isr_of_file());
+    let own = context.image.configs().filter(|(resource, values)| {
+        resource.kind == ResourceType::Broker
+            && **resource != ConfigResource::cluster()
+            && values.contains_key(MIN_ISR)
+    });
+    records.extend(own.map(|(resource, _)| config_record(resource, MIN_ISR.to_owned(), None)));
+    records
+}
+
+/// Records that apply the `min.insync.replicas` of this controller's file to the cluster.
+///
+/// Eligible replicas depend on one minimum for all brokers (KIP-966), so the value of a file takes effect only
+/// through the metadata. A value that an administrator has set takes precedence. It is recognised as it differs from
+/// the last value of a file. If no value is stored, the minimum is 1, and brokers with a higher one in their file
+/// are harmless.
+pub(super) fn min_isr_of_files(image: &Image, file: Option<i32>) -> Vec<ConfigRecord> {
+    let Some(wanted) = file else { return Vec::new() };
+    let values = image.config(&ConfigResource::cluster());
+    let stored = |name: &str| {
+        let text = values.and_then(|values| values.get(name));
+        text.and_then(|text| text.trim().parse().ok()).unwrap_or(MIN_ISR_DEFAULT)
+    };
+    let (holds, taken) = (stored(MIN_ISR), stored(MIN_ISR_OF_FILES));
+    if wanted == taken || holds != taken && holds != wanted {
+        return Vec::new();
+    }
+    let record =
+        |name: &str| config_record(&ConfigResource::cluster(), name.to_owned(), Some(wanted.to_string()));
+    let changed = (holds != wanted).then(|| record(MIN_ISR));
+    changed.into_iter().chain([record(MIN_ISR_OF_FILES)]).collect()
+}
+
+/// Validates the complete configuration of a resource.
+pub(super) fn check(
+    context: &Context<'_>,
+    resource: &ConfigResource,
+    values: &BTreeMap<String, String>,
+) -> Result<(), ApiError> {
+    if resource.kind == ResourceType::Topic && !resource.name.is_empty() {
+        check_name(&resource.name)?;
+    }
+    let target = target(resource)?;
+    if let dynamic::ConfigResource::Broker(id) = &target {
+        return dynamic::validate(&target, values, &config_of(context, *id));
+    }
+    dynamic::validate(&target, values, &context.settings.config)
+}
+
+/// Configuration for the validation of a broker's keys: the file of this node, as only the broker knows its own, and
+/// the broker's dynamic values.
+fn config_of(context: &Context<'_>, id: Option<i32>) -> BrokerConfig {
+    let node_id = context.settings.node_id;
+    // An unknown broker is treated as this one, and refused later as another broker.
+    let meant = id.filter(|id| context.image.brokers.contains_key(id)).unwrap_or(node_id);
+    BrokerConfig { node_id: meant, ..broker_config(context.image, &context.settings.config, meant) }
+}
+
+fn values_of(context: &Context<'_>, resource: &ConfigResource) -> ConfigValues {
+    context.image.config(resource).map(|values| ConfigValues::clone(values)).unwrap_or_default()
+}
+
+/// Records for these keys. Unchanged values of brokers are written too, as the broker then reloads files that they
+/// refer to, for instance a key store (KAFKA-14136).
+fn records<'a>(
+    resource: &ConfigResource,
+    before: &ConfigValues,
+    after: &ConfigValues,
+    names: impl Iterator<Item = &'a String>,
+) -> Vec<ConfigRecord> {
+    let always = resource.kind == ResourceType::Broker;
+    let changes = names.filter(|name| always || before.get(*name) != after.get(*name));
+    changes.map(|name| config_record(resource, name.clone(), after.get(name).cloned())).collect()
+}
+
+/// Converts the resource for the configuration module.
+fn target(resource: &ConfigResource) -> Result<dynamic::ConfigResource, ApiError> {
+    let name = resource.name.to_string();
+    match resource.kind {
+        ResourceType::Topic => Ok(dynamic::ConfigResource::Topic(name)),
+        ResourceType::Broker if name.is_empty() => Ok(dynamic::ConfigResource::Broker(None)),
+        ResourceType::Broker => {
+            let id = name.parse::<i32>().ok().filter(|id| *id >= 0);
+            let id = id.ok_or_else(|| {
+                ApiError::with(
+                    ErrorCode::InvalidRequest,
+                    format!("Node id must be an integer, but it is: {name}"),
+                )
+            })?;
+            // Values are stored under the name, and no broker would find those of `01` or `+1`.
+            if name != id.to_string() {
+                let why = format!("Node id must be written as {id}, but it is: {name}");
+                return Err(ApiError::with(ErrorCode::InvalidRequest, why));
+            }
+            Ok(dynamic::ConfigResource::Broker(Some(id)))
+        }
+        ResourceType::ClientMetrics => Ok(dynamic::ConfigResource::ClientMetrics(name)),
+        ResourceType::Group => Ok(dynamic::ConfigResource::Group(name)),
+        ResourceType::BrokerLogger => {
+            Err(ApiError::with(ErrorCode::InvalidRequest, "Log levels are not part of the metadata."))
+        }
+    }
+}
+
+fn check_exists(context: &Context<'_>, resource: &ConfigResource) -> Result<(), ApiError> {
+    if resource.kind == ResourceType::Topic && context.image.topics.get(&resource.name).is_none() {
+        let text = format!("The topic '{}' does not exist.", resource.name);
+        return Err(ApiError::with(ErrorCode::UnknownTopicOrPartition, text));
+    }
+    // Broker ids are checked elsewhere; groups and subscriptions need not exist.
+    Ok(())
+}

@@ -1,0 +1,99 @@
+//! Elections on request and periodic ones: of preferred leaders, and for partitions without a leader.
+
+use super::partition_change::{Election, Rules, Target};
+use super::partitions::record_of;
+use super::{Context, Decision, Results};
+use crate::command::ElectionType;
+use crate::image::{NO_LEADER, PartitionImage};
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_records::metadata_record::{PartitionChangeRecord, Record};
+
+/// Limit of leader changes in one periodic round (`ReplicationControlManager.MAX_ELECTIONS_PER_IMBALANCE`).
+const ELECTIONS_MAX: usize = 1_000;
+
+/// Elects leaders of partitions; each election succeeds or fails alone.
+pub fn elect(
+    context: &Context<'_>,
+    kind: ElectionType,
+    partitions: &[(String, i32)],
+) -> Decision<Results<()>> {
+    let mut records = Vec::new();
+    let mut elect = |(topic, number): &(String, i32)| {
+        records.push(elect_one(context, kind, topic, *number)?.into());
+        Ok(())
+    };
+    let reply = partitions.iter().map(&mut elect).collect();
+    Decision { records, reply }
+}
+
+fn elect_one(
+    context: &Context<'_>,
+    kind: ElectionType,
+    topic: &str,
+    number: i32,
+) -> Result<PartitionChangeRecord, ApiError> {
+    let Context { image, settings, .. } = context;
+    let unknown = |text: String| ApiError::with(ErrorCode::UnknownTopicOrPartition, text);
+    let topic =
+        image.topics.get(topic).ok_or_else(|| unknown(format!("There is no topic named {topic}.")))?;
+    let partition = topic
+        .partition(number)
+        .ok_or_else(|| unknown(format!("There is no partition {}-{number}.", topic.name)))?;
+    let (needed, election, unavailable) = match kind {
+        ElectionType::Preferred => {
+            (!has_preferred_leader(partition), Election::Preferred, ErrorCode::PreferredLeaderNotAvailable)
+        }
+        ElectionType::Unclean => {
+            (partition.leader == NO_LEADER, Election::Unclean, ErrorCode::EligibleLeadersNotAvailable)
+        }
+    };
+    if !needed {
+        return Err(ErrorCode::ElectionNotNeeded.into());
+    }
+    let mut target = Target::of(partition);
+    target.election = election;
+    let record = record_of(image, topic, number, target, &Rules::of(image, settings, topic));
+    record.ok_or_else(|| unavailable.into())
+}
+
+fn has_preferred_leader(partition: &PartitionImage) -> bool {
+    partition.replicas.first() == Some(&partition.leader)
+}
+
+/// Elects preferred leaders for one round; returns true if there may be more to do.
+pub(super) fn balance(context: &Context<'_>) -> (Vec<Record>, bool) {
+    round(context, |_, partition| {
+        let imbalanced = !has_preferred_leader(partition);
+        imbalanced.then_some(Election::Preferred)
+    })
+}
+
+/// Elects leaders for one round where there are none and unclean elections are allowed; returns true if there may be
+/// more to do.
+pub(super) fn elect_uncleanly(context: &Context<'_>) -> (Vec<Record>, bool) {
+    round(context, |rules, partition| {
+        let wanted = partition.leader == NO_LEADER && rules.unclean;
+        wanted.then_some(Election::Unclean)
+    })
+}
+
+fn round(
+    context: &Context<'_>,
+    wanted: impl Fn(&Rules, &PartitionImage) -> Option<Election>,
+) -> (Vec<Record>, bool) {
+    let Context { image, settings, .. } = context;
+    let mut records: Vec<Record> = Vec::new();
+    for topic in image.topics.iter() {
+        let rules = Rules::of(image, settings, topic);
+        for (number, partition) in topic.partitions() {
+            let Some(election) = wanted(&rules, partition) else { continue };
+            if records.len() == ELECTIONS_MAX {
+                return (records, true);
+            }
+            let mut target = Target::of(partition);
+            target.election = election;
+            records.extend(record_of(image, topic, number, target, &rules).map(Record::from));
+        }
+    }
+    (records, false)
+}

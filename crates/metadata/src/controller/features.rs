@@ -1,0 +1,162 @@
+//! Feature levels of the cluster.
+
+use super::bootstrap;
+use super::configs;
+use super::{Context, Decision, Settings};
+use crate::command::{FeatureUpdate, UpgradeType};
+use crate::image::Image;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_records::features::{
+    ELR_SINCE, ELR_VERSION, FeatureLevels, FeatureRange, KRAFT_VERSION, METADATA_VERSION, supported,
+};
+use klamm_records::metadata_record::{AbortTransactionRecord, FeatureLevelRecord, Record};
+
+/// Levels of `metadata.version` with new records or fields, which a downgrade below them would lose
+/// (`MetadataVersion.didMetadataChange`).
+const METADATA_CHANGED_AT: [i16; 11] = [7, 8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
+
+/// First records of a new active controller (`ActivationRecordsGenerator`): those of a new cluster if the log is
+/// empty; the abort of an open transaction; and the `min.insync.replicas` of this controller's file, if it changed.
+pub fn activate(
+    image: &Image,
+    in_transaction: bool,
+    levels: &FeatureLevels,
+    min_isr: Option<i32>,
+) -> Vec<Record> {
+    let mut records = Vec::new();
+    if in_transaction {
+        let reason = Some("Controller failover".to_owned());
+        records.push(AbortTransactionRecord { reason, ..AbortTransactionRecord::default() }.into());
+    }
+    if image.metadata_version().is_none() {
+        records.extend(bootstrap::records(levels, min_isr));
+    } else if image.feature(ELR_VERSION) > 0 {
+        let taken = configs::min_isr_of_files(image, min_isr);
+        let cleared = configs::elr_resets(image, &taken);
+        records.extend(taken.into_iter().map(Record::from).chain(cleared));
+    }
+    records
+}
+
+/// Changes the levels of features, either all or none. `kraft_version` is the present level, which the quorum stores.
+pub fn update(
+    context: &Context<'_>,
+    updates: &[FeatureUpdate],
+    kraft_version: i16,
+    validate_only: bool,
+) -> Decision<Result<(), ApiError>> {
+    let mut records = Vec::new();
+    let proposed = |name: &str| {
+        let update = updates.iter().rev().find(|update| update.name == name);
+        update.map_or_else(|| context.image.feature(name), |update| update.level)
+    };
+    for update in updates {
+        match update_one(context, update, kraft_version, &proposed) {
+            Ok(record) => records.extend(record),
+            Err(error) => return Decision::reply(Err(error)),
+        }
+    }
+    if updates.iter().any(|update| update.name == ELR_VERSION && update.level > 0) {
+        let before = configs::records_before_elr(context).into_iter().map(Record::from);
+        records = before.chain(records).collect();
+    }
+    if validate_only {
+        records.clear();
+    }
+    Decision { records, reply: Ok(()) }
+}
+
+fn update_one(
+    context: &Context<'_>,
+    update: &FeatureUpdate,
+    kraft_version: i16,
+    proposed: &impl Fn(&str) -> i16,
+) -> Result<Option<Record>, ApiError> {
+    let FeatureUpdate { name, level, upgrade_type } = update;
+    let refuse = |text: String| Err(ApiError::with(ErrorCode::InvalidUpdateVersion, text));
+    let invalid = |why: &str| refuse(format!("Invalid update version {level} for feature {name}. {why}"));
+    let current = match name.as_str() {
+        KRAFT_VERSION => kraft_version,
+        name => context.image.feature(name),
+    };
+    if *upgrade_type == UpgradeType::Unknown {
+        return invalid("The controller does not support the given upgrade type.");
+    }
+    if *level < 0 {
+        return invalid("A feature version cannot be less than 0.");
+    }
+    if let Some(reason) = not_supported(context, name, *level) {
+        return invalid(&reason);
+    }
+    let upgrade = *upgrade_type == UpgradeType::Upgrade;
+    if *level < current && upgrade {
+        return invalid(
+            "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.",
+        );
+    }
+    if *level > current && !upgrade {
+        return invalid("Can't downgrade to a newer version.");
+    }
+    match name.as_str() {
+        METADATA_VERSION => {
+            let loses = |&changed: &i16| *level < changed && changed <= current;
+            if METADATA_CHANGED_AT.iter().any(loses) {
+                let why = if *upgrade_type == UpgradeType::UnsafeDowngrade {
+                    "Unsafe metadata downgrade is not supported in this version."
+                } else {
+                    "Refusing to perform the requested downgrade because it might delete metadata information."
+                };
+                return refuse(format!(
+                    "Unsupported metadata.version downgrade from {current} to {level}. {why}"
+                ));
+            }
+            Ok(Some(level_record(METADATA_VERSION, *level)))
+        }
+        KRAFT_VERSION if *level < current => invalid("Can't downgrade the version of this feature."),
+        KRAFT_VERSION => Ok(None),
+        ELR_VERSION if *level > 0 && proposed(METADATA_VERSION) < ELR_SINCE => {
+            invalid(&format!("it needs {METADATA_VERSION} {ELR_SINCE} or later."))
+        }
+        // All other features have levels above 0.
+        name if supported().iter().all(|range| *range.name != *name) => {
+            invalid(&format!("Feature {name} not found."))
+        }
+        name => Ok(Some(level_record(name, *level))),
+    }
+}
+
+/// Returns why a node of the cluster does not support this level (`FeatureControlManager.reasonNotSupported`).
+fn not_supported(context: &Context<'_>, name: &str, level: i16) -> Option<String> {
+    let Context { image, settings: Settings { node_id, features, .. }, .. } = context;
+    let own = || reason(&format!("Local controller {node_id}"), features, name, level);
+    let brokers = || {
+        image
+            .brokers
+            .values()
+            .find_map(|broker| reason(&format!("Broker {}", broker.id), &broker.features, name, level))
+    };
+    // Controllers report their features since 3.7.
+    let controllers = || {
+        let others = image.controllers.values().filter(|controller| controller.id != *node_id);
+        let mut reasons = others.filter_map(|controller| {
+            reason(&format!("Controller {}", controller.id), &controller.features, name, level)
+        });
+        reasons.next()
+    };
+    own().or_else(brokers).or_else(controllers)
+}
+
+fn reason(node: &str, features: &[FeatureRange], name: &str, level: i16) -> Option<String> {
+    let range = features.iter().find(|range| &*range.name == name);
+    let (min, max) = range.map_or((0, 0), |range| (range.min, range.max));
+    match (min..=max).contains(&level) {
+        true => None,
+        false if max == 0 => Some(format!("{node} does not support this feature.")),
+        false if min == max => Some(format!("{node} only supports versions {min}")),
+        false => Some(format!("{node} only supports versions {min}-{max}")),
+    }
+}
+
+pub(super) fn level_record(name: &str, feature_level: i16) -> Record {
+    FeatureLevelRecord { name: name.to_owned(), feature_level, ..FeatureLevelRecord::default() }.into()
+}

@@ -1,0 +1,302 @@
+//! Computes changes of a partition. This is the only code that elects leaders, and that changes the ISR and the
+//! eligible leader replicas (`PartitionChangeBuilder`, KIP-966).
+//!
+//! - Replicas in the ISR have all committed records and can lead; if the ISR is empty, the eligible replicas can.
+//! - A replica that leaves an ISR below the minimum size becomes eligible, unless it may have lost records.
+//! - If there is none left, the last leader can be elected again; others only if unclean elections are allowed. In
+//!   both cases the new leader has to recover, and is the only member of the ISR. It compares its log with those of
+//!   the other replicas first, and hands the partition over if one of them is longer.
+
+use std::collections::BTreeMap;
+
+use uuid::Uuid;
+
+use super::Settings;
+use super::topics::topic_value;
+use crate::image::{Image, NO_LEADER, PartitionImage, TopicImage};
+use klamm_base::types::NodeId;
+use klamm_records::features::ELR_VERSION;
+use klamm_records::metadata_record::PartitionChangeRecord;
+
+/// Leader id in a change record that keeps the leader.
+const LEADER_STAYS: NodeId = -2;
+/// First `metadata.version` at which a smaller ISR needs no new leader epoch (3.6-IV0, KAFKA-15021).
+const SHRINKS_KEEP_THE_EPOCH: i16 = 12;
+/// First `metadata.version` with directories of replicas (3.7-IV2).
+pub(super) const DIRECTORIES: i16 = 17;
+
+/// Candidates of an election.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Election {
+    /// The first replica, if it can lead; otherwise the present leader.
+    Preferred,
+    /// The present leader; otherwise the first replica that can lead.
+    Online,
+    /// Like `Online`; if no replica is complete, any active one.
+    Unclean,
+}
+
+/// Settings of a topic that affect elections.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rules {
+    /// Finalised `metadata.version`.
+    pub(super) metadata_version: i16,
+    /// Minimum size of the ISR for commits.
+    pub(super) min_isr: usize,
+    /// True if there are eligible leader replicas.
+    pub(super) elr: bool,
+    /// `unclean.leader.election.enable`.
+    pub(super) unclean: bool,
+}
+
+impl Rules {
+    /// Collects the settings of a topic.
+    pub(super) fn of(image: &Image, settings: &Settings, topic: &TopicImage) -> Self {
+        let value = |name: &str| topic_value(image, settings, &topic.name, name);
+        let set = value("min.insync.replicas").and_then(|value| value.parse().ok());
+        let fixed = usize::try_from(settings.config.min_insync_replicas).unwrap_or(1);
+        let replicas = topic.partition(0).map_or(1, |partition| partition.replicas.len());
+        let unclean = value("unclean.leader.election.enable");
+        let fixed_unclean = settings.config.unclean_leader_election_enable;
+        Self {
+            metadata_version: image.metadata_version().unwrap_or_default(),
+            min_isr: set.unwrap_or(fixed).min(replicas),
+            elr: image.feature(ELR_VERSION) > 0,
+            unclean: unclean.map_or(fixed_unclean, |value| value.eq_ignore_ascii_case("true")),
+        }
+    }
+
+    /// Type of the election after the loss of a leader.
+    pub(super) fn election(&self) -> Election {
+        if self.unclean { Election::Unclean } else { Election::Online }
+    }
+}
+
+/// Wanted state of a partition. Starts with the present one.
+#[derive(Clone, Debug)]
+pub(super) struct Target<'a> {
+    partition: &'a PartitionImage,
+    pub(super) isr: Vec<NodeId>,
+    pub(super) replicas: Vec<NodeId>,
+    pub(super) removing: Vec<NodeId>,
+    pub(super) adding: Vec<NodeId>,
+    pub(super) recovering: bool,
+    pub(super) election: Election,
+    /// Replica that may have lost records.
+    pub(super) unclean_shutdown: Option<NodeId>,
+    /// Directories of replicas that have moved.
+    pub(super) directories: BTreeMap<NodeId, Uuid>,
+    elr: Vec<NodeId>,
+}
+
+struct Elected {
+    leader: NodeId,
+    unclean: bool,
+}
+
+impl<'a> Target<'a> {
+    /// Starts with the present state.
+    pub(super) fn of(partition: &'a PartitionImage) -> Self {
+        Self {
+            partition,
+            isr: partition.isr.clone(),
+            replicas: partition.replicas.clone(),
+            removing: partition.removing_replicas.clone(),
+            adding: partition.adding_replicas.clone(),
+            recovering: partition.recovering,
+            election: Election::Online,
+            unclean_shutdown: None,
+            directories: BTreeMap::new(),
+            elr: partition.elr.clone(),
+        }
+    }
+
+    /// Computes the change record, with an election if one is needed; `None` if nothing changes.
+    ///
+    /// `can_lead` returns whether a broker is active, `default_directory` returns the directory for its new
+    /// replicas. The caller has to set the topic id and the partition number in the record.
+    pub(super) fn change(
+        mut self,
+        rules: &Rules,
+        can_lead: impl Fn(NodeId) -> bool,
+        default_directory: impl Fn(NodeId) -> Uuid,
+    ) -> Option<PartitionChangeRecord> {
+        let partition = self.partition;
+        let mut record = PartitionChangeRecord::default();
+        self.complete_reassignment();
+        self.update_elr(rules);
+        let unclean = self.elect(rules, &can_lead, &mut record);
+        if record.leader == LEADER_STAYS && !contains_all(&self.replicas, &partition.replicas) {
+            // A removed replica must not continue as a follower.
+            record.leader = partition.leader;
+        }
+        if unclean || !rules.elr {
+            self.elr.clear();
+        }
+        if self.elr != partition.elr {
+            record.eligible_leader_replicas = Some(self.elr.clone());
+        }
+        // Without ELR, the last replica stays in the ISR, as it alone has all records.
+        if record.isr.is_none() && (rules.elr || !self.isr.is_empty()) && self.isr != partition.isr {
+            record.isr = Some(self.isr.clone());
+        }
+        if rules.metadata_version < SHRINKS_KEEP_THE_EPOCH
+            && record.leader == LEADER_STAYS
+            && record.isr.as_ref().is_some_and(|isr| !contains_all(isr, &partition.isr))
+        {
+            record.leader = partition.leader;
+        }
+        if rules.elr {
+            remember_leader(partition, &mut record);
+        }
+        self.assign(rules, default_directory, &mut record);
+        if self.recovering != partition.recovering {
+            record.leader_recovery_state = i8::from(self.recovering);
+        }
+        (record != PartitionChangeRecord::default()).then_some(record)
+    }
+
+    /// Completes a reassignment once all added replicas are in the ISR, and the ISR is large enough.
+    fn complete_reassignment(&mut self) {
+        if self.removing.is_empty() && self.adding.is_empty() {
+            return;
+        }
+        let without = |ids: &[NodeId]| -> Vec<NodeId> {
+            ids.iter().copied().filter(|id| !self.removing.contains(id)).collect()
+        };
+        let (isr, replicas) = (without(&self.isr), without(&self.replicas));
+        if !self.removing.is_empty() && (isr.is_empty() || replicas.is_empty()) {
+            return;
+        }
+        // If the reassignment reduces the replicas, all remaining ones have to be in the ISR.
+        let fewer = self.adding.len() < self.removing.len();
+        if !contains_all(&isr, &self.adding) || (fewer && !contains_all(&isr, &replicas)) {
+            return;
+        }
+        (self.isr, self.replicas) = (isr, replicas);
+        self.removing.clear();
+        self.adding.clear();
+    }
+
+    fn update_elr(&mut self, rules: &Rules) {
+        if !rules.elr {
+            return;
+        }
+        if self.isr.len() >= rules.min_isr {
+            self.elr.clear();
+            return;
+        }
+        let mut eligible = self.elr.clone();
+        eligible.extend(&self.partition.isr);
+        eligible.sort_unstable();
+        eligible.dedup();
+        // Kafka keeps replicas that a reassignment has removed. They cannot be elected, and would prevent the
+        // election of the last leader.
+        let stays = |id: &NodeId| self.replicas.contains(id) && self.unclean_shutdown != Some(*id);
+        eligible.retain(|id| stays(id) && !self.isr.contains(id));
+        self.elr = eligible;
+    }
+
+    /// Elects the leader; returns true if it may lack committed records.
+    fn elect(
+        &mut self,
+        rules: &Rules,
+        can_lead: &impl Fn(NodeId) -> bool,
+        record: &mut PartitionChangeRecord,
+    ) -> bool {
+        let Elected { leader, unclean } = self.elected(rules, can_lead);
+        if leader == self.partition.leader {
+            return false;
+        }
+        if self.elr.contains(&leader) {
+            self.isr = vec![leader];
+            self.elr.retain(|id| *id != leader);
+        }
+        record.leader = leader;
+        if unclean {
+            record.isr = Some(vec![leader]);
+            if !self.partition.recovering {
+                record.leader_recovery_state = 1;
+            }
+        }
+        unclean
+    }
+
+    fn elected(&self, rules: &Rules, can_lead: &impl Fn(NodeId) -> bool) -> Elected {
+        let complete = |id: &NodeId| {
+            let has_everything = self.isr.contains(id) || (self.isr.is_empty() && self.elr.contains(id));
+            has_everything && can_lead(*id)
+        };
+        let current = Some(self.partition.leader).filter(complete);
+        let first = || self.replicas.iter().copied().find(complete);
+        let preferred = match self.election {
+            Election::Preferred => self.replicas.first().copied().filter(complete),
+            Election::Online | Election::Unclean => None,
+        };
+        if let Some(leader) = preferred.or(current).or_else(first) {
+            return Elected { leader, unclean: false };
+        }
+        let unclean = || match self.election {
+            Election::Unclean => self.replicas.iter().copied().find(|id| can_lead(*id)),
+            Election::Preferred | Election::Online => None,
+        };
+        match self.last_leader(rules).filter(|id| can_lead(*id)).or_else(unclean) {
+            Some(leader) => Elected { leader, unclean: true },
+            None => Elected { leader: NO_LEADER, unclean: false },
+        }
+    }
+
+    /// Last leader, if no replica is known to be complete.
+    fn last_leader(&self, rules: &Rules) -> Option<NodeId> {
+        match self.partition.last_known_elr.as_slice() {
+            [last] if rules.elr && self.elr.is_empty() && self.isr.is_empty() => {
+                Some(*last).filter(|last| self.replicas.contains(last))
+            }
+            _ => None,
+        }
+    }
+
+    fn assign(
+        &self,
+        rules: &Rules,
+        default_directory: impl Fn(NodeId) -> Uuid,
+        record: &mut PartitionChangeRecord,
+    ) {
+        let partition = self.partition;
+        if !self.replicas.is_empty() {
+            if rules.metadata_version >= DIRECTORIES {
+                let directory = |id: &NodeId| match self.directories.get(id) {
+                    Some(directory) => *directory,
+                    None => partition.directory(*id).unwrap_or_else(|| default_directory(*id)),
+                };
+                let directories: Vec<Uuid> = self.replicas.iter().map(directory).collect();
+                let current = partition.replicas.iter().filter_map(|id| partition.directory(*id));
+                if !directories.iter().copied().eq(current) {
+                    record.directories = Some(directories);
+                }
+            }
+            if self.replicas != partition.replicas {
+                record.replicas = Some(self.replicas.clone());
+            }
+        }
+        if self.removing != partition.removing_replicas {
+            record.removing_replicas = Some(self.removing.clone());
+        }
+        if self.adding != partition.adding_replicas {
+            record.adding_replicas = Some(self.adding.clone());
+        }
+    }
+}
+
+/// Stores the last leader while there is none, in the field of the last known ELR.
+fn remember_leader(partition: &PartitionImage, record: &mut PartitionChangeRecord) {
+    if record.leader == NO_LEADER && partition.last_known_elr.is_empty() && partition.leader != NO_LEADER {
+        record.last_known_elr = Some(vec![partition.leader]);
+    } else if record.leader >= 0 && !partition.last_known_elr.is_empty() {
+        record.last_known_elr = Some(Vec::new());
+    }
+}
+
+fn contains_all(all: &[NodeId], some: &[NodeId]) -> bool {
+    some.iter().all(|id| all.contains(id))
+}

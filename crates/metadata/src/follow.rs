@@ -1,0 +1,438 @@
+//! Task of every node that applies the committed metadata log.
+//!
+//! ```text
+//! quorum → committed records → loader → image and delta → logs → publication → listeners
+//! ```
+//! Records that arrive during a publication are loaded at the same time, and published together afterwards. The
+//! controller learns of new commits at once.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use klamm_base::{error, info};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
+
+use super::controller::Settings;
+use super::handle::Shared;
+use super::image::{Delta, Image};
+use super::loader::Loader;
+use super::publisher::{Publisher, broker_config};
+use super::snapshot::{self, Due};
+use super::status::count;
+use klamm_base::clock::Clock;
+use klamm_base::error::StorageError;
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
+use klamm_client::{ActiveController, Address};
+use klamm_config::BrokerConfig;
+use klamm_config::broker::known;
+use klamm_config::key::ConfigKey;
+use klamm_quorum::{Leadership, Quorum, QuorumEvent, SnapshotId, SnapshotReader, VoterEndpoint};
+
+/// Pause after an image could not be applied to the logs.
+const RETRY_MS: i64 = 1_000;
+/// Attempts to read a snapshot, and the pause between them.
+const READS_MAX: u32 = 50;
+const READ_BACKOFF: Duration = Duration::from_millis(100);
+
+/// State of the log for the controller. Only the newest one matters.
+#[derive(Clone, Default)]
+pub struct Progress {
+    /// Offset of the last committed record.
+    pub committed: Offset,
+    /// Set while this node leads, with a new value for each election.
+    pub lead: Option<Arc<LeadershipStart>>,
+}
+
+/// Start of this node's leadership.
+pub(crate) struct LeadershipStart {
+    /// Leader epoch of this node.
+    pub epoch: LeaderEpoch,
+    /// Offset of its first append.
+    pub next_offset: Offset,
+    /// Image with all records of earlier epochs.
+    pub image: Image,
+    /// True if the log ends in an open transaction, which has to be aborted.
+    pub(crate) in_transaction: bool,
+}
+
+/// Progress towards the first published image.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FirstImage {
+    /// The image is published.
+    Published,
+    /// The image is published as soon as it is loaded.
+    WhenLoaded,
+    /// The image is published once this node, the only voter, leads and has appended its registration.
+    WhenActive,
+    /// This node leads; its registration is not committed yet.
+    WhenRegistered,
+}
+
+/// State of the task.
+pub(crate) struct Follow {
+    pub events: mpsc::Receiver<QuorumEvent>,
+    pub leadership: watch::Receiver<Leadership>,
+    pub(crate) loader: Loader,
+    pub progress: watch::Sender<Progress>,
+    pub(crate) publisher: Publisher,
+    pub settings: Settings,
+    pub shared: Arc<Shared>,
+    pub clock: Clock,
+    pub quorum: Arc<Quorum>,
+    pub due: Due,
+    pub first: FirstImage,
+    /// True if the published image could not be applied to the logs.
+    pub(crate) needs_reconcile: bool,
+    /// True if the published image contains the registration of this process.
+    pub registered: bool,
+}
+
+impl Follow {
+    /// Runs until the quorum is closed.
+    pub async fn run(mut self) {
+        let mut publishing = None;
+        loop {
+            if publishing.is_none() {
+                publishing = self.publish_next();
+            }
+            let retry_ms = self.clock.steady_ms() + RETRY_MS;
+            tokio::select! {
+                biased;
+                published = finished(&mut publishing) => {
+                    publishing = None;
+                    self.published(published);
+                    self.snapshot_if_due();
+                }
+                event = self.events.recv() => {
+                    let Some(event) = event else { break };
+                    self.handle_event(event).await;
+                    while let Ok(event) = self.events.try_recv() {
+                        self.handle_event(event).await;
+                    }
+                }
+                Ok(()) = self.leadership.changed() => self.publish_controller(),
+                () = self.clock.sleep_until(retry_ms), if self.needs_reconcile && publishing.is_none() => {
+                    publishing = self.catch_up();
+                }
+            }
+        }
+        if let Some(publishing) = publishing {
+            // A publication that panicked has been logged.
+            let _ = publishing.await;
+        }
+        self.shared.close();
+    }
+
+    async fn handle_event(&mut self, event: QuorumEvent) {
+        match event {
+            QuorumEvent::Committed(committed) => {
+                let has_records = !committed.records.is_empty();
+                for record in committed.records {
+                    if let Err(error) = self.loader.replay(record.offset, record.epoch, record.value) {
+                        self.record_failed(&error);
+                    }
+                }
+                self.loader.skip_to(committed.end_offset - 1, committed.epoch);
+                self.loaded(committed.timestamp_ms);
+                self.due.loaded(committed.bytes);
+                let committed = committed.end_offset - 1;
+                self.progress.send_modify(|progress| progress.committed = committed);
+                if self.first == FirstImage::WhenRegistered && has_records {
+                    self.first = FirstImage::WhenLoaded;
+                }
+            }
+            QuorumEvent::Snapshot(snapshot) => self.load_snapshot(snapshot).await,
+            QuorumEvent::Leading { epoch, next_offset } => {
+                if self.first == FirstImage::WhenActive {
+                    // Without a broker, there may be nothing to append.
+                    let is_broker = self.settings.config.roles().broker;
+                    self.first = if is_broker { FirstImage::WhenRegistered } else { FirstImage::WhenLoaded };
+                }
+                let (image, in_transaction) = (self.loader.image().clone(), self.loader.in_transaction());
+                let lead = Arc::new(LeadershipStart { epoch, next_offset, image, in_transaction });
+                count(&self.shared.counters.activations);
+                self.progress.send_modify(|progress| progress.lead = Some(lead));
+                self.shared.set_controller(ActiveController::Local);
+            }
+            QuorumEvent::Resigned { .. } => {
+                self.progress.send_modify(|progress| progress.lead = None);
+                self.publish_controller();
+            }
+        }
+    }
+
+    fn loaded(&self, timestamp_ms: TimestampMs) {
+        let counters = &self.shared.counters;
+        counters.loaded.store(self.loader.offset(), Relaxed);
+        counters.last_timestamp_ms.store(timestamp_ms, Relaxed);
+    }
+
+    /// Replaces the image by that of a snapshot.
+    async fn load_snapshot(&mut self, snapshot: SnapshotReader) {
+        let id = snapshot.id();
+        match blocking(move || load_with_retries(&snapshot)).await {
+            Ok(image) => {
+                info!(end_offset = id.end_offset, epoch = id.epoch, "metadata snapshot loaded");
+                self.loader.reset(image);
+                self.due.taken(self.clock.steady_ms());
+                self.shared.counters.loaded.store(self.loader.offset(), Relaxed);
+            }
+            Err(error) => self.record_failed(&error),
+        }
+        self.progress.send_modify(|progress| progress.committed = id.end_offset - 1);
+    }
+
+    /// Writes a snapshot of the published image if one is due.
+    fn snapshot_if_due(&mut self) {
+        let now_ms = self.clock.steady_ms();
+        let image = self.shared.image();
+        let is_whole = image.offset == self.loader.offset() && !self.loader.in_transaction();
+        if self.first != FirstImage::Published || !is_whole || !self.due.is_due(now_ms) {
+            return;
+        }
+        self.due.taken(now_ms);
+        let values = match snapshot::values(&image) {
+            Ok(values) => values,
+            Err(error) => return error!(%error, "cannot encode metadata snapshot"),
+        };
+        let id = SnapshotId { end_offset: image.offset + 1, epoch: image.epoch };
+        let (quorum, shared, clock) =
+            (Arc::clone(&self.quorum), Arc::clone(&self.shared), self.clock.clone());
+        let last_timestamp_ms = shared.counters.last_timestamp_ms.load(Relaxed);
+        let bytes: usize = values.iter().map(bytes::Bytes::len).sum();
+        tokio::spawn(async move {
+            match quorum.save_snapshot(id, last_timestamp_ms, values.into_iter()).await {
+                Ok(()) => {
+                    info!(end_offset = id.end_offset, epoch = id.epoch, bytes, "metadata snapshot written");
+                    let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
+                    shared.counters.snapshot_bytes.store(bytes, Relaxed);
+                    shared.counters.snapshot_at_ms.store(clock.now_ms(), Relaxed);
+                }
+                Err(error) => error!(%error, "cannot write metadata snapshot"),
+            }
+        });
+    }
+
+    /// Publishes the address of the active controller. This node is active only once it has loaded all earlier
+    /// records.
+    fn publish_controller(&mut self) {
+        let leads = self.progress.borrow().lead.is_some();
+        let Leadership { leader, endpoints, .. } = self.leadership.borrow_and_update().clone();
+        let named = |endpoint: &&VoterEndpoint| endpoint.listener == self.quorum.listener();
+        let endpoint = endpoints.iter().find(named).or(endpoints.first());
+        let controller = match (leader, endpoint) {
+            (Some(leader), _) if leader == self.node_id() => {
+                if leads {
+                    ActiveController::Local
+                } else {
+                    ActiveController::Unknown
+                }
+            }
+            (Some(_), Some(endpoint)) => {
+                let host = endpoint.host.as_str().into();
+                ActiveController::Remote(Address { host, port: endpoint.port })
+            }
+            _ => ActiveController::Unknown,
+        };
+        self.shared.set_controller(controller);
+    }
+
+    fn node_id(&self) -> NodeId {
+        self.settings.node_id
+    }
+
+    /// Skips a record that cannot be applied, as a running node is more useful than a stopped one. A node that is
+    /// starting does not start.
+    fn record_failed(&mut self, error: &dyn std::fmt::Display) {
+        error!(%error, "cannot apply committed metadata record");
+        count(&self.shared.counters.load_errors);
+        self.shared.set_started(Err(StorageError::Damaged(error.to_string())));
+    }
+
+    /// Starts the publication of the loaded image if it is newer than the published one.
+    fn publish_next(&mut self) -> Option<JoinHandle<Result<(), StorageError>>> {
+        let new = self.loader.image();
+        match self.first {
+            FirstImage::WhenActive | FirstImage::WhenRegistered => return None,
+            FirstImage::WhenLoaded | FirstImage::Published if new.offset == self.shared.image().offset => {
+                return None;
+            }
+            FirstImage::WhenLoaded | FirstImage::Published => {}
+        }
+        let (old, new) = (self.shared.image(), Arc::new(new.clone()));
+        let was_registered = std::mem::replace(&mut self.registered, self.publisher.is_registered(&new));
+        let mut delta = self.loader.take_delta();
+        if self.registered != was_registered {
+            delta = delta.with_all_topics(&new);
+        }
+        let delta = Arc::new(delta);
+        let publication = Publication {
+            config: if delta.broker_config() || self.first == FirstImage::WhenLoaded {
+                let config = broker_config(&new, &self.settings.config, self.settings.node_id);
+                log_overridden_config(&config, &self.shared.broker_config());
+                Arc::new(config)
+            } else {
+                self.shared.broker_config()
+            },
+            publisher: self.publisher.clone(),
+            shared: Arc::clone(&self.shared),
+            old,
+            new,
+            delta,
+        };
+        Some(if self.first == FirstImage::WhenLoaded {
+            tokio::spawn(publication.first())
+        } else {
+            tokio::spawn(publication.next())
+        })
+    }
+
+    fn published(&mut self, published: Result<(), StorageError>) {
+        let failed = published.is_err();
+        if failed {
+            count(&self.shared.counters.apply_errors);
+        }
+        if self.first == FirstImage::WhenLoaded {
+            self.first = FirstImage::Published;
+            self.shared.set_started(published);
+        } else if let Err(error) = published {
+            error!(%error, "cannot apply metadata to logs");
+        }
+        self.needs_reconcile = failed;
+    }
+
+    fn catch_up(&self) -> Option<JoinHandle<Result<(), StorageError>>> {
+        if self.publisher.logs.store().failure().is_some() {
+            return None;
+        }
+        let (publisher, image, config) =
+            (self.publisher.clone(), self.shared.image(), self.shared.broker_config());
+        Some(tokio::spawn(blocking(move || publisher.reconcile(&image, &config))))
+    }
+}
+
+/// Logs which value applies if the file or command line contradicts the one that the cluster has stored.
+fn log_overridden_config(new: &BrokerConfig, old: &BrokerConfig) {
+    let told = old.layers.contested();
+    for (key, [value, other]) in new.layers.contested() {
+        if told.get(key) == Some(&[value, other]) || known(key).is_none_or(ConfigKey::is_sensitive) {
+            continue;
+        }
+        if new.layers.pinned.contains(key) {
+            info!(key, value, stored = other, "command line overrides stored configuration");
+        } else {
+            info!(key, value, file = other, "stored configuration overrides file");
+        }
+    }
+}
+
+async fn finished(publishing: &mut Option<JoinHandle<Result<(), StorageError>>>) -> Result<(), StorageError> {
+    match publishing {
+        Some(publishing) => {
+            publishing.await.unwrap_or_else(|error| Err(StorageError::Write(error.to_string())))
+        }
+        None => std::future::pending().await,
+    }
+}
+
+/// Publication of an image.
+struct Publication {
+    publisher: Publisher,
+    shared: Arc<Shared>,
+    old: Arc<Image>,
+    new: Arc<Image>,
+    delta: Arc<Delta>,
+    config: Arc<BrokerConfig>,
+}
+
+impl Publication {
+    /// Publishes the first image of this process, for which the logs can be in any state.
+    async fn first(self) -> Result<(), StorageError> {
+        let Self { publisher, shared, old, new, delta, config } = self;
+        let reconciled = {
+            let (new, config) = (Arc::clone(&new), Arc::clone(&config));
+            blocking(move || publisher.reconcile(&new, &config)).await
+        };
+        shared.publish(Arc::clone(&new), config);
+        shared.notify_listeners(&old, &new, &delta);
+        shared.set_applied(new.offset, &reconciled);
+        reconciled
+    }
+
+    async fn next(self) -> Result<(), StorageError> {
+        let Self { publisher, shared, old, new, delta, config } = self;
+        log_changes(&old, &new, &delta);
+        // These calls block on the store, so they must not run on the runtime's threads.
+        let before = {
+            let publisher = publisher.clone();
+            let (new, delta, config) = (Arc::clone(&new), Arc::clone(&delta), Arc::clone(&config));
+            blocking(move || publisher.prepare(&new, &delta, &config)).await
+        };
+        shared.publish(Arc::clone(&new), Arc::clone(&config));
+        let after = {
+            let (old, new, delta) = (Arc::clone(&old), Arc::clone(&new), Arc::clone(&delta));
+            blocking(move || publisher.finish(&old, &new, &delta, &config)).await
+        };
+        shared.notify_listeners(&old, &new, &delta);
+        let outcome = before.and(after);
+        shared.set_applied(new.offset, &outcome);
+        outcome
+    }
+}
+
+/// Runs blocking disk work on the thread pool for it.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
+) -> Result<T, StorageError> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|error| Err(StorageError::Write(format!("the task failed: {error}"))))
+}
+
+/// Logs each change that an administrator made.
+fn log_changes(old: &Image, new: &Image, delta: &Delta) {
+    for topic in delta.created(old, new) {
+        info!(topic = %topic.name, id = %klamm_base::types::kafka_id(topic.id), partitions = topic.partition_count(), "topic created");
+    }
+    for topic in delta.deleted(old, new) {
+        info!(topic = %topic.name, id = %klamm_base::types::kafka_id(topic.id), "topic deleted");
+    }
+    for resource in delta.configs() {
+        info!(%resource, "configuration changed");
+    }
+    for (name, level) in new.features().filter(|(name, level)| old.feature(name) != *level) {
+        info!(feature = name, level, "feature finalised");
+    }
+}
+
+/// Loads the image of a snapshot. Repeats failed reads for a while, as without the image the node would have no
+/// metadata.
+fn load_with_retries(snapshot: &SnapshotReader) -> Result<Image, StorageError> {
+    let mut tries = 1;
+    loop {
+        match snapshot.reopen().and_then(load) {
+            Err(StorageError::Read(_)) if tries < READS_MAX => {
+                tries += 1;
+                std::thread::sleep(READ_BACKOFF);
+            }
+            loaded => return loaded,
+        }
+    }
+}
+
+/// Loads the image of a snapshot.
+pub fn load(mut snapshot: SnapshotReader) -> Result<Image, StorageError> {
+    let id = snapshot.id();
+    let mut loader = Loader::new();
+    while let Some(values) = snapshot.next_values()? {
+        for value in values {
+            let replayed = loader.replay(id.end_offset - 1, id.epoch, value);
+            replayed.map_err(|error| StorageError::Damaged(error.to_string()))?;
+        }
+    }
+    let mut image = loader.image().clone();
+    image.offset = id.end_offset - 1;
+    image.epoch = id.epoch;
+    Ok(image)
+}

@@ -1,0 +1,680 @@
+//! Handle by which the rest of the broker uses the metadata.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use klamm_base::info;
+use klamm_records::features::{FeatureRange, KRAFT_VERSION, supported};
+use parking_lot::Mutex;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+use tokio::sync::{mpsc, oneshot, watch};
+use uuid::Uuid;
+
+use super::active::{Answer, Command, ControllerTask, Job};
+use super::command::{
+    ConfigChange, ConfigReplacement, CreatedTopic, FeatureUpdate, NewPartitions, NewTopic, PartitionQuota,
+    Registration,
+};
+use super::controller::rewind::Known;
+use super::controller::{
+    Context, Decision, RECORDS_PER_REQUEST_MAX, Results, Settings, configs, features, producer_ids, rewind,
+    topics,
+};
+use super::follow::{FirstImage, Follow, Progress, blocking};
+use super::image::{Delta, Endpoint, Image};
+use super::loader::Loader;
+use super::publisher::{ImageListener, Publisher, ReplicaListener, TopicConfigs};
+use super::snapshot::Due;
+use super::start::{BootState, Node, log_config, quorum_config};
+use super::status::{Counters, Status};
+use klamm_base::clock::Clock;
+use klamm_base::error::{ApiError, ErrorCode, StorageError};
+use klamm_base::types::{
+    CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, NodeId, Offset, ProducerId,
+    random_kafka_id,
+};
+use klamm_client::ActiveController;
+use klamm_client::security::PeerSecurity;
+use klamm_config::cluster::Controllers;
+use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_log::{LogManager, Partition};
+use klamm_quorum::message::{self, UpgradeRequest};
+use klamm_quorum::{Quorum, QuorumEvent, QuorumOptions, local_key};
+use klamm_storage::Store;
+
+/// Limit of requests that wait for the controller. It bounds the memory they use.
+const MAILBOX_JOBS: usize = 1_024;
+
+/// Parameters of [`Metadata`].
+pub struct MetadataOptions {
+    /// Store with the metadata log.
+    pub store: Store,
+    /// Logs to which the metadata are applied.
+    pub logs: Arc<LogManager>,
+    /// Source of time.
+    pub clock: Clock,
+    /// Static configuration.
+    pub config: Arc<BrokerConfig>,
+    /// Advertised listeners of the broker.
+    pub endpoints: Vec<Endpoint>,
+    /// Advertised listeners of the controller, as in the voter set.
+    pub controller_endpoints: Vec<Endpoint>,
+    /// Controllers, if the log does not name them.
+    pub controllers: Controllers,
+    /// Fetchers of this broker's followers; `None` if the node is only a controller.
+    pub replicas: Option<Arc<dyn ReplicaListener>>,
+    /// Seed of the placement of replicas and of topic ids.
+    pub seed: u64,
+    /// Security of connections to controllers.
+    pub security: Arc<PeerSecurity>,
+}
+
+/// Last image that was applied to logs and listeners.
+#[derive(Clone)]
+struct Applied {
+    offset: Offset,
+    /// Error of the logs, if there was one.
+    failure: Option<ApiError>,
+}
+
+/// State that the metadata tasks share with the handle.
+pub struct Shared {
+    image: ArcSwap<Image>,
+    broker_config: ArcSwap<BrokerConfig>,
+    published: watch::Sender<Offset>,
+    applied: watch::Sender<Applied>,
+    controller: watch::Sender<ActiveController>,
+    listeners: Mutex<Vec<Arc<dyn ImageListener>>>,
+    /// Receiver of the first image's result.
+    started: Mutex<Option<oneshot::Sender<Result<(), StorageError>>>>,
+    pub(crate) counters: Counters,
+}
+
+impl Shared {
+    pub fn image(&self) -> Arc<Image> {
+        self.image.load_full()
+    }
+
+    pub fn broker_config(&self) -> Arc<BrokerConfig> {
+        self.broker_config.load_full()
+    }
+
+    pub fn publish(&self, image: Arc<Image>, config: Arc<BrokerConfig>) {
+        let offset = image.offset;
+        self.broker_config.store(config);
+        self.image.store(image);
+        self.published.send_replace(offset);
+    }
+
+    pub(crate) fn notify_listeners(&self, old: &Image, new: &Arc<Image>, delta: &Delta) {
+        let listeners = self.listeners.lock().clone();
+        listeners.iter().for_each(|listener| listener.on_image(old, new, delta));
+    }
+
+    /// Publishes the address of the active controller.
+    pub(crate) fn set_controller(&self, controller: ActiveController) {
+        self.controller.send_if_modified(|known| {
+            let moved = *known != controller;
+            *known = controller;
+            moved
+        });
+    }
+
+    /// Reports that the image at this offset was applied, or why not.
+    pub(crate) fn set_applied(&self, offset: Offset, outcome: &Result<(), StorageError>) {
+        let failure = outcome.clone().err().map(ApiError::from);
+        self.applied.send_replace(Applied { offset, failure });
+    }
+
+    /// Reports the result of the start. Only the first one counts.
+    pub(crate) fn set_started(&self, outcome: Result<(), StorageError>) {
+        if let Some(started) = self.started.lock().take() {
+            // The receiver may be gone.
+            let _ = started.send(outcome);
+        }
+    }
+
+    /// Ends all waits, as nothing will be published any more.
+    pub fn close(&self) {
+        self.applied.send_modify(|applied| applied.offset = Offset::MAX);
+        self.published.send_replace(Offset::MAX);
+    }
+
+    /// Waits until an image with this offset is applied.
+    async fn wait_until_applied(&self, offset: Offset) -> Result<(), ApiError> {
+        // The sender lives as long as `self`, so the wait ends by the offset.
+        let mut applied = self.applied.subscribe();
+        let failure = applied.wait_for(|applied| applied.offset >= offset).await.map(|s| s.failure.clone());
+        failure.unwrap_or_default().map_or(Ok(()), Err)
+    }
+}
+
+/// Metadata of the cluster: the current image, and the operations of the active controller if this node is it. An
+/// operation returns once its records are committed, the new image is published, and the logs of new partitions
+/// exist.
+pub struct Metadata {
+    shared: Arc<Shared>,
+    quorum: Arc<Quorum>,
+    mailbox: mpsc::Sender<Job>,
+    progress: watch::Receiver<Progress>,
+    settings: Settings,
+    registration: Registration,
+    controller_endpoints: Vec<Endpoint>,
+    boot: BootState,
+    store: Store,
+    clock: Clock,
+    directory_id: Uuid,
+    /// Result of the first image, until it was awaited.
+    loading: Mutex<Option<Loading>>,
+}
+
+/// Receiver of the first image's result.
+type Loading = oneshot::Receiver<Result<(), StorageError>>;
+
+impl Metadata {
+    /// Reads the metadata log and starts its tasks. If this node is the only voter, it becomes the active controller
+    /// at once: at the return it has created the cluster, if there was none, and registered its broker. Has to be
+    /// called on a tokio runtime.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read or written, or the log is damaged.
+    pub async fn open(options: MetadataOptions) -> Result<Arc<Self>, StorageError> {
+        let key = local_key(&options.store);
+        let settings = Settings {
+            node_id: key.id,
+            cluster_id: options.store.properties().cluster_id.as_str().into(),
+            features: supported(),
+            config: Arc::clone(&options.config),
+        };
+        let (started, first) = oneshot::channel();
+        let shared = Arc::new(Shared {
+            image: ArcSwap::from_pointee(Image::empty()),
+            broker_config: ArcSwap::new(Arc::clone(&options.config)),
+            published: watch::Sender::new(-1),
+            applied: watch::Sender::new(Applied { offset: -1, failure: None }),
+            controller: watch::Sender::new(ActiveController::Unknown),
+            listeners: Mutex::new(Vec::new()),
+            started: Mutex::new(Some(started)),
+            counters: Counters::default(),
+        });
+        let boot = BootState::open(&options.store).await?;
+        let is_replica = |log: &Arc<Partition>| log.topic_id() != CLUSTER_METADATA_TOPIC_ID;
+        if !boot.kept_everything() && options.logs.all().iter().any(is_replica) {
+            let effect = "other replicas take over; records that no other replica has may be lost";
+            klamm_base::warn!(effect, "unclean shutdown, the latest writes may be missing");
+        }
+        let (quorum, events) = open_quorum(&options).await?;
+        let mut random = StdRng::seed_from_u64(options.seed);
+        let node = Node {
+            incarnation_id: random_kafka_id(&mut random),
+            endpoints: options.endpoints.clone(),
+            controller_endpoints: options.controller_endpoints.clone(),
+        };
+        let progress = watch::Sender::new(Progress { committed: -1, lead: None });
+        let following = progress.subscribe();
+        let leads_alone = quorum.is_only_voter();
+        let (mailbox, jobs) = mpsc::channel(MAILBOX_JOBS);
+        let registration = registration(&options, &settings, &node, &boot);
+        let active = ControllerTask {
+            quorum: Arc::clone(&quorum),
+            store: options.store.clone(),
+            shared: Arc::clone(&shared),
+            progress: progress.subscribe(),
+            random,
+            settings: settings.clone(),
+            node: node.clone(),
+            registration: (leads_alone && options.config.roles().broker).then(|| registration.clone()),
+            clock: options.clock.clone(),
+            leading: None,
+        };
+        let follow = Follow {
+            events,
+            leadership: quorum.leadership(),
+            loader: Loader::new(),
+            progress,
+            publisher: Publisher {
+                node_id: settings.node_id,
+                incarnation_id: registration.incarnation_id,
+                logs: Arc::clone(&options.logs),
+                replicas: options.replicas.clone(),
+            },
+            settings: settings.clone(),
+            shared: Arc::clone(&shared),
+            clock: options.clock.clone(),
+            quorum: Arc::clone(&quorum),
+            due: Due::new(
+                options.config.metadata_log_max_record_bytes_between_snapshots,
+                options.config.metadata_log_max_snapshot_interval_ms,
+                options.clock.steady_ms(),
+            ),
+            first: if leads_alone { FirstImage::WhenActive } else { FirstImage::WhenLoaded },
+            needs_reconcile: false,
+            registered: false,
+        };
+        tokio::spawn(active.run(jobs));
+        tokio::spawn(follow.run());
+        let directory_id = key.directory_id;
+        let metadata = Arc::new(Self {
+            shared,
+            quorum,
+            mailbox,
+            progress: following,
+            settings,
+            registration,
+            controller_endpoints: node.controller_endpoints,
+            boot,
+            store: options.store,
+            clock: options.clock,
+            directory_id,
+            loading: Mutex::new(Some(first)),
+        });
+        if leads_alone {
+            metadata.loaded().await?;
+            let own = metadata.image().brokers.get(&key.id).map(|broker| broker.epoch);
+            if let Some(epoch) = own.filter(|_| !metadata.boot.kept_everything()) {
+                metadata.remember_registration(epoch).await?;
+            }
+        }
+        Ok(metadata)
+    }
+
+    /// Waits for the first image. With other voters, it arrives once one of them leads, for which this node's
+    /// listeners have to be open.
+    ///
+    /// # Errors
+    /// Returns an error if the log is damaged, or the store cannot be read or written.
+    pub async fn loaded(&self) -> Result<(), StorageError> {
+        let Some(first) = self.loading.lock().take() else { return Ok(()) };
+        first.await.map_err(|_| StorageError::Write("the metadata log was closed".to_owned()))??;
+        let image = self.shared.image();
+        info!(
+            epoch = image.epoch,
+            offset = image.offset,
+            topics = image.topics.len(),
+            cluster = %self.settings.cluster_id,
+            "metadata loaded"
+        );
+        Ok(())
+    }
+
+    /// Current image.
+    pub fn image(&self) -> Arc<Image> {
+        self.shared.image()
+    }
+
+    /// Returns the id of the cluster.
+    pub fn cluster_id(&self) -> &Arc<str> {
+        &self.settings.cluster_id
+    }
+
+    /// `node.id` of this node.
+    pub fn node_id(&self) -> NodeId {
+        self.settings.node_id
+    }
+
+    /// True if this node is the active controller.
+    pub fn is_active(&self) -> bool {
+        self.active_epoch().is_some()
+    }
+
+    /// Leader epoch in which this node is the active controller, if it is.
+    pub fn active_epoch(&self) -> Option<LeaderEpoch> {
+        self.progress.borrow().lead.as_ref().map(|lead| lead.epoch)
+    }
+
+    /// Subscribes to the address of the active controller.
+    pub fn active_controller(&self) -> watch::Receiver<ActiveController> {
+        self.shared.controller.subscribe()
+    }
+
+    /// Random id of this process, with which the node registers.
+    pub fn incarnation_id(&self) -> Uuid {
+        self.registration.incarnation_id
+    }
+
+    /// Leader of the quorum, if known.
+    pub fn leader(&self) -> Option<NodeId> {
+        self.quorum.leadership().borrow().leader
+    }
+
+    /// Returns the state of this node's metadata, for metrics.
+    pub fn status(&self) -> Status {
+        let applied = self.shared.image().offset;
+        self.shared.counters.status(self.is_active(), applied, self.clock.now_ms())
+    }
+
+    /// Advertised listeners of this node's controller.
+    pub fn controller_endpoints(&self) -> &[Endpoint] {
+        &self.controller_endpoints
+    }
+
+    /// Stores the broker epoch of the registration. It proves to the next process that no record was lost, as long
+    /// as the operating system was not restarted.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be written.
+    pub async fn remember_registration(&self, broker_epoch: i64) -> Result<(), StorageError> {
+        self.boot.remember(&self.store, broker_epoch).await
+    }
+
+    /// Registration of this node's broker.
+    pub fn registration(&self) -> &Registration {
+        &self.registration
+    }
+
+    /// Id of this node's data directory.
+    pub fn directory_id(&self) -> Uuid {
+        self.directory_id
+    }
+
+    /// Feature levels that this node supports.
+    pub fn supported_features(&self) -> &[FeatureRange] {
+        &self.settings.features
+    }
+
+    /// Computes the configuration of a topic, with the broker's defaults. For frequent use, `Partition::config` has
+    /// it ready.
+    pub fn topic_config(&self, topic: &str) -> Arc<TopicConfig> {
+        TopicConfigs::new(&self.shared.image(), &self.shared.broker_config()).of(topic)
+    }
+
+    /// Current configuration of this broker, with its dynamic values.
+    pub fn broker_config(&self) -> Arc<BrokerConfig> {
+        self.shared.broker_config()
+    }
+
+    /// Waits until an image with this offset is published.
+    pub async fn wait_for(&self, offset: Offset) {
+        // The sender lives as long as `self`, so the wait ends by the offset.
+        let _ = self.shared.published.subscribe().wait_for(|published| *published >= offset).await;
+    }
+
+    /// Waits until the listeners have handled the published image.
+    pub async fn wait_for_listeners(&self) {
+        // They also get an image that could not be applied to the logs.
+        let _ = self.shared.wait_until_applied(self.image().offset).await;
+    }
+
+    /// Waits until the published image meets a condition; returns false after the timeout.
+    pub async fn wait_until(&self, clock: &Clock, timeout_ms: i64, wanted: impl Fn(&Image) -> bool) -> bool {
+        let mut published = self.shared.published.subscribe();
+        let timeout = clock.sleep_until(clock.steady_ms().saturating_add(timeout_ms));
+        tokio::select! {
+            biased;
+            _ = published.wait_for(|_| wanted(&self.shared.image())) => true,
+            () = timeout => false,
+        }
+    }
+
+    /// Registers a listener for images that are published from now on.
+    pub fn listen(&self, listener: Arc<dyn ImageListener>) {
+        self.shared.listeners.lock().push(listener);
+    }
+
+    /// Creates topics; each one succeeds or fails alone. Names have to be unique.
+    pub async fn create_topics(
+        &self,
+        topics: Vec<NewTopic>,
+        validate_only: bool,
+        quota: PartitionQuota,
+    ) -> Results<CreatedTopic> {
+        let count = topics.len();
+        self.request_each(count, move |context| topics::create(context, &topics, validate_only, &quota)).await
+    }
+
+    /// Deletes topics by id; each one succeeds or fails alone. Ids have to be unique.
+    pub async fn delete_topics(&self, ids: Vec<Uuid>, quota: PartitionQuota) -> Results<()> {
+        let count = ids.len();
+        self.request_each(count, move |context| topics::delete(context, &ids, &quota)).await
+    }
+
+    /// Adds partitions to topics; each topic succeeds or fails alone. Topics have to be unique.
+    pub async fn create_partitions(
+        &self,
+        topics: Vec<NewPartitions>,
+        validate_only: bool,
+        quota: PartitionQuota,
+    ) -> Results<()> {
+        let count = topics.len();
+        let create = move |context: &mut Context<'_>| {
+            topics::create_partitions(context, &topics, validate_only, &quota)
+        };
+        self.request_each(count, create).await
+    }
+
+    /// Changes single configuration keys; each resource succeeds or fails alone. Resources have to be unique.
+    pub async fn incremental_alter_configs(
+        &self,
+        changes: Vec<ConfigChange>,
+        validate_only: bool,
+    ) -> Results<()> {
+        let count = changes.len();
+        self.request_each(count, move |context| {
+            configs::alter_incrementally(context, &changes, validate_only)
+        })
+        .await
+    }
+
+    /// Replaces configurations; each resource succeeds or fails alone. Resources have to be unique.
+    pub async fn alter_configs(
+        &self,
+        replacements: Vec<ConfigReplacement>,
+        validate_only: bool,
+    ) -> Results<()> {
+        let count = replacements.len();
+        self.request_each(count, move |context| configs::replace(context, &replacements, validate_only)).await
+    }
+
+    /// Changes the levels of features, either all or none.
+    ///
+    /// # Errors
+    /// Returns an error if a change is refused.
+    pub async fn update_features(
+        &self,
+        updates: Vec<FeatureUpdate>,
+        validate_only: bool,
+    ) -> Result<(), ApiError> {
+        let kraft_version =
+            updates.iter().find(|update| update.name == KRAFT_VERSION).map(|update| update.level);
+        let present = self.quorum.kraft_version();
+        let update = |updates: Vec<FeatureUpdate>, validate_only| {
+            self.ask(move |context| features::update(context, &updates, present, validate_only))
+        };
+        if let Some(level) = kraft_version {
+            // The quorum may refuse, and then no other feature must have changed.
+            update(updates.clone(), true).await??;
+            self.upgrade_kraft_version(level, validate_only).await?;
+        }
+        update(updates, validate_only).await?
+    }
+
+    /// Changes `kraft.version`, which the quorum stores in its control records.
+    async fn upgrade_kraft_version(&self, level: i16, validate_only: bool) -> Result<(), ApiError> {
+        let epoch = self.active_epoch().ok_or_else(stopped)?;
+        let upgrade = UpgradeRequest { epoch, level, validate_only };
+        let answer = self.quorum.ask(message::Request::UpgradeKraftVersion(upgrade)).await?;
+        if let message::Response::UpgradeKraftVersion(Err((code, message))) = answer.response {
+            return Err(ApiError { code, message });
+        }
+        Ok(())
+    }
+
+    /// Allocates a block of producer ids for this broker. No id is ever allocated twice.
+    ///
+    /// # Errors
+    /// Returns an error if the records cannot be committed.
+    pub async fn allocate_producer_ids(&self) -> Result<Range<ProducerId>, ApiError> {
+        let now_ms = self.clock.now_ms();
+        self.decide(move |context| {
+            let id = context.settings.node_id;
+            let epoch = context.image.brokers.get(&id).map_or(-1, |broker| broker.epoch);
+            producer_ids::allocate(context, id, epoch, now_ms)
+        })
+        .await?
+    }
+
+    /// Goes on from an earlier state of the cluster, whose clients know later facts.
+    ///
+    /// # Errors
+    /// Returns an error if this node is not the active controller, or the records cannot be committed.
+    pub async fn rewind(&self, known: Known) -> Result<(), ApiError> {
+        let ((), offset) = self.decide_at(move |context| rewind::rewind(context, known), usize::MAX).await?;
+        self.shared.wait_until_applied(offset).await
+    }
+
+    /// Quorum that replicates the metadata log.
+    pub fn quorum(&self) -> &Arc<Quorum> {
+        &self.quorum
+    }
+
+    /// Completes pending requests and stops, which releases the store. Later requests fail. All other users of the store
+    /// have to be stopped before.
+    pub async fn shutdown(&self) {
+        let (reply, done) = oneshot::channel();
+        if self.mailbox.send(Job::Stop(reply)).await.is_ok() {
+            // The channel is also closed if the controller has failed.
+            let _ = done.await;
+        }
+        self.quorum.shutdown().await;
+        // Ends with the last publication.
+        let _ = self.shared.wait_until_applied(Offset::MAX).await;
+        let image = self.image();
+        let own = image.brokers.get(&self.node_id());
+        let own = own.filter(|broker| broker.incarnation_id == self.incarnation_id());
+        if let Err(error) = self.boot.close(&self.store, own.map(|broker| broker.epoch)).await {
+            klamm_base::warn!(%error, "cannot mark the shutdown as clean");
+        }
+        // Some listeners refer to this value, which would keep the store and its directory open.
+        let listeners = std::mem::take(&mut *self.shared.listeners.lock());
+        drop(listeners);
+    }
+
+    async fn request_each<T: Send + 'static>(
+        &self,
+        count: usize,
+        decide: impl FnOnce(&mut Context<'_>) -> Decision<Results<T>> + Send + 'static,
+    ) -> Results<T> {
+        match self.ask(decide).await {
+            Ok(results) => results,
+            Err(error) => (0..count).map(|_| Err(error.clone())).collect(),
+        }
+    }
+
+    /// Runs a request on the controller; returns once its records are committed, published and applied here.
+    pub async fn ask<T: Send + 'static>(
+        &self,
+        decide: impl FnOnce(&mut Context<'_>) -> Decision<T> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let (reply, offset) = self.decide_at(decide, RECORDS_PER_REQUEST_MAX).await?;
+        self.shared.wait_until_applied(offset).await?;
+        Ok(reply)
+    }
+
+    /// Runs a request on the controller; returns once its records are committed, published here or not. A change of
+    /// a broker affects all of its partitions, so the records may exceed one batch.
+    ///
+    /// # Errors
+    /// Returns an error if this node is not the active controller, or loses that role before the commit.
+    pub async fn decide<T: Send + 'static>(
+        &self,
+        decide: impl FnOnce(&mut Context<'_>) -> Decision<T> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        self.decide_at(decide, usize::MAX).await.map(|(reply, _)| reply)
+    }
+
+    async fn decide_at<T: Send + 'static>(
+        &self,
+        decide: impl FnOnce(&mut Context<'_>) -> Decision<T> + Send + 'static,
+        records_max: usize,
+    ) -> Result<(T, Offset), ApiError> {
+        let (sender, replied) = oneshot::channel();
+        let request = PendingRequest { decide, sender, records_max };
+        self.mailbox
+            .send(Job::Decide(Box::new(request), self.clock.steady_ms()))
+            .await
+            .map_err(|_| stopped())?;
+        replied.await.map_err(|_| stopped())?
+    }
+}
+
+/// Request to the controller.
+struct PendingRequest<T, F> {
+    decide: F,
+    sender: oneshot::Sender<Result<(T, Offset), ApiError>>,
+    /// Limit of records.
+    records_max: usize,
+}
+
+impl<T, F> Command for PendingRequest<T, F>
+where
+    T: Send + 'static,
+    F: FnOnce(&mut Context<'_>) -> Decision<T> + Send,
+{
+    fn decide(self: Box<Self>, context: &mut Context<'_>) -> Decision<Answer> {
+        let Self { decide, sender, records_max } = *self;
+        let Decision { records, reply } = decide(context);
+        if records.len() > records_max {
+            // A request of a client has to fit into one batch, so that it is written completely or not at all.
+            let text = format!("the request would need more than {records_max} metadata records");
+            let refused: Answer = Box::new(move |_| {
+                // The client may have disconnected.
+                let _ = sender.send(Err(ApiError::with(ErrorCode::PolicyViolation, text)));
+            });
+            return Decision::reply(refused);
+        }
+        let answer: Answer = Box::new(move |outcome| {
+            // The client may have disconnected.
+            let _ = sender.send(outcome.map(|offset| (reply, offset)));
+        });
+        Decision { records, reply: answer }
+    }
+
+    fn refuse(self: Box<Self>, error: ApiError) {
+        // The client may have disconnected.
+        let _ = self.sender.send(Err(error));
+    }
+}
+
+async fn open_quorum(
+    options: &MetadataOptions,
+) -> Result<(Arc<Quorum>, mpsc::Receiver<QuorumEvent>), StorageError> {
+    let logs = Arc::clone(&options.logs);
+    let log = blocking(move || {
+        logs.create(CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, 0, Arc::new(log_config()?))
+    });
+    let options = QuorumOptions {
+        store: options.store.clone(),
+        log: log.await?,
+        clock: options.clock.clone(),
+        cluster_id: options.store.properties().cluster_id.as_str().into(),
+        config: quorum_config(options),
+        security: Arc::clone(&options.security),
+    };
+    Quorum::open(options).await
+}
+
+/// Creates the registration of this node's broker.
+fn registration(
+    options: &MetadataOptions,
+    settings: &Settings,
+    node: &Node,
+    boot: &BootState,
+) -> Registration {
+    Registration {
+        broker_id: settings.node_id,
+        cluster_id: settings.cluster_id.to_string(),
+        incarnation_id: node.incarnation_id,
+        endpoints: node.endpoints.clone(),
+        features: settings.features.clone(),
+        rack: options.config.broker_rack.as_deref().map(Arc::from),
+        log_dirs: vec![options.store.properties().directory_id],
+        previous_broker_epoch: boot.previous_broker_epoch(),
+        kept_everything: boot.kept_everything(),
+    }
+}
+
+fn stopped() -> ApiError {
+    ApiError::with(ErrorCode::NotController, "the controller has stopped")
+}

@@ -1,0 +1,109 @@
+//! Differences between two images.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::{ConfigResource, Image, ResourceType, TopicImage};
+use klamm_records::metadata_record::Record;
+
+/// Parts of the metadata that changed between two images, so that listeners need not compare all of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Delta {
+    topics: BTreeSet<Uuid>,
+    configs: BTreeSet<ConfigResource>,
+    quotas: bool,
+}
+
+impl Delta {
+    /// Records the changes of a metadata record.
+    pub fn record_change(&mut self, record: &Record) {
+        let mut topic = |id: &Uuid| {
+            self.topics.insert(*id);
+        };
+        if let Record::Topic(record) = record {
+            topic(&record.topic_id);
+        } else if let Record::RemoveTopic(record) = record {
+            topic(&record.topic_id);
+        } else if let Record::Partition(record) = record {
+            topic(&record.topic_id);
+        } else if let Record::PartitionChange(record) = record {
+            topic(&record.topic_id);
+        } else if let Record::Config(record) = record
+            && let Some(kind) = ResourceType::from_id(record.resource_type)
+        {
+            self.configs.insert(ConfigResource::new(kind, record.resource_name.as_str()));
+        } else if let Record::ClientQuota(_) = record {
+            self.quotas = true;
+        }
+    }
+
+    /// Compares two images completely, as after a snapshot that replaced the records.
+    pub fn between(old: &Image, new: &Image) -> Self {
+        let differs = |id: &Uuid| old.topics.by_id(*id) != new.topics.by_id(*id);
+        let topics =
+            old.topics.iter().chain(new.topics.iter()).map(|topic| topic.id).filter(differs).collect();
+        let resources = old.configs().chain(new.configs()).map(|(resource, _)| resource);
+        let changed = resources.filter(|resource| old.config(resource) != new.config(resource));
+        Self { topics, configs: changed.cloned().collect(), quotas: old.quotas != new.quotas }
+    }
+
+    /// Adds all topics of the newer image, changed or not.
+    pub fn with_all_topics(mut self, new: &Image) -> Self {
+        self.topics.extend(new.topics.iter().map(|topic| topic.id));
+        self
+    }
+
+    /// Adds later changes.
+    pub fn merge(&mut self, later: Self) {
+        self.topics.extend(later.topics);
+        self.configs.extend(later.configs);
+        self.quotas |= later.quotas;
+    }
+
+    /// Ids of the changed topics, including deleted ones.
+    pub fn topics(&self) -> &BTreeSet<Uuid> {
+        &self.topics
+    }
+
+    /// Topics that were created.
+    pub fn created<'a>(
+        &'a self,
+        old: &'a Image,
+        new: &'a Image,
+    ) -> impl Iterator<Item = &'a Arc<TopicImage>> {
+        let is_new = |id: &&Uuid| old.topics.by_id(**id).is_none();
+        self.topics.iter().filter(is_new).filter_map(|id| new.topics.by_id(*id))
+    }
+
+    /// Topics that were deleted.
+    pub fn deleted<'a>(
+        &'a self,
+        old: &'a Image,
+        new: &'a Image,
+    ) -> impl Iterator<Item = &'a Arc<TopicImage>> {
+        let is_gone = |id: &&Uuid| new.topics.by_id(**id).is_none();
+        self.topics.iter().filter(is_gone).filter_map(|id| old.topics.by_id(*id))
+    }
+
+    /// Topics that were created or changed.
+    pub fn changed<'a>(&'a self, new: &'a Image) -> impl Iterator<Item = &'a Arc<TopicImage>> {
+        self.topics.iter().filter_map(|id| new.topics.by_id(*id))
+    }
+
+    /// Resources whose configuration was changed.
+    pub fn configs(&self) -> impl Iterator<Item = &ConfigResource> {
+        self.configs.iter()
+    }
+
+    /// True if a client quota was changed.
+    pub fn quotas(&self) -> bool {
+        self.quotas
+    }
+
+    /// True if a broker configuration was changed.
+    pub fn broker_config(&self) -> bool {
+        self.configs.iter().any(|resource| resource.kind == ResourceType::Broker)
+    }
+}

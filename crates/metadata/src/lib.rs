@@ -1,0 +1,35 @@
+//! Cluster metadata: topics, brokers, configurations, features and producer ids.
+//!
+//! - [`metadata_record`](klamm_records::metadata_record): records of the metadata log, in Kafka's format;
+//! - [`image`]: immutable state that results from the records; [`loader`]: applies records to an image;
+//! - [`command`]: requests to the controller; [`controller`]: its decisions;
+//! - [`snapshot`]: conversion of an image to records, and the schedule of snapshots;
+//! - `start`: registration and first records of a node;
+//! - `follow`: task of every node that applies the committed log and publishes images;
+//! - `active`: task of the active controller;
+//! - [`recover`]: restart of a single node as a cluster of its own;
+//! - `publisher`: applies images to the logs of this broker;
+//! - [`Metadata`]: interface for the rest of the broker.
+
+mod active;
+pub mod command;
+pub mod controller;
+mod follow;
+mod handle;
+pub mod image;
+pub(crate) mod loader;
+mod publisher;
+pub mod recover;
+pub(crate) mod snapshot;
+mod start;
+mod status;
+
+pub use handle::{Metadata, MetadataOptions};
+pub use image::{ConfigResource, Image, PartitionImage, ResourceType, TopicImage};
+pub use publisher::{ImageListener, ReplicaListener};
+pub use status::Status;
+
+#[cfg(any(test, feature = "test-util"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,217 @@
+//! Applies metadata images to the logs of this broker.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::image::{ConfigResource, Delta, Image, PartitionImage, ResourceType, TopicImage};
+use klamm_base::error::StorageError;
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId};
+use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_log::{CleanerSettings, FollowerAssignment, LeaderAssignment, LogManager, Partition};
+
+/// Listener for published images, in their order, after they were applied to the logs. It runs on the task that
+/// follows the metadata log, and must not block.
+pub trait ImageListener: Send + Sync {
+    /// Handles the change from `old` to `new`; `delta` lists what changed.
+    fn on_image(&self, old: &Image, new: &Arc<Image>, delta: &Delta);
+}
+
+/// Listener for role changes of this node's replicas, before clients see the image. Its calls may block on the disk.
+pub trait ReplicaListener: Send + Sync {
+    /// Called before the partitions of these topics get new leaders. After the return, no record of a former leader
+    /// is appended to them.
+    fn before_role_change(&self, image: &Image, topics: &BTreeSet<Uuid>, config: &BrokerConfig);
+
+    /// Called after the partitions have their new roles.
+    fn after_role_change(&self, image: &Image, topics: &BTreeSet<Uuid>);
+}
+
+/// Applies images to the logs of one broker. Its calls block on the store.
+#[derive(Clone)]
+pub(crate) struct Publisher {
+    pub node_id: NodeId,
+    /// Random id of this process, with which it registers as a broker.
+    pub incarnation_id: Uuid,
+    pub logs: Arc<LogManager>,
+    /// Fetchers of this broker's followers; `None` if the node is only a controller.
+    pub replicas: Option<Arc<dyn ReplicaListener>>,
+}
+
+impl Publisher {
+    /// Brings all logs in line with the image, for example after a crash.
+    pub fn reconcile(&self, image: &Image, config: &BrokerConfig) -> Result<(), StorageError> {
+        self.configure_logs(config);
+        let held = self.logs.all().into_iter().map(|log| log.topic_id());
+        let held: BTreeSet<Uuid> = held.filter(|id| *id != CLUSTER_METADATA_TOPIC_ID).collect();
+        let known: BTreeSet<Uuid> = image.topics.iter().map(|topic| topic.id).collect();
+        self.assign_all(image, &known, config)?;
+        let configs = TopicConfigs::new(image, config);
+        for topic in image.topics.iter() {
+            self.logs.set_config(topic.id, configs.of(&topic.name));
+        }
+        self.delete_unassigned(image, &known)?;
+        held.difference(&known).try_for_each(|id| self.logs.delete_topic(*id))
+    }
+
+    fn configure_logs(&self, config: &BrokerConfig) {
+        self.logs.set_cleaner_settings(CleanerSettings::from(config));
+        self.logs.set_producer_id_expiration(config.producer_id_expiration_ms.into());
+    }
+
+    /// Applies changes that must precede the publication: creates logs, and assigns their roles.
+    pub fn prepare(&self, new: &Image, delta: &Delta, config: &BrokerConfig) -> Result<(), StorageError> {
+        self.assign_all(new, delta.topics(), config)
+    }
+
+    /// True if the image contains the registration of this process, or the node is only a controller. Roles of a
+    /// former process do not apply, as this one's log may lack records: before its registration, the broker neither
+    /// leads nor follows.
+    pub fn is_registered(&self, image: &Image) -> bool {
+        let known = image.brokers.get(&self.node_id);
+        self.replicas.is_none() || known.is_some_and(|broker| broker.incarnation_id == self.incarnation_id)
+    }
+
+    /// Assigns the roles of all replicas of these topics.
+    fn assign_all(
+        &self,
+        image: &Image,
+        topics: &BTreeSet<Uuid>,
+        config: &BrokerConfig,
+    ) -> Result<(), StorageError> {
+        if let Some(replicas) = &self.replicas {
+            replicas.before_role_change(image, topics, config);
+        }
+        let registered = self.is_registered(image);
+        let configs = TopicConfigs::new(image, config);
+        for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
+            self.create_missing(topic, &configs)?;
+            for (number, partition) in self.own(topic) {
+                match self.logs.get(topic.id, number) {
+                    Some(log) if registered => self.assign(&log, partition),
+                    Some(log) => log.offline(),
+                    None => {}
+                }
+            }
+        }
+        if let Some(replicas) = self.replicas.as_ref().filter(|_| registered) {
+            replicas.after_role_change(image, topics);
+        }
+        Ok(())
+    }
+
+    /// Deletes the logs of partitions without a replica on this broker.
+    fn delete_unassigned(&self, image: &Image, topics: &BTreeSet<Uuid>) -> Result<(), StorageError> {
+        let assigned = |topic: &TopicImage, number| {
+            topic.partition(number).is_some_and(|partition| partition.replicas.contains(&self.node_id))
+        };
+        for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
+            let mut gone = self.logs.partitions_of(topic.id);
+            gone.retain(|number| !assigned(topic, *number));
+            self.logs.delete_partitions(topic.id, &gone)?;
+        }
+        Ok(())
+    }
+
+    /// Applies changes that follow the publication: configurations, and the deletion of logs.
+    pub fn finish(
+        &self,
+        old: &Image,
+        new: &Image,
+        delta: &Delta,
+        config: &BrokerConfig,
+    ) -> Result<(), StorageError> {
+        let configs = TopicConfigs::new(new, config);
+        if delta.broker_config() {
+            self.configure_logs(config);
+            // Topics without a value of their own use the broker's.
+            for topic in new.topics.iter() {
+                self.logs.set_config(topic.id, configs.of(&topic.name));
+            }
+        } else {
+            let topics = delta.configs().filter(|resource| resource.kind == ResourceType::Topic);
+            for topic in topics.filter_map(|resource| new.topics.get(&resource.name)) {
+                self.logs.set_config(topic.id, configs.of(&topic.name));
+            }
+        }
+        self.delete_unassigned(new, delta.topics())?;
+        delta.deleted(old, new).try_for_each(|topic| self.logs.delete_topic(topic.id))
+    }
+
+    fn create_missing(&self, topic: &TopicImage, configs: &TopicConfigs<'_>) -> Result<(), StorageError> {
+        let own = self.own(topic).map(|(number, _)| number);
+        let missing: Vec<i32> = own.filter(|number| self.logs.get(topic.id, *number).is_none()).collect();
+        if !missing.is_empty() {
+            self.logs.create_many(&topic.name, topic.id, &missing, configs.of(&topic.name))?;
+        }
+        Ok(())
+    }
+
+    /// Partitions with a replica on this broker.
+    fn own<'a>(&self, topic: &'a TopicImage) -> impl Iterator<Item = (i32, &'a PartitionImage)> {
+        let node_id = self.node_id;
+        topic.partitions().filter(move |(_, partition)| partition.replicas.contains(&node_id))
+    }
+
+    /// Assigns the role of a replica.
+    fn assign(&self, log: &Partition, partition: &PartitionImage) {
+        let PartitionImage { leader, leader_epoch, partition_epoch, .. } = *partition;
+        if partition.awaits_recovery(self.node_id) {
+            log.await_recovery(leader_epoch, partition_epoch, &partition.replicas);
+        } else if leader == self.node_id {
+            let (replicas, isr) = (partition.replicas.clone(), partition.isr.clone());
+            let (adding, offline) = (partition.adding_replicas.clone(), partition.lost().collect());
+            let node_id = self.node_id;
+            log.lead(LeaderAssignment {
+                node_id,
+                leader_epoch,
+                partition_epoch,
+                replicas,
+                isr,
+                adding,
+                offline,
+            });
+        } else {
+            let leader = Some(leader).filter(|leader| *leader >= 0);
+            log.follow(FollowerAssignment { leader, leader_epoch, partition_epoch });
+        }
+    }
+}
+
+/// Configurations of topics. Those without values of their own share one, as to make it costs more than all else about a topic.
+pub(crate) struct TopicConfigs<'a> {
+    image: &'a Image,
+    config: &'a BrokerConfig,
+    plain: OnceCell<Arc<TopicConfig>>,
+}
+
+impl<'a> TopicConfigs<'a> {
+    pub fn new(image: &'a Image, config: &'a BrokerConfig) -> Self {
+        Self { image, config, plain: OnceCell::new() }
+    }
+
+    /// Configuration of a topic, which need not exist.
+    pub fn of(&self, topic: &str) -> Arc<TopicConfig> {
+        match self.image.config(&ConfigResource::topic(topic)) {
+            Some(overrides) => Arc::new(TopicConfig::resolve(overrides, self.config)),
+            None => Arc::clone(
+                self.plain.get_or_init(|| Arc::new(TopicConfig::resolve(&BTreeMap::new(), self.config))),
+            ),
+        }
+    }
+}
+
+/// Configuration of a broker: its own dynamic values, then the cluster's, then the static ones.
+pub(crate) fn broker_config(image: &Image, fixed: &BrokerConfig, node_id: NodeId) -> BrokerConfig {
+    let none = BTreeMap::new();
+    let values =
+        |resource| image.config(&resource).map_or_else(|| none.clone(), |values| BTreeMap::clone(values));
+    let (cluster, own) = (values(ConfigResource::cluster()), values(ConfigResource::broker(node_id)));
+    let (config, errors) = fixed.with_stored(&cluster, &own);
+    for error in errors {
+        klamm_base::warn!(%error, "invalid stored configuration ignored");
+    }
+    config
+}

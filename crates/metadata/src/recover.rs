@@ -1,0 +1,282 @@
+//! Restarts a node as a cluster of its own after the majority of the controllers is permanently lost.
+//!
+//! A quorum without a majority cannot change anything, whatever data the remaining nodes have. So an administrator
+//! has to confirm that the other nodes will not return. This node then is the only voter, the only broker and the
+//! only replica of each partition. Its records are kept, committed or not; records that only other nodes had are
+//! lost.
+
+use std::fmt;
+use std::path::Path;
+
+use uuid::Uuid;
+
+use super::follow::load;
+use super::image::{Image, LOST, PartitionImage};
+use super::loader::Loader;
+use super::snapshot;
+use klamm_base::error::StorageError;
+use klamm_base::types::NodeId;
+use klamm_config::cluster::Controllers;
+use klamm_quorum::core::DurableState;
+use klamm_quorum::offline::OfflineLog;
+use klamm_quorum::{ReplicaKey, VersionRange, Voter};
+use klamm_records::metadata_record::{PartitionChangeRecord, Record};
+
+/// Number of producer ids to skip, as other nodes may have got blocks that this one does not know of.
+const PRODUCER_IDS_SKIPPED: i64 = 1_000_000;
+/// Limit of partitions that a report names.
+const NAMED_MAX: usize = 20;
+
+/// Planned recovery of a node.
+pub struct Recovery {
+    log: OfflineLog,
+    durable_state: DurableState,
+    voter: Voter,
+    image: Image,
+    report: Report,
+}
+
+/// Summary for the administrator.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    node_id: NodeId,
+    cluster_id: String,
+    /// Other controllers and brokers, which are removed.
+    others: Vec<NodeId>,
+    /// Number of partitions whose ISR contains this node, as far as it knows.
+    in_sync: usize,
+    /// Partitions whose ISR does not contain this node.
+    behind: Vec<String>,
+    /// Partitions without a replica on this node, which restart empty.
+    empty: Vec<String>,
+    /// True if the store has lost fsynced writes, and the node has not caught up since.
+    lost_writes: bool,
+}
+
+impl Recovery {
+    /// Reads the data directory of a node that is not running; changes nothing. `controllers` are those of the
+    /// node's configuration.
+    ///
+    /// # Errors
+    /// Returns an error if the directory cannot be read or is in use.
+    pub fn examine(data: &Path, controllers: &Controllers) -> Result<Self, StorageError> {
+        let log = OfflineLog::open(data)?;
+        let (snapshot, durable_state) = log.begin()?;
+        let mut loader = Loader::from(match snapshot {
+            Some(snapshot) => load(snapshot)?,
+            None => Image::empty(),
+        });
+        let from = loader.offset() + 1;
+        log.for_each_value(from, |offset, epoch, value| {
+            let replayed = loader.replay(offset, epoch, value);
+            replayed.map_err(|problem| StorageError::Damaged(problem.to_string()))
+        })?;
+        let local = log.local();
+        // The node adds its endpoints when it leads.
+        let voter = Voter { key: local, endpoints: Vec::new(), kraft_versions: VersionRange::SUPPORTED };
+        let voters = voters(&durable_state, controllers).into_iter();
+        let mut report = Report {
+            node_id: local.id,
+            cluster_id: log.cluster_id().to_owned(),
+            others: voters.filter(|id| *id != local.id).collect(),
+            lost_writes: durable_state.lost_writes,
+            ..Report::default()
+        };
+        let image = without_other_nodes(loader.image(), local, &mut report)
+            .map_err(|problem| StorageError::Damaged(problem.to_string()))?;
+        Ok(Self { log, durable_state, voter, image, report })
+    }
+
+    /// Returns the summary of what is kept and lost.
+    pub fn report(&self) -> &Report {
+        &self.report
+    }
+
+    /// Writes the new cluster.
+    ///
+    /// # Errors
+    /// Returns an error if the snapshot cannot be written; then nothing has changed.
+    pub fn apply(self) -> Result<(), StorageError> {
+        let values =
+            snapshot::values(&self.image).map_err(|problem| StorageError::Write(problem.to_string()))?;
+        self.log.restart_as_only_voter(&self.durable_state, self.voter, values.into_iter())
+    }
+}
+
+/// Voters in the log, or in the configuration if the log names none.
+fn voters(durable_state: &DurableState, controllers: &Controllers) -> Vec<NodeId> {
+    match (durable_state.voters(), controllers) {
+        (Some(voters), _) => voters.ids().into_iter().collect(),
+        (None, Controllers::Fixed(fixed)) => fixed.iter().map(|voter| voter.id).collect(),
+        (None, Controllers::ThisNode | Controllers::Formatted(_) | Controllers::Bootstrap(_)) => Vec::new(),
+    }
+}
+
+/// Removes all other nodes from an image.
+fn without_other_nodes(
+    image: &Image,
+    local: ReplicaKey,
+    report: &mut Report,
+) -> Result<Image, super::image::ImageError> {
+    let mut restored = image.clone();
+    let known = image.brokers.keys().chain(image.controllers.keys());
+    report.others.extend(known.copied().filter(|id| *id != local.id));
+    report.others.sort_unstable();
+    report.others.dedup();
+    for id in &report.others {
+        restored.brokers.remove(id);
+        restored.controllers.remove(id);
+    }
+    restored.next_producer_id += PRODUCER_IDS_SKIPPED;
+    for topic in image.topics.iter() {
+        for (number, partition) in topic.partitions() {
+            let name = || format!("{}-{number}", topic.name);
+            let was_in_sync = partition.isr.contains(&local.id) || partition.elr.contains(&local.id);
+            if !partition.replicas.contains(&local.id) {
+                report.empty.push(name());
+            } else if was_in_sync {
+                report.in_sync += 1;
+            } else {
+                report.behind.push(name());
+            }
+            if !is_only_replica(partition, local) {
+                restored.apply(&Record::from(change(topic.id, number, local)))?;
+            }
+        }
+    }
+    Ok(restored)
+}
+
+fn is_only_replica(partition: &PartitionImage, local: ReplicaKey) -> bool {
+    let id = local.id;
+    partition.replicas == [id]
+        && partition.isr == [id]
+        && partition.leader == id
+        && !partition.directories.contains(&LOST)
+}
+
+/// Makes this node the leader and only replica of a partition.
+fn change(topic_id: Uuid, partition_id: i32, local: ReplicaKey) -> PartitionChangeRecord {
+    PartitionChangeRecord {
+        partition_id,
+        topic_id,
+        isr: Some(vec![local.id]),
+        leader: local.id,
+        replicas: Some(vec![local.id]),
+        removing_replicas: Some(Vec::new()),
+        adding_replicas: Some(Vec::new()),
+        leader_recovery_state: 0,
+        directories: Some(vec![local.directory_id]),
+        eligible_leader_replicas: Some(Vec::new()),
+        last_known_elr: Some(Vec::new()),
+        ..PartitionChangeRecord::default()
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { node_id, cluster_id, others, in_sync, behind, empty, lost_writes } = self;
+        let others: Vec<String> = others.iter().map(ToString::to_string).collect();
+        writeln!(f, "Node {node_id} of cluster {cluster_id}; the other nodes: {}.", others.join(", "))?;
+        writeln!(f, "As a cluster of its own it is the only controller, broker and replica:")?;
+        writeln!(f, "- {in_sync} partition(s) are complete, as far as this node knows;")?;
+        if *lost_writes {
+            writeln!(
+                f,
+                "- this node has lost its latest writes to disk damage: prefer a node that has not;"
+            )?;
+        }
+        if !behind.is_empty() {
+            let (count, names) = (behind.len(), ShortList(behind));
+            writeln!(
+                f,
+                "- {count} partition(s) were not in sync on this node and lack the latest records: {names};"
+            )?;
+        }
+        if !empty.is_empty() {
+            let (count, names) = (empty.len(), ShortList(empty));
+            writeln!(f, "- {count} partition(s) have no replica on this node and restart empty: {names};")?;
+        }
+        writeln!(
+            f,
+            "- records, topics and configurations that only the other nodes had are lost.\n\
+             The other nodes must not run, and never start with their present data again."
+        )
+    }
+}
+
+/// List that is shortened to [`NAMED_MAX`] names.
+struct ShortList<'a>(&'a [String]);
+
+impl fmt::Display for ShortList<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0[..self.0.len().min(NAMED_MAX)].join(", "))?;
+        match self.0.len().checked_sub(NAMED_MAX) {
+            Some(more @ 1..) => write!(f, " and {more} more"),
+            Some(0) | None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "a test")]
+
+    use super::*;
+    use crate::command::{Heartbeat, NewTopic, PartitionQuota};
+    use crate::controller::testing::Model;
+    use crate::controller::{brokers, topics};
+
+    #[test]
+    fn the_remaining_node_becomes_the_only_replica() {
+        let mut model = Model::with_brokers(&[1, 2, 3]);
+        let topic = NewTopic {
+            assignments: vec![(0, vec![1, 2]), (1, vec![3, 1]), (2, vec![2, 3])],
+            ..NewTopic::with_defaults("t")
+        };
+        model
+            .run(|context| topics::create(context, &[topic], false, &PartitionQuota::NONE))
+            .remove(0)
+            .unwrap();
+        let fenced = Heartbeat {
+            broker_id: 3,
+            broker_epoch: model.image.brokers[&3].epoch,
+            metadata_offset: 0,
+            want_fence: true,
+            want_shut_down: false,
+            offline_log_dirs: Vec::new(),
+            cordoned_log_dirs: None,
+        };
+        model.run(|context| brokers::heartbeat(context, &fenced)).unwrap();
+        let local = ReplicaKey { id: 3, directory_id: Uuid::from_u128(5) };
+        let mut report = Report::default();
+        let image = without_other_nodes(&model.image, local, &mut report).unwrap();
+        assert_eq!(image.brokers.keys().copied().collect::<Vec<_>>(), [3]);
+        let before = model.image.topics.get("t").unwrap();
+        for (number, partition) in image.topics.get("t").unwrap().partitions() {
+            assert!(
+                is_only_replica(partition, local) && partition.directories == [local.directory_id],
+                "{partition:?}"
+            );
+            assert!(partition.leader_epoch > before.partition(number).unwrap().leader_epoch);
+        }
+        assert!(image.next_producer_id > model.image.next_producer_id);
+        assert_eq!((report.others.as_slice(), report.in_sync), (&[1, 2][..], 0));
+        assert_eq!(
+            (report.behind, report.empty),
+            (vec!["t-1".to_owned(), "t-2".to_owned()], vec!["t-0".to_owned()])
+        );
+        assert_eq!(
+            without_other_nodes(&image, local, &mut Report::default()).unwrap().topics,
+            image.topics,
+            "a second run changes nothing"
+        );
+    }
+
+    #[test]
+    fn long_lists_are_shortened() {
+        let names: Vec<String> = (0..NAMED_MAX + 3).map(|number| number.to_string()).collect();
+        assert!(ShortList(&names).to_string().ends_with("19 and 3 more"));
+        assert_eq!(ShortList(&names[..2]).to_string(), "0, 1");
+    }
+}

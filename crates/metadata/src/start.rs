@@ -1,0 +1,285 @@
+//! Start of a node: its registration, its part in the quorum, and the first records of a new active controller.
+
+use bytes::Bytes;
+use rand::rngs::StdRng;
+use uuid::Uuid;
+
+use super::active::ControllerTask;
+use super::command::Registration;
+use super::controller::{Context, Settings, SoftState, brokers, credentials, features};
+use super::follow::LeadershipStart;
+use super::handle::MetadataOptions;
+use super::image::{Endpoint, Image};
+use klamm_base::error::{ApiError, ErrorCode, StorageError};
+use klamm_base::process::boot_id;
+use klamm_base::types::Offset;
+use klamm_config::cluster::{Controllers, InitialController};
+use klamm_config::dynamic::MIN_ISR_OF_FILES;
+use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_quorum::{
+    BATCH_BYTES_MAX, Config, InitialVoters, ReplicaKey, Timing, VersionRange, Voter, VoterEndpoint, Voters,
+    local_key,
+};
+use klamm_records::features::latest;
+use klamm_records::metadata_record::{ConfigRecord, Record};
+use klamm_storage::{Durability, Key, Ops, Store};
+
+/// Registration data of this node.
+#[derive(Clone, Debug)]
+pub struct Node {
+    /// Random id of this process.
+    pub incarnation_id: Uuid,
+    /// Advertised listeners of the broker.
+    pub endpoints: Vec<Endpoint>,
+    pub controller_endpoints: Vec<Endpoint>,
+}
+
+/// Value that replaces the id of the run after a clean shutdown.
+const CLEAN: &[u8] = b"clean";
+
+/// Identifies the run of the operating system in which the store was written last, with the broker epoch of that time.
+/// Within one run, no write is lost, however processes end. After a clean shutdown, none is lost in a restart of the
+/// operating system either.
+#[derive(Clone, Debug)]
+pub(crate) struct BootState {
+    id: Option<Bytes>,
+    /// Broker epoch of the last registration, if no write was lost since then.
+    kept_epoch: Option<i64>,
+}
+
+impl BootState {
+    /// Reads the state that the last process left.
+    pub async fn open(store: &Store) -> Result<Self, StorageError> {
+        let id = boot_id().map(Bytes::from);
+        let stored = stored_state(store)?;
+        let is_clean = stored.as_ref().is_some_and(|(stored_id, _)| stored_id == CLEAN);
+        let is_same_run = stored.as_ref().is_some_and(|(stored_id, _)| Some(stored_id) == id.as_ref());
+        let kept_epoch = stored.filter(|_| is_clean || is_same_run).map(|(_, epoch)| epoch);
+        let state = Self { id, kept_epoch };
+        if let Some(epoch) = kept_epoch.filter(|_| is_clean) {
+            // From here on, a power loss loses records again.
+            write_state(store, state.id.as_deref().unwrap_or_default(), epoch, Durability::Disk).await?;
+        }
+        Ok(state)
+    }
+
+    /// True if no record was lost since the last process of this broker.
+    pub(crate) fn kept_everything(&self) -> bool {
+        self.kept_epoch.is_some()
+    }
+
+    /// Broker epoch of the last registration, if no record was lost since then; otherwise -1.
+    pub fn previous_broker_epoch(&self) -> i64 {
+        self.kept_epoch.unwrap_or(-1)
+    }
+
+    /// Stores this run with the present registration. By then the controller knows if records of the previous run were
+    /// lost.
+    pub async fn remember(&self, store: &Store, broker_epoch: i64) -> Result<(), StorageError> {
+        let Some(id) = &self.id else { return Ok(()) };
+        write_state(store, id, broker_epoch, Durability::Process).await
+    }
+
+    /// Stores that all records are on disk. Has to be the last write before the store is closed. `broker_epoch` is that
+    /// of this process, if it was registered.
+    pub async fn close(&self, store: &Store, broker_epoch: Option<i64>) -> Result<(), StorageError> {
+        // Without this state, the controller does not know yet that records were lost.
+        match stored_state(store)? {
+            Some((id, epoch)) if Some(&id) == self.id.as_ref() => {
+                write_state(store, CLEAN, broker_epoch.unwrap_or(epoch), Durability::Disk).await
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+}
+
+fn stored_state(store: &Store) -> Result<Option<(Bytes, i64)>, StorageError> {
+    let Some(stored) = store.get(&Key::BootId)? else { return Ok(None) };
+    let (id, epoch) = stored.split_at(stored.iter().position(|b| *b == b' ').unwrap_or(stored.len()));
+    let epoch = std::str::from_utf8(epoch).ok().and_then(|epoch| epoch.trim().parse().ok());
+    Ok(Some((Bytes::copy_from_slice(id), epoch.unwrap_or(-1))))
+}
+
+async fn write_state(
+    store: &Store,
+    id: &[u8],
+    epoch: i64,
+    durability: Durability,
+) -> Result<(), StorageError> {
+    let mut ops = Ops::new();
+    ops.put(&Key::BootId, [id, format!(" {epoch}").as_bytes()].concat());
+    store.commit(ops, durability).await
+}
+
+/// Configuration of the metadata log: unlimited retention, and a sync after every append.
+pub(crate) fn log_config() -> Result<TopicConfig, StorageError> {
+    let fixed = [
+        ("cleanup.policy", "delete".to_owned()),
+        ("retention.ms", "-1".to_owned()),
+        ("retention.bytes", "-1".to_owned()),
+        ("flush.messages", "1".to_owned()),
+        ("max.message.bytes", BATCH_BYTES_MAX.to_string()),
+    ];
+    let overrides = fixed.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+    TopicConfig::try_resolve(&overrides, &BrokerConfig::default())
+        .map_err(|error| StorageError::Damaged(error.to_string()))
+}
+
+fn voter(options: &MetadataOptions) -> Voter {
+    let endpoint = |endpoint: &Endpoint| VoterEndpoint {
+        listener: endpoint.listener.to_string(),
+        host: endpoint.host.to_string(),
+        port: endpoint.port,
+    };
+    Voter {
+        key: local_key(&options.store),
+        endpoints: options.controller_endpoints.iter().map(endpoint).collect(),
+        kraft_versions: VersionRange::SUPPORTED,
+    }
+}
+
+/// Converts a controller of `--initial-controllers`.
+fn initial_voter(controller: &InitialController, listener: &str) -> Voter {
+    let InitialController { address, directory_id } = controller;
+    let endpoint =
+        VoterEndpoint { listener: listener.to_owned(), host: address.host.clone(), port: address.port };
+    Voter {
+        key: ReplicaKey { id: address.id, directory_id: *directory_id },
+        endpoints: vec![endpoint],
+        kraft_versions: VersionRange::SUPPORTED,
+    }
+}
+
+/// Configuration of this node in the quorum.
+pub(crate) fn quorum_config(options: &MetadataOptions) -> Config {
+    let config = &options.config;
+    let local = voter(options);
+    let own = local.endpoints.first().map(|endpoint| endpoint.listener.clone());
+    let listener = own.or_else(|| config.controller_listener_names.first().cloned()).unwrap_or_default();
+    let bootstrap = config.quorum_bootstrap_servers();
+    let (initial_voters, bootstrap) = match &options.controllers {
+        Controllers::Fixed(voters) => {
+            let addresses = voters.iter().map(|voter| (voter.id, voter.host.clone(), voter.port));
+            (InitialVoters::Fixed(Voters::fixed(&listener, addresses)), Vec::new())
+        }
+        Controllers::Formatted(controllers) => {
+            let voters = controllers.iter().map(|one| (one.address.id, initial_voter(one, &listener)));
+            (InitialVoters::Formatted(Voters(voters.collect())), bootstrap)
+        }
+        Controllers::ThisNode => (InitialVoters::Formatted(Voters::only(local.clone())), bootstrap),
+        Controllers::Bootstrap(servers) => (InitialVoters::Unknown, servers.clone()),
+    };
+    let bytes = |configured: i32| usize::try_from(configured).unwrap_or_default();
+    Config {
+        local,
+        can_vote: config.roles().controller,
+        // A combined node joins after its broker is registered. Before that, another process may have its id and be
+        // a voter.
+        auto_join: config.controller_quorum_auto_join_enable && !config.roles().broker,
+        listener,
+        bootstrap,
+        initial_voters,
+        timing: Timing {
+            election_timeout_ms: config.controller_quorum_election_timeout_ms.into(),
+            fetch_timeout_ms: config.controller_quorum_fetch_timeout_ms.into(),
+            election_backoff_max_ms: config.controller_quorum_election_backoff_max_ms.into(),
+            request_timeout_ms: config.controller_quorum_request_timeout_ms.into(),
+            retry_backoff_ms: config.controller_quorum_retry_backoff_ms.into(),
+            fetch_bytes_max: bytes(config.controller_quorum_fetch_max_bytes),
+            fetch_snapshot_bytes_max: bytes(config.controller_quorum_fetch_snapshot_max_bytes),
+            ..Timing::default()
+        },
+        seed: options.seed,
+    }
+}
+
+/// Sequence of decisions that are written together.
+struct ActivationRecords {
+    image: Image,
+    next_offset: Offset,
+    records: Vec<Record>,
+}
+
+impl ActivationRecords {
+    fn context<'a>(
+        &'a self,
+        settings: &'a Settings,
+        random: &'a mut StdRng,
+        soft: &'a mut SoftState,
+        now_ms: i64,
+    ) -> Context<'a> {
+        Context { image: &self.image, next_offset: self.next_offset, settings, random, now_ms, soft }
+    }
+
+    fn take(&mut self, records: Vec<Record>) -> Result<(), ApiError> {
+        for record in records {
+            let unfit = |error: super::image::ImageError| {
+                ApiError::with(ErrorCode::UnknownServerError, error.to_string())
+            };
+            self.image.apply(&record).map_err(unfit)?;
+            self.records.push(record);
+            self.next_offset += 1;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the first records of a new active controller: those of a new cluster, and the registration of this
+/// controller if it is missing. If the node is the only voter, they include the registration of its broker, which
+/// saves a second write.
+pub fn activate(
+    active: &mut ControllerTask,
+    lead: &LeadershipStart,
+    soft: &mut SoftState,
+    broker: Option<&Registration>,
+) -> Result<Vec<Record>, ApiError> {
+    let ControllerTask { settings, random, node, clock, store, .. } = active;
+    let levels = store.properties().features.clone().unwrap_or_else(latest);
+    let (settings, now_ms) = (&*settings, clock.steady_ms());
+    let mut activation =
+        ActivationRecords { image: lead.image.clone(), next_offset: lead.next_offset, records: Vec::new() };
+    let min_isr = settings.config.min_isr_of_file();
+    let missing = features::activate(&lead.image, lead.in_transaction, &levels, min_isr);
+    // Logged, as the value now applies to the whole cluster without a request of an administrator.
+    for record in &missing {
+        if let Record::Config(ConfigRecord { name, value, .. }) = record
+            && name != MIN_ISR_OF_FILES
+        {
+            klamm_base::info!(key = name, value, "configuration value of file stored for the cluster");
+        }
+    }
+    activation.take(missing)?;
+    if lead.image.metadata_version().is_none() {
+        for text in &store.properties().users {
+            let Ok(credential) = text.parse() else {
+                klamm_base::error!("cannot read SCRAM credential in meta.properties, its user cannot log in");
+                continue;
+            };
+            activation.take(vec![credentials::record(credential)])?;
+        }
+    }
+    let registered = lead.image.controllers.get(&settings.node_id);
+    if registered.is_none_or(|controller| controller.incarnation_id != node.incarnation_id) {
+        let controller = brokers::register_controller(
+            &activation.context(settings, random, soft, now_ms),
+            settings.node_id,
+            node.incarnation_id,
+            &node.controller_endpoints,
+            &settings.features,
+        );
+        // An old metadata.version has no records for controllers.
+        activation.take(controller.records)?;
+    }
+    if let Some(registration) = broker {
+        let id = registration.broker_id;
+        let registered =
+            brokers::register(&mut activation.context(settings, random, soft, now_ms), registration);
+        activation.take(registered.records)?;
+        let epoch = registered.reply?;
+        let unfenced = brokers::unfence(&activation.context(settings, random, soft, now_ms), id, epoch);
+        activation.take(unfenced.records)?;
+        unfenced.reply?;
+        soft.heartbeats.in_process(id, epoch);
+    }
+    Ok(activation.records)
+}

@@ -1,0 +1,561 @@
+//! Record batches of format v2: a view over existing bytes, and a builder.
+//!
+//! A batch is a header of 61 bytes and records, which may be compressed together. The CRC covers everything
+//! from the attributes on, so that base offset and leader epoch can be changed without it.
+
+use bytes::{BufMut, Bytes, BytesMut};
+
+use super::compression::{Compression, MAX_INFLATED_BYTES, decompress};
+use super::varint;
+use klamm_base::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
+
+/// Size of a batch's header.
+pub const HEADER_BYTES: usize = 61;
+/// Size of base offset and length, which the length does not include.
+pub const LENGTH_PREFIX_BYTES: usize = 12;
+/// Position of the leader epoch.
+pub const LEADER_EPOCH_AT: usize = 12;
+/// Position of the magic number, the same in every format.
+pub const MAGIC_AT: usize = 16;
+/// Position of the CRC.
+pub const CRC_AT: usize = 17;
+/// Position of the attributes, where the data covered by the CRC starts.
+pub const ATTRIBUTES_AT: usize = 21;
+/// Position of the first timestamp.
+pub const BASE_TIMESTAMP_AT: usize = 27;
+/// Position of the largest timestamp.
+pub const MAX_TIMESTAMP_AT: usize = 35;
+/// Magic number of format v2.
+pub const MAGIC_V2: i8 = 2;
+
+/// Attribute bits of the compression.
+const COMPRESSION_MASK: i16 = 0b111;
+/// Attribute bit of log append time: the timestamps are the broker's.
+pub const LOG_APPEND_TIME: i16 = 1 << 3;
+/// Attribute bit of a transactional batch.
+pub const TRANSACTIONAL: i16 = 1 << 4;
+/// Attribute bit of a batch of control records.
+pub const CONTROL: i16 = 1 << 5;
+/// Control record type of an abort marker.
+pub const CONTROL_ABORT: i16 = 0;
+/// Control record type of a commit marker.
+pub const CONTROL_COMMIT: i16 = 1;
+/// Attribute bit of a delete horizon: the base timestamp is the time until which tombstones and markers are
+/// kept (KIP-534).
+pub const DELETE_HORIZON: i16 = 1 << 6;
+
+/// Error in the encoding of a batch.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BatchError {
+    #[error("the batch is truncated")]
+    Truncated,
+    #[error("the batch has an invalid length of {0} bytes")]
+    Length(i32),
+    #[error("the batch has the unsupported magic number {0}")]
+    Magic(i8),
+    #[error("invalid record {index}: {problem}")]
+    Record { index: i32, problem: &'static str },
+    #[error("cannot decompress the records: {0}")]
+    Decompression(String),
+}
+
+/// View of one record batch in shared bytes. The length and the magic number were checked.
+#[derive(Clone, Debug)]
+pub struct BatchView {
+    bytes: Bytes,
+}
+
+/// Returns the size of the batch at the start of `bytes`, including its header; `None` if the bytes end
+/// before the batch does.
+///
+/// # Errors
+/// When the length is invalid or the format is not v2.
+pub fn batch_length(bytes: &[u8]) -> Result<Option<usize>, BatchError> {
+    Ok(stated_length(bytes)?.filter(|length| *length <= bytes.len()))
+}
+
+/// Returns the size of the batch at the start of `bytes`, which may end before the batch does; `None` if they end
+/// before its length and format.
+///
+/// # Errors
+/// Those of [`batch_length`].
+pub fn stated_length(bytes: &[u8]) -> Result<Option<usize>, BatchError> {
+    if bytes.len() <= MAGIC_AT {
+        return Ok(None);
+    }
+    let magic = bytes[MAGIC_AT].cast_signed();
+    if magic != MAGIC_V2 {
+        return Err(BatchError::Magic(magic));
+    }
+    let length = i32::from_be_bytes(array_at(bytes, 8));
+    let total = usize::try_from(length).map_or(0, |length| length + LENGTH_PREFIX_BYTES);
+    if total < HEADER_BYTES {
+        return Err(BatchError::Length(length));
+    }
+    Ok(Some(total))
+}
+
+impl BatchView {
+    /// Returns the first batch in `bytes`, without what follows it.
+    ///
+    /// # Errors
+    /// When there is no complete batch of format v2.
+    pub fn first(bytes: &Bytes) -> Result<Self, BatchError> {
+        let length = batch_length(bytes)?.ok_or(BatchError::Truncated)?;
+        Ok(Self { bytes: bytes.slice(..length) })
+    }
+
+    /// Wraps bytes that are known to be one batch, whose header was changed in place.
+    pub fn trusted(bytes: Bytes) -> Self {
+        debug_assert_eq!(batch_length(&bytes), Ok(Some(bytes.len())));
+        Self { bytes }
+    }
+
+    /// Iterates over the batches in `bytes`, up to the first error.
+    pub fn all(bytes: &Bytes) -> impl Iterator<Item = Result<Self, BatchError>> + use<> {
+        let mut rest = bytes.clone();
+        std::iter::from_fn(move || {
+            if rest.is_empty() {
+                return None;
+            }
+            let batch = Self::first(&rest);
+            match &batch {
+                Ok(batch) => drop(rest.split_to(batch.len())),
+                Err(_) => rest.clear(),
+            }
+            Some(batch)
+        })
+    }
+
+    pub fn bytes(&self) -> &Bytes {
+        &self.bytes
+    }
+
+    pub fn into_bytes(self) -> Bytes {
+        self.bytes
+    }
+
+    /// Returns the size in bytes, including the header.
+    #[expect(clippy::len_without_is_empty, reason = "a batch has a header at least")]
+    pub fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Returns the offset of the first record.
+    pub fn base_offset(&self) -> Offset {
+        self.i64_at(0)
+    }
+
+    /// Returns the leader epoch in which the batch was appended.
+    pub fn leader_epoch(&self) -> LeaderEpoch {
+        self.i32_at(LEADER_EPOCH_AT)
+    }
+
+    /// Returns the checksum of the header.
+    pub fn crc(&self) -> u32 {
+        self.i32_at(CRC_AT).cast_unsigned()
+    }
+
+    /// True if the checksum is correct.
+    pub fn crc_matches(&self) -> bool {
+        crc32c::crc32c(&self.bytes[ATTRIBUTES_AT..]) == self.crc()
+    }
+
+    pub fn attributes(&self) -> i16 {
+        i16::from_be_bytes(array_at(&self.bytes, ATTRIBUTES_AT))
+    }
+
+    /// Returns the compression of the records; `None` for a value that Kafka does not use.
+    pub fn compression(&self) -> Option<Compression> {
+        Compression::from_id(self.attributes() & COMPRESSION_MASK)
+    }
+
+    pub fn is_log_append_time(&self) -> bool {
+        self.attributes() & LOG_APPEND_TIME != 0
+    }
+
+    /// True for a batch that belongs to a transaction.
+    pub fn is_transactional(&self) -> bool {
+        self.attributes() & TRANSACTIONAL != 0
+    }
+
+    /// True for a batch of control records, which clients do not see.
+    pub fn is_control(&self) -> bool {
+        self.attributes() & CONTROL != 0
+    }
+
+    /// Returns the last offset, relative to the base offset.
+    pub fn last_offset_delta(&self) -> i32 {
+        self.i32_at(23)
+    }
+
+    /// Returns the offset of the last record.
+    pub fn last_offset(&self) -> Offset {
+        self.base_offset().saturating_add(i64::from(self.last_offset_delta()))
+    }
+
+    /// Returns the timestamp that the records' timestamps are relative to.
+    pub fn base_timestamp(&self) -> TimestampMs {
+        self.i64_at(27)
+    }
+
+    /// Returns the time until which the tombstones or the marker of this batch are kept, if compaction has
+    /// set it.
+    pub fn delete_horizon_ms(&self) -> Option<TimestampMs> {
+        (self.attributes() & DELETE_HORIZON != 0).then(|| self.base_timestamp())
+    }
+
+    /// Returns the largest timestamp.
+    pub fn max_timestamp(&self) -> TimestampMs {
+        self.i64_at(MAX_TIMESTAMP_AT)
+    }
+
+    /// Returns the producer id, or -1 without one.
+    pub fn producer_id(&self) -> ProducerId {
+        self.i64_at(43)
+    }
+
+    /// Returns the producer epoch, or -1 without one.
+    pub fn producer_epoch(&self) -> ProducerEpoch {
+        i16::from_be_bytes(array_at(&self.bytes, 51))
+    }
+
+    /// Returns the sequence number of the first record, or -1 without one.
+    pub fn base_sequence(&self) -> i32 {
+        self.i32_at(53)
+    }
+
+    /// Returns the sequence number of the last record. Sequence numbers wrap to 0 after the largest one.
+    pub fn last_sequence(&self) -> i32 {
+        match self.base_sequence() {
+            -1 => -1,
+            first => add_sequence(first, self.last_offset_delta()),
+        }
+    }
+
+    /// Returns the number of records in the header.
+    pub fn record_count(&self) -> i32 {
+        self.i32_at(57)
+    }
+
+    /// Returns the encoded records, which may be compressed.
+    pub fn body(&self) -> &[u8] {
+        &self.bytes[HEADER_BYTES..]
+    }
+
+    /// Decodes the records. Decompresses them first, up to 256 MiB.
+    ///
+    /// # Errors
+    /// When the records cannot be decompressed.
+    pub fn records(&self) -> Result<Records, BatchError> {
+        let body = match self.compression() {
+            Some(Compression::None) => self.bytes.slice(HEADER_BYTES..),
+            Some(compression) => decompress(compression, self.body(), MAX_INFLATED_BYTES)
+                .map_err(|error| BatchError::Decompression(error.to_string()))?
+                .into(),
+            None => return Err(BatchError::Decompression("unknown compression".to_owned())),
+        };
+        Ok(Records {
+            rest: body,
+            index: 0,
+            count: self.record_count(),
+            base_offset: self.base_offset(),
+            base_timestamp: self.base_timestamp(),
+            append_time: self.is_log_append_time().then(|| self.max_timestamp()),
+        })
+    }
+
+    fn i32_at(&self, at: usize) -> i32 {
+        i32::from_be_bytes(array_at(&self.bytes, at))
+    }
+
+    fn i64_at(&self, at: usize) -> i64 {
+        i64::from_be_bytes(array_at(&self.bytes, at))
+    }
+}
+
+/// Reads bytes at a position that the caller has checked.
+fn array_at<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
+    let mut array = [0; N];
+    array.copy_from_slice(&bytes[at..at + N]);
+    array
+}
+
+/// Returns the sequence number `delta` after `sequence` (`DefaultRecordBatch.incrementSequence`).
+pub fn add_sequence(sequence: i32, delta: i32) -> i32 {
+    match sequence.checked_add(delta) {
+        Some(sum) => sum,
+        None => delta - (i32::MAX - sequence) - 1,
+    }
+}
+
+/// Record in shared bytes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordView {
+    pub offset: Offset,
+    pub timestamp: TimestampMs,
+    pub key: Option<Bytes>,
+    pub value: Option<Bytes>,
+    header_count: usize,
+    headers: Bytes,
+}
+
+impl RecordView {
+    /// Iterates over the headers in order. A name can occur more than once.
+    pub fn headers(&self) -> impl Iterator<Item = (Bytes, Option<Bytes>)> + use<> {
+        let mut rest = self.headers.clone();
+        (0..self.header_count).map_while(move |_| {
+            let name = varint::take_bytes(&mut rest)??;
+            Some((name, varint::take_bytes(&mut rest)?))
+        })
+    }
+}
+
+/// Iterator over the records of a batch, up to the first error.
+#[derive(Debug)]
+pub struct Records {
+    rest: Bytes,
+    index: i32,
+    count: i32,
+    base_offset: Offset,
+    base_timestamp: TimestampMs,
+    append_time: Option<TimestampMs>,
+}
+
+impl Iterator for Records {
+    type Item = Result<RecordView, BatchError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.index >= self.count {
+            return None;
+        }
+        let index = self.index;
+        self.index += 1;
+        let record = self.read().map_err(|problem| BatchError::Record { index, problem });
+        if record.is_err() {
+            self.index = self.count;
+        }
+        Some(record)
+    }
+}
+
+impl Records {
+    fn read(&mut self) -> Result<RecordView, &'static str> {
+        let length = varint::take_i32(&mut self.rest).ok_or("missing length")?;
+        let length = usize::try_from(length).map_err(|_| "negative length")?;
+        if length > self.rest.len() {
+            return Err("longer than the batch");
+        }
+        let mut record = self.rest.split_to(length);
+        // One byte of attributes, which no version uses.
+        if record.is_empty() {
+            return Err("empty record");
+        }
+        let _ = record.split_to(1);
+        let timestamp_delta = varint::take_i64(&mut record).ok_or("missing timestamp")?;
+        let offset_delta = varint::take_i32(&mut record).ok_or("missing offset")?;
+        let key = varint::take_bytes(&mut record).ok_or("key too long")?;
+        let value = varint::take_bytes(&mut record).ok_or("value too long")?;
+        let header_count = varint::take_i32(&mut record).ok_or("missing header count")?;
+        let header_count = usize::try_from(header_count).map_err(|_| "negative header count")?;
+        let headers = record.clone();
+        for _ in 0..header_count {
+            let name = varint::take_bytes(&mut record).ok_or("header name too long")?;
+            name.ok_or("header without a name")?;
+            varint::take_bytes(&mut record).ok_or("header value too long")?;
+        }
+        if !record.is_empty() {
+            return Err("unused bytes at the end");
+        }
+        let timestamp = self.base_timestamp.wrapping_add(timestamp_delta);
+        Ok(RecordView {
+            offset: self.base_offset.wrapping_add(i64::from(offset_delta)),
+            timestamp: self.append_time.unwrap_or(timestamp),
+            key,
+            value,
+            header_count,
+            headers,
+        })
+    }
+}
+
+/// Builder of one batch.
+#[derive(Clone, Debug)]
+pub struct BatchBuilder {
+    base_offset: Offset,
+    leader_epoch: LeaderEpoch,
+    attributes: i16,
+    compression: Compression,
+    compression_level: Option<i32>,
+    producer: (ProducerId, ProducerEpoch, i32),
+    count: i32,
+    base_timestamp: TimestampMs,
+    max_timestamp: TimestampMs,
+    records: BytesMut,
+    scratch: BytesMut,
+}
+
+impl Default for BatchBuilder {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl BatchBuilder {
+    /// Creates an empty batch at offset 0, without a producer id.
+    pub fn new() -> Self {
+        Self {
+            base_offset: 0,
+            leader_epoch: -1,
+            attributes: 0,
+            compression: Compression::None,
+            compression_level: None,
+            producer: (-1, -1, -1),
+            count: 0,
+            base_timestamp: -1,
+            max_timestamp: -1,
+            records: BytesMut::new(),
+            scratch: BytesMut::new(),
+        }
+    }
+
+    /// Sets the offset of the first record.
+    #[must_use]
+    pub fn base_offset(mut self, base_offset: Offset) -> Self {
+        self.base_offset = base_offset;
+        self
+    }
+
+    /// Sets the leader epoch.
+    #[must_use]
+    pub fn leader_epoch(mut self, leader_epoch: LeaderEpoch) -> Self {
+        self.leader_epoch = leader_epoch;
+        self
+    }
+
+    /// Sets the producer id, its epoch, and the sequence number of the first record.
+    #[must_use]
+    pub fn producer(mut self, id: ProducerId, epoch: ProducerEpoch, base_sequence: i32) -> Self {
+        self.producer = (id, epoch, base_sequence);
+        self
+    }
+
+    /// Adds attribute bits, such as [`TRANSACTIONAL`].
+    #[must_use]
+    pub fn attributes(mut self, attributes: i16) -> Self {
+        self.attributes |= attributes;
+        self
+    }
+
+    /// Marks the batch as control records. [`control_key`] creates their keys.
+    #[must_use]
+    pub fn control(self) -> Self {
+        self.attributes(CONTROL)
+    }
+
+    /// Compresses the records.
+    #[must_use]
+    pub fn compression(mut self, compression: Compression) -> Self {
+        self.compression = compression;
+        self
+    }
+
+    /// Sets the level of gzip or zstd; `None` is the library's default.
+    #[must_use]
+    pub fn compression_level(mut self, level: Option<i32>) -> Self {
+        self.compression_level = level;
+        self
+    }
+
+    /// Adds a record.
+    #[must_use]
+    pub fn record(self, timestamp: TimestampMs, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
+        self.record_with_headers(timestamp, key, value, &[])
+    }
+
+    /// Adds a record with headers.
+    #[must_use]
+    pub fn record_with_headers(
+        mut self,
+        timestamp: TimestampMs,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: &[(&str, Option<&[u8]>)],
+    ) -> Self {
+        if self.count == 0 {
+            self.base_timestamp = timestamp;
+            self.max_timestamp = timestamp;
+        }
+        self.max_timestamp = self.max_timestamp.max(timestamp);
+        let record = &mut self.scratch;
+        record.clear();
+        record.put_u8(0);
+        varint::put_i64(record, timestamp.wrapping_sub(self.base_timestamp));
+        varint::put_i64(record, i64::from(self.count));
+        varint::put_bytes(record, key);
+        varint::put_bytes(record, value);
+        varint::put_length(record, headers.len());
+        for (name, value) in headers {
+            varint::put_bytes(record, Some(name.as_bytes()));
+            varint::put_bytes(record, *value);
+        }
+        varint::put_length(&mut self.records, record.len());
+        self.records.extend_from_slice(record);
+        self.count += 1;
+        self
+    }
+
+    /// Returns the number of records so far.
+    pub fn record_count(&self) -> i32 {
+        self.count
+    }
+
+    /// Returns the size of the batch so far, before compression.
+    pub fn size_bytes(&self) -> usize {
+        HEADER_BYTES + self.records.len()
+    }
+
+    /// Encodes the batch.
+    ///
+    /// # Panics
+    /// When the batch is 2 GiB or larger.
+    #[expect(clippy::expect_used, reason = "callers bound what they put into a batch")]
+    pub fn build(self) -> Bytes {
+        let body = if self.compression == Compression::None {
+            self.records
+        } else {
+            BytesMut::from(self.compression.compress_at(self.compression_level, &self.records).as_slice())
+        };
+        let mut batch = BytesMut::with_capacity(HEADER_BYTES + body.len());
+        let length = HEADER_BYTES - LENGTH_PREFIX_BYTES + body.len();
+        batch.put_i64(self.base_offset);
+        batch.put_i32(i32::try_from(length).expect("a batch is smaller than 2 GiB"));
+        batch.put_i32(self.leader_epoch);
+        batch.put_i8(MAGIC_V2);
+        batch.put_u32(0);
+        batch.put_i16(self.attributes | self.compression.id());
+        batch.put_i32(self.count - 1);
+        batch.put_i64(self.base_timestamp);
+        batch.put_i64(self.max_timestamp);
+        batch.put_i64(self.producer.0);
+        batch.put_i16(self.producer.1);
+        batch.put_i32(self.producer.2);
+        batch.put_i32(self.count);
+        batch.extend_from_slice(&body);
+        set_crc(&mut batch);
+        batch.freeze()
+    }
+}
+
+/// Returns the key of a control record: version 0 and the type (`ControlRecordType`), which is abort 0,
+/// commit 1, leader change 2, snapshot header 3, snapshot footer 4, KRaft version 5, or voters 6.
+pub fn control_key(control_type: i16) -> [u8; 4] {
+    let [high, low] = control_type.to_be_bytes();
+    [0, 0, high, low]
+}
+
+/// Updates the checksum after a change of the data that it covers.
+pub fn set_crc(batch: &mut [u8]) {
+    let crc = crc32c::crc32c(&batch[ATTRIBUTES_AT..]);
+    batch[CRC_AT..ATTRIBUTES_AT].copy_from_slice(&crc.to_be_bytes());
+}

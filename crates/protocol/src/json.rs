@@ -1,0 +1,103 @@
+//! Log records as JSON, as Kafka's generated `JsonConverter` classes write them.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use bytes::Bytes;
+use uuid::Uuid;
+
+use super::schema::{FieldSpec, Schema};
+use super::shape::Kind;
+use super::wire::{DecodeError, Field, Form};
+
+/// A value of a [`schema!`](super::schema) struct.
+pub trait Json {
+    fn json(&self, form: Form) -> String;
+}
+
+/// Decodes a body of a version and returns its JSON.
+pub type Decoder = fn(Bytes, i16) -> Result<String, DecodeError>;
+
+/// The JSON of a body.
+pub fn of<T: Schema + Json>(body: &T, version: i16) -> String {
+    body.json(Form { version, flexible: version >= T::FLEXIBLE_SINCE })
+}
+
+/// The [`Decoder`] of a value.
+pub fn value<T: Schema + Json>(mut bytes: Bytes, version: i16) -> Result<String, DecodeError> {
+    Ok(of(&T::decode(&mut bytes, version)?, version))
+}
+
+/// The [`Decoder`] of a key, which is preceded by the record type and has no version.
+pub fn key<T: Schema + Json>(bytes: Bytes, _kind: i16) -> Result<String, DecodeError> {
+    value::<T>(bytes, *T::VERSIONS.start())
+}
+
+/// A member of an object; `None` if the version lacks the field, or it is tagged and has its default.
+pub fn member<T: Json + Field + PartialEq>(
+    name: &str,
+    (value, default): (&T, &T),
+    spec: FieldSpec,
+    form: Form,
+) -> Option<String> {
+    // Kafka writes a tagged struct that is null, even if that is its default.
+    let is_null_struct = matches!(T::KIND, Kind::Struct { .. }) && value.is_null();
+    let is_written = spec.in_body(form) || spec.tag(form).is_some() && (value != default || is_null_struct);
+    is_written.then(|| format!("\"{}\":{}", camel_case(name), value.json(form)))
+}
+
+pub fn object(members: &[Option<String>]) -> String {
+    format!("{{{}}}", members.iter().flatten().map(String::as_str).collect::<Vec<_>>().join(","))
+}
+
+/// Bytes as a JSON string.
+pub fn base64(bytes: &[u8]) -> String {
+    format!("\"{}\"", STANDARD.encode(bytes))
+}
+
+fn camel_case(name: &str) -> String {
+    let name = name.replace("kraft", "k_raft");
+    let mut words = name.split('_');
+    let mut text = words.next().unwrap_or_default().to_owned();
+    for word in words {
+        let mut letters = word.chars();
+        text.extend(letters.next().map(|first| first.to_ascii_uppercase()));
+        text.extend(letters);
+    }
+    text
+}
+
+macro_rules! as_in_serde {
+    ($($type:ty),*) => {$(
+        impl Json for $type {
+            fn json(&self, _: Form) -> String {
+                serde_json::json!(self).to_string()
+            }
+        }
+    )*};
+}
+
+as_in_serde!(bool, i8, i16, u16, i32, u32, i64, f64, String);
+
+impl Json for Uuid {
+    fn json(&self, _: Form) -> String {
+        format!("\"{}\"", URL_SAFE_NO_PAD.encode(self.as_bytes()))
+    }
+}
+
+impl Json for Bytes {
+    fn json(&self, _: Form) -> String {
+        base64(self)
+    }
+}
+
+impl<T: Json> Json for Vec<T> {
+    fn json(&self, form: Form) -> String {
+        format!("[{}]", self.iter().map(|element| element.json(form)).collect::<Vec<_>>().join(","))
+    }
+}
+
+impl<T: Json> Json for Option<T> {
+    fn json(&self, form: Form) -> String {
+        self.as_ref().map_or_else(|| "null".to_owned(), |value| value.json(form))
+    }
+}

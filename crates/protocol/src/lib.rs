@@ -1,0 +1,26 @@
+//! Kafka's wire format, around the `kafka-protocol` crate.
+//!
+//! A frame is decoded in this order:
+//! - [`header`]: the headers of requests and responses.
+//! - [`guard`]: checks the body against the [shape] of its message, and refuses incomplete ones. The
+//!   decoders allocate memory for every count that they read, so nothing is decoded without this check.
+//! - [`messages`]: the bodies. Most types are from the crate. klamm has its own for those that the crate
+//!   cannot read in all versions.
+//!
+//! klamm's own messages and log records are declared with [`schema!`](schema): fields, types, versions and
+//! tags. The macro creates the struct, its decoder, its encoder and its shape. [`wire`] encodes the primitive
+//! types.
+//!
+//! This module does no I/O and reads no clock.
+
+pub mod batch;
+pub mod compression;
+pub mod guard;
+pub mod header;
+pub mod json;
+pub mod messages;
+pub mod pattern;
+pub mod schema;
+pub mod shape;
+pub mod varint;
+pub mod wire;

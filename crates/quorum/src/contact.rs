@@ -1,0 +1,217 @@
+//! Tracks whether a leader serves this node and which voters respond, so that an administrator learns why a quorum
+//! has no majority.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fmt;
+use std::sync::Arc;
+
+use super::core::QuorumCore;
+use super::core::membership::VoterProblem;
+use super::core::message::{RequestError, Response, RoleName};
+use super::handle::Shared;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::NodeId;
+
+/// Time without a response after which a voter counts as unreachable.
+const UNREACHABLE_AFTER_MS: i64 = 3_000;
+/// Time without a leader after which a warning is logged, and the interval in which it is repeated.
+const WARN_AFTER_MS: i64 = 3_000;
+const WARN_EVERY_MS: i64 = 60_000;
+/// Time after which a problem of the voter set is logged. A restart takes less.
+const PROBLEM_AFTER_MS: i64 = 60_000;
+const CHECK_EVERY_MS: i64 = 500;
+
+/// Times of the last responses, on the monotonic clock.
+#[derive(Debug)]
+pub(crate) struct Contact {
+    /// Last time this node led, or a leader served it.
+    last_leader_ms: i64,
+    last_response_ms: HashMap<NodeId, i64>,
+    /// Failed requests to each node since the start; selects the address to try next.
+    failures: HashMap<NodeId, usize>,
+}
+
+impl Contact {
+    pub fn new(now_ms: i64) -> Self {
+        Self { last_leader_ms: now_ms, last_response_ms: HashMap::new(), failures: HashMap::new() }
+    }
+
+    /// Index of the address at which to try a voter next, out of `places`: each failure moves on to the next one.
+    pub(crate) fn address_index(&self, node: NodeId, places: usize) -> usize {
+        self.failures.get(&node).and_then(|failures| failures.checked_rem(places)).unwrap_or(0)
+    }
+
+    /// Records the result of a request.
+    pub fn record(&mut self, node: NodeId, answer: &Result<Response, RequestError>, now_ms: i64) {
+        let (is_led, is_found) = match answer {
+            Ok(Response::Fetch(header, _) | Response::FetchSnapshot(header, _)) => {
+                (header.error.is_none(), true)
+            }
+            Ok(Response::Vote(header, _) | Response::Begin(header)) => {
+                (false, header.error != Some(ErrorCode::InvalidVoterKey))
+            }
+            Ok(_) => (false, true),
+            Err(_) => (false, false),
+        };
+        if is_led {
+            self.last_leader_ms = now_ms;
+        }
+        if is_found {
+            self.last_response_ms.insert(node, now_ms);
+        } else {
+            *self.failures.entry(node).or_default() += 1;
+        }
+    }
+}
+
+/// State of a node without a leader.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Leaderless {
+    /// Time since a leader was last known.
+    pub for_ms: i64,
+    /// Voters that do not respond, with their addresses.
+    pub unreachable: Vec<(NodeId, String)>,
+}
+
+/// A clause without a full stop.
+impl fmt::Display for Leaderless {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "no controller has been active for {} s", self.for_ms / 1_000)?;
+        let voters: Vec<String> =
+            self.unreachable.iter().map(|(id, address)| format!("{id} at {address}")).collect();
+        if voters.is_empty() { Ok(()) } else { write!(f, "; unreachable voters: {}", voters.join(", ")) }
+    }
+}
+
+impl Shared {
+    /// Returns how long this node has had no leader; `None` if it has one, or leads.
+    pub fn leaderless(&self, now_ms: i64) -> Option<Leaderless> {
+        let mut contact = self.contact.lock();
+        if self.leadership.borrow().role == RoleName::Leader {
+            contact.last_leader_ms = now_ms;
+        }
+        let for_ms = now_ms - contact.last_leader_ms;
+        if for_ms < WARN_AFTER_MS {
+            return None;
+        }
+        let is_unreachable = |id: &NodeId| {
+            contact.last_response_ms.get(id).is_none_or(|at_ms| now_ms - at_ms >= UNREACHABLE_AFTER_MS)
+        };
+        let unreachable = self.with_core(|core| {
+            let (local, voters) = (core.local().id, core.membership().voters());
+            let others =
+                voters.0.values().filter(|voter| voter.key.id != local && is_unreachable(&voter.key.id));
+            let address = |voter: &super::voters::Voter| {
+                let endpoint = voter.endpoints.first();
+                endpoint.map_or_else(String::new, |endpoint| format!("{}:{}", endpoint.host, endpoint.port))
+            };
+            others.map(|voter| (voter.key.id, address(voter))).collect()
+        });
+        Some(Leaderless { for_ms, unreachable: unreachable.unwrap_or_default() })
+    }
+}
+
+/// Problems of the voter set, with the time of their first detection, and whether they were logged.
+#[derive(Debug, Default)]
+struct VoterProblems(BTreeMap<VoterProblem, (i64, bool)>);
+
+impl VoterProblems {
+    /// Takes the present problems; returns those to log, each once as long as it lasts.
+    fn update(&mut self, present: &[VoterProblem], now_ms: i64) -> Vec<VoterProblem> {
+        self.0.retain(|problem, _| present.contains(problem));
+        let mut lasting = Vec::new();
+        for problem in present {
+            let (since_ms, is_logged) = self.0.entry(*problem).or_insert((now_ms, false));
+            if now_ms - *since_ms >= PROBLEM_AFTER_MS && !std::mem::replace(is_logged, true) {
+                lasting.push(*problem);
+            }
+        }
+        lasting
+    }
+}
+
+fn log_problem(problem: VoterProblem) {
+    match problem {
+        VoterProblem::Absent(voter) => {
+            let advice = "it counts for the majority: start it again, or remove it from the voters";
+            klamm_base::warn!(voter, advice, "voter is not fetching metadata");
+        }
+        VoterProblem::NotVoter => {
+            let advice = "add it to the voters: kafka-metadata-quorum.sh add-controller";
+            klamm_base::warn!(advice, "controller is not a voter");
+        }
+        VoterProblem::OtherDirectory => {
+            let advice =
+                "its disk was replaced: remove the voter with its former directory id, then add it again";
+            klamm_base::warn!(advice, "controller is not a voter");
+        }
+    }
+}
+
+/// Logs what a node that has lost fsynced writes waits for.
+fn log_catching_up(core: &QuorumCore) {
+    let voters = core.awaited_voters();
+    let waits_for = match (voters.is_empty(), core.leader()) {
+        (false, _) => format!("a response of the voters {voters:?}"),
+        (true, Some(leader)) if leader != core.local().id => format!("the metadata log of leader {leader}"),
+        (true, _) => "the other voters to elect a leader".to_owned(),
+    };
+    let advice = "start the other voters; if no majority of intact voters is left, run `klamm recover` on an intact node";
+    klamm_base::warn!(
+        waits_for,
+        advice,
+        "fsynced writes were lost, not taking part in elections before catching up"
+    );
+}
+
+/// Logs the unreachable voters while this node has no leader, what it waits for after a loss of writes, and lasting
+/// problems of the voter set. Ends with the quorum.
+pub async fn run(shared: Arc<Shared>) {
+    let mut progress = shared.progress.subscribe();
+    let clock = shared.clock.clone();
+    let (mut warned_ms, mut problems) = (None, VoterProblems::default());
+    let mut catch_up_logged = None;
+    loop {
+        let now_ms = clock.steady_ms();
+        shared.with_core(|core| {
+            let awaited = core.awaited_voters();
+            let is_news = |(at_ms, logged): &(i64, _)| now_ms - at_ms >= WARN_EVERY_MS || *logged != awaited;
+            if core.is_catching_up() && catch_up_logged.as_ref().is_none_or(is_news) {
+                log_catching_up(core);
+                catch_up_logged = Some((now_ms, awaited));
+            }
+        });
+        match shared.leaderless(now_ms) {
+            Some(leaderless) => {
+                if warned_ms.is_none_or(|warned_ms| now_ms - warned_ms >= WARN_EVERY_MS) {
+                    klamm_base::warn!(reason = %leaderless, "quorum has no leader");
+                    warned_ms = Some(now_ms);
+                }
+            }
+            None => warned_ms = None,
+        }
+        let present = shared.with_core(|core| QuorumCore::voter_problems(core)).unwrap_or_default();
+        problems.update(&present, now_ms).into_iter().for_each(log_problem);
+        tokio::select! {
+            _ = progress.wait_for(|progress| progress.closed) => return,
+            () = clock.sleep_until(now_ms + CHECK_EVERY_MS) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lasting_problem_is_logged_once() {
+        let mut problems = VoterProblems::default();
+        let absent = [VoterProblem::Absent(3)];
+        assert_eq!(problems.update(&absent, 0), []);
+        assert_eq!(problems.update(&[], 30_000), [], "it was a restart");
+        assert_eq!(problems.update(&absent, 31_000), []);
+        assert_eq!(problems.update(&absent, 90_999), []);
+        assert_eq!(problems.update(&absent, 91_000), absent);
+        assert_eq!(problems.update(&absent, 200_000), []);
+    }
+}

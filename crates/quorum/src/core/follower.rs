@@ -1,0 +1,284 @@
+//! Follower: fetches the log of the leader, truncates its own where they diverge, and installs snapshots.
+
+use super::super::voters::VoterEndpoint;
+use super::QuorumCore;
+use super::message::{
+    Action, Batch, Destination, FetchRequest, FetchSnapshotRequest, Fetched, FetchedSnapshot, Header,
+    Progress, Request, SnapshotContents, SnapshotId,
+};
+use super::role::{Download, Role};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{LeaderEpoch, NodeId, Offset};
+
+/// First id for bootstrap servers, whose node ids are unknown. They are negative, as in Kafka.
+const FIRST_BOOTSTRAP_ID: NodeId = -2;
+
+impl QuorumCore {
+    pub(super) fn fetch_request(&self) -> Request {
+        Request::Fetch(FetchRequest {
+            epoch: self.epoch,
+            replica: self.fetching_key(),
+            offset: self.log.end,
+            last_epoch: self.log.last_epoch(),
+            high_watermark: self.high_watermark.unwrap_or(-1),
+            bytes_max: self.config.timing.fetch_bytes_max,
+            wait_max_ms: self.config.timing.fetch_wait_max_ms,
+        })
+    }
+
+    fn fetch_snapshot_request(&self, Download { id, position }: Download) -> Request {
+        Request::FetchSnapshot(FetchSnapshotRequest {
+            epoch: self.epoch,
+            replica: self.config.local.key,
+            id,
+            position,
+            bytes_max: self.config.timing.fetch_snapshot_bytes_max,
+        })
+    }
+
+    /// Sends a request unless one to the node is in flight or it is backing off; then returns when it can be asked.
+    pub(super) fn send(&mut self, to: Destination, request: Request) -> Result<(), i64> {
+        let correlation = self.connections.begin(&to, self.now_ms)?;
+        self.actions.push(Action::Send { correlation, to, request });
+        Ok(())
+    }
+
+    /// Address of a node: its endpoint of the quorum's listener, or the first known one.
+    pub(super) fn destination(&self, id: NodeId, endpoints: &[VoterEndpoint]) -> Option<Destination> {
+        let named = endpoints.iter().find(|endpoint| endpoint.listener == self.config.listener);
+        let VoterEndpoint { host, port, .. } = named.or(endpoints.first())?;
+        Some(Destination { id, host: host.clone(), port: *port })
+    }
+
+    pub(super) fn leader_destination(&self) -> Option<Destination> {
+        let Role::Follower(role) = &self.role else { return None };
+        self.destination(role.leader, &role.endpoints)
+    }
+
+    /// Fetches from the leader, or from a bootstrap server if the leader does not respond; returns when to poll
+    /// again.
+    pub(super) fn fetch_next(&mut self) -> i64 {
+        if self.installing {
+            return i64::MAX;
+        }
+        let leader = self.leader_destination();
+        let is_late =
+            leader.as_ref().is_some_and(|leader| self.connections.timed_out(leader.id, self.now_ms));
+        if let Some(until_ms) = self.ask_for_epochs() {
+            return until_ms;
+        }
+        let Some(leader) = leader else { return self.fetch_from_bootstrap() };
+        if is_late || self.connections.backing_off(leader.id, self.now_ms).is_some() {
+            return self.fetch_from_bootstrap();
+        }
+        if let Some(until_ms) = self.connections.any_waiting(self.now_ms) {
+            return until_ms;
+        }
+        let Role::Follower(role) = &self.role else { return i64::MAX };
+        let request = match role.snapshot {
+            Some(download) => self.fetch_snapshot_request(download),
+            None => self.fetch_request(),
+        };
+        let sent = self.send(leader, request);
+        sent.err().unwrap_or(self.now_ms + self.config.timing.request_timeout_ms)
+    }
+
+    /// Fetches from a random bootstrap server; returns when to poll again.
+    pub(super) fn fetch_from_bootstrap(&mut self) -> i64 {
+        if self.installing {
+            return i64::MAX;
+        }
+        if let Some(until_ms) = self.connections.any_waiting(self.now_ms) {
+            return until_ms;
+        }
+        let servers = self.bootstrap_servers();
+        let retry_at_ms = self.now_ms + self.config.timing.retry_backoff_ms;
+        let Ok(count) = i64::try_from(servers.len()) else { return retry_at_ms };
+        if count == 0 {
+            return i64::MAX;
+        }
+        let first = usize::try_from(self.random.below(count)).unwrap_or(0);
+        let (later, sooner) = servers.split_at(first);
+        let mut in_turn = sooner.iter().chain(later);
+        let ready = in_turn.find(|server| self.connections.is_ready(server.id, self.now_ms)).cloned();
+        let Some(server) = ready else { return retry_at_ms };
+        let request = self.fetch_request();
+        let sent = self.send(server, request);
+        sent.err().unwrap_or(self.now_ms + self.config.timing.request_timeout_ms)
+    }
+
+    /// Configured bootstrap servers; the other voters if there are none.
+    fn bootstrap_servers(&self) -> Vec<Destination> {
+        let local = &self.config.local;
+        let is_local = |host: &str, port: u16| {
+            local.endpoints.iter().any(|endpoint| endpoint.host == host && endpoint.port == port)
+        };
+        let configured = (0..).zip(&self.config.bootstrap).filter(|(_, (host, port))| !is_local(host, *port));
+        let configured: Vec<_> = configured
+            .map(|(index, (host, port))| Destination {
+                id: FIRST_BOOTSTRAP_ID - index,
+                host: host.clone(),
+                port: *port,
+            })
+            .collect();
+        if !configured.is_empty() {
+            return configured;
+        }
+        let others = self.membership.voters().0.values().filter(|voter| voter.key.id != local.key.id);
+        let mut known: Vec<_> =
+            others.filter_map(|voter| self.destination(voter.key.id, &voter.endpoints)).collect();
+        // The leader may advertise an address that fails, while the configured one works. The two back off separately.
+        if let Some(advertised) = self.leader_destination()
+            && let Some(leader) = known.iter_mut().find(|known| known.id == advertised.id)
+            && *leader != advertised
+        {
+            leader.id = FIRST_BOOTSTRAP_ID;
+        }
+        known
+    }
+
+    pub(super) fn fetch_answered(&mut self, header: &Header, fetched: Fetched) -> bool {
+        let known = (self.epoch, self.leader());
+        if let Some(handled) = self.handle_header(header) {
+            // A node without news is not asked again at once. Kafka repeats the request without a pause.
+            let is_news = known != (self.epoch, self.leader());
+            return handled && (header.error.is_none() || is_news);
+        }
+        let is_leaders = matches!(&self.role, Role::Follower(role) if header.leader == Some(role.leader));
+        if header.error.is_some() || !is_leaders {
+            return false;
+        }
+        let taken = match fetched.progress {
+            Progress::Records(batches) => {
+                if batches.is_empty() && fetched.high_watermark.is_some_and(|offset| offset <= self.log.end) {
+                    self.reached_leader();
+                }
+                let taken = self.replicate(batches);
+                if let Some(offset) = fetched.high_watermark {
+                    self.commit(offset.min(self.log.end));
+                }
+                taken
+            }
+            Progress::Diverging { epoch, end_offset } => self.diverged(epoch, end_offset),
+            Progress::Snapshot(id) => self.snapshot_offered(id),
+            // Responses from the network never contain this variant.
+            Progress::Read { .. } => false,
+        };
+        if taken {
+            self.fetched_from_leader();
+        }
+        taken
+    }
+
+    /// Restarts the fetch timeout after a response of the leader.
+    fn fetched_from_leader(&mut self) {
+        let fetch_until_ms = self.now_ms + self.config.timing.fetch_timeout_ms;
+        if let Role::Follower(role) = &mut self.role {
+            role.fetch_until_ms = fetch_until_ms;
+            role.has_fetched = true;
+        }
+    }
+
+    /// Appends the batches that continue the log. The first one that does not, and all after it, are dropped and
+    /// fetched again.
+    fn replicate(&mut self, batches: Vec<Batch>) -> bool {
+        let (mut end, mut epoch) = (self.log.end, self.log.last_epoch());
+        let mut fits = |batch: &Batch| {
+            let fits = batch.base_offset == end
+                && (batch.base_offset..Offset::MAX).contains(&batch.last_offset)
+                && (epoch..=self.epoch).contains(&batch.epoch);
+            (end, epoch) = (batch.last_offset.saturating_add(1), batch.epoch);
+            fits
+        };
+        let was_empty = batches.is_empty();
+        let batches: Vec<Batch> = batches.into_iter().take_while(|batch| fits(batch)).collect();
+        if batches.is_empty() {
+            return was_empty;
+        }
+        for batch in &batches {
+            self.log.append(batch.epoch, batch.last_offset + 1);
+            self.membership.append_batch(batch);
+        }
+        self.readable_end = self.log.end;
+        self.actions.push(Action::Replicate(batches));
+        true
+    }
+
+    /// Truncates the log to the point of divergence. Committed records are never truncated.
+    fn diverged(&mut self, epoch: LeaderEpoch, end_offset: Offset) -> bool {
+        let end = self.log.truncation_offset(epoch, end_offset).max(self.log.start);
+        if end < self.high_watermark.unwrap_or(0) || end_offset < 0 || epoch < 0 {
+            return false;
+        }
+        if end < self.log.end {
+            self.log.truncate(end);
+            self.readable_end = self.readable_end.min(end);
+            self.membership.truncate(end);
+            self.actions.push(Action::Truncate(end));
+        }
+        true
+    }
+
+    /// Starts the download of a snapshot, which replaces records that the leader has deleted.
+    fn snapshot_offered(&mut self, id: SnapshotId) -> bool {
+        let is_older = (id.epoch, id.end_offset) <= (self.log.last_epoch(), self.log.end);
+        if id.end_offset < 0 || id.epoch < 0 || is_older {
+            return false;
+        }
+        if let Role::Follower(role) = &mut self.role {
+            role.snapshot = Some(Download { id, position: 0 });
+        }
+        true
+    }
+
+    pub(super) fn fetch_snapshot_answered(&mut self, header: &Header, chunk: FetchedSnapshot) -> bool {
+        // The next fetch names the leader's current snapshot. The error code says nothing: Apache Kafka 4.3.1 fails
+        // to encode responses that refuse a partition, as they have no records, and sends UNKNOWN_SERVER_ERROR
+        // instead.
+        if header.error.is_some()
+            && let Role::Follower(role) = &mut self.role
+        {
+            role.snapshot = None;
+        }
+        if let Some(handled) = self.handle_header(header) {
+            return handled;
+        }
+        let Role::Follower(role) = &mut self.role else { return false };
+        if header.error == Some(ErrorCode::SnapshotNotFound) {
+            self.fetched_from_leader();
+            return true;
+        }
+        let Some(download) = &mut role.snapshot else { return false };
+        let FetchedSnapshot { id, size, position, bytes, .. } = chunk;
+        let written = position.saturating_add(bytes.len() as u64);
+        if id != download.id || position != download.position || bytes.is_empty() || written > size {
+            role.snapshot = None;
+            return false;
+        }
+        download.position = written;
+        self.actions.push(Action::WriteSnapshot { id, position, bytes });
+        if written == size {
+            self.installing = true;
+            self.actions.push(Action::InstallSnapshot(id));
+        }
+        self.fetched_from_leader();
+        true
+    }
+
+    /// Continues after the installation of a snapshot. Without `contents` the snapshot was corrupt and is fetched
+    /// again.
+    pub(super) fn snapshot_installed(&mut self, id: SnapshotId, contents: Option<SnapshotContents>) {
+        self.installing = false;
+        if let Role::Follower(role) = &mut self.role
+            && role.snapshot.is_some_and(|download| download.id == id)
+        {
+            role.snapshot = None;
+        }
+        if let Some(contents) = contents {
+            self.log.reset(id);
+            self.readable_end = id.end_offset;
+            self.membership.reset(id.end_offset, contents);
+            self.commit(id.end_offset);
+        }
+    }
+}

@@ -1,0 +1,346 @@
+//! Changes of the voter set, one at a time (KIP-853; Kafka's `AddVoterHandler`, `RemoveVoterHandler`,
+//! `UpdateVoterHandler` and `LeaderState.maybeAppendUpgradedKRaftVersion`).
+
+use super::super::control::ControlRecord;
+use super::super::election::ReplicaKey;
+use super::super::voters::{VersionRange, Voter, Voters};
+use super::QuorumCore;
+use super::message::{
+    Action, AddVoterRequest, Header, NewRecords, Outcome, Request, Response, Token, UpgradeRequest,
+};
+use super::role::{Adding, Removing, Replica, Role};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{LeaderEpoch, NodeId, Offset};
+
+/// Time without a fetch after which a voter counts as absent.
+const ABSENT_AFTER_MS: i64 = 10_000;
+
+/// Problem due to which the quorum tolerates fewer failures, until an administrator solves it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum VoterProblem {
+    /// The voter does not fetch from this leader. It counts for the majority all the same.
+    Absent(NodeId),
+    /// This controller is not a voter.
+    NotVoter,
+    /// This controller is not a voter, as the voter with its id has another directory: its disk was replaced.
+    OtherDirectory,
+}
+
+/// Time within which a new voter must have fetched, to count as caught up.
+const CAUGHT_UP_WITHIN_MS: i64 = 3_600_000;
+
+fn refused(code: ErrorCode, message: impl Into<String>) -> Outcome {
+    Err((code, Some(message.into())))
+}
+
+impl QuorumCore {
+    /// Returns the voters if they can change now: the leader's epoch and the previous change have to be committed.
+    fn changeable_voters(&self, verb: &str) -> Result<Voters, (ErrorCode, Option<String>)> {
+        let timed_out = |text: &str| (ErrorCode::RequestTimedOut, Some(text.to_owned()));
+        if let Some(error) = self.refuse_as_leader(self.epoch) {
+            return Err((error, None));
+        }
+        let Role::Leader(leader) = &self.role else { return Err((ErrorCode::NotLeaderOrFollower, None)) };
+        if leader.adding.is_some() || leader.removing.is_some() {
+            return Err(timed_out("another voter change is in progress"));
+        }
+        let Some(high_watermark) = self.high_watermark.filter(|offset| *offset > leader.epoch_start) else {
+            return Err(timed_out("the leader has no committed record of its epoch yet"));
+        };
+        if !self.membership.can_change() {
+            let level = self.membership.level();
+            let text = format!("the cluster does not support {verb} voters, as kraft.version is {level}");
+            return Err((ErrorCode::UnsupportedVersion, Some(text)));
+        }
+        if self.membership.voters_offset().is_none_or(|offset| offset >= high_watermark) {
+            return Err(timed_out("the previous voter change is not committed yet"));
+        }
+        Ok(self.membership.voters().clone())
+    }
+
+    /// Returns the present problems of the voter set, as far as this node knows them.
+    pub fn voter_problems(&self) -> Vec<VoterProblem> {
+        let local = self.config.local.key.id;
+        match &self.role {
+            Role::Leader(leader) => {
+                let oldest_ms = self.now_ms - ABSENT_AFTER_MS;
+                let is_absent = |replica: &&Replica| {
+                    replica.key.id != local && replica.last_fetch_ms.is_none_or(|at_ms| at_ms < oldest_ms)
+                };
+                let absent = leader.voters.values().filter(is_absent);
+                absent.map(|replica| VoterProblem::Absent(replica.key.id)).collect()
+            }
+            Role::Follower(_) if self.config.can_vote && !self.is_voter() && self.membership.can_change() => {
+                let is_known = self.membership.voters().0.contains_key(&local);
+                vec![if is_known { VoterProblem::OtherDirectory } else { VoterProblem::NotVoter }]
+            }
+            Role::Follower(_)
+            | Role::Unattached(_)
+            | Role::Prospective(_)
+            | Role::Candidate(_)
+            | Role::Resigned(_) => Vec::new(),
+        }
+    }
+
+    pub(super) fn add_voter_requested(&mut self, token: Token, request: AddVoterRequest) {
+        if let Err(refusal) = self.start_adding(token, request) {
+            self.reply(token, Response::AddVoter(Err(refusal)));
+        }
+    }
+
+    /// Starts the addition of a voter: asks it for the levels of `kraft.version` that it supports.
+    fn start_adding(
+        &mut self,
+        token: Token,
+        AddVoterRequest { voter, ack_when_committed }: AddVoterRequest,
+    ) -> Result<(), (ErrorCode, Option<String>)> {
+        self.expire_changes();
+        if voter.key.id < 0 || voter.key.directory_id.is_nil() {
+            return refused(ErrorCode::InvalidRequest, "the voter id or its directory id is missing");
+        }
+        let voters = self.changeable_voters("adding")?;
+        if voters.0.contains_key(&voter.key.id) {
+            let text = format!("node {} is a voter already", voter.key.id);
+            return refused(ErrorCode::DuplicateVoter, text);
+        }
+        let Some(to) = self.destination(voter.key.id, &voter.endpoints) else {
+            let text = format!("the request has no endpoint for listener {}", self.config.listener);
+            return refused(ErrorCode::InvalidRequest, text);
+        };
+        if self.send(to, Request::KraftVersions).is_err() {
+            let text = format!("new voter {} is not ready to receive requests", voter.key.id);
+            return refused(ErrorCode::RequestTimedOut, text);
+        }
+        let until_ms = self.now_ms + self.config.timing.request_timeout_ms;
+        if let Role::Leader(leader) = &mut self.role {
+            let adding = Adding { token, voter, ack_when_committed, until_ms, offset: None, answered: false };
+            leader.adding = Some(adding);
+        }
+        Ok(())
+    }
+
+    /// Continues with the supported levels of the new voter: appends the new voter set.
+    pub(super) fn kraft_versions_answered(
+        &mut self,
+        node: NodeId,
+        answer: Result<Option<VersionRange>, ErrorCode>,
+    ) -> bool {
+        let Role::Leader(leader) = &self.role else { return true };
+        let Some(Adding { voter, offset: None, .. }) =
+            leader.adding.as_ref().filter(|one| one.voter.key.id == node)
+        else {
+            return true;
+        };
+        let (key, level) = (voter.key, self.membership.level());
+        let range = match answer {
+            Err(error) => {
+                let text = format!("new voter {node} refused the ApiVersions request: {error}");
+                self.finish_adding(refused(ErrorCode::RequestTimedOut, text));
+                return false;
+            }
+            Ok(range) => range.filter(|range| range.contains(level)),
+        };
+        let Some(kraft_versions) = range else {
+            let text = format!("new voter {node} does not support kraft.version {level}");
+            self.finish_adding(refused(ErrorCode::InvalidRequest, text));
+            return true;
+        };
+        if !self.is_caught_up(key) {
+            let text = format!("new voter {node} has not caught up with the metadata log");
+            self.finish_adding(refused(ErrorCode::RequestTimedOut, text));
+            return true;
+        }
+        let voter = Voter { kraft_versions, ..voter.clone() };
+        let Some(voters) = self.membership.voters().with(voter) else { return true };
+        let offset = self.append(NewRecords::Control(vec![ControlRecord::Voters(voters)]));
+        let mut answered = None;
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(adding) = &mut leader.adding
+        {
+            adding.offset = Some(offset);
+            if !adding.ack_when_committed {
+                adding.answered = true;
+                answered = Some(adding.token);
+            }
+        }
+        if let Some(token) = answered {
+            self.reply(token, Response::AddVoter(Ok(())));
+        }
+        true
+    }
+
+    fn is_caught_up(&self, key: ReplicaKey) -> bool {
+        let Role::Leader(leader) = &self.role else { return false };
+        leader.observers.get(&key).is_some_and(|replica| {
+            replica.last_caught_up_ms.is_some()
+                && replica.last_fetch_ms.is_some_and(|at_ms| at_ms > self.now_ms - CAUGHT_UP_WITHIN_MS)
+        })
+    }
+
+    fn finish_adding(&mut self, outcome: Outcome) {
+        let Role::Leader(leader) = &mut self.role else { return };
+        if let Some(adding) = leader.adding.take().filter(|adding| !adding.answered) {
+            self.reply(adding.token, Response::AddVoter(outcome));
+        }
+    }
+
+    /// Aborts the addition of a voter if the request to it failed.
+    pub(super) fn add_voter_failed(&mut self, node: NodeId) {
+        let Role::Leader(leader) = &self.role else { return };
+        if leader.adding.as_ref().is_some_and(|one| one.voter.key.id == node && one.offset.is_none()) {
+            let text = format!("new voter {node} is unreachable");
+            self.finish_adding(refused(ErrorCode::RequestTimedOut, text));
+        }
+    }
+
+    pub(super) fn remove_voter_requested(&mut self, token: Token, key: ReplicaKey) {
+        if let Err(refusal) = self.start_removing(token, key) {
+            self.reply(token, Response::RemoveVoter(Err(refusal)));
+        }
+    }
+
+    fn start_removing(&mut self, token: Token, key: ReplicaKey) -> Result<(), (ErrorCode, Option<String>)> {
+        self.expire_changes();
+        if key.id < 0 || key.directory_id.is_nil() {
+            return refused(ErrorCode::InvalidRequest, "the voter id or its directory id is missing");
+        }
+        let voters = self.changeable_voters("removing")?;
+        let Some(left) = voters.without(key) else {
+            let text = format!("node {} with this directory id is not a voter, or the only one", key.id);
+            return refused(ErrorCode::VoterNotFound, text);
+        };
+        let offset = self.append(NewRecords::Control(vec![ControlRecord::Voters(left)]));
+        let until_ms = self.now_ms + self.config.timing.request_timeout_ms;
+        if let Role::Leader(leader) = &mut self.role {
+            leader.removing = Some(Removing { token, until_ms, offset });
+        }
+        // A smaller majority may have replicated more.
+        self.update_high_watermark();
+        Ok(())
+    }
+
+    /// Completes changes of the voters that the new high watermark covers.
+    pub(super) fn voters_committed(&mut self, high_watermark: Offset) {
+        let (is_voter, named_at) = (self.is_voter(), self.membership.voters_offset());
+        let Role::Leader(leader) = &mut self.role else { return };
+        let done = |offset: Offset| offset < high_watermark;
+        // A leader that removed itself resigns once that is committed, also if the request has timed out. Kafka's
+        // leader stays in that case.
+        leader.resigning |= !is_voter && named_at.is_some_and(done);
+        if let Some(Removing { token, .. }) = leader.removing.take_if(|removing| done(removing.offset)) {
+            self.actions.push(Action::Reply(token, Response::RemoveVoter(Ok(()))));
+        }
+        if leader.adding.as_ref().is_some_and(|adding| adding.offset.is_some_and(done)) {
+            self.finish_adding(Ok(()));
+        }
+    }
+
+    /// Fails changes of the voters that timed out. Their records may still be committed.
+    pub(super) fn expire_changes(&mut self) {
+        let now_ms = self.now_ms;
+        let Role::Leader(leader) = &mut self.role else { return };
+        if let Some(Removing { token, .. }) = leader.removing.take_if(|one| one.until_ms <= now_ms) {
+            let late = Err((ErrorCode::RequestTimedOut, None));
+            self.actions.push(Action::Reply(token, Response::RemoveVoter(late)));
+        }
+        if leader.adding.as_ref().is_some_and(|one| one.until_ms <= now_ms) {
+            self.finish_adding(Err((ErrorCode::RequestTimedOut, None)));
+        }
+    }
+
+    /// Updates the endpoints and supported levels of a voter.
+    pub(super) fn update_voter_requested(&mut self, epoch: LeaderEpoch, voter: Voter) -> Header {
+        let updated = self.update_voter(epoch, voter);
+        self.header(updated.err())
+    }
+
+    fn update_voter(&mut self, epoch: LeaderEpoch, voter: Voter) -> Result<(), ErrorCode> {
+        self.expire_changes();
+        if let Some(error) = self.refuse_as_leader(epoch) {
+            return Err(error);
+        }
+        let (key, range) = (voter.key, voter.kraft_versions);
+        let is_invalid = key.id < 0
+            || key.directory_id.is_nil()
+            || voter.endpoints.is_empty()
+            || range.min < 0
+            || range.max < range.min
+            || !range.contains(self.membership.level());
+        if is_invalid {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        let Role::Leader(leader) = &mut self.role else { return Err(ErrorCode::NotLeaderOrFollower) };
+        let is_committed = self.high_watermark.is_some_and(|offset| offset > leader.epoch_start);
+        if leader.adding.is_some() || leader.removing.is_some() || !is_committed {
+            return Err(ErrorCode::RequestTimedOut);
+        }
+        if self.membership.can_change() {
+            if self.membership.voters_offset() >= self.high_watermark {
+                return Err(ErrorCode::RequestTimedOut);
+            }
+            let updated = self.membership.voters().updated(voter).ok_or(ErrorCode::VoterNotFound)?;
+            self.append(NewRecords::Control(vec![ControlRecord::Voters(updated)]));
+        } else {
+            let known = leader.volatile.as_ref().ok_or(ErrorCode::RequestTimedOut)?;
+            let updated = known.updated_by_id(voter).ok_or(ErrorCode::VoterNotFound)?;
+            leader.volatile = Some(updated);
+        }
+        self.record_contact(key);
+        Ok(())
+    }
+
+    /// Upgrades `kraft.version`. The first upgrade writes the voters to the log.
+    pub(super) fn upgrade_requested(&mut self, request: &UpgradeRequest) -> Outcome {
+        let UpgradeRequest { epoch, level, validate_only } = *request;
+        let invalid = |text: String| refused(ErrorCode::InvalidUpdateVersion, text);
+        if self.refuse_as_leader(epoch).is_some() {
+            return Err((ErrorCode::NotController, None));
+        }
+        let present = self.membership.level();
+        let Role::Leader(leader) = &mut self.role else { return Err((ErrorCode::NotController, None)) };
+        if leader.upgraded.unwrap_or(present) == level {
+            return Ok(());
+        }
+        if level < present {
+            return invalid(format!("kraft.version cannot be downgraded from {present} to {level}"));
+        }
+        let Some(voters) = leader.volatile.clone().filter(|_| leader.upgraded.is_none()) else {
+            return invalid(format!("kraft.version cannot be upgraded from {present} to {level} yet"));
+        };
+        let able = |voter: &Voter| voter.kraft_versions.contains(level) && !voter.key.directory_id.is_nil();
+        if !voters.0.values().all(able) || voters.ids() != self.membership.voters().ids() {
+            return invalid(format!("some voters have not reported support for kraft.version {level}"));
+        }
+        if !validate_only {
+            leader.upgraded = Some(level);
+            leader.volatile = None;
+            let control = vec![ControlRecord::KRaftVersion(level), ControlRecord::Voters(voters)];
+            self.append(NewRecords::Control(control));
+        }
+        Ok(())
+    }
+
+    /// Handles the response to this node's own request to join the voters, or to remove its former directory.
+    pub(super) fn own_change_answered(&mut self, outcome: &Outcome, done: ErrorCode) -> bool {
+        let next_ms = self.now_ms + self.config.timing.fetch_timeout_ms;
+        let Role::Follower(role) = &mut self.role else { return false };
+        role.update_voter_at_ms = next_ms;
+        outcome.as_ref().err().is_none_or(|(code, _)| *code == done || *code == ErrorCode::RequestTimedOut)
+    }
+
+    pub(super) fn update_voter_answered(&mut self, header: &Header) -> bool {
+        if let Some(handled) = self.handle_header(header) {
+            return handled;
+        }
+        let fetch_until_ms = self.now_ms + self.config.timing.fetch_timeout_ms;
+        match (&mut self.role, header.error) {
+            (Role::Follower(role), None | Some(ErrorCode::UnsupportedVersion)) => {
+                role.has_updated_leader = true;
+                role.has_fetched = true;
+                role.fetch_until_ms = fetch_until_ms;
+                true
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,547 @@
+//! State machine of a quorum node (Kafka's `KafkaRaftClient` and `QuorumState`).
+//!
+//! [`QuorumCore::step`] takes an event and returns actions in the order in which they have to be executed: a vote or
+//! an epoch is durable before any message that depends on it is sent. It has no clock, no storage and no network,
+//! and its randomness comes from a seed, so the same events give the same actions.
+//!
+//! - [`message`]: events, actions, requests and responses; `role`: roles of a node and their state;
+//! - `election`: votes and transitions between roles; `leader`: state of the replicas, and fetches;
+//! - `follower`: replication from the leader; [`membership`]: changes of the voters (KIP-853);
+//! - `poll`: timeouts and retries; `connections`: requests in flight; [`history`]: metadata of the log;
+//! - [`catch_up`]: start of a node that has lost fsynced writes.
+
+#[cfg(any(test, feature = "test-util"))]
+pub mod canonical;
+pub mod catch_up;
+mod connections;
+mod election;
+mod follower;
+pub mod history;
+mod leader;
+pub mod membership;
+pub mod message;
+mod poll;
+mod role;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use catch_up::CatchUp;
+use connections::Connections;
+use history::{LogView, Membership};
+use message::{
+    Action, Event, Header, Leadership, Request, Response, RoleName, SnapshotContents, SnapshotId, Token,
+};
+use role::{Follower, Resigned, Role, Tally, Unattached};
+
+use super::control::ControlRecord;
+use super::election::{ElectionState, ReplicaKey};
+use super::voters::{Voter, Voters};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{LeaderEpoch, NodeId, Offset};
+
+/// Timeouts and limits (`controller.quorum.*`).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Timing {
+    /// Shortest time that a voter without a leader waits before an election; the longest is twice as much.
+    pub election_timeout_ms: i64,
+    /// Time without a response after which a follower starts an election. A leader resigns after one and a half
+    /// times as long without fetches of a majority.
+    pub fetch_timeout_ms: i64,
+    /// Longest time that a preferred successor of a resigned leader waits before an election.
+    pub election_backoff_max_ms: i64,
+    /// Timeout of a request to another node.
+    pub request_timeout_ms: i64,
+    /// Pause after a failed request before the node is asked again.
+    pub retry_backoff_ms: i64,
+    /// Time that a leader may hold back the response to a fetch without new records.
+    pub fetch_wait_max_ms: i64,
+    /// Size limit of a fetch.
+    pub fetch_bytes_max: usize,
+    /// Size limit of a chunk of a snapshot.
+    pub fetch_snapshot_bytes_max: usize,
+}
+
+impl Default for Timing {
+    fn default() -> Self {
+        Self {
+            election_timeout_ms: 1_000,
+            fetch_timeout_ms: 2_000,
+            election_backoff_max_ms: 1_000,
+            request_timeout_ms: 2_000,
+            retry_backoff_ms: 20,
+            fetch_wait_max_ms: 500,
+            fetch_bytes_max: 8 << 20,
+            fetch_snapshot_bytes_max: 1 << 20,
+        }
+    }
+}
+
+/// Voters as long as the log names none.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum InitialVoters {
+    /// Voters of a new cluster, which writes them to the log (`kafka-storage format --standalone`,
+    /// `--initial-controllers`).
+    Formatted(Voters),
+    /// Voters of `controller.quorum.voters`, which cannot change until `kraft.version` is raised.
+    Fixed(Voters),
+    /// Voters are unknown; the bootstrap servers lead to the leader.
+    Unknown,
+}
+
+/// Configuration of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Config {
+    /// This node as a voter.
+    pub local: Voter,
+    /// True if the node can be a voter, which means that it is a controller.
+    pub can_vote: bool,
+    /// True if the node makes itself a voter (`controller.quorum.auto.join.enable`, KIP-1186).
+    pub auto_join: bool,
+    /// Listener name of the quorum.
+    pub listener: String,
+    /// Addresses at which the leader may be found (`controller.quorum.bootstrap.servers`).
+    pub bootstrap: Vec<(String, u16)>,
+    /// Voters of a new cluster.
+    pub initial_voters: InitialVoters,
+    /// Timeouts and limits.
+    pub timing: Timing,
+    /// Seed of the random timeouts.
+    pub seed: u64,
+}
+
+/// State on disk from which a node starts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct DurableState {
+    /// Last election state, if there is one.
+    pub election: ElectionState,
+    /// Metadata of the log.
+    pub log: LogView,
+    /// Newest snapshot with its quorum state, if there is one.
+    pub snapshot: Option<(SnapshotId, SnapshotContents)>,
+    /// Control records of the log behind that snapshot.
+    pub control: Vec<(Offset, ControlRecord)>,
+    /// True if the store has lost fsynced writes, so that all of this may be an earlier state.
+    pub lost_writes: bool,
+}
+
+impl DurableState {
+    /// Newest voter set in the log or the snapshot.
+    pub fn voters(&self) -> Option<&Voters> {
+        let named = self.control.iter().rev().find_map(|(_, record)| {
+            if let ControlRecord::Voters(voters) = record { Some(voters) } else { None }
+        });
+        named.or_else(|| self.snapshot.as_ref()?.1.voters.as_ref())
+    }
+}
+
+/// State machine of one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QuorumCore {
+    config: Config,
+    now_ms: i64,
+    random: Random,
+    log: LogView,
+    /// End of the records that are on disk, up to which replicas of a leader can fetch.
+    readable_end: Offset,
+    membership: Membership,
+    epoch: LeaderEpoch,
+    role: Role,
+    high_watermark: Option<Offset>,
+    connections: Connections,
+    waiting: Vec<WaitingFetch>,
+    /// True while a snapshot replaces the log on disk. Nothing is fetched meanwhile: the old log end is no longer
+    /// valid, and the new one is not yet.
+    installing: bool,
+    /// Set until a node that has lost writes has caught up.
+    catch_up: Option<CatchUp>,
+    stopping: bool,
+    reported: Option<Leadership>,
+    wake_at_ms: Option<i64>,
+    actions: Vec<Action>,
+}
+
+/// Fetch that waits for new records.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct WaitingFetch {
+    token: Token,
+    request: message::FetchRequest,
+    until_ms: i64,
+}
+
+/// Random numbers from a seed (splitmix64).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Random(u64);
+
+impl Random {
+    /// Number from 0 to below `bound`; 0 if `bound` is not positive.
+    fn below(&mut self, bound: i64) -> i64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut mixed = self.0;
+        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^= mixed >> 31;
+        u64::try_from(bound).ok().and_then(|bound| mixed.checked_rem(bound)).map_or(0, u64::cast_signed)
+    }
+}
+
+impl QuorumCore {
+    /// Starts from the state on disk. The only voter becomes leader at once, in a new epoch, as its own vote is the
+    /// majority.
+    pub fn start(config: Config, durable_state: DurableState, now_ms: i64) -> (Self, Vec<Action>) {
+        let DurableState { election, log, snapshot, control, lost_writes } = durable_state;
+        let mut membership = match &config.initial_voters {
+            InitialVoters::Formatted(voters) => Membership::formatted(voters.clone()),
+            InitialVoters::Fixed(voters) => Membership::fixed(voters.clone()),
+            InitialVoters::Unknown => Membership::default(),
+        };
+        if let Some((id, contents)) = snapshot {
+            membership.reset(id.end_offset, contents);
+        }
+        membership.append(&control);
+        let connections = Connections::new(config.timing.request_timeout_ms, config.timing.retry_backoff_ms);
+        let mut core = Self {
+            random: Random(config.seed),
+            config,
+            now_ms,
+            readable_end: log.end,
+            log,
+            membership,
+            epoch: election.epoch,
+            role: Role::Unattached(Unattached { leader: None, voted: None, election_at_ms: None }),
+            high_watermark: None,
+            connections,
+            waiting: Vec::new(),
+            installing: false,
+            catch_up: None,
+            stopping: false,
+            reported: None,
+            wake_at_ms: None,
+            actions: Vec::new(),
+        };
+        core.catch_up = (lost_writes && core.config.can_vote && !core.is_only_voter()).then(CatchUp::default);
+        core.restore_role(&election);
+        if core.is_only_voter() {
+            if lost_writes {
+                core.skip_forgotten_epochs();
+            }
+            // Everything in the log of the only voter is committed.
+            core.commit(core.log.end);
+            core.become_prospective();
+        } else {
+            core.persist();
+            core.advance_election();
+        }
+        core.poll();
+        let actions = core.finish();
+        (core, actions)
+    }
+
+    /// Restores the role that follows from the election state.
+    fn restore_role(&mut self, election: &ElectionState) {
+        let local = self.config.local.key;
+        let election_at_ms = self.is_voter().then(|| self.election_deadline());
+        let unattached =
+            |leader| Role::Unattached(Unattached { leader, voted: election.voted, election_at_ms });
+        self.role = if election.epoch < self.log.last_epoch() {
+            // The election state is older than the log, so it was lost.
+            self.epoch = self.log.last_epoch();
+            Role::Unattached(Unattached { leader: None, voted: None, election_at_ms })
+        } else if election.leader == Some(local.id) {
+            let unacknowledged = self.other_voters().into_iter().map(|key| key.id).collect();
+            Role::Resigned(Resigned {
+                unacknowledged,
+                preferred: Vec::new(),
+                election_at_ms: self.election_deadline(),
+            })
+        } else if election.voted.is_some_and(|voted| voted.accepts(local))
+            && self.is_voter()
+            && !self.is_catching_up()
+        {
+            Role::Candidate(role::Candidate {
+                tally: Tally::with_own_vote(self.membership.voters(), local.id),
+                election_at_ms: self.election_deadline(),
+            })
+        } else if let Some(leader) = election.leader {
+            let endpoints = self.membership.voters().endpoints(leader).to_vec();
+            if endpoints.is_empty() {
+                unattached(Some(leader))
+            } else {
+                Role::Follower(self.new_follower(leader, endpoints, election.voted))
+            }
+        } else {
+            unattached(None)
+        };
+    }
+
+    fn new_follower(
+        &self,
+        leader: NodeId,
+        endpoints: Vec<super::voters::VoterEndpoint>,
+        voted: Option<ReplicaKey>,
+    ) -> Follower {
+        Follower {
+            leader,
+            endpoints,
+            voted,
+            fetch_until_ms: self.now_ms + self.config.timing.fetch_timeout_ms,
+            update_voter_at_ms: self.now_ms + self.config.timing.fetch_timeout_ms,
+            has_fetched: false,
+            has_updated_leader: false,
+            snapshot: None,
+        }
+    }
+
+    /// Allows this node to make itself a voter from now on.
+    pub fn allow_join(&mut self) {
+        self.config.auto_join = true;
+    }
+
+    /// Processes an event, and returns the actions to execute, in this order. Time must not go back.
+    pub fn step(&mut self, now_ms: i64, event: Event) -> Vec<Action> {
+        self.now_ms = self.now_ms.max(now_ms);
+        match event {
+            Event::Tick => {}
+            Event::Request(token, request) => self.requested(token, request),
+            Event::Response(correlation, response) => {
+                if let Some(node) = self.connections.expected(correlation) {
+                    let success = self.responded(node, response);
+                    self.connections.end(node, correlation, success, self.now_ms);
+                }
+            }
+            Event::Append(token, epoch, values) => self.append_values(token, epoch, values),
+            Event::Flushed(epoch, end) => self.flushed(epoch, end),
+            Event::SnapshotSaved(id) => self.snapshot_saved(id),
+            Event::SnapshotInstalled(id, contents) => self.snapshot_installed(id, contents),
+            Event::Resign(epoch) => {
+                if epoch == self.epoch && !self.is_only_voter() {
+                    self.resign();
+                }
+            }
+            Event::Shutdown => self.stopping = true,
+        }
+        self.poll();
+        self.finish()
+    }
+
+    /// Time at which the next [`Event::Tick`] is needed, if nothing else happens.
+    pub fn deadline(&self) -> Option<i64> {
+        let fetches = self.waiting.iter().map(|fetch| fetch.until_ms).min();
+        self.wake_at_ms.into_iter().chain(fetches).min()
+    }
+
+    fn requested(&mut self, token: Token, request: Request) {
+        let response = match request {
+            Request::Vote(request) => self.vote_requested(&request),
+            Request::Begin(request) => Response::Begin(self.begin_requested(request)),
+            Request::End(request) => Response::End(self.end_requested(request)),
+            Request::Fetch(request) => return self.fetch_requested(token, request),
+            Request::FetchSnapshot(request) => self.fetch_snapshot_requested(&request),
+            Request::AddVoter(request) => return self.add_voter_requested(token, request),
+            Request::RemoveVoter(key) => return self.remove_voter_requested(token, key),
+            Request::UpdateVoter(epoch, voter) => {
+                Response::UpdateVoter(self.update_voter_requested(epoch, voter))
+            }
+            Request::UpgradeKraftVersion(request) => {
+                Response::UpgradeKraftVersion(self.upgrade_requested(&request))
+            }
+            Request::Describe => Response::Described(self.describe()),
+            Request::KraftVersions => Response::KraftVersions(Ok(Some(self.config.local.kraft_versions))),
+        };
+        self.reply(token, response);
+    }
+
+    /// Processes a response; returns whether the node can be asked again at once.
+    fn responded(&mut self, node: NodeId, response: Result<Response, message::RequestError>) -> bool {
+        match response {
+            Ok(Response::Vote(header, granted)) => self.vote_answered(node, &header, granted),
+            Ok(Response::Begin(header)) => self.handle_header(&header).unwrap_or(header.error.is_none()),
+            Ok(Response::End(header)) => self.end_answered(node, &header),
+            Ok(Response::Fetch(header, fetched)) => {
+                self.epoch_told(node, &header);
+                self.fetch_answered(&header, fetched)
+            }
+            Ok(Response::FetchSnapshot(header, fetched)) => self.fetch_snapshot_answered(&header, fetched),
+            Ok(Response::AddVoter(outcome)) => self.own_change_answered(&outcome, ErrorCode::DuplicateVoter),
+            Ok(Response::RemoveVoter(outcome)) => {
+                self.own_change_answered(&outcome, ErrorCode::VoterNotFound)
+            }
+            Ok(Response::UpdateVoter(header)) => self.update_voter_answered(&header),
+            Ok(Response::KraftVersions(answer)) => self.kraft_versions_answered(node, answer),
+            Err(failure) => self.request_failed(node, failure),
+            Ok(Response::UpgradeKraftVersion(_) | Response::Appended(_) | Response::Described(_)) => false,
+        }
+    }
+
+    /// Returns the actions of this step. A change of the role comes last.
+    fn finish(&mut self) -> Vec<Action> {
+        let leadership = self.leadership();
+        if self.reported.as_ref() != Some(&leadership) {
+            self.reported = Some(leadership.clone());
+            self.actions.push(Action::Role(leadership));
+        }
+        std::mem::take(&mut self.actions)
+    }
+
+    fn reply(&mut self, token: Token, response: Response) {
+        self.actions.push(Action::Reply(token, response));
+    }
+
+    fn header(&self, error: Option<ErrorCode>) -> Header {
+        Header {
+            error,
+            epoch: self.epoch,
+            leader: self.leader(),
+            endpoints: self.leader_endpoints().to_vec(),
+        }
+    }
+
+    /// Advances the high watermark, which never goes back; returns whether it moved.
+    fn commit(&mut self, offset: Offset) -> bool {
+        let moved = self.high_watermark.is_none_or(|known| known < offset);
+        if moved {
+            self.high_watermark = Some(offset);
+            self.actions.push(Action::Committed(offset));
+        }
+        moved
+    }
+
+    fn election_deadline(&mut self) -> i64 {
+        let timeout_ms = self.config.timing.election_timeout_ms;
+        self.now_ms + timeout_ms + self.random.below(timeout_ms)
+    }
+}
+
+/// Queries.
+impl QuorumCore {
+    /// Key of this node.
+    pub fn local(&self) -> ReplicaKey {
+        self.config.local.key
+    }
+
+    /// Newest known epoch.
+    pub fn epoch(&self) -> LeaderEpoch {
+        self.epoch
+    }
+
+    /// High watermark, if known.
+    pub fn high_watermark(&self) -> Option<Offset> {
+        self.high_watermark
+    }
+
+    /// Metadata of the log.
+    pub fn log(&self) -> &LogView {
+        &self.log
+    }
+
+    /// Voters and `kraft.version` by offset.
+    pub fn membership(&self) -> &Membership {
+        &self.membership
+    }
+
+    /// True if this node is a voter.
+    pub fn is_voter(&self) -> bool {
+        self.config.can_vote && self.membership.voters().contains(self.config.local.key)
+    }
+
+    /// True if this node is the only voter.
+    pub fn is_only_voter(&self) -> bool {
+        self.config.can_vote && self.membership.voters().is_only(self.config.local.key)
+    }
+
+    /// Name of the present role.
+    pub fn role_name(&self) -> RoleName {
+        match &self.role {
+            Role::Leader(_) => RoleName::Leader,
+            Role::Candidate(_) => RoleName::Candidate,
+            Role::Prospective(_) => RoleName::Prospective,
+            Role::Resigned(_) => RoleName::Resigned,
+            Role::Follower(_) if self.is_voter() => RoleName::Follower,
+            Role::Follower(_) => RoleName::Observer,
+            Role::Unattached(_) => RoleName::Unattached,
+        }
+    }
+
+    /// Leader of the epoch, if known.
+    pub fn leader(&self) -> Option<NodeId> {
+        match &self.role {
+            Role::Leader(_) | Role::Resigned(_) => Some(self.config.local.key.id),
+            Role::Follower(role) => Some(role.leader),
+            Role::Prospective(role) => role.leader,
+            Role::Unattached(role) => role.leader,
+            Role::Candidate(_) => None,
+        }
+    }
+
+    /// Number of observers that fetch from this node, if it leads.
+    pub fn observers(&self) -> Option<usize> {
+        match &self.role {
+            Role::Leader(role) => Some(role.observers.len()),
+            Role::Candidate(_)
+            | Role::Prospective(_)
+            | Role::Resigned(_)
+            | Role::Follower(_)
+            | Role::Unattached(_) => None,
+        }
+    }
+
+    /// Candidate that this node voted for in the epoch.
+    pub fn voted(&self) -> Option<ReplicaKey> {
+        match &self.role {
+            Role::Leader(_) | Role::Resigned(_) => None,
+            Role::Follower(role) => role.voted,
+            Role::Prospective(role) => role.voted,
+            Role::Unattached(role) => role.voted,
+            Role::Candidate(_) => Some(self.config.local.key),
+        }
+    }
+
+    /// True if this node can stop without delay for the others: it does not lead, and every voter knows if it
+    /// resigned.
+    pub fn can_stop(&self) -> bool {
+        match &self.role {
+            Role::Leader(_) => self.is_only_voter(),
+            Role::Resigned(role) => role.unacknowledged.is_empty() || !self.is_voter(),
+            Role::Candidate(_) | Role::Prospective(_) | Role::Follower(_) | Role::Unattached(_) => true,
+        }
+    }
+
+    /// Describes the quorum, if this node leads.
+    pub fn describe(&mut self) -> Option<message::QuorumState> {
+        self.described()
+    }
+
+    fn leader_endpoints(&self) -> &[super::voters::VoterEndpoint] {
+        match &self.role {
+            Role::Leader(_) | Role::Resigned(_) => &self.config.local.endpoints,
+            Role::Follower(role) => &role.endpoints,
+            Role::Prospective(role) => &role.endpoints,
+            Role::Unattached(_) | Role::Candidate(_) => &[],
+        }
+    }
+
+    fn leadership(&self) -> Leadership {
+        let epoch_start = match &self.role {
+            Role::Leader(leader) => leader.epoch_start,
+            Role::Unattached(_)
+            | Role::Prospective(_)
+            | Role::Candidate(_)
+            | Role::Follower(_)
+            | Role::Resigned(_) => -1,
+        };
+        let leader = self.leader();
+        let advertised = self.leader_endpoints();
+        let endpoints = leader.map_or(advertised, |id| self.membership.voters().endpoints_or(id, advertised));
+        Leadership {
+            epoch: self.epoch,
+            leader,
+            endpoints: endpoints.to_vec(),
+            role: self.role_name(),
+            epoch_start,
+        }
+    }
+
+    fn other_voters(&self) -> Vec<ReplicaKey> {
+        let local = self.config.local.key.id;
+        self.membership.voters().keys().filter(|key| key.id != local).collect()
+    }
+}

@@ -1,0 +1,180 @@
+//! Roles of a node, with the state that lives as long as the role.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::super::election::ReplicaKey;
+use super::super::voters::{Voter, VoterEndpoint, Voters};
+use super::message::{SnapshotId, Token};
+use klamm_base::types::{NodeId, Offset};
+
+/// Role of a node in its epoch.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Role {
+    Unattached(Unattached),
+    Prospective(Prospective),
+    Candidate(Candidate),
+    Leader(Box<Leader>),
+    Follower(Follower),
+    Resigned(Resigned),
+}
+
+/// Role of a node that waits for a leader or for its election timeout.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Unattached {
+    pub(super) leader: Option<NodeId>,
+    pub(super) voted: Option<ReplicaKey>,
+    /// `None` for an observer.
+    pub(super) election_at_ms: Option<i64>,
+}
+
+/// Role of a voter that sends pre-votes (KIP-996).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Prospective {
+    pub(super) leader: Option<NodeId>,
+    pub(super) endpoints: Vec<VoterEndpoint>,
+    pub(super) voted: Option<ReplicaKey>,
+    pub(super) tally: Tally,
+    pub(super) election_at_ms: i64,
+}
+
+/// Role of a voter that requests votes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Candidate {
+    pub(super) tally: Tally,
+    pub(super) election_at_ms: i64,
+}
+
+/// Role of a node that replicates from a leader.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Follower {
+    pub(super) leader: NodeId,
+    pub(super) endpoints: Vec<VoterEndpoint>,
+    pub(super) voted: Option<ReplicaKey>,
+    pub(super) fetch_until_ms: i64,
+    /// Next time at which the voter set is compared with this node's own data.
+    pub(super) update_voter_at_ms: i64,
+    pub(super) has_fetched: bool,
+    pub(super) has_updated_leader: bool,
+    pub(super) snapshot: Option<Download>,
+}
+
+/// Progress of a snapshot download.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Download {
+    pub(super) id: SnapshotId,
+    pub(super) position: u64,
+}
+
+/// Role of a former leader that waits for its successor.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Resigned {
+    pub(super) unacknowledged: BTreeSet<NodeId>,
+    pub(super) preferred: Vec<ReplicaKey>,
+    pub(super) election_at_ms: i64,
+}
+
+/// Role of the leader.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Leader {
+    pub(super) epoch_start: Offset,
+    pub(super) voters: BTreeMap<NodeId, Replica>,
+    pub(super) observers: BTreeMap<ReplicaKey, Replica>,
+    /// Voters that fetched since the last time that a majority had done so.
+    pub(super) fetched: BTreeSet<NodeId>,
+    pub(super) check_quorum_at_ms: i64,
+    pub(super) begin_at_ms: i64,
+    pub(super) adding: Option<Adding>,
+    pub(super) removing: Option<Removing>,
+    /// Endpoints and levels that the voters reported while the log cannot hold them (level 0 of `kraft.version`).
+    pub(super) volatile: Option<Voters>,
+    /// Level of `kraft.version` that was appended in this epoch, committed or not.
+    pub(super) upgraded: Option<i16>,
+    pub(super) resigning: bool,
+}
+
+/// Replication state of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Replica {
+    pub(super) key: ReplicaKey,
+    pub(super) endpoints: Vec<VoterEndpoint>,
+    pub(super) end: Option<Offset>,
+    pub(super) last_fetch_ms: Option<i64>,
+    /// Log end offset of the leader at the last fetch of the replica.
+    pub(super) leader_end: Offset,
+    pub(super) last_caught_up_ms: Option<i64>,
+}
+
+impl Replica {
+    pub(super) fn new(key: ReplicaKey, endpoints: Vec<VoterEndpoint>) -> Self {
+        Self { key, endpoints, end: None, last_fetch_ms: None, leader_end: -1, last_caught_up_ms: None }
+    }
+
+    pub(super) fn fetched(&mut self, offset: Offset, leader_end: Offset, now_ms: i64) {
+        if offset >= leader_end {
+            self.last_caught_up_ms = Some(now_ms);
+        } else if self.leader_end > 0 && offset >= self.leader_end {
+            self.last_caught_up_ms = self.last_caught_up_ms.max(self.last_fetch_ms);
+        }
+        self.leader_end = leader_end;
+        self.last_fetch_ms = Some(now_ms);
+        self.end = Some(offset);
+    }
+}
+
+/// Addition of a voter in progress.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Adding {
+    pub(super) token: Token,
+    pub(super) voter: Voter,
+    pub(super) ack_when_committed: bool,
+    pub(super) until_ms: i64,
+    /// Offset of the new voter set; `None` while the leader asks the new voter for its supported versions.
+    pub(super) offset: Option<Offset>,
+    pub(super) answered: bool,
+}
+
+/// Removal of a voter in progress.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Removing {
+    pub(super) token: Token,
+    pub(super) until_ms: i64,
+    pub(super) offset: Offset,
+}
+
+/// Votes of an election.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Tally(BTreeMap<NodeId, (ReplicaKey, Option<bool>)>);
+
+impl Tally {
+    /// Starts an election with this node's vote for itself.
+    pub(super) fn with_own_vote(voters: &Voters, local: NodeId) -> Self {
+        let vote = |key: ReplicaKey| (key.id, (key, (key.id == local).then_some(true)));
+        Self(voters.keys().map(vote).collect())
+    }
+
+    pub(super) fn record(&mut self, id: NodeId, granted: bool) {
+        if let Some((_, vote)) = self.0.get_mut(&id) {
+            *vote = Some(granted);
+        }
+    }
+
+    fn count(&self, of: Option<bool>) -> usize {
+        self.0.values().filter(|(_, vote)| *vote == of).count()
+    }
+
+    pub(super) fn is_won(&self) -> bool {
+        self.count(Some(true)) > self.0.len() / 2
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        self.count(Some(true)) + self.count(None) <= self.0.len() / 2
+    }
+
+    pub(super) fn missing(&self) -> Vec<ReplicaKey> {
+        self.0.values().filter(|(_, vote)| vote.is_none()).map(|(key, _)| *key).collect()
+    }
+
+    pub(super) fn granting(&self) -> Vec<NodeId> {
+        self.0.iter().filter(|(_, (_, vote))| *vote == Some(true)).map(|(id, _)| *id).collect()
+    }
+}

@@ -1,0 +1,240 @@
+//! Durable state of a quorum node: election state, log and snapshots.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+
+use super::control::ControlRecord;
+use super::core::DurableState;
+use super::core::history::LogView;
+use super::core::message::{Batch, NewRecords, SnapshotContents, SnapshotId};
+use super::election::{ElectionState, ReplicaKey};
+use super::files::SnapshotFiles;
+use klamm_base::clock::Clock;
+use klamm_base::error::{ApiError, ErrorCode, StorageError};
+use klamm_base::types::{LeaderEpoch, Offset};
+use klamm_log::{LeaderResponse, Origin, Partition, PendingAppend, ReadUpTo};
+use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
+use klamm_storage::{Durability, Key, Ops, Store};
+
+/// Largest batch of metadata records in bytes (`KafkaRaftClient.MAX_BATCH_SIZE_BYTES`).
+pub const BATCH_BYTES_MAX: usize = 8 << 20;
+/// Bytes of the log that one read returns.
+pub(crate) const READ_BYTES: usize = 4 << 20;
+
+#[derive(Clone)]
+pub(crate) struct Disk {
+    pub store: Store,
+    pub log: Arc<Partition>,
+    pub files: SnapshotFiles,
+    pub clock: Clock,
+}
+
+impl Disk {
+    /// Reads the state that the core starts with. Blocks.
+    pub fn durable_state(&self) -> Result<DurableState, StorageError> {
+        let election = read_election(&self.store)?;
+        let lost_writes = self.store.has_lost_synced_writes();
+        let mut snapshots = self.files.list()?;
+        let snapshot = match snapshots.last() {
+            Some(id) => self.files.open(*id)?.contents()?.map(|contents| (*id, contents)),
+            None => None,
+        };
+        let mut offsets = self.log.offsets();
+        let (mut epochs, mut control) = (Vec::<(LeaderEpoch, Offset)>::new(), Vec::new());
+        let covered = snapshot.as_ref().map_or(0, |(id, _)| id.end_offset);
+        for_each_batch(&self.log, |batch| {
+            if epochs.last().is_none_or(|(epoch, _)| *epoch < batch.leader_epoch()) {
+                epochs.push((batch.leader_epoch(), batch.base_offset().max(offsets.log_start)));
+            }
+            let said = control_of(batch).map_err(|problem| damaged(batch, &problem))?;
+            control.extend(said.into_iter().filter(|(offset, _)| *offset >= covered));
+            Ok(())
+        })?;
+        if let Some((id, _)) = &snapshot
+            && (offsets.log_end < id.end_offset
+                || epochs.last().is_some_and(|(epoch, _)| *epoch < id.epoch)
+                || (lost_writes && diverges_from(&epochs, *id)))
+        {
+            // The process ended after it fetched the snapshot and before it reset the log, or the store has lost
+            // writes. Records of other epochs behind the snapshot's end were never committed.
+            self.restart_log_at(id.end_offset)?;
+            self.files.delete_before(id.end_offset)?;
+            snapshots = vec![*id];
+            offsets = self.log.offsets();
+            epochs.clear();
+            control.clear();
+        }
+        let log = LogView { start: offsets.log_start, end: offsets.log_end, epochs, snapshots };
+        Ok(DurableState { election, log, snapshot, control, lost_writes })
+    }
+
+    /// Queues a batch of this leader. `extra` goes into the same write.
+    pub fn append(
+        &self,
+        epoch: LeaderEpoch,
+        records: &NewRecords,
+        extra: Ops,
+    ) -> Result<PendingAppend, ApiError> {
+        let now_ms = self.clock.now_ms();
+        let mut batch = BatchBuilder::new().leader_epoch(epoch);
+        match records {
+            NewRecords::Control(records) => {
+                batch = batch.control();
+                for record in records {
+                    let encoded = record.encode();
+                    let (key, value) = encoded
+                        .map_err(|error| ApiError::with(ErrorCode::UnknownServerError, error.to_string()))?;
+                    batch = batch.record(now_ms, Some(&key), Some(&value));
+                }
+            }
+            NewRecords::Values(values) => {
+                for value in values {
+                    batch = batch.record(now_ms, None, Some(value));
+                }
+            }
+        }
+        self.log.set_leader_epoch(epoch);
+        self.log.append(batch.build(), Origin::Internal, extra).map_err(ApiError::from)
+    }
+
+    /// Appends batches of the leader and waits until they are durable.
+    pub(crate) async fn replicate(&self, batches: &[Batch], extra: Ops) -> Result<(), ApiError> {
+        let mut bytes = BytesMut::with_capacity(batches.iter().map(|batch| batch.bytes.len()).sum());
+        batches.iter().for_each(|batch| bytes.extend_from_slice(&batch.bytes));
+        let leader_epoch = batches.last().map_or(0, |batch| batch.epoch);
+        let from =
+            LeaderResponse { batches: bytes.freeze(), leader_epoch, high_watermark: -1, log_start: -1 };
+        let pending = self.log.append_as_follower(&from, extra)?;
+        let end = batches.last().map_or(0, |batch| batch.last_offset + 1);
+        let appended = match pending {
+            Some(pending) => pending.await?.last_offset + 1,
+            None => self.log.offsets().log_end,
+        };
+        if appended == end {
+            Ok(())
+        } else {
+            let text = format!("the metadata log ends at {appended} and not at {end} after an append");
+            Err(ApiError::with(ErrorCode::UnknownServerError, text))
+        }
+    }
+
+    /// Durably removes all records from an offset on. Blocks.
+    pub fn truncate(&self, end: Offset) -> Result<(), StorageError> {
+        // Records below the log start are committed and in a snapshot.
+        if end < self.log.offsets().log_start || self.log.truncate_to(end)? != end {
+            return Err(StorageError::Damaged(format!("the metadata log has no batch that ends at {end}")));
+        }
+        self.sync()
+    }
+
+    /// Durably replaces the log by an empty one that starts at this offset. Blocks.
+    pub(crate) fn restart_log_at(&self, offset: Offset) -> Result<(), StorageError> {
+        self.log.restart_log_at(offset)?;
+        self.sync()
+    }
+
+    /// Deletes the log before an offset, and the snapshots that end before it. Blocks.
+    pub fn delete_before(&self, start: Offset) -> Result<(), StorageError> {
+        let advanced = self.log.delete_before(start);
+        advanced.map_err(|problem| StorageError::Write(problem.to_string()))?;
+        self.files.delete_before(start)
+    }
+
+    /// Replaces the log by a fetched snapshot; returns `None` if the snapshot is corrupt. Blocks.
+    pub fn install(&self, id: SnapshotId) -> Result<Option<SnapshotContents>, StorageError> {
+        let contents = self.files.finish(id)?;
+        if contents.is_some() {
+            self.restart_log_at(id.end_offset)?;
+            self.files.delete_before(id.end_offset)?;
+        }
+        Ok(contents)
+    }
+
+    fn sync(&self) -> Result<(), StorageError> {
+        self.store.commit_blocking(Ops::new(), Durability::Disk)
+    }
+}
+
+/// True if a log with these epochs has another record at the end of the snapshot than the snapshot covers.
+fn diverges_from(epochs: &[(LeaderEpoch, Offset)], id: SnapshotId) -> bool {
+    epochs.iter().rfind(|(_, start)| *start < id.end_offset).is_some_and(|(epoch, _)| *epoch != id.epoch)
+}
+
+/// Returns the id and directory id of this node.
+pub fn local_key(store: &Store) -> ReplicaKey {
+    let properties = store.properties();
+    ReplicaKey { id: properties.node_id, directory_id: properties.directory_id }
+}
+
+fn read_election(store: &Store) -> Result<ElectionState, StorageError> {
+    let Some(value) = store.get(&Key::QuorumState)? else { return Ok(ElectionState::default()) };
+    let text = std::str::from_utf8(&value).ok();
+    let state = text.and_then(ElectionState::from_json);
+    state.ok_or_else(|| StorageError::Damaged("the election state of the quorum is not valid".to_owned()))
+}
+
+/// Decodes the control records of a batch.
+pub(crate) fn control_of(batch: &BatchView) -> Result<Vec<(Offset, ControlRecord)>, String> {
+    let mut control = Vec::new();
+    if !batch.is_control() {
+        return Ok(control);
+    }
+    for record in batch.records().map_err(|error| error.to_string())? {
+        let RecordView { offset, key, value, .. } = record.map_err(|error| error.to_string())?;
+        let (key, value) = (key.unwrap_or_default(), value.unwrap_or_default());
+        let decoded = ControlRecord::decode(&key, value).map_err(|error| error.to_string())?;
+        control.extend(decoded.map(|record| (offset, record)));
+    }
+    Ok(control)
+}
+
+/// Parses complete batches; stops at the first invalid one.
+pub(crate) fn batches_of(bytes: &Bytes) -> Vec<Batch> {
+    let mut batches = Vec::new();
+    for batch in BatchView::all(bytes) {
+        let Ok(batch) = batch else { break };
+        let Ok(control) = control_of(&batch) else { break };
+        if !batch.crc_matches() {
+            break;
+        }
+        batches.push(Batch {
+            base_offset: batch.base_offset(),
+            last_offset: batch.last_offset(),
+            epoch: batch.leader_epoch(),
+            control,
+            bytes: batch.into_bytes(),
+        });
+    }
+    batches
+}
+
+/// Calls `visit` for every batch of the log, in order. Blocks.
+pub(crate) fn for_each_batch(
+    log: &Partition,
+    mut visit: impl FnMut(&BatchView) -> Result<(), StorageError>,
+) -> Result<(), StorageError> {
+    let offsets = log.offsets();
+    let mut next = offsets.log_start;
+    while next < offsets.log_end {
+        let read = log.read(next, READ_BYTES, true, ReadUpTo::LogEnd);
+        let read = read.map_err(|error| StorageError::Damaged(format!("the metadata log: {error}")))?;
+        let before = next;
+        for bytes in &read.batches {
+            for batch in BatchView::all(bytes) {
+                let batch =
+                    batch.map_err(|error| StorageError::Damaged(format!("the metadata log: {error}")))?;
+                next = batch.last_offset() + 1;
+                visit(&batch)?;
+            }
+        }
+        if next == before {
+            return Err(StorageError::Damaged(format!("the metadata log has no records at offset {next}")));
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn damaged(batch: &BatchView, problem: &dyn std::fmt::Display) -> StorageError {
+    StorageError::Damaged(format!("the metadata log at offset {}: {problem}", batch.base_offset()))
+}

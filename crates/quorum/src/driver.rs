@@ -1,0 +1,467 @@
+//! Executes the actions of the [core](super::core) in order, against the store, the log, the snapshots and the other
+//! nodes.
+
+use std::collections::{HashMap, VecDeque};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+use std::time::Duration;
+
+use klamm_base::{debug, error, info};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::core::catch_up::epoch_request;
+use super::core::message::{
+    Action, Destination, Event, Fetched, FetchedSnapshot, Header, Leadership, NewRecords, Progress, Request,
+    Response, RoleName, Token,
+};
+use super::core::{Config, QuorumCore};
+use super::disk::Disk;
+use super::handle::{Answer, Shared, Work};
+use super::meters::Meters;
+use super::voters::Voters;
+use super::wire;
+use klamm_base::error::{ApiError, ErrorCode, StorageError};
+use klamm_base::types::{LeaderEpoch, NodeId, Offset};
+use klamm_client::security::PeerSecurity;
+use klamm_client::{Address, Peer, PeerOptions};
+use klamm_log::{Appended, PendingAppend, ReadUpTo};
+use klamm_storage::{Durability, Key, Ops};
+
+/// Interval of checks whether the disk can be written again. The store retries by real time, whatever `Clock` is in
+/// use.
+const RETRY: Duration = Duration::from_millis(20);
+/// Interval of requests for the current leader while this node cannot follow, and their timeout.
+const FIND_LEADER_MS: i64 = 500;
+/// Limit of open connections, of which each node needs two. All are closed when it is reached.
+const PEERS_MAX: usize = 64;
+/// Longest pause before a connection is tried again. It is short, as the core already waits between requests.
+const RECONNECT_BACKOFF_MAX_MS: i64 = 100;
+
+/// Task that executes the actions of the core.
+pub(crate) struct Executor {
+    shared: Arc<Shared>,
+    disk: Disk,
+    config: Config,
+    cluster_id: Arc<str>,
+    security: Arc<PeerSecurity>,
+    /// Connections by address. Each node has one for fetches, which may block, and one for other requests.
+    peers: HashMap<(Address, bool), Arc<Peer>>,
+    /// Writes that go into the next commit of the store.
+    pending: Ops,
+    appends: VecDeque<(LeaderEpoch, PendingAppend)>,
+    generation: u64,
+    /// Epoch and leader in the last log line about them.
+    logged: Option<(LeaderEpoch, Option<NodeId>)>,
+    /// Requests to other nodes. They end with the executor, so that a stopped node sends nothing.
+    requests: JoinSet<()>,
+}
+
+/// Input of the executor.
+enum Input {
+    Work(Work),
+    Flushed(LeaderEpoch, Result<Appended, ApiError>),
+    Time,
+}
+
+impl Executor {
+    pub fn new(
+        shared: Arc<Shared>,
+        disk: Disk,
+        config: Config,
+        cluster_id: Arc<str>,
+        security: Arc<PeerSecurity>,
+    ) -> Self {
+        let generation = shared.generation();
+        Self {
+            shared,
+            disk,
+            config,
+            cluster_id,
+            security,
+            peers: HashMap::new(),
+            pending: Ops::new(),
+            appends: VecDeque::new(),
+            generation,
+            logged: None,
+            requests: JoinSet::new(),
+        }
+    }
+
+    /// Runs until it is told to stop.
+    pub async fn run(mut self, mut queue: mpsc::UnboundedReceiver<Work>) {
+        loop {
+            let done = match self.next_input(&mut queue).await {
+                Input::Work(Work::Execute(generation, action)) if generation == self.generation => {
+                    self.execute(action).await
+                }
+                Input::Work(Work::Execute(..) | Work::Wake) => Ok(()),
+                Input::Work(Work::Stop) => break,
+                Input::Flushed(epoch, Ok(appended)) => {
+                    self.shared.step(Event::Flushed(epoch, appended.last_offset + 1));
+                    Ok(())
+                }
+                Input::Flushed(_, Err(problem)) => Err(problem),
+                Input::Time => {
+                    self.shared.step(Event::Tick);
+                    Ok(())
+                }
+            };
+            if let Err(problem) = done
+                && !self.restart_core(&problem, &mut queue).await
+            {
+                break;
+            }
+        }
+        self.end().await;
+    }
+
+    /// Waits for the next input. Pending writes are made durable before anything is awaited.
+    async fn next_input(&mut self, queue: &mut mpsc::UnboundedReceiver<Work>) -> Input {
+        // The core is asked first: if the queue is empty afterwards, all actions up to that state are executed.
+        let has_caught_up = self.disk.store.has_lost_synced_writes()
+            && self.shared.with_core(|core| !core.is_catching_up()) == Some(true);
+        if let Ok(work) = queue.try_recv() {
+            return Input::Work(work);
+        }
+        if let Err(problem) = self.write_pending().await {
+            return Input::Flushed(0, Err(problem));
+        }
+        if has_caught_up && let Err(problem) = self.end_catch_up().await {
+            return Input::Flushed(0, Err(problem.into()));
+        }
+        let (clock, deadline) = (self.disk.clock.clone(), self.shared.deadline());
+        tokio::select! {
+            biased;
+            (epoch, appended) = first(&mut self.appends) => Input::Flushed(epoch, appended),
+            work = queue.recv() => Input::Work(work.unwrap_or(Work::Stop)),
+            () = clock.sleep_until(deadline.unwrap_or(i64::MAX)), if deadline.is_some() => Input::Time,
+        }
+    }
+
+    async fn execute(&mut self, action: Action) -> Result<(), ApiError> {
+        // These three take pending writes along. Everything else relies on them.
+        if !matches!(action, Action::Persist(_) | Action::Append { .. } | Action::Replicate(_)) {
+            self.write_pending().await?;
+        }
+        match action {
+            Action::Persist(state) => self.pending.put(&Key::QuorumState, state.to_json()),
+            Action::Append { epoch, base_offset, records } => self.append(epoch, base_offset, &records)?,
+            Action::Replicate(batches) => {
+                let count = batches.iter().map(|batch| batch.last_offset - batch.base_offset + 1).sum();
+                self.measure(|meters, now_ms| meters.fetched(now_ms, count));
+                let pending = std::mem::take(&mut self.pending);
+                self.disk.replicate(&batches, pending).await?;
+            }
+            Action::Truncate(end) => {
+                info!(end, "truncated metadata log to match the leader");
+                let disk = self.disk.clone();
+                blocking(move || disk.truncate(end)).await?;
+            }
+            Action::DeleteBefore(start) => {
+                let disk = self.disk.clone();
+                blocking(move || disk.delete_before(start)).await?;
+            }
+            Action::Send { correlation, to, request } => self.send(correlation, &to, request),
+            Action::Reply(token, response) => self.reply(token, response).await,
+            Action::Committed(offset) => {
+                self.disk.log.set_high_watermark(offset);
+                self.measure(|meters, now_ms| meters.committed(now_ms, offset));
+                self.shared.progress.send_modify(|progress| progress.committed = offset);
+            }
+            Action::Role(leadership) => self.publish_leadership(leadership),
+            Action::WriteSnapshot { id, position, bytes } => {
+                let files = self.disk.files.clone();
+                blocking(move || files.write_bytes(id, position, &bytes)).await?;
+            }
+            Action::InstallSnapshot(id) => {
+                let disk = self.disk.clone();
+                let contents = blocking(move || disk.install(id)).await?;
+                let is_valid = contents.is_some();
+                info!(end_offset = id.end_offset, epoch = id.epoch, is_valid, "fetched metadata snapshot");
+                self.shared.step(Event::SnapshotInstalled(id, contents));
+            }
+        }
+        Ok(())
+    }
+
+    fn append(
+        &mut self,
+        epoch: LeaderEpoch,
+        base_offset: Offset,
+        records: &NewRecords,
+    ) -> Result<(), ApiError> {
+        let append = self.disk.append(epoch, records, std::mem::take(&mut self.pending))?;
+        let Appended { base_offset: actual, last_offset, .. } = append.expected();
+        if actual != base_offset {
+            let text = format!("the metadata log ends at offset {actual} instead of {base_offset}");
+            return Err(ApiError::with(ErrorCode::UnknownServerError, text));
+        }
+        self.measure(|meters, now_ms| meters.appended(now_ms, base_offset, last_offset + 1));
+        self.appends.push_back((epoch, append));
+        Ok(())
+    }
+
+    fn measure(&self, measure: impl FnOnce(&mut Meters, i64)) {
+        measure(&mut self.shared.meters.lock(), self.disk.clock.steady_ms());
+    }
+
+    /// Writes what no append took along.
+    async fn write_pending(&mut self) -> Result<(), ApiError> {
+        if !self.pending.is_empty() {
+            let pending = std::mem::take(&mut self.pending);
+            self.disk.store.commit(pending, Durability::Disk).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores that the loss of fsynced writes no longer keeps this node out of elections.
+    async fn end_catch_up(&mut self) -> Result<(), StorageError> {
+        self.disk.store.clear_lost_synced_writes().await?;
+        if self.shared.with_core(|core| core.is_only_voter()) == Some(true) {
+            error!(
+                "fsynced writes were lost, and no other voter has a copy; the latest metadata changes may be gone"
+            );
+        } else if self.config.can_vote {
+            info!("caught up with the metadata log after the loss of fsynced writes");
+        }
+        Ok(())
+    }
+
+    fn publish_leadership(&mut self, leadership: Leadership) {
+        let Leadership { epoch, leader, role, epoch_start, .. } = &leadership;
+        // Without a majority, a voter goes through its roles every few seconds.
+        let known = (*epoch, *leader);
+        if leader.is_some() && self.logged != Some(known) {
+            self.logged = Some(known);
+            info!(epoch, leader, role = role.as_str(), "quorum has a leader");
+        } else {
+            debug!(epoch, leader, role = role.as_str(), "quorum role changed");
+        }
+        let leading = (*role == RoleName::Leader).then_some((*epoch, *epoch_start));
+        self.measure(|meters, now_ms| {
+            meters.leader_changed(now_ms, leader.is_some(), leading.is_some());
+        });
+        self.shared.progress.send_modify(|progress| progress.leading = leading);
+        self.shared.leadership.send_replace(leadership);
+    }
+
+    fn send(&mut self, correlation: u64, to: &Destination, request: Request) {
+        let waits = matches!(request, Request::Fetch(_));
+        let (host, port) = self.address(to, &request);
+        let (peer, shared, generation) =
+            (self.peer(&host, port, waits), Arc::clone(&self.shared), self.generation);
+        let call = self.call(self.config.timing.request_timeout_ms);
+        let node = to.id;
+        while self.requests.try_join_next().is_some() {}
+        self.requests.spawn(async move {
+            let response = call.send(&peer, request).await;
+            shared.contact.lock().record(node, &response, shared.clock.steady_ms());
+            shared.step_in(generation, Event::Response(correlation, response));
+        });
+    }
+
+    /// Returns the address for a request. If a voter cannot be reached at its address in the log, the bootstrap
+    /// servers are tried: all addresses may have changed while no majority could record that. Another node at such
+    /// an address refuses the request, as it names the voter.
+    fn address(&self, to: &Destination, request: &Request) -> (String, u16) {
+        let servers = &self.config.bootstrap;
+        let index = if matches!(request, Request::Vote(_) | Request::Begin(_)) {
+            self.shared.contact.lock().address_index(to.id, servers.len() + 1)
+        } else {
+            0
+        };
+        let server = index.checked_sub(1).and_then(|index| servers.get(index));
+        server.cloned().unwrap_or_else(|| (to.host.clone(), to.port))
+    }
+
+    fn peer(&mut self, host: &str, port: u16, waits: bool) -> Arc<Peer> {
+        let address = Address { host: host.into(), port };
+        if self.peers.len() >= PEERS_MAX {
+            self.peers.clear();
+        }
+        let (clock, traffic) = (&self.disk.clock, &self.shared.traffic);
+        let peer = self.peers.entry((address.clone(), waits)).or_insert_with(|| {
+            let mut options = PeerOptions::new("raft-client", clock.clone()).with_security(&self.security);
+            options.reconnect_backoff_ms = self.config.timing.retry_backoff_ms;
+            options.reconnect_backoff_max_ms = RECONNECT_BACKOFF_MAX_MS;
+            options.traffic = Some(Arc::clone(traffic));
+            Peer::new(address, options)
+        });
+        Arc::clone(peer)
+    }
+
+    fn call(&self, timeout_ms: i64) -> wire::Call {
+        let (cluster_id, listener) = (Arc::clone(&self.cluster_id), self.config.listener.clone());
+        wire::Call { cluster_id, listener, timeout_ms }
+    }
+
+    async fn reply(&self, token: Token, response: Response) {
+        let mut records = Vec::new();
+        let mut response = response;
+        if let Response::Fetch(header, fetched) = &mut response
+            && header.error.is_none()
+        {
+            match self.read(fetched).await {
+                Ok(batches) => records = batches,
+                Err(code) => header.error = Some(code),
+            }
+        }
+        if let Response::FetchSnapshot(header, chunk) = &mut response
+            && header.error.is_none()
+        {
+            header.error = self.read_chunk(chunk).await.err();
+        }
+        self.shared.answer(token, Answer { response, records });
+    }
+
+    async fn read(&self, fetched: &Fetched) -> Result<Vec<bytes::Bytes>, ErrorCode> {
+        let Progress::Read { from, to, bytes_max } = fetched.progress else { return Ok(Vec::new()) };
+        if from >= to {
+            return Ok(Vec::new());
+        }
+        let log = Arc::clone(&self.disk.log);
+        let failed = |problem: ApiError| problem.code;
+        if let Some(read) = log.read_memory(from, bytes_max, true, ReadUpTo::LogEnd).map_err(failed)? {
+            return Ok(read.batches);
+        }
+        let read = tokio::task::spawn_blocking(move || log.read(from, bytes_max, true, ReadUpTo::LogEnd));
+        let read = read.await.map_err(|_| ErrorCode::UnknownServerError)?;
+        read.map(|read| read.batches).map_err(failed)
+    }
+
+    async fn read_chunk(&self, chunk: &mut FetchedSnapshot) -> Result<(), ErrorCode> {
+        let FetchedSnapshot { id, position, bytes_max, .. } = *chunk;
+        let files = self.disk.files.clone();
+        let read = blocking(move || files.read_chunk(id, position, bytes_max)).await;
+        let found = read.map_err(|_| ErrorCode::KafkaStorageError)?;
+        let (size, bytes) = found.ok_or(ErrorCode::SnapshotNotFound)?;
+        if position >= size {
+            return Err(ErrorCode::PositionOutOfRange);
+        }
+        (chunk.size, chunk.bytes) = (size, bytes);
+        Ok(())
+    }
+
+    /// Restarts the core from the state on disk after a failed write, as the core is ahead of the disk then. Waits
+    /// until the disk can be written; returns false if told to stop first. Meanwhile this node looks for the leader,
+    /// so that its broker can reach the controller.
+    async fn restart_core(&mut self, problem: &ApiError, queue: &mut mpsc::UnboundedReceiver<Work>) -> bool {
+        error!(%problem, "cannot write metadata log");
+        let voters = self.shared.with_core(|core| core.membership().voters().clone()).unwrap_or_default();
+        self.resign();
+        self.shared.replace(None);
+        self.appends.clear();
+        self.pending = Ops::new();
+        let last = self.shared.leadership.borrow().clone();
+        let leader = last.leader.filter(|leader| *leader != self.config.local.key.id);
+        self.publish_leadership(Leadership { leader, role: RoleName::Unattached, ..last });
+        let mut look_at_ms = self.disk.clock.steady_ms() + FIND_LEADER_MS;
+        loop {
+            tokio::time::sleep(RETRY).await;
+            if self.disk.clock.steady_ms() >= look_at_ms {
+                self.find_leader(&voters).await;
+                look_at_ms = self.disk.clock.steady_ms() + FIND_LEADER_MS;
+            }
+            while let Ok(work) = queue.try_recv() {
+                if matches!(work, Work::Stop) {
+                    return false;
+                }
+            }
+            if self.disk.store.failure().is_some() {
+                continue;
+            }
+            let disk = self.disk.clone();
+            match blocking(move || disk.durable_state()).await {
+                Ok(durable_state) => {
+                    self.config.seed = self.config.seed.wrapping_add(1);
+                    self.config.auto_join |= self.shared.may_join.load(Ordering::Relaxed);
+                    let now_ms = self.disk.clock.steady_ms();
+                    let started = QuorumCore::start(self.config.clone(), durable_state, now_ms);
+                    self.shared.replace(Some(started));
+                    self.generation = self.shared.generation();
+                    return true;
+                }
+                Err(problem) => error!(%problem, "cannot read metadata log"),
+            }
+        }
+    }
+
+    /// Resigns if this node leads, as it cannot store any more records.
+    fn resign(&mut self) {
+        let (now_ms, epoch) = (self.disk.clock.steady_ms(), self.shared.leadership.borrow().epoch);
+        let resigned = self.shared.with_core(|core| core.step(now_ms, Event::Resign(epoch)));
+        for action in resigned.unwrap_or_default() {
+            if let Action::Send { correlation, to, request: request @ Request::End(_) } = action {
+                self.send(correlation, &to, request);
+            }
+        }
+    }
+
+    /// Asks the other voters for the leader. A fetch with an old epoch is answered with the present leader alone.
+    async fn find_leader(&mut self, voters: &Voters) {
+        let local = self.config.local.key.id;
+        for voter in voters.0.values().filter(|voter| voter.key.id != local) {
+            let named = voter.endpoints.iter().find(|endpoint| endpoint.listener == self.config.listener);
+            let Some(endpoint) = named.or(voter.endpoints.first()) else { continue };
+            let (peer, call) = (self.peer(&endpoint.host, endpoint.port, false), self.call(FIND_LEADER_MS));
+            if let Ok(Response::Fetch(header, _)) = call.send(&peer, epoch_request()).await
+                && let Header { epoch, leader: Some(leader), endpoints, .. } = header
+                && leader != local
+                && !endpoints.is_empty()
+            {
+                let (role, endpoints) =
+                    (RoleName::Unattached, voters.endpoints_or(leader, &endpoints).to_vec());
+                let found = Leadership { epoch, leader: Some(leader), endpoints, role, epoch_start: -1 };
+                let is_news = *self.shared.leadership.borrow() != found;
+                if is_news {
+                    self.publish_leadership(found);
+                }
+                return;
+            }
+        }
+    }
+
+    /// Completes pending writes, and fails all requests that wait.
+    async fn end(mut self) {
+        // An error can be ignored: whatever has to be durable was awaited before.
+        let _ = self.write_pending().await;
+        while !self.appends.is_empty() {
+            let (epoch, appended) = first(&mut self.appends).await;
+            let Ok(appended) = appended else { break };
+            let now_ms = self.disk.clock.steady_ms();
+            let flushed = Event::Flushed(epoch, appended.last_offset + 1);
+            for action in self.shared.with_core(|core| core.step(now_ms, flushed)).unwrap_or_default() {
+                if let Action::Committed(offset) = action {
+                    self.disk.log.set_high_watermark(offset);
+                    self.shared.progress.send_modify(|progress| progress.committed = offset);
+                }
+            }
+        }
+        self.shared.replace(None);
+        self.shared.progress.send_modify(|progress| progress.closed = true);
+    }
+}
+
+/// Waits until the first of the appends is stored; never returns if there is none.
+async fn first(
+    appends: &mut VecDeque<(LeaderEpoch, PendingAppend)>,
+) -> (LeaderEpoch, Result<Appended, ApiError>) {
+    let done = std::future::poll_fn(|context| match appends.front_mut() {
+        Some((epoch, pending)) => Pin::new(pending).poll(context).map(|appended| (*epoch, appended)),
+        None => Poll::Pending,
+    });
+    let done = done.await;
+    appends.pop_front();
+    done
+}
+
+/// Runs blocking disk work on the thread pool for it.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
+) -> Result<T, StorageError> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|problem| Err(StorageError::Write(format!("the task failed: {problem}"))))
+}

@@ -1,0 +1,165 @@
+//! Delivers committed records and changes of leadership to the listener of the log, in order. Reads the log by
+//! itself, so that a slow listener does not delay the quorum.
+
+use std::sync::Arc;
+
+use klamm_base::error;
+use tokio::sync::mpsc;
+
+use super::disk::{Disk, READ_BYTES, damaged};
+use super::driver::blocking;
+use super::handle::{Committed, LogRecord, QuorumEvent, Shared};
+use klamm_base::error::StorageError;
+use klamm_base::types::{LeaderEpoch, Offset};
+use klamm_log::{Read, ReadUpTo};
+use klamm_protocol::batch::BatchView;
+
+/// Pause after a failed read.
+const RETRY_MS: i64 = 100;
+
+/// State of the quorum that the listener is delivered about.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// High watermark.
+    pub committed: Offset,
+    /// Epoch that this node leads, with the offset of its first record.
+    pub leading: Option<(LeaderEpoch, Offset)>,
+    /// True once the quorum has stopped.
+    pub closed: bool,
+}
+
+/// Runs until the quorum stops or the listener is dropped.
+pub async fn run(shared: Arc<Shared>, disk: Disk, log_start: Offset, events: mpsc::Sender<QuorumEvent>) {
+    let mut changes = shared.progress.subscribe();
+    // A negative offset delivers the newest snapshot first.
+    let mut feed = Feed { disk, events, delivered: if log_start > 0 { -1 } else { 0 }, announced: None };
+    feed.delivered = if feed.disk.files.list().is_ok_and(|ids| ids.is_empty()) { feed.delivered } else { -1 };
+    loop {
+        let progress = changes.borrow_and_update().clone();
+        if let Some(epoch) = feed.announced
+            && progress.leading.is_none_or(|(leading, _)| leading != epoch)
+        {
+            feed.announced = None;
+            if feed.events.send(QuorumEvent::Resigned { epoch }).await.is_err() {
+                return;
+            }
+        }
+        match feed.catch_up(progress.committed).await {
+            Ok(true) => {}
+            Ok(false) => return,
+            Err(problem) => {
+                error!(%problem, "cannot read metadata log");
+                let clock = feed.disk.clock.clone();
+                clock.sleep_until(clock.steady_ms() + RETRY_MS).await;
+                if !progress.closed {
+                    continue;
+                }
+            }
+        }
+        if let Some((epoch, start)) = progress.leading
+            && feed.announced.is_none()
+            && feed.delivered >= start
+        {
+            feed.announced = Some(epoch);
+            let next_offset = shared.with_core(|core| core.log().end).unwrap_or(feed.delivered);
+            if feed.events.send(QuorumEvent::Leading { epoch, next_offset }).await.is_err() {
+                return;
+            }
+        }
+        // The sender lives as long as the quorum.
+        if progress.closed || changes.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+struct Feed {
+    disk: Disk,
+    events: mpsc::Sender<QuorumEvent>,
+    /// Offset up to which records were delivered.
+    delivered: Offset,
+    /// Epoch for which the listener was delivered that this node leads.
+    announced: Option<LeaderEpoch>,
+}
+
+impl Feed {
+    /// Delivers everything up to the high watermark; returns false if the listener was dropped.
+    async fn catch_up(&mut self, committed: Offset) -> Result<bool, StorageError> {
+        // The valid snapshot is known only once the high watermark is.
+        while self.delivered < committed && committed > 0 {
+            let event = if self.delivered < self.disk.log.offsets().log_start {
+                self.snapshot(committed)?
+            } else {
+                self.committed(committed).await?
+            };
+            if let Some(event) = event
+                && self.events.send(event).await.is_err()
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Newest committed snapshot; the log continues from its end.
+    fn snapshot(&mut self, committed: Offset) -> Result<Option<QuorumEvent>, StorageError> {
+        let newest = self.disk.files.list()?.into_iter().rfind(|id| id.end_offset <= committed);
+        let Some(id) = newest else {
+            let log_start = self.disk.log.offsets().log_start;
+            if log_start > 0 {
+                let text = format!("no snapshot covers the metadata log before offset {log_start}");
+                return Err(StorageError::Damaged(text));
+            }
+            self.delivered = 0;
+            return Ok(None);
+        };
+        self.delivered = id.end_offset;
+        Ok(Some(QuorumEvent::Snapshot(self.disk.files.open(id)?)))
+    }
+
+    async fn committed(&mut self, committed: Offset) -> Result<Option<QuorumEvent>, StorageError> {
+        let Read { batches, .. } = self.read().await?;
+        let mut event = Committed { end_offset: self.delivered, ..Committed::default() };
+        'all: for bytes in &batches {
+            for batch in BatchView::all(bytes) {
+                let batch = batch.map_err(|problem| StorageError::Damaged(problem.to_string()))?;
+                if batch.last_offset() >= committed {
+                    break 'all;
+                }
+                take(&mut event, &batch, self.delivered)?;
+            }
+        }
+        if event.end_offset <= self.delivered {
+            let text = format!("the metadata log has no records at offset {}", self.delivered);
+            return Err(StorageError::Damaged(text));
+        }
+        self.delivered = event.end_offset;
+        Ok(Some(QuorumEvent::Committed(event)))
+    }
+
+    async fn read(&self) -> Result<Read, StorageError> {
+        let (log, from) = (Arc::clone(&self.disk.log), self.delivered);
+        let failed = |problem: klamm_base::error::ApiError| StorageError::Read(problem.to_string());
+        if let Some(read) = log.read_memory(from, READ_BYTES, true, ReadUpTo::LogEnd).map_err(failed)? {
+            return Ok(read);
+        }
+        blocking(move || log.read(from, READ_BYTES, true, ReadUpTo::LogEnd).map_err(failed)).await
+    }
+}
+
+fn take(event: &mut Committed, batch: &BatchView, from: Offset) -> Result<(), StorageError> {
+    if !batch.is_control() {
+        for record in batch.records().map_err(|problem| damaged(batch, &problem))? {
+            let record = record.map_err(|problem| damaged(batch, &problem))?;
+            let value = record.value.ok_or_else(|| damaged(batch, &"a record has no value"))?;
+            if record.offset >= from {
+                event.records.push(LogRecord { offset: record.offset, epoch: batch.leader_epoch(), value });
+            }
+        }
+    }
+    event.end_offset = batch.last_offset() + 1;
+    event.epoch = batch.leader_epoch();
+    event.timestamp_ms = batch.max_timestamp();
+    event.bytes += batch.len();
+    Ok(())
+}

@@ -1,0 +1,485 @@
+//! Handle by which the rest of the node uses the quorum.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::{OnceCell, mpsc, oneshot, watch};
+
+use super::contact::{self, Contact, Leaderless};
+use super::core::message::{
+    Action, Event, Leadership, QuorumState, Request, Response, RoleName, SnapshotContents, SnapshotId, Token,
+};
+use super::core::{Config, QuorumCore};
+use super::disk::{BATCH_BYTES_MAX, Disk};
+use super::driver::{self, Executor};
+use super::feed::{self, Progress};
+use super::files::{SnapshotFiles, SnapshotReader};
+use super::meters::{Meters, QuorumRates};
+use klamm_base::clock::Clock;
+use klamm_base::error::{ApiError, ErrorCode, StorageError};
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
+use klamm_client::Traffic;
+use klamm_client::security::PeerSecurity;
+use klamm_log::Partition;
+use klamm_storage::Store;
+
+/// Limit of events that wait for the listener of the log. At the limit, delivery of events pauses, and the quorum
+/// does not.
+const EVENTS: usize = 64;
+/// Upper bound of the bytes of a record in a batch beside its value.
+const RECORD_OVERHEAD_BYTES: usize = 32;
+/// Time that a leader which shuts down waits for the election of the next one.
+const STOP_WITHIN_MS: i64 = 2_000;
+
+/// Parameters of a quorum node.
+pub struct QuorumOptions {
+    /// Store that holds the election state.
+    pub store: Store,
+    /// Metadata log; it has to sync every append.
+    pub log: Arc<Partition>,
+    /// Source of time.
+    pub clock: Clock,
+    /// Cluster id, which every request to another node contains.
+    pub cluster_id: Arc<str>,
+    /// Configuration of the node.
+    pub config: Config,
+    /// Security of connections to controllers.
+    pub security: Arc<PeerSecurity>,
+}
+
+/// Record of the metadata log, other than a control record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogRecord {
+    /// Offset of the record.
+    pub offset: Offset,
+    /// Leader epoch in which it was written.
+    pub epoch: LeaderEpoch,
+    /// Value of the record.
+    pub value: Bytes,
+}
+
+/// Committed records. `end_offset`, `epoch` and `timestamp_ms` also cover the control records between them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Committed {
+    /// Records in the order of the log.
+    pub records: Vec<LogRecord>,
+    /// Offset after the last batch that was read. A snapshot may end here.
+    pub end_offset: Offset,
+    /// Leader epoch of that batch.
+    pub epoch: LeaderEpoch,
+    /// Highest timestamp of that batch.
+    pub timestamp_ms: TimestampMs,
+    /// Size of the batches that were read.
+    pub bytes: usize,
+}
+
+/// Change of the log or of its leadership.
+#[derive(Debug)]
+pub enum QuorumEvent {
+    /// Records were committed.
+    Committed(Committed),
+    /// A snapshot replaces everything that was delivered before.
+    Snapshot(SnapshotReader),
+    /// This node leads, and all records of earlier epochs are committed and delivered. Its next append gets
+    /// `next_offset`.
+    Leading {
+        /// Leader epoch of this node.
+        epoch: LeaderEpoch,
+        /// Offset of the next append.
+        next_offset: Offset,
+    },
+    /// This node no longer leads.
+    Resigned {
+        /// Epoch in which it led.
+        epoch: LeaderEpoch,
+    },
+}
+
+/// State of the quorum as this node knows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QuorumStatus {
+    /// Role of this node.
+    pub role: RoleName,
+    /// Leader, if known.
+    pub leader: Option<NodeId>,
+    /// Newest known epoch.
+    pub epoch: LeaderEpoch,
+    /// Candidate that this node voted for in that epoch.
+    pub voted: Option<NodeId>,
+    /// High watermark, if known.
+    pub high_watermark: Option<Offset>,
+    /// Log end offset.
+    pub log_end: Offset,
+    /// Leader epoch of the last record.
+    pub log_end_epoch: LeaderEpoch,
+    /// Number of voters.
+    pub voters: usize,
+    /// Number of observers that fetch from this node, if it leads.
+    pub observers: Option<usize>,
+    /// True if the newest voter set in the log is not committed yet.
+    pub is_voter_change_uncommitted: bool,
+}
+
+/// Response to a request, with the record batches of a fetch.
+#[derive(Debug)]
+pub struct Answer {
+    /// Response of the core.
+    pub response: Response,
+    /// Record batches of a fetch.
+    pub records: Vec<Bytes>,
+}
+
+/// Work item of the executor; items are processed in order.
+pub(crate) enum Work {
+    /// Action of the core of this generation.
+    Execute(u64, Action),
+    /// The core has an earlier deadline than before.
+    Wake,
+    /// Finish the items before this one, then stop.
+    Stop,
+}
+
+/// Core and the callers that wait for its responses.
+pub(crate) struct State {
+    /// `None` while the disk cannot be written, and after the stop.
+    pub core: Option<QuorumCore>,
+    /// Number of the core; each new one starts from the state on disk.
+    pub(crate) generation: u64,
+    next_token: Token,
+    waiting: HashMap<Token, oneshot::Sender<Answer>>,
+}
+
+/// State that the handle shares with the tasks of the quorum.
+pub struct Shared {
+    state: Mutex<State>,
+    pub clock: Clock,
+    /// Unbounded, as its senders are requests that were admitted and responses to the core's own requests.
+    work: mpsc::UnboundedSender<Work>,
+    pub leadership: watch::Sender<Leadership>,
+    pub progress: watch::Sender<Progress>,
+    pub(crate) meters: Mutex<Meters>,
+    pub(crate) contact: Mutex<Contact>,
+    /// True once [`Quorum::join`] was called.
+    pub(crate) may_join: AtomicBool,
+    /// Traffic over the connections to other nodes.
+    pub traffic: Arc<Traffic>,
+}
+
+impl Shared {
+    /// Passes an event to the core and queues its actions.
+    pub fn step(&self, event: Event) {
+        self.step_with(&mut self.state.lock(), event);
+    }
+
+    /// Like [`Self::step`], but drops the event if the core was replaced since.
+    pub(crate) fn step_in(&self, generation: u64, event: Event) {
+        let mut state = self.state.lock();
+        if state.generation == generation {
+            self.step_with(&mut state, event);
+        }
+    }
+
+    fn step_with(&self, state: &mut State, event: Event) {
+        let Some(core) = &mut state.core else { return };
+        let actions = core.step(self.clock.steady_ms(), event);
+        self.queue(state.generation, actions);
+    }
+
+    /// Queues actions of the core. The caller holds the lock of the state, so the order is that of the steps.
+    fn queue(&self, generation: u64, actions: Vec<Action>) {
+        if actions.is_empty() {
+            // The send fails only after the executor has stopped.
+            let _ = self.work.send(Work::Wake);
+        }
+        for action in actions {
+            let _ = self.work.send(Work::Execute(generation, action));
+        }
+    }
+
+    /// Time at which the core wants the next [`Event::Tick`].
+    pub fn deadline(&self) -> Option<i64> {
+        self.state.lock().core.as_ref().and_then(QuorumCore::deadline)
+    }
+
+    /// Replaces the core. Queued actions of the old one are dropped, and requests that wait for it fail.
+    pub fn replace(&self, core: Option<(QuorumCore, Vec<Action>)>) {
+        let mut state = self.state.lock();
+        state.generation += 1;
+        state.waiting.clear();
+        state.core = None;
+        if let Some((core, actions)) = core {
+            state.core = Some(core);
+            self.queue(state.generation, actions);
+        }
+    }
+
+    pub(crate) fn generation(&self) -> u64 {
+        self.state.lock().generation
+    }
+
+    pub fn answer(&self, token: Token, answer: Answer) {
+        if let Some(sender) = self.state.lock().waiting.remove(&token) {
+            // The caller may have given up.
+            let _ = sender.send(answer);
+        }
+    }
+
+    /// Runs a closure on the core, if there is one.
+    pub(crate) fn with_core<T>(&self, run: impl FnOnce(&mut QuorumCore) -> T) -> Option<T> {
+        self.state.lock().core.as_mut().map(run)
+    }
+}
+
+/// Node of the quorum.
+pub struct Quorum {
+    shared: Arc<Shared>,
+    files: SnapshotFiles,
+    cluster_id: Arc<str>,
+    listener: String,
+    stopped: Mutex<Option<oneshot::Receiver<()>>>,
+    /// Set once [`Quorum::hand_over_leadership`] has finished.
+    handed_over: OnceCell<()>,
+}
+
+impl Quorum {
+    /// Reads the log and may_join the quorum. Committed records are delivered as events. The only voter becomes leader
+    /// at once. Has to be called on a tokio runtime.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read or the log is damaged.
+    pub async fn open(
+        options: QuorumOptions,
+    ) -> Result<(Arc<Self>, mpsc::Receiver<QuorumEvent>), StorageError> {
+        let QuorumOptions { store, log, clock, cluster_id, config, security } = options;
+        let files = SnapshotFiles::of(store.directory());
+        let disk = Disk { store, log, files: files.clone(), clock: clock.clone() };
+        let reading = disk.clone();
+        let durable_state = driver::blocking(move || reading.durable_state()).await?;
+        disk.log.follow_quorum();
+        let (log_start, listener) = (durable_state.log.start, config.listener.clone());
+        let (core, actions) = QuorumCore::start(config.clone(), durable_state, clock.steady_ms());
+        let (work, queue) = mpsc::unbounded_channel();
+        let (events, receiver) = mpsc::channel(EVENTS);
+        let (ended, stopped) = oneshot::channel();
+        let state = State { core: None, generation: 0, next_token: 1, waiting: HashMap::new() };
+        let shared = Arc::new(Shared {
+            state: Mutex::new(state),
+            contact: Mutex::new(Contact::new(clock.steady_ms())),
+            may_join: AtomicBool::new(false),
+            clock,
+            work,
+            leadership: watch::Sender::new(Leadership::unknown()),
+            progress: watch::Sender::new(Progress::default()),
+            meters: Mutex::default(),
+            traffic: Arc::default(),
+        });
+        shared.replace(Some((core, actions)));
+        tokio::spawn(contact::run(Arc::clone(&shared)));
+        tokio::spawn(feed::run(Arc::clone(&shared), disk.clone(), log_start, events));
+        let executor = Executor::new(Arc::clone(&shared), disk, config, Arc::clone(&cluster_id), security);
+        tokio::spawn(async move {
+            executor.run(queue).await;
+            // The receiver may be gone.
+            let _ = ended.send(());
+        });
+        let stopped = Mutex::new(Some(stopped));
+        Ok((
+            Arc::new(Self { shared, files, cluster_id, listener, stopped, handed_over: OnceCell::new() }),
+            receiver,
+        ))
+    }
+
+    /// Subscribes to the leader and the role of this node. The present value counts as a change: a node that had a
+    /// leader when it stopped may know it before anybody subscribes.
+    pub fn leadership(&self) -> watch::Receiver<Leadership> {
+        let mut leadership = self.shared.leadership.subscribe();
+        leadership.mark_changed();
+        leadership
+    }
+
+    /// Returns the id of the cluster.
+    pub fn cluster_id(&self) -> &Arc<str> {
+        &self.cluster_id
+    }
+
+    /// Returns the name of the listener that quorum nodes use.
+    pub fn listener(&self) -> &str {
+        &self.listener
+    }
+
+    /// Appends one batch of records as the leader of this epoch. An event reports when they are committed.
+    ///
+    /// # Errors
+    /// `NOT_CONTROLLER` if this node does not lead in this epoch, `RECORD_LIST_TOO_LARGE` if the batch would be too
+    /// large.
+    pub fn append(&self, epoch: LeaderEpoch, values: Vec<Bytes>) -> Result<Range<Offset>, ApiError> {
+        let bytes: usize = values.iter().map(|value| value.len() + RECORD_OVERHEAD_BYTES).sum();
+        if bytes > BATCH_BYTES_MAX {
+            let text = format!("the metadata records of this request exceed {BATCH_BYTES_MAX} bytes");
+            return Err(ApiError::with(ErrorCode::RecordListTooLarge, text));
+        }
+        let mut state = self.shared.state.lock();
+        let generation = state.generation;
+        let Some(core) = &mut state.core else { return Err(ErrorCode::NotController.into()) };
+        let mut actions = core.step(self.shared.clock.steady_ms(), Event::Append(0, epoch, values));
+        let mut appended = Err(ErrorCode::NotController);
+        actions.retain(|action| {
+            let Action::Reply(0, reply) = action else { return true };
+            if let Response::Appended(Ok(range)) = reply {
+                appended = Ok(range.clone());
+            }
+            false
+        });
+        self.shared.queue(generation, actions);
+        appended.map_err(ApiError::from)
+    }
+
+    /// Passes a request to the core and waits for the response.
+    ///
+    /// # Errors
+    /// `NOT_CONTROLLER` if the node is stopping or its disk cannot be written.
+    pub async fn ask(&self, request: Request) -> Result<Answer, ApiError> {
+        let (sender, answer) = oneshot::channel();
+        {
+            let mut state = self.shared.state.lock();
+            if state.core.is_none() {
+                return Err(ErrorCode::NotController.into());
+            }
+            state.next_token += 1;
+            let token = state.next_token;
+            state.waiting.insert(token, sender);
+            self.shared.step_with(&mut state, Event::Request(token, request));
+        }
+        answer.await.map_err(|_| ErrorCode::NotController.into())
+    }
+
+    /// Describes the quorum, with times of the wall clock; `None` if this node does not lead.
+    pub fn describe(&self) -> Option<QuorumState> {
+        let clock = &self.shared.clock;
+        let ahead_ms = clock.now_ms() - clock.steady_ms();
+        self.shared.step(Event::Tick);
+        let mut state = self.shared.with_core(QuorumCore::describe)??;
+        for replica in state.voters.iter_mut().chain(&mut state.observers) {
+            replica.last_fetch_ms = replica.last_fetch_ms.map(|at_ms| at_ms + ahead_ms);
+            replica.last_caught_up_ms = replica.last_caught_up_ms.map(|at_ms| at_ms + ahead_ms);
+        }
+        Some(state)
+    }
+
+    /// Returns the state of the quorum for metrics.
+    pub fn status(&self) -> Option<QuorumStatus> {
+        self.shared.with_core(|core| QuorumStatus {
+            role: core.role_name(),
+            leader: core.leader(),
+            epoch: core.epoch(),
+            voted: core.voted().map(|key| key.id),
+            high_watermark: core.high_watermark(),
+            log_end: core.log().end,
+            log_end_epoch: core.log().last_epoch(),
+            voters: core.membership().voters().0.len(),
+            observers: core.observers(),
+            is_voter_change_uncommitted: core
+                .membership()
+                .voters_offset()
+                .is_some_and(|offset| offset >= core.high_watermark().unwrap_or(0)),
+        })
+    }
+
+    /// Allows this node to make itself a voter from now on (KIP-1186). A voter with its id and another directory is
+    /// removed first.
+    pub fn join(&self) {
+        self.shared.may_join.store(true, Ordering::Relaxed);
+        self.shared.with_core(QuorumCore::allow_join);
+        self.shared.step(Event::Tick);
+    }
+
+    /// Returns how long this node has had no leader, with the unreachable voters; `None` if it has one, or leads.
+    pub fn leaderless(&self) -> Option<Leaderless> {
+        self.shared.leaderless(self.shared.clock.steady_ms())
+    }
+
+    /// Returns rates and latencies of the quorum for metrics.
+    pub fn rates(&self) -> QuorumRates {
+        self.shared.meters.lock().rates(self.shared.clock.steady_ms())
+    }
+
+    /// Returns the traffic to other quorum nodes since the start, for metrics.
+    pub fn traffic(&self) -> &Traffic {
+        &self.shared.traffic
+    }
+
+    /// True if this node is the only voter.
+    pub fn is_only_voter(&self) -> bool {
+        self.shared.with_core(|core| core.is_only_voter()).unwrap_or(false)
+    }
+
+    /// Returns the level of `kraft.version`.
+    pub fn kraft_version(&self) -> i16 {
+        self.shared.with_core(|core| core.membership().level()).unwrap_or(0)
+    }
+
+    /// Writes a snapshot of all records before `id.end_offset`, at which an event [`Committed`] ended. The log that
+    /// the previous snapshot covers is deleted.
+    ///
+    /// # Errors
+    /// Returns an error if the snapshot cannot be written, or if the voters are unknown, as the node is stopping or
+    /// its disk failed.
+    pub async fn save_snapshot(
+        &self,
+        id: SnapshotId,
+        last_timestamp_ms: TimestampMs,
+        records: impl Iterator<Item = Bytes> + Send + 'static,
+    ) -> Result<(), StorageError> {
+        let before = |core: &mut QuorumCore| core.membership().contents_before(id.end_offset);
+        // A snapshot without voters would leave this node without any after a restart.
+        let contents: Option<SnapshotContents> = self.shared.with_core(before);
+        let contents = contents.ok_or_else(|| StorageError::Write("the quorum is not running".to_owned()))?;
+        let files = self.files.clone();
+        driver::blocking(move || files.write(id, &contents, last_timestamp_ms, records)).await?;
+        self.shared.step(Event::SnapshotSaved(id));
+        Ok(())
+    }
+
+    /// Resigns as leader of this epoch, so that another voter is elected.
+    pub fn resign(&self, epoch: LeaderEpoch) {
+        self.shared.step(Event::Resign(epoch));
+    }
+
+    /// Resigns if this node leads, and waits until another voter is elected. This node never leads again. Its
+    /// listeners have to stay open meanwhile, as the other voters need its response.
+    pub async fn hand_over_leadership(&self) {
+        let hand_over_leadership = async {
+            self.shared.step(Event::Shutdown);
+            let mut leadership = self.shared.leadership.subscribe();
+            let clock = self.shared.clock.clone();
+            let until_ms = clock.steady_ms() + STOP_WITHIN_MS;
+            while self.shared.with_core(|core| core.can_stop()) == Some(false) && clock.steady_ms() < until_ms
+            {
+                let again_ms = clock.steady_ms() + 10;
+                tokio::select! {
+                    _ = leadership.changed() => {}
+                    () = clock.sleep_until(again_ms) => {}
+                }
+            }
+        };
+        self.handed_over.get_or_init(|| hand_over_leadership).await;
+    }
+
+    /// Makes the shutdown wait for no other leader, as all voters stop.
+    pub fn skip_hand_over(&self) {
+        let _ = self.handed_over.set(());
+    }
+
+    /// Stops the quorum. A leader hands over first, and all appends are written.
+    pub async fn shutdown(&self) {
+        let Some(stopped) = self.stopped.lock().take() else { return };
+        self.hand_over_leadership().await;
+        let _ = self.shared.work.send(Work::Stop);
+        // The channel is also closed if the executor has failed.
+        let _ = stopped.await;
+    }
+}

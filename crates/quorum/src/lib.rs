@@ -1,0 +1,40 @@
+//! KRaft quorum, which replicates the metadata log.
+//!
+//! - [`core`]: state machine of a node: elections, replication, snapshots, changes of the voters. It has no clock,
+//!   no storage and no sockets: it takes events and returns actions, whose order defines what has to be durable first;
+//! - [`election`]: epoch, leader and vote, which survive a crash; [`voters`]: the voter set;
+//! - [`control`]: control records of the log; [`files`]: snapshots;
+//! - `handle`: interface for the rest of the node; `driver`: executes the actions of the core; `feed`: delivers
+//!   committed records to the listener; `wire`: requests to other nodes; `disk`: durable state;
+//! - `contact`: unreachable voters while there is no leader;
+//! - [`offline`]: log of a node that is not running; [`export`]: the log as a file for Kafka's tools.
+//!
+//! The only voter becomes leader at the start without an election, in a new epoch each time. Its records are
+//! committed once they are on disk.
+//! is on the disk.
+
+mod contact;
+pub mod control;
+pub mod core;
+mod disk;
+mod driver;
+pub(crate) mod election;
+pub mod export;
+mod feed;
+pub(crate) mod files;
+mod handle;
+mod meters;
+pub mod offline;
+pub mod voters;
+mod wire;
+
+pub use contact::Leaderless;
+pub use core::message;
+pub use core::message::{Leadership, QuorumState, ReplicaState, RoleName, SnapshotId};
+pub use core::{Config, InitialVoters, Timing};
+pub use disk::{BATCH_BYTES_MAX, local_key};
+pub use election::{ElectionState, ReplicaKey};
+pub use files::{SnapshotFiles, SnapshotReader};
+pub use handle::{Answer, Committed, LogRecord, Quorum, QuorumEvent, QuorumOptions, QuorumStatus};
+pub use meters::{Latency, QuorumRates};
+pub use voters::{VersionRange, Voter, VoterEndpoint, Voters};

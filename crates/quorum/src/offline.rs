@@ -1,0 +1,114 @@
+//! Metadata log of a node that is not running.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::core::DurableState;
+use super::core::message::{SnapshotContents, SnapshotId};
+use super::disk::{Disk, damaged, for_each_batch, local_key};
+use super::election::ReplicaKey;
+use super::files::{SnapshotFiles, SnapshotReader};
+use super::voters::{Voter, Voters};
+use klamm_base::clock::Clock;
+use klamm_base::error::StorageError;
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, Offset};
+use klamm_config::meta_properties::StoreOptions;
+use klamm_log::{LogManager, LogSettings, Partition};
+use klamm_storage::Store;
+
+/// Metadata log of a data directory. The directory stays locked while this value lives.
+pub struct OfflineLog {
+    disk: Disk,
+}
+
+impl OfflineLog {
+    /// Opens the log of a data directory.
+    ///
+    /// # Errors
+    /// Returns an error if the directory is not a node's, or is in use.
+    pub fn open(data: &Path) -> Result<Self, StorageError> {
+        let nothing = || StorageError::Mismatch {
+            directory: data.to_owned(),
+            problem: "holds no metadata log".to_owned(),
+        };
+        // `Store::open` would create a store in an empty directory.
+        let owner = Store::owner(data)?.ok_or_else(nothing)?;
+        let options = StoreOptions { node_id: owner.node_id, cluster_id: None };
+        let store = Store::open_without_threads(data, &options, None)?;
+        let logs = LogManager::open(store.clone(), Clock::system(), LogSettings::default())?;
+        let log = logs.get(CLUSTER_METADATA_TOPIC_ID, 0).ok_or_else(nothing)?;
+        let files = SnapshotFiles::of(store.directory());
+        Ok(Self { disk: Disk { store, log, files, clock: Clock::system() } })
+    }
+
+    pub fn log(&self) -> &Arc<Partition> {
+        &self.disk.log
+    }
+
+    /// Returns the id and directory id of the node.
+    pub fn local(&self) -> ReplicaKey {
+        local_key(&self.disk.store)
+    }
+
+    /// Returns the id of the cluster.
+    pub fn cluster_id(&self) -> &str {
+        &self.disk.store.properties().cluster_id
+    }
+
+    /// Reads the newest snapshot, if there is one, and the state of the quorum.
+    ///
+    /// # Errors
+    /// Returns an error if they cannot be read.
+    pub fn begin(&self) -> Result<(Option<SnapshotReader>, DurableState), StorageError> {
+        let durable_state = self.disk.durable_state()?;
+        let snapshot =
+            durable_state.snapshot.as_ref().map(|(id, _)| self.disk.files.open(*id)).transpose()?;
+        Ok((snapshot, durable_state))
+    }
+
+    /// Calls `visit` for every record from an offset on, except control records.
+    ///
+    /// # Errors
+    /// Returns an error if the log cannot be read, and the first error of `visit`.
+    pub fn for_each_value(
+        &self,
+        from: Offset,
+        mut visit: impl FnMut(Offset, LeaderEpoch, Bytes) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        for_each_batch(&self.disk.log, |batch| {
+            if batch.is_control() {
+                return Ok(());
+            }
+            for record in batch.records().map_err(|problem| damaged(batch, &problem))? {
+                let record = record.map_err(|problem| damaged(batch, &problem))?;
+                if record.offset >= from {
+                    let value = record.value.ok_or_else(|| damaged(batch, &"a record has no value"))?;
+                    visit(record.offset, batch.leader_epoch(), value)?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Restarts the metadata log with these records and this node as the only voter. Writes one snapshot of a later
+    /// epoch than any node knows of: it takes effect once it is renamed, and the older log is not read again.
+    ///
+    /// # Errors
+    /// Returns an error if the snapshot cannot be written; then nothing has changed.
+    pub fn restart_as_only_voter(
+        &self,
+        durable_state: &DurableState,
+        voter: Voter,
+        values: impl Iterator<Item = Bytes>,
+    ) -> Result<(), StorageError> {
+        let epoch = durable_state.election.epoch.max(durable_state.log.last_epoch()) + 1;
+        let id = SnapshotId { epoch, end_offset: durable_state.log.end + 1 };
+        let contents = SnapshotContents {
+            voters: Some(Voters::only(voter)),
+            kraft_version: super::control::KRAFT_VERSION,
+        };
+        self.disk.files.write(id, &contents, self.disk.clock.now_ms(), values)
+    }
+}

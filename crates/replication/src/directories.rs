@@ -1,0 +1,395 @@
+//! Reports the directory of each replica to the controller (`AssignmentsManager`, KIP-858).
+//!
+//! A replica can lead only while its broker has the directory that the metadata contains for it. klamm has one
+//! directory, and reports a change in two cases:
+//!
+//! - The broker has a new disk: until the new directory is reported, it cannot lead its former partitions.
+//! - The store refuses records, as its disk is full. Replicas that other brokers can replace are reported as
+//!   [`LOST`], like replicas in a failed directory: they leave the ISR and lose their leadership at once. Partitions
+//!   without another replica in the ISR stay readable here. When there is space again, all replicas are reported with
+//!   their directory.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::Ordering;
+
+use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use uuid::Uuid;
+
+use super::fetcher::Environment;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, TopicIdPartition};
+use klamm_client::ControllerChannel;
+use klamm_metadata::image::{Image, LOST, MIGRATING, NO_LEADER, PartitionImage, UNASSIGNED};
+use klamm_protocol::messages::*;
+
+/// First `metadata.version` with directories of replicas (3.7-IV2).
+pub const DIRECTORIES: i16 = 17;
+/// Limit of replicas in one request (`AssignReplicasToDirsRequest.MAX_ASSIGNMENTS_PER_REQUEST`).
+const REPORTS_MAX: usize = 2_250;
+/// Pause after a failed request; it doubles with each further failure, up to the maximum.
+const RETRY_MS: i64 = 100;
+const RETRY_MAX_MS: i64 = 10_000;
+
+/// Disk of this broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LocalDisk {
+    pub node_id: NodeId,
+    /// Id of its directory.
+    pub directory: Uuid,
+    /// True if the store accepts records and has no damage.
+    pub accepts_records: bool,
+}
+
+/// Comparison of a replica's directory in the metadata with the real one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DirectoryCheck {
+    /// The metadata is right.
+    Correct,
+    /// The replica has to be reported with this directory.
+    Report(Uuid),
+    /// The replica has to be reported later: it is empty, and another replica may have the records.
+    Defer,
+}
+
+impl LocalDisk {
+    pub fn check(&self, image: &Image, partition: &PartitionImage) -> DirectoryCheck {
+        let Some(known) = partition.directory(self.node_id) else { return DirectoryCheck::Correct };
+        let others = || partition.replicas.iter().copied().filter(|id| *id != self.node_id);
+        if !self.accepts_records {
+            let can_lead = |id: NodeId| partition.isr.contains(&id) && image.can_lead(partition, id);
+            if partition.isr.contains(&self.node_id) && others().any(can_lead) {
+                return DirectoryCheck::Report(LOST);
+            }
+            if partition.leader != NO_LEADER {
+                return DirectoryCheck::Correct;
+            }
+        }
+        if known == self.directory {
+            return DirectoryCheck::Correct;
+        }
+        let may_have_records = |id: NodeId| {
+            let directory = partition.directory(id).unwrap_or_default();
+            let broker = image.brokers.get(&id);
+            broker.is_some_and(|broker| directory == LOST || broker.has_online_directory(directory))
+        };
+        // A replica on a new disk is empty. It follows the leader once there is one. Before that it must not be
+        // reported, as it could be elected, and the other replicas would truncate their records. An
+        // eligible leader replica has caught up since the broker registered with that disk.
+        let is_empty =
+            ![MIGRATING, UNASSIGNED, LOST].contains(&known) && !partition.elr.contains(&self.node_id);
+        if is_empty && partition.leader == NO_LEADER && others().any(may_have_records) {
+            DirectoryCheck::Defer
+        } else {
+            DirectoryCheck::Report(self.directory)
+        }
+    }
+}
+
+/// Replicas whose directory has to be reported.
+pub(crate) struct Directories {
+    directory: Uuid,
+    state: Mutex<State>,
+    changed: Notify,
+    /// True if everything was reported.
+    is_complete: watch::Sender<bool>,
+}
+
+#[derive(Default)]
+struct State {
+    image: Image,
+    /// Topics to check.
+    topics: BTreeSet<Uuid>,
+    /// Topics with replicas that are reported later; they are checked with every image.
+    waiting: BTreeSet<Uuid>,
+    /// Directories that the controller has accepted and that the image does not contain yet, with the partition
+    /// epoch of the image at that time.
+    accepted: HashMap<TopicIdPartition, (Uuid, i32)>,
+}
+
+/// Replica to report.
+struct ReplicaReport {
+    key: TopicIdPartition,
+    directory: Uuid,
+    partition_epoch: i32,
+}
+
+impl State {
+    fn check_all(&mut self) {
+        self.topics.extend(self.image.topics.iter().map(|topic| topic.id));
+    }
+
+    /// Checks topics until one request is full.
+    fn next(&mut self, local: LocalDisk) -> Vec<ReplicaReport> {
+        let Self { image, topics, waiting, accepted } = self;
+        let mut reports = Vec::new();
+        if image.metadata_version() < Some(DIRECTORIES) {
+            topics.clear();
+        }
+        while reports.len() < REPORTS_MAX
+            && let Some(topic_id) = topics.pop_first()
+        {
+            let Some(topic) = image.topics.by_id(topic_id) else {
+                accepted.retain(|key, _| key.topic_id != topic_id);
+                continue;
+            };
+            for (number, partition) in topic.partitions() {
+                let key = TopicIdPartition { topic_id, partition: number };
+                let partition_epoch = partition.partition_epoch;
+                let accepted_before = accepted.get(&key).copied();
+                match local.check(image, partition) {
+                    DirectoryCheck::Correct => {
+                        accepted.remove(&key);
+                    }
+                    DirectoryCheck::Defer => {
+                        waiting.insert(topic_id);
+                    }
+                    DirectoryCheck::Report(directory)
+                        if accepted_before == Some((directory, partition_epoch)) => {}
+                    DirectoryCheck::Report(directory) => {
+                        reports.push(ReplicaReport { key, directory, partition_epoch })
+                    }
+                }
+            }
+        }
+        reports
+    }
+}
+
+impl Directories {
+    pub fn new(directory: Uuid) -> Self {
+        let is_complete = watch::Sender::new(true);
+        Self { directory, state: Mutex::default(), changed: Notify::new(), is_complete }
+    }
+
+    /// Takes a new image, in which these topics have changed.
+    pub fn update(&self, image: &Image, topics: &BTreeSet<Uuid>) {
+        let mut state = self.state.lock();
+        let had_none = state.image.metadata_version() < Some(DIRECTORIES);
+        state.image = image.clone();
+        if had_none && image.metadata_version() >= Some(DIRECTORIES) {
+            state.check_all();
+        }
+        let waiting = std::mem::take(&mut state.waiting);
+        state.topics.extend(waiting.into_iter().chain(topics.iter().copied()));
+        if !state.topics.is_empty() {
+            self.is_complete.send_replace(false);
+            self.changed.notify_one();
+        }
+    }
+
+    /// Waits until the controller knows the directories of all replicas in the images so far.
+    pub(crate) async fn complete(&self) {
+        // The sender lives in `self`.
+        let _ = self.is_complete.subscribe().wait_for(|is_complete| *is_complete).await;
+    }
+
+    /// Runs for ever; dropping the future stops it.
+    pub async fn run(&self, environment: &Environment, channel: &ControllerChannel) {
+        let mut health = environment.logs.store().health();
+        let mut pause_ms = RETRY_MS;
+        loop {
+            let local = LocalDisk {
+                node_id: environment.node_id,
+                directory: self.directory,
+                accepts_records: health.borrow_and_update().is_sound(),
+            };
+            let reports = self.next(local);
+            if reports.is_empty() {
+                tokio::select! {
+                    () = self.changed.notified() => {}
+                    changed = health.changed() => {
+                        if changed.is_err() {
+                            return std::future::pending().await;
+                        }
+                        self.recheck_all();
+                    }
+                }
+            } else if report(environment, channel, self, reports).await {
+                pause_ms = RETRY_MS;
+            } else {
+                let clock = &environment.clock;
+                clock.sleep_until(clock.steady_ms() + pause_ms).await;
+                pause_ms = (2 * pause_ms).min(RETRY_MAX_MS);
+            }
+        }
+    }
+
+    fn next(&self, local: LocalDisk) -> Vec<ReplicaReport> {
+        let mut state = self.state.lock();
+        let reports = state.next(local);
+        if reports.is_empty() {
+            self.is_complete.send_replace(true);
+        }
+        reports
+    }
+
+    /// Checks all replicas again after a change of the store's health.
+    fn recheck_all(&self) {
+        let mut state = self.state.lock();
+        state.accepted.clear();
+        state.check_all();
+    }
+
+    fn accepted(&self, reports: &ReplicaReport) {
+        let ReplicaReport { key, directory, partition_epoch } = *reports;
+        self.state.lock().accepted.insert(key, (directory, partition_epoch));
+    }
+}
+
+/// Reports replicas; returns true if the controller accepted all of them. The others are checked again.
+async fn report(
+    environment: &Environment,
+    channel: &ControllerChannel,
+    directories: &Directories,
+    reports: Vec<ReplicaReport>,
+) -> bool {
+    let mut left: HashMap<_, _> = reports.into_iter().map(|reports| (reports.key, reports)).collect();
+    let keys: BTreeSet<TopicIdPartition> = left.keys().copied().collect();
+    let keys: Vec<_> = keys.into_iter().collect();
+    for chunk in keys.chunks(REPORTS_MAX) {
+        let request = request(environment, chunk.iter().filter_map(|key| left.get(key)));
+        let timeout_ms = environment.config.controller_socket_timeout_ms.into();
+        let answer = match channel.call(request, 0..=0, timeout_ms).await {
+            Ok(answer) => answer,
+            Err(error) => {
+                klamm_base::warn!(%error, "AssignReplicasToDirs request failed");
+                break;
+            }
+        };
+        if let Some(code) = ErrorCode::try_from_code(answer.error_code) {
+            klamm_base::warn!(%code, "AssignReplicasToDirs request refused");
+            break;
+        }
+        let (mut count, mut lost) = (0, 0);
+        for directory in answer.directories {
+            for topic in directory.topics {
+                for partition in topic.partitions {
+                    let key =
+                        TopicIdPartition { topic_id: topic.topic_id, partition: partition.partition_index };
+                    if partition.error_code == 0
+                        && let Some(reports) = left.remove(&key)
+                    {
+                        directories.accepted(&reports);
+                        count += 1;
+                        lost += usize::from(reports.directory == LOST);
+                    }
+                }
+            }
+        }
+        klamm_base::info!(replicas = count, unwritable = lost, "replicas assigned to directories");
+    }
+    let again = left.keys().map(|key| key.topic_id);
+    directories.state.lock().topics.extend(again);
+    left.is_empty()
+}
+
+fn request<'a>(
+    environment: &Environment,
+    reports: impl Iterator<Item = &'a ReplicaReport>,
+) -> AssignReplicasToDirsRequest {
+    let mut request = AssignReplicasToDirsRequest::default()
+        .with_broker_id(environment.node_id.into())
+        .with_broker_epoch(environment.broker_epoch.load(Ordering::Relaxed));
+    for ReplicaReport { key, directory, .. } in reports {
+        let index = request.directories.iter().position(|known| known.id == *directory);
+        let index = index.unwrap_or_else(|| {
+            request.directories.push(DirectoryData::default().with_id(*directory));
+            request.directories.len() - 1
+        });
+        let topics = &mut request.directories[index].topics;
+        let partition = PartitionData::default().with_partition_index(key.partition);
+        match topics.last_mut() {
+            Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(partition),
+            _ => {
+                topics
+                    .push(TopicData::default().with_topic_id(key.topic_id).with_partitions(vec![partition]));
+            }
+        }
+    }
+    request
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "a test")]
+
+    use super::*;
+    use klamm_records::metadata_record::{PartitionRecord, Record, RegisterBrokerRecord, TopicRecord};
+
+    const TOPIC: Uuid = Uuid::from_u128(9_000);
+    const GONE: Uuid = Uuid::from_u128(7_777);
+
+    fn disk(id: NodeId) -> Uuid {
+        Uuid::from_u128(100 + u128::from(id.unsigned_abs()))
+    }
+
+    /// Creates an image with brokers 1 to 3, some of them fenced, and a partition on all of them.
+    fn image(fenced: &[NodeId], leader: NodeId, isr: &[NodeId], directories: [Uuid; 3]) -> Image {
+        let mut image = Image::empty();
+        let mut apply = |record: Record| image.apply(&record).unwrap();
+        for broker_id in 1..=3 {
+            let (fenced, log_dirs) = (fenced.contains(&broker_id), vec![disk(broker_id)]);
+            apply(RegisterBrokerRecord { broker_id, fenced, log_dirs, ..Default::default() }.into());
+        }
+        apply(TopicRecord { name: "t".to_owned(), topic_id: TOPIC, ..Default::default() }.into());
+        let partition = PartitionRecord {
+            partition_id: 0,
+            topic_id: TOPIC,
+            replicas: vec![1, 2, 3],
+            isr: isr.to_vec(),
+            leader,
+            directories: directories.to_vec(),
+            ..Default::default()
+        };
+        apply(partition.into());
+        image
+    }
+
+    fn verdict(accepts_records: bool, image: &Image) -> DirectoryCheck {
+        let local = LocalDisk { node_id: 3, directory: disk(3), accepts_records };
+        local.check(image, image.topics.by_id(TOPIC).unwrap().partition(0).unwrap())
+    }
+
+    #[test]
+    fn a_new_disk_is_reported_unless_another_replica_may_have_the_records() {
+        let here = DirectoryCheck::Report(disk(3));
+        let at = |third| [disk(1), disk(2), third];
+        assert_eq!(verdict(true, &image(&[], 1, &[1], at(disk(3)))), DirectoryCheck::Correct);
+        for known in [GONE, LOST, UNASSIGNED, MIGRATING] {
+            assert_eq!(verdict(true, &image(&[], 1, &[1], at(known))), here, "{known}");
+        }
+        let leaderless = |directories| image(&[1, 2], NO_LEADER, &[3], directories);
+        assert_eq!(verdict(true, &leaderless(at(GONE))), DirectoryCheck::Defer, "the others may come back");
+        let waiting = leaderless(at(GONE));
+        let mut caught_up = waiting.topics.by_id(TOPIC).unwrap().partition(0).unwrap().clone();
+        caught_up.elr = vec![3];
+        let local = LocalDisk { node_id: 3, directory: disk(3), accepts_records: true };
+        assert_eq!(local.check(&waiting, &caught_up), here, "it has every committed record");
+        assert_eq!(verdict(true, &leaderless(at(LOST))), here, "the disk was only full");
+        assert_eq!(verdict(true, &leaderless([GONE; 3])), here, "no replica has records");
+    }
+
+    #[test]
+    fn a_full_disk_gives_up_only_replicas_that_others_can_lead() {
+        let all = [1, 2, 3].map(disk);
+        let (away, here) = (DirectoryCheck::Report(LOST), DirectoryCheck::Report(disk(3)));
+        let lost = [disk(1), disk(2), LOST];
+        for (fenced, leader, isr, directories, expected) in [
+            (&[][..], 3, &[1, 2, 3][..], all, away),
+            (&[], 1, &[1, 3], all, away),
+            (&[], 1, &[1, 3], lost, away),
+            (&[], 3, &[3], all, DirectoryCheck::Correct),
+            (&[1, 2], 3, &[1, 2, 3], all, DirectoryCheck::Correct),
+            (&[], 1, &[1, 2], all, DirectoryCheck::Correct),
+            (&[], 1, &[1, 2], lost, DirectoryCheck::Correct),
+            // All brokers gave up their replicas at the same time.
+            (&[], NO_LEADER, &[3], lost, here),
+        ] {
+            let image = image(fenced, leader, isr, directories);
+            assert_eq!(verdict(false, &image), expected, "{fenced:?} {leader} {isr:?} {directories:?}");
+        }
+        assert_eq!(verdict(true, &image(&[], 1, &[1, 2], lost)), here, "there is space again");
+    }
+}

@@ -1,0 +1,591 @@
+//! Fetches from one leader, over one connection, into the logs that follow it (`ReplicaFetcherThread`).
+//!
+//! One round: collect the fetch positions → send one Fetch → queue all records for the store, under the lock that
+//! also adds and removes partitions → wait until they are stored → next round. A fetch offset tells the leader which
+//! records this broker has, so it never exceeds what is stored.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::errors::{Errors, LASTING_MS};
+use super::follower::{FetchFrom, Fetched, Follower, FollowerLog, LeaderRequest, LogChange};
+use super::leader::{self, FetchAnswer, FetchLimits, FetchedPartition, OffsetsRequest, Requester};
+use super::replica_throttle::{ReplicationQuota, is_listed};
+use super::session::{FetchSession, SessionPartition};
+use klamm_base::clock::Clock;
+use klamm_base::error::{ErrorCode, name};
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
+use klamm_client::security::PeerSecurity;
+use klamm_client::{Address, Peer, PeerOptions};
+use klamm_config::BrokerConfig;
+use klamm_log::{LeaderResponse, LogManager, Ops, Partition, PendingAppend};
+use klamm_storage::{Durability, Health};
+
+/// Interval in which changed log start offsets are reported to the leader.
+const REFRESH_MS: i64 = 500;
+
+/// Interval in which a throttled partition is checked again.
+const THROTTLE_MS: i64 = 100;
+
+/// Number of partitions that a warning names.
+const NAMED_PARTITIONS_MAX: usize = 10;
+
+/// State that all fetchers of a broker share.
+pub struct Environment {
+    pub node_id: NodeId,
+    pub clock: Clock,
+    pub logs: Arc<LogManager>,
+    pub config: Arc<BrokerConfig>,
+    pub security: Arc<PeerSecurity>,
+    /// Limit of what this broker fetches for throttled replicas.
+    pub fetched: ReplicationQuota,
+    /// Broker epoch in the published image.
+    pub broker_epoch: AtomicI64,
+    /// Level of `metadata.version` in the published image.
+    pub metadata_version: AtomicI16,
+    pub stopping: CancellationToken,
+    /// Tasks that have to end before the logs are closed.
+    pub tasks: TaskTracker,
+}
+
+impl Environment {
+    fn requester(&self) -> Requester {
+        Requester {
+            node_id: self.node_id,
+            broker_epoch: self.broker_epoch.load(Ordering::Relaxed),
+            metadata_version: self.metadata_version.load(Ordering::Relaxed),
+        }
+    }
+
+    fn limits(&self) -> FetchLimits {
+        FetchLimits {
+            wait_max_ms: self.config.replica_fetch_wait_max_ms,
+            min_bytes: self.config.replica_fetch_min_bytes,
+            response_max_bytes: self.config.replica_fetch_response_max_bytes,
+            timeout_ms: self.config.replica_socket_timeout_ms.into(),
+        }
+    }
+
+    /// True if the fetch rate of a log is limited.
+    fn is_throttled(&self, log: &Partition) -> bool {
+        let named =
+            || is_listed(&log.config().follower_replication_throttled_replicas, log.index(), self.node_id);
+        self.fetched.is_limited() && named()
+    }
+
+    fn backoff_ms(&self) -> i64 {
+        self.config.replica_fetch_backoff_ms.into()
+    }
+}
+
+/// Partition that is fetched.
+struct FollowedPartition {
+    log: Arc<Partition>,
+    follower: Follower,
+    errors: Errors,
+}
+
+#[derive(Default)]
+struct Partitions {
+    by_key: HashMap<TopicIdPartition, FollowedPartition>,
+    /// Partitions that were added or removed since the last round.
+    to_check: Vec<TopicIdPartition>,
+    /// True if a partition was added whose last records may not be stored yet.
+    has_unflushed: bool,
+}
+
+/// Fetches from one leader.
+pub(crate) struct Fetcher {
+    leader: NodeId,
+    environment: Arc<Environment>,
+    peer: Mutex<Arc<Peer>>,
+    partitions: Mutex<Partitions>,
+    changed: Notify,
+    stopping: CancellationToken,
+}
+
+/// Adapter from a partition to the log interface of [`Follower`].
+struct PartitionLog<'a>(&'a Partition);
+
+impl FollowerLog for PartitionLog<'_> {
+    fn log_end(&self) -> Offset {
+        self.0.offsets().log_end
+    }
+
+    fn high_watermark(&self) -> Offset {
+        self.0.offsets().high_watermark
+    }
+
+    fn latest_epoch(&self) -> Option<LeaderEpoch> {
+        self.0.latest_epoch()
+    }
+
+    fn epoch_end(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+        Some(self.0.epoch_end(epoch)).filter(|(_, end)| *end >= 0)
+    }
+}
+
+impl Fetcher {
+    /// Starts a fetcher without partitions. Has to be called on a tokio runtime.
+    pub fn start(environment: &Arc<Environment>, leader: NodeId, address: Address) -> Arc<Self> {
+        let fetcher = Arc::new(Self {
+            leader,
+            peer: Mutex::new(connect(environment, address)),
+            environment: Arc::clone(environment),
+            partitions: Mutex::default(),
+            changed: Notify::new(),
+            stopping: environment.stopping.child_token(),
+        });
+        environment.tasks.spawn(Arc::clone(&fetcher).run());
+        fetcher
+    }
+
+    /// Stops the fetcher. Records that were fetched are in the logs.
+    pub fn stop(&self) {
+        self.stopping.cancel();
+    }
+
+    /// Updates the address of the leader.
+    pub(crate) fn set_address(&self, address: Address) {
+        let mut peer = self.peer.lock();
+        if *peer.address() != address {
+            *peer = connect(&self.environment, address);
+        }
+    }
+
+    /// Starts to replicate a partition from the leader of this epoch. May block on the disk.
+    pub fn add(&self, key: TopicIdPartition, log: Arc<Partition>, leader_epoch: LeaderEpoch) {
+        let (mut follower, first) = Follower::start(leader_epoch, &PartitionLog(&log));
+        let mut errors = Errors::default();
+        if let LogChange::Truncate(to) = first {
+            match log.truncate_to(to) {
+                Ok(_) => follower.log_changed(&PartitionLog(&log)),
+                Err(error) => {
+                    klamm_base::error!(partition = log.name(), %error, "cannot truncate log");
+                    errors.record(self.environment.clock.steady_ms(), error);
+                    follower.fail();
+                }
+            }
+        }
+        let mut partitions = self.partitions.lock();
+        partitions.by_key.insert(key, FollowedPartition { log, follower, errors });
+        partitions.to_check.push(key);
+        partitions.has_unflushed = true;
+        drop(partitions);
+        self.changed.notify_one();
+    }
+
+    /// Stops the replication of a partition. After the return, no fetched record is appended to its log.
+    pub fn remove(&self, key: TopicIdPartition) {
+        let mut partitions = self.partitions.lock();
+        partitions.by_key.remove(&key);
+        partitions.to_check.push(key);
+        drop(partitions);
+        self.changed.notify_one();
+    }
+
+    /// True if there are no partitions.
+    pub fn is_empty(&self) -> bool {
+        self.partitions.lock().by_key.is_empty()
+    }
+
+    /// Calls `visit` for every partition with its lag, and whether it has stopped or has a lasting error.
+    pub(crate) fn visit(&self, mut visit: impl FnMut(&Partition, Option<i64>, bool)) {
+        let now_ms = self.environment.clock.steady_ms();
+        for FollowedPartition { log, follower, errors } in self.partitions.lock().by_key.values() {
+            visit(log, follower.lag(), follower.is_failed() || errors.is_lasting(now_ms));
+        }
+    }
+
+    async fn run(self: Arc<Self>) {
+        let mut state = FetcherState::default();
+        let stopping = self.stopping.clone();
+        while stopping.run_until_cancelled(self.round(&mut state)).await.is_some() {}
+    }
+
+    async fn round(self: &Arc<Self>, state: &mut FetcherState) {
+        let environment = &self.environment;
+        let mut health = environment.logs.store().health();
+        if !health.borrow().accepts_records() {
+            // A fetch at the log end offset keeps a replica in the ISR, which one that cannot store records must
+            // leave.
+            state.session.failed();
+            klamm_base::info!(leader = self.leader, "fetching paused until the store can write");
+            self.record_for_all("the store cannot write");
+            // The sender lives as long as the logs.
+            let _ = health.wait_for(Health::accepts_records).await;
+            return;
+        }
+        let now_ms = environment.clock.steady_ms();
+        let prepared = self.prepare(state, now_ms);
+        if prepared.has_unflushed {
+            // Records have to be stored before a fetch offset confirms them.
+            let stored = environment.logs.store().commit(Ops::new(), Durability::Process).await;
+            if let Err(error) = stored {
+                klamm_base::debug!(%error, "cannot flush store before the fetch");
+                self.partitions.lock().has_unflushed = true;
+                self.record_for_all(&error.to_string());
+                environment.clock.sleep_until(now_ms + environment.backoff_ms()).await;
+                return;
+            }
+            // Some records may have been lost with the failure, so all fetch offsets are computed again.
+            state.refresh_ms = i64::MIN;
+            return;
+        }
+        if !prepared.offsets_requests.is_empty() {
+            self.request_offsets(state, &prepared.offsets_requests).await;
+            return;
+        }
+        if state.session.is_empty() {
+            let next_ms = state.delayed.first().map_or(i64::MAX, |(at_ms, _)| *at_ms);
+            tokio::select! {
+                () = self.changed.notified() => {}
+                () = environment.clock.sleep_until(next_ms) => {}
+            }
+            return;
+        }
+        let fetch = state.session.fetch();
+        let peer = Arc::clone(&self.peer.lock());
+        match leader::fetch(&peer, environment.requester(), &fetch, environment.limits()).await {
+            Ok(answer) => match state.session.answered(answer.error_code, answer.session_id) {
+                Ok(()) => self.process(state, answer).await,
+                Err(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) => {}
+                Err(code) => {
+                    klamm_base::warn!(leader = self.leader, %code, "fetch refused by the leader");
+                    self.back_off_all(state, name(code));
+                }
+            },
+            Err(error) => {
+                klamm_base::warn!(leader = self.leader, %error, "fetch failed");
+                state.session.failed();
+                self.back_off_all(state, &error.to_string());
+            }
+        }
+    }
+
+    /// Updates the session to the present fetch positions.
+    fn prepare(&self, state: &mut FetcherState, now_ms: i64) -> Prepared {
+        let mut partitions = self.partitions.lock();
+        state.to_check.append(&mut partitions.to_check);
+        while let Some((at_ms, key)) = state.delayed.first().copied().filter(|(at_ms, _)| *at_ms <= now_ms) {
+            state.delayed.remove(&(at_ms, key));
+            state.to_check.push(key);
+        }
+        if now_ms >= state.refresh_ms {
+            state.refresh_ms = now_ms + REFRESH_MS;
+            state.to_check.extend(partitions.by_key.keys());
+        }
+        let mut offsets_requests = Vec::new();
+        let mut stalled = BTreeMap::<String, Vec<String>>::new();
+        for key in std::mem::take(&mut state.to_check) {
+            let Some(FollowedPartition { log, follower, errors }) = partitions.by_key.get_mut(&key) else {
+                state.session.remove(&key);
+                continue;
+            };
+            if let Some(error) = errors.take_report(now_ms) {
+                stalled.entry(error.to_owned()).or_default().push(log.name().to_owned());
+            }
+            let environment = &self.environment;
+            follower.reconcile(&PartitionLog(log));
+            match follower.next_request(now_ms) {
+                Some(LeaderRequest::Fetch(_))
+                    if !follower.is_in_sync()
+                        && environment.is_throttled(log)
+                        && environment.fetched.is_exceeded(now_ms) =>
+                {
+                    state.session.remove(&key);
+                    state.delayed.insert((now_ms + THROTTLE_MS, key));
+                    // Without fetches, an earlier error would seem to last.
+                    errors.clear();
+                }
+                Some(LeaderRequest::Fetch(from)) => {
+                    let partition = SessionPartition {
+                        fetch_offset: from.offset,
+                        log_start_offset: log.offsets().log_start,
+                        current_leader_epoch: from.current_leader_epoch,
+                        last_fetched_epoch: from.last_fetched_epoch,
+                        partition_max_bytes: environment.config.replica_fetch_max_bytes,
+                    };
+                    state.session.set(key, partition);
+                }
+                Some(LeaderRequest::LeaderOffsets(leader_epoch)) => {
+                    state.session.remove(&key);
+                    offsets_requests.push(OffsetsRequest {
+                        key,
+                        topic: Arc::clone(log.topic()),
+                        leader_epoch,
+                    });
+                }
+                None => {
+                    state.session.remove(&key);
+                    let next_ms = follower.not_before_ms().or(errors.report_at_ms());
+                    state.delayed.extend(next_ms.map(|at_ms| (at_ms, key)));
+                }
+            }
+        }
+        self.report(stalled);
+        Prepared { has_unflushed: std::mem::take(&mut partitions.has_unflushed), offsets_requests }
+    }
+
+    /// Logs lasting errors, each with its partitions.
+    fn report(&self, stalled: BTreeMap<String, Vec<String>>) {
+        for (error, mut names) in stalled {
+            let count = names.len();
+            names.sort_unstable();
+            names.truncate(NAMED_PARTITIONS_MAX);
+            let (leader, partitions, seconds) = (self.leader, names.join(","), LASTING_MS / 1_000);
+            klamm_base::warn!(
+                leader,
+                count,
+                partitions,
+                error,
+                "replication has failed for more than {seconds} s"
+            );
+        }
+    }
+
+    /// Processes a response: appends records, and truncates logs that diverge.
+    async fn process(self: &Arc<Self>, state: &mut FetcherState, answer: FetchAnswer) {
+        let now_ms = self.environment.clock.steady_ms();
+        let backoff_ms = self.environment.backoff_ms();
+        let (mut appends, mut truncations) = (Vec::new(), Vec::new());
+        {
+            let mut partitions = self.partitions.lock();
+            for answer in answer.partitions {
+                let key = answer.key;
+                let Some(asked) = state.session.get(&key).map(asked) else { continue };
+                let Some(followed) = partitions.by_key.get_mut(&key) else { continue };
+                state.to_check.push(key);
+                let view = PartitionLog(&followed.log);
+                if let Fetched::Error(code) = answer.fetched {
+                    klamm_base::debug!(partition = followed.log.name(), leader = self.leader, %code, "fetch of the partition failed");
+                    followed.errors.record(now_ms, describe(code));
+                }
+                match followed.follower.fetched(asked, answer.fetched, &view, now_ms, backoff_ms) {
+                    LogChange::Nothing => {}
+                    LogChange::Append => {
+                        if self.environment.is_throttled(&followed.log) {
+                            self.environment.fetched.record(answer.records.len() as u64, now_ms);
+                        }
+                        appends.extend(followed.append(answer, asked, now_ms, backoff_ms));
+                    }
+                    change @ (LogChange::Truncate(_) | LogChange::ResetTo(_)) => {
+                        truncations.push((key, asked.current_leader_epoch, change));
+                    }
+                }
+            }
+        }
+        if !truncations.is_empty() {
+            self.truncate(truncations).await;
+        }
+        for Appending { key, leader_epoch, pending } in appends {
+            if let Err(error) = pending.await {
+                klamm_base::warn!(leader = self.leader, %error, "cannot store fetched records");
+                self.restart(key, leader_epoch, &error.to_string());
+                state.to_check.push(key);
+            } else if let Some(followed) = self.partitions.lock().by_key.get_mut(&key) {
+                followed.errors.clear();
+            }
+        }
+    }
+
+    /// Truncates logs under the lock, so that their leaders do not change meanwhile.
+    async fn truncate(self: &Arc<Self>, truncations: Vec<(TopicIdPartition, LeaderEpoch, LogChange)>) {
+        let fetcher = Arc::clone(self);
+        let done = tokio::task::spawn_blocking(move || {
+            let mut partitions = fetcher.partitions.lock();
+            let backoff_ms = fetcher.environment.backoff_ms();
+            for (key, leader_epoch, change) in truncations {
+                let Some(followed) = partitions.by_key.get_mut(&key) else { continue };
+                if followed.follower.leader_epoch() != leader_epoch {
+                    continue;
+                }
+                let change = match change {
+                    LogChange::Truncate(to) => followed.log.truncate_to(to).map(|_| ()),
+                    LogChange::ResetTo(offset) => followed.log.restart_log_at(offset),
+                    LogChange::Nothing | LogChange::Append => Ok(()),
+                };
+                followed.follower.log_changed(&PartitionLog(&followed.log));
+                if let Err(error) = change {
+                    klamm_base::error!(partition = followed.log.name(), %error, "cannot truncate log");
+                    let now_ms = fetcher.environment.clock.steady_ms();
+                    followed.errors.record(now_ms, error);
+                    followed.follower.back_off(now_ms, backoff_ms);
+                }
+            }
+        });
+        if let Err(error) = done.await {
+            klamm_base::error!(%error, "truncation failed");
+        }
+    }
+
+    async fn request_offsets(self: &Arc<Self>, state: &mut FetcherState, wanted: &[OffsetsRequest]) {
+        let environment = &self.environment;
+        let peer = Arc::clone(&self.peer.lock());
+        let answers =
+            match leader::offsets(&peer, environment.requester(), wanted, environment.limits().timeout_ms)
+                .await
+            {
+                Ok(answers) => answers,
+                Err(error) => {
+                    klamm_base::warn!(leader = self.leader, %error, "ListOffsets request failed");
+                    state.session.failed();
+                    self.back_off_all(state, &error.to_string());
+                    return;
+                }
+            };
+        let (now_ms, backoff_ms) = (environment.clock.steady_ms(), environment.backoff_ms());
+        let mut truncations = Vec::new();
+        {
+            let mut partitions = self.partitions.lock();
+            for OffsetsRequest { key, leader_epoch, .. } in wanted {
+                state.to_check.push(*key);
+                let Some(FollowedPartition { log, follower, errors }) = partitions.by_key.get_mut(key) else {
+                    continue;
+                };
+                let answer = answers.get(key).copied().unwrap_or(Err(ErrorCode::UnknownServerError));
+                klamm_base::info!(partition = log.name(), ?answer, "fetch offset out of range");
+                if let Err(code) = answer {
+                    errors.record(now_ms, describe(code));
+                }
+                match follower.leader_offsets(*leader_epoch, answer, &PartitionLog(log), now_ms, backoff_ms) {
+                    LogChange::Nothing | LogChange::Append => {}
+                    change @ (LogChange::Truncate(_) | LogChange::ResetTo(_)) => {
+                        truncations.push((*key, *leader_epoch, change))
+                    }
+                }
+            }
+        }
+        if !truncations.is_empty() {
+            self.truncate(truncations).await;
+        }
+    }
+
+    /// Restarts the replication of a log whose records could not be stored.
+    fn restart(&self, key: TopicIdPartition, leader_epoch: LeaderEpoch, error: &str) {
+        let now_ms = self.environment.clock.steady_ms();
+        let mut partitions = self.partitions.lock();
+        if let Some(FollowedPartition { log, follower, errors }) = partitions.by_key.get_mut(&key)
+            && follower.leader_epoch() == leader_epoch
+        {
+            follower.log_changed(&PartitionLog(log));
+            follower.back_off(now_ms, self.environment.backoff_ms());
+            errors.record(now_ms, error);
+            // The log end offset is unknown until the store works again.
+            partitions.has_unflushed = true;
+        }
+    }
+
+    fn record_for_all(&self, error: &str) {
+        let now_ms = self.environment.clock.steady_ms();
+        self.partitions.lock().by_key.values_mut().for_each(|followed| followed.errors.record(now_ms, error));
+    }
+
+    fn back_off_all(&self, state: &mut FetcherState, error: &str) {
+        let now_ms = self.environment.clock.steady_ms();
+        let mut partitions = self.partitions.lock();
+        for (key, followed) in &mut partitions.by_key {
+            if followed.follower.next_request(now_ms).is_some() {
+                followed.follower.back_off(now_ms, self.environment.backoff_ms());
+                followed.errors.record(now_ms, error);
+                state.to_check.push(*key);
+            }
+        }
+    }
+}
+
+/// State that the task keeps between rounds.
+#[derive(Default)]
+struct FetcherState {
+    session: FetchSession,
+    /// Partitions to check before the next fetch.
+    to_check: Vec<TopicIdPartition>,
+    /// Partitions that back off, by the end of their wait.
+    delayed: BTreeSet<(i64, TopicIdPartition)>,
+    /// Next time at which all partitions are checked.
+    refresh_ms: i64,
+}
+
+struct Prepared {
+    has_unflushed: bool,
+    offsets_requests: Vec<OffsetsRequest>,
+}
+
+/// Append that is not stored yet.
+struct Appending {
+    key: TopicIdPartition,
+    leader_epoch: LeaderEpoch,
+    pending: PendingAppend,
+}
+
+impl FollowedPartition {
+    /// Queues fetched records for the store.
+    fn append(
+        &mut self,
+        answer: FetchedPartition,
+        asked: FetchFrom,
+        now_ms: i64,
+        backoff_ms: i64,
+    ) -> Option<Appending> {
+        let FetchedPartition { key, records, high_watermark, log_start, .. } = answer;
+        let (leader_epoch, has_records) = (asked.current_leader_epoch, !records.is_empty());
+        let from = LeaderResponse { batches: records, leader_epoch, high_watermark, log_start };
+        match self.log.append_as_follower(&from, Ops::new()) {
+            Ok(pending) => {
+                self.follower.appended(self.log.offsets().log_end, self.log.latest_epoch(), high_watermark);
+                if has_records && pending.is_none() {
+                    // The records have an epoch that the metadata here does not contain yet.
+                    self.follower.back_off(now_ms, backoff_ms);
+                    self.errors
+                        .record(now_ms, "the records have a leader epoch that this broker does not know");
+                } else if pending.is_none() {
+                    self.errors.clear();
+                }
+                pending.map(|pending| Appending { key, leader_epoch, pending })
+            }
+            Err(error) => {
+                let message = error.message.as_deref().unwrap_or_default();
+                klamm_base::warn!(partition = self.log.name(), code = %error.code, message, "cannot append fetched records");
+                self.follower.log_changed(&PartitionLog(&self.log));
+                self.follower.back_off(now_ms, backoff_ms);
+                self.errors.record(now_ms, format!("{}: {message}", name(error.code)));
+                None
+            }
+        }
+    }
+}
+
+/// Describes the leader's error for a partition.
+fn describe(code: ErrorCode) -> String {
+    if code == ErrorCode::OffsetMovedToTieredStorage {
+        return format!(
+            "{}: klamm cannot replicate records in tiered storage; cancel the reassignment",
+            name(code)
+        );
+    }
+    name(code).to_owned()
+}
+
+fn asked(partition: &SessionPartition) -> FetchFrom {
+    FetchFrom {
+        offset: partition.fetch_offset,
+        last_fetched_epoch: partition.last_fetched_epoch,
+        current_leader_epoch: partition.current_leader_epoch,
+    }
+}
+
+fn connect(environment: &Environment, address: Address) -> Arc<Peer> {
+    let config = &environment.config;
+    let client_id = format!("broker-{}-fetcher", environment.node_id);
+    let options = PeerOptions::new(&client_id, environment.clock.clone()).fixed_versions();
+    let options = options.with_security(&environment.security);
+    let receive_buffer_bytes = usize::try_from(config.replica_socket_receive_buffer_bytes).ok();
+    let connect_timeout_ms = config.socket_connection_setup_timeout_ms;
+    Peer::new(address, PeerOptions { receive_buffer_bytes, connect_timeout_ms, ..options })
+}

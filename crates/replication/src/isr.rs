@@ -1,0 +1,159 @@
+//! Sends ISR changes to the controller (`AlterPartitionManager`): one request at a time, with all changes that are
+//! pending by then.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
+use uuid::Uuid;
+
+use super::fetcher::Environment;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, TopicIdPartition};
+use klamm_client::ControllerChannel;
+use klamm_log::{IsrAccepted, IsrOutcome, IsrProposal, Partition};
+use klamm_protocol::messages::*;
+
+/// Pause before a request that failed as a whole is repeated; it doubles with each further failure, up to the maximum.
+const RETRY_MS: i64 = 50;
+const RETRY_MAX_MS: i64 = 1_000;
+
+/// ISR change of one partition.
+struct PendingChange {
+    log: Arc<Partition>,
+    proposal: IsrProposal,
+}
+
+/// Runs for ever; dropping the future stops it.
+pub async fn run(environment: Arc<Environment>, channel: Arc<ControllerChannel>) {
+    let clock = &environment.clock;
+    // Half of the allowed lag, so that a follower that stopped fetching leaves the ISR soon after it.
+    let sweep_interval_ms = (environment.config.replica_lag_time_max_ms / 2).max(1);
+    let mut sweep_ms = clock.steady_ms() + sweep_interval_ms;
+    let mut pending: BTreeMap<TopicIdPartition, PendingChange> = BTreeMap::new();
+    let (mut retry_ms, mut pause_ms) = (i64::MAX, RETRY_MS);
+    loop {
+        let candidates = tokio::select! {
+            joins = environment.logs.isr_candidates() => joins,
+            () = clock.sleep_until(sweep_ms) => {
+                sweep_ms = clock.steady_ms() + sweep_interval_ms;
+                environment.logs.all()
+            }
+            () = clock.sleep_until(retry_ms) => Vec::new(),
+        };
+        collect(&mut pending, candidates);
+        retry_ms = i64::MAX;
+        while !pending.is_empty() {
+            if send(&environment, &channel, &mut pending).await {
+                retry_ms = clock.steady_ms() + pause_ms;
+                pause_ms = (2 * pause_ms).min(RETRY_MAX_MS);
+                break;
+            }
+            pause_ms = RETRY_MS;
+        }
+    }
+}
+
+fn collect(pending: &mut BTreeMap<TopicIdPartition, PendingChange>, candidates: Vec<Arc<Partition>>) {
+    for log in candidates {
+        if let Some(proposal) = log.isr_proposal() {
+            let key = TopicIdPartition { topic_id: log.topic_id(), partition: log.index() };
+            pending.insert(key, PendingChange { log, proposal });
+        }
+    }
+}
+
+/// Sends all pending changes; returns true if some of them have to be sent again.
+async fn send(
+    environment: &Environment,
+    channel: &ControllerChannel,
+    pending: &mut BTreeMap<TopicIdPartition, PendingChange>,
+) -> bool {
+    let request = request(environment, pending);
+    let timeout_ms = environment.config.controller_socket_timeout_ms.into();
+    let answer = match channel.call(request, 3..=3, timeout_ms).await {
+        Ok(answer) => answer,
+        Err(error) => {
+            klamm_base::warn!(%error, "AlterPartition request failed");
+            return true;
+        }
+    };
+    if let Some(code) = ErrorCode::try_from_code(answer.error_code) {
+        klamm_base::warn!(%code, "AlterPartition request refused");
+        return true;
+    }
+    let mut next = Vec::new();
+    for topic in answer.topics {
+        for partition in topic.partitions {
+            let key = TopicIdPartition { topic_id: topic.topic_id, partition: partition.partition_index };
+            let Some(PendingChange { log, proposal }) = pending.remove(&key) else { continue };
+            let accepted = IsrAccepted {
+                leader_epoch: partition.leader_epoch,
+                partition_epoch: partition.partition_epoch,
+                isr: partition.isr.iter().map(|id| id.0).collect(),
+            };
+            let answer = ErrorCode::try_from_code(partition.error_code).map_or(Ok(accepted), Err);
+            match &answer {
+                Ok(accepted) => {
+                    klamm_base::info!(partition = log.name(), isr = ?accepted.isr, "ISR changed");
+                }
+                Err(code) => klamm_base::info!(partition = log.name(), %code, "ISR change refused"),
+            }
+            match log.on_isr_response(&proposal, answer) {
+                IsrOutcome::Retry => {
+                    pending.insert(key, PendingChange { log, proposal });
+                }
+                // The ISR may have to change again already.
+                IsrOutcome::Changed => next.push(log),
+                IsrOutcome::Refused | IsrOutcome::Stale => {}
+            }
+        }
+    }
+    let again = !pending.is_empty();
+    collect(pending, next);
+    again
+}
+
+fn request(
+    environment: &Environment,
+    pending: &BTreeMap<TopicIdPartition, PendingChange>,
+) -> AlterPartitionRequest {
+    let broker_epoch = environment.broker_epoch.load(Ordering::Relaxed);
+    let partitions = pending.iter().map(|(key, PendingChange { proposal, .. })| {
+        let member = |member: &klamm_log::IsrMember| {
+            let is_local = member.id == environment.node_id;
+            BrokerState::default().with_broker_id(member.id.into()).with_broker_epoch(if is_local {
+                broker_epoch
+            } else {
+                member.broker_epoch
+            })
+        };
+        let partition = PartitionData::default()
+            .with_partition_index(key.partition)
+            .with_leader_epoch(proposal.leader_epoch)
+            .with_partition_epoch(proposal.partition_epoch)
+            .with_new_isr_with_epochs(proposal.isr.iter().map(member).collect());
+        (key.topic_id, partition)
+    });
+    alter_partition_request(environment.node_id, broker_epoch, partitions)
+}
+
+/// Builds a request from partitions that are ordered by their topic ids.
+pub(crate) fn alter_partition_request(
+    node_id: NodeId,
+    broker_epoch: i64,
+    partitions: impl Iterator<Item = (Uuid, PartitionData)>,
+) -> AlterPartitionRequest {
+    let mut request =
+        AlterPartitionRequest::default().with_broker_id(node_id.into()).with_broker_epoch(broker_epoch);
+    for (topic_id, partition) in partitions {
+        match request.topics.last_mut() {
+            Some(topic) if topic.topic_id == topic_id => topic.partitions.push(partition),
+            _ => request
+                .topics
+                .push(TopicData::default().with_topic_id(topic_id).with_partitions(vec![partition])),
+        }
+    }
+    request
+}

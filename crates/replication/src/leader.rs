@@ -1,0 +1,293 @@
+//! Client for the leader of a partition (`RemoteLeaderEndPoint`): Fetch and ListOffsets. Their versions follow from
+//! the cluster's `metadata.version`, as brokers do not request one another's versions.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kafka_protocol::messages::TopicName;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use super::follower::Fetched;
+use super::session::SessionFetch;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
+use klamm_client::{ClientError, Peer};
+use klamm_protocol::messages::*;
+
+/// Limits of a fetch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FetchLimits {
+    /// `replica.fetch.wait.max.ms`.
+    pub wait_max_ms: i32,
+    /// `replica.fetch.min.bytes`.
+    pub min_bytes: i32,
+    /// `replica.fetch.response.max.bytes`.
+    pub(crate) response_max_bytes: i32,
+    /// `replica.socket.timeout.ms`.
+    pub timeout_ms: i64,
+}
+
+/// Sender of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Requester {
+    /// Id of this broker.
+    pub node_id: NodeId,
+    /// Epoch of its registration.
+    pub broker_epoch: i64,
+    /// Finalised level of `metadata.version`.
+    pub metadata_version: i16,
+}
+
+/// Response for one partition.
+#[derive(Clone, Debug)]
+pub(crate) struct FetchedPartition {
+    pub key: TopicIdPartition,
+    pub fetched: Fetched,
+    pub records: Bytes,
+    pub high_watermark: Offset,
+    pub log_start: Offset,
+}
+
+/// Response to a fetch.
+#[derive(Clone, Debug)]
+pub(crate) struct FetchAnswer {
+    pub error_code: i16,
+    pub session_id: i32,
+    pub partitions: Vec<FetchedPartition>,
+}
+
+/// Version of Fetch at a level of `metadata.version` (`MetadataVersion.fetchRequestVersion`).
+fn fetch_version(metadata_version: i16) -> i16 {
+    match metadata_version {
+        27.. => 18,
+        21.. => 17,
+        19.. => 16,
+        10.. => 15,
+        9.. => 14,
+        _ => 13,
+    }
+}
+
+/// Version of ListOffsets at a level of `metadata.version` (`MetadataVersion.listOffsetRequestVersion`).
+fn list_offsets_version(metadata_version: i16) -> i16 {
+    match metadata_version {
+        29.. => 11,
+        25.. => 10,
+        21.. => 9,
+        9.. => 8,
+        _ => 7,
+    }
+}
+
+/// Sends a fetch.
+///
+/// # Errors
+/// Returns an error if there is no response.
+pub async fn fetch(
+    peer: &Peer,
+    requester: Requester,
+    fetch: &SessionFetch,
+    limits: FetchLimits,
+) -> Result<FetchAnswer, ClientError> {
+    let version = fetch_version(requester.metadata_version);
+    let request = fetch_request(version, requester, fetch, limits);
+    let answer = peer.call(request, version..=version, limits.timeout_ms).await?.response;
+    let topics = answer.responses.into_iter();
+    let partitions = topics.flat_map(|topic| {
+        let topic_id = topic.topic_id;
+        topic.partitions.into_iter().map(move |partition| {
+            let diverging = &partition.diverging_epoch;
+            let fetched = match ErrorCode::try_from_code(partition.error_code) {
+                Some(code) => Fetched::Error(code),
+                None if diverging.epoch >= 0 => {
+                    Fetched::Diverging { epoch: diverging.epoch, end_offset: diverging.end_offset }
+                }
+                None => Fetched::Records,
+            };
+            FetchedPartition {
+                key: TopicIdPartition { topic_id, partition: partition.partition_index },
+                fetched,
+                high_watermark: partition.high_watermark,
+                log_start: partition.log_start_offset,
+                records: partition.records.unwrap_or_default(),
+            }
+        })
+    });
+    Ok(FetchAnswer {
+        error_code: answer.error_code,
+        session_id: answer.session_id,
+        partitions: partitions.collect(),
+    })
+}
+
+fn fetch_request(
+    version: i16,
+    requester: Requester,
+    fetch: &SessionFetch,
+    limits: FetchLimits,
+) -> FetchRequest {
+    let request = FetchRequest::default()
+        .with_max_wait_ms(limits.wait_max_ms)
+        .with_min_bytes(limits.min_bytes)
+        .with_max_bytes(limits.response_max_bytes)
+        .with_session_id(fetch.session_id)
+        .with_session_epoch(fetch.session_epoch);
+    let mut request = if version >= 15 {
+        let state = ReplicaState::default()
+            .with_replica_id(requester.node_id.into())
+            .with_replica_epoch(requester.broker_epoch);
+        request.with_replica_state(state)
+    } else {
+        request.with_replica_id(requester.node_id.into())
+    };
+    for (key, partition) in &fetch.send {
+        let fetched = FetchPartition::default()
+            .with_partition(key.partition)
+            .with_current_leader_epoch(partition.current_leader_epoch)
+            .with_fetch_offset(partition.fetch_offset)
+            .with_last_fetched_epoch(partition.last_fetched_epoch)
+            .with_log_start_offset(partition.log_start_offset)
+            .with_partition_max_bytes(partition.partition_max_bytes);
+        match request.topics.last_mut() {
+            Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(fetched),
+            _ => request
+                .topics
+                .push(FetchTopic::default().with_topic_id(key.topic_id).with_partitions(vec![fetched])),
+        }
+    }
+    for key in &fetch.forget {
+        let topics = &mut request.forgotten_topics_data;
+        match topics.last_mut() {
+            Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(key.partition),
+            _ => topics.push(
+                ForgottenTopic::default().with_topic_id(key.topic_id).with_partitions(vec![key.partition]),
+            ),
+        }
+    }
+    request
+}
+
+/// Partition whose leader is asked for its log start and log end offset.
+#[derive(Clone, Debug)]
+pub(crate) struct OffsetsRequest {
+    pub key: TopicIdPartition,
+    pub topic: Arc<str>,
+    pub leader_epoch: LeaderEpoch,
+}
+
+/// Special timestamps of ListOffsets.
+const EARLIEST: i64 = -2;
+const LATEST: i64 = -1;
+
+/// Requests the log start and log end offsets of partitions.
+///
+/// # Errors
+/// Returns an error if there is no response.
+pub(crate) async fn offsets(
+    peer: &Peer,
+    requester: Requester,
+    wanted: &[OffsetsRequest],
+    timeout_ms: i64,
+) -> Result<HashMap<TopicIdPartition, Result<(Offset, Offset), ErrorCode>>, ClientError> {
+    let ends = list_offsets(peer, requester, wanted, LATEST, timeout_ms).await?;
+    let starts = list_offsets(peer, requester, wanted, EARLIEST, timeout_ms).await?;
+    let both = |wanted: &OffsetsRequest| {
+        let one = |offsets: &HashMap<TopicIdPartition, Result<Offset, ErrorCode>>| {
+            offsets.get(&wanted.key).copied().unwrap_or(Err(ErrorCode::UnknownServerError))
+        };
+        (wanted.key, one(&starts).and_then(|start| Ok((start, one(&ends)?))))
+    };
+    Ok(wanted.iter().map(both).collect())
+}
+
+async fn list_offsets(
+    peer: &Peer,
+    requester: Requester,
+    wanted: &[OffsetsRequest],
+    timestamp: i64,
+    timeout_ms: i64,
+) -> Result<HashMap<TopicIdPartition, Result<Offset, ErrorCode>>, ClientError> {
+    let mut request = ListOffsetsRequest::default().with_replica_id(requester.node_id.into());
+    let mut ids: HashMap<&str, Uuid> = HashMap::new();
+    for OffsetsRequest { key, topic, leader_epoch } in wanted {
+        ids.insert(topic, key.topic_id);
+        let partition = ListOffsetsPartition::default()
+            .with_partition_index(key.partition)
+            .with_current_leader_epoch(*leader_epoch)
+            .with_timestamp(timestamp);
+        let name = TopicName::from(StrBytes::from_string(topic.to_string()));
+        match request.topics.iter_mut().find(|asked| asked.name == name) {
+            Some(asked) => asked.partitions.push(partition),
+            None => request
+                .topics
+                .push(ListOffsetsTopic::default().with_name(name).with_partitions(vec![partition])),
+        }
+    }
+    let version = list_offsets_version(requester.metadata_version);
+    let answer = peer.call(request, version..=version, timeout_ms).await?.response;
+    let mut offsets = HashMap::new();
+    for topic in answer.topics {
+        let Some(topic_id) = ids.get(topic.name.as_str()) else { continue };
+        for partition in topic.partitions {
+            let offset = ErrorCode::try_from_code(partition.error_code).map_or(Ok(partition.offset), Err);
+            let key = TopicIdPartition { topic_id: *topic_id, partition: partition.partition_index };
+            offsets.insert(key, offset);
+        }
+    }
+    Ok(offsets)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_versions_follow_metadata_version_as_in_kafka() {
+        let fetch = [(7, 13), (8, 13), (9, 14), (10, 15), (18, 15), (19, 16), (20, 16), (21, 17), (26, 17)];
+        for (level, version) in fetch.into_iter().chain([(27, 18), (30, 18)]) {
+            assert_eq!(fetch_version(level), version, "{level}");
+        }
+        for (level, version) in
+            [(7, 7), (8, 7), (9, 8), (20, 8), (21, 9), (24, 9), (25, 10), (28, 10), (29, 11)]
+        {
+            assert_eq!(list_offsets_version(level), version, "{level}");
+        }
+    }
+
+    #[test]
+    fn a_fetch_is_encoded_in_every_version() {
+        use super::super::session::SessionPartition;
+        let partition = SessionPartition {
+            fetch_offset: 5,
+            log_start_offset: 1,
+            current_leader_epoch: 2,
+            last_fetched_epoch: 1,
+            partition_max_bytes: 100,
+        };
+        let key = |topic, partition| TopicIdPartition { topic_id: Uuid::from_u128(topic), partition };
+        let fetch = SessionFetch {
+            session_id: 3,
+            session_epoch: 4,
+            send: [key(1, 0), key(1, 2), key(2, 0)].map(|key| (key, partition)).into(),
+            forget: [key(1, 7), key(3, 0), key(3, 1)].into(),
+        };
+        let limits = FetchLimits { wait_max_ms: 500, min_bytes: 1, response_max_bytes: 9, timeout_ms: 1 };
+        for level in 7..=30 {
+            let version = fetch_version(level);
+            let requester = Requester { node_id: 2, broker_epoch: 77, metadata_version: level };
+            let request = fetch_request(version, requester, &fetch, limits);
+            let mut written = bytes::BytesMut::new();
+            request.encode(&mut written, version).expect("it can be written");
+            let read = FetchRequest::decode(&mut written.freeze(), version).expect("it can be read");
+            assert_eq!(read, request);
+            let partitions: Vec<_> = read.topics.iter().map(|topic| topic.partitions.len()).collect();
+            let forgotten: Vec<_> =
+                read.forgotten_topics_data.iter().map(|topic| topic.partitions.len()).collect();
+            assert_eq!((partitions, forgotten), (vec![2, 1], vec![1, 2]));
+        }
+    }
+}

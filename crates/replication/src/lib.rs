@@ -1,0 +1,32 @@
+//! Replicas of partitions: replication from other brokers, and the registration of this broker with the controller.
+//!
+//! State machines without clock, network and disk:
+//! - [`lifecycle`]: registration, heartbeats and controlled shutdown of this broker;
+//! - [`follower`]: replication of one partition;
+//! - `errors`: errors of a follower that last;
+//! - [`recovery`]: choice of the longest log when the elected leader may lack records;
+//! - [`session`]: fetch sessions (KIP-227).
+//!
+//! Tasks around them:
+//! - [`registration`]: sends what the lifecycle requests;
+//! - [`manager`]: assigns the logs of this broker to the leaders in the metadata image, each with a `fetcher`;
+//! - `isr`: sends ISR changes to the controller, and `recovery_task` the results of recoveries;
+//! - `directories`: reports the directory of each replica to the controller, and replicas that cannot be written;
+//! - [`replica_throttle`]: limits the rate of throttled replicas.
+
+pub mod directories;
+mod errors;
+mod fetcher;
+pub mod follower;
+mod isr;
+mod leader;
+pub mod lifecycle;
+pub mod manager;
+pub mod recovery;
+mod recovery_task;
+pub mod registration;
+pub mod replica_throttle;
+pub mod session;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,401 @@
+//! Lifecycle of a broker in its cluster: registration, heartbeats, controlled shutdown (`BrokerLifecycleManager`).
+//!
+//! A state machine without clock and network: [`Lifecycle::next`] returns the request to send,
+//! [`Lifecycle::deadline_ms`] the time of the next one, and [`Lifecycle::registered`] and
+//! [`Lifecycle::heartbeat_answered`] process the responses. One request is in flight at a time.
+
+use klamm_base::error::ErrorCode;
+use klamm_base::types::Offset;
+
+/// State of a broker (`BrokerState`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum BrokerState {
+    /// Registers, and catches up with the metadata log.
+    Starting = 1,
+    /// Has caught up, and waits to be unfenced.
+    Recovery = 2,
+    /// Serves clients.
+    Running = 3,
+    /// Waits until the controller has moved its leaderships to other brokers.
+    PendingControlledShutdown = 6,
+    /// Can stop.
+    ShuttingDown = 7,
+}
+
+/// Settings from the broker's configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LifecycleSettings {
+    /// `broker.heartbeat.interval.ms`.
+    pub heartbeat_interval_ms: i64,
+    /// `initial.broker.registration.timeout.ms`: timeout of the first registration.
+    pub initial_registration_timeout_ms: i64,
+}
+
+/// Request to the controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Communication {
+    /// A registration.
+    Register,
+    /// A heartbeat.
+    Heartbeat(Heartbeat),
+}
+
+/// Content of a heartbeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Heartbeat {
+    /// Epoch of the registration.
+    pub broker_epoch: i64,
+    /// Offset of the last metadata record that the broker has applied.
+    pub current_metadata_offset: Offset,
+    /// True if the broker is not ready to serve.
+    pub want_fence: bool,
+    /// True if the broker next_request to shut down.
+    pub want_shut_down: bool,
+}
+
+/// Response to a heartbeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeartbeatReply {
+    /// True if the broker has applied the metadata log at least up to its own registration.
+    pub is_caught_up: bool,
+    /// True if the broker is fenced.
+    pub is_fenced: bool,
+    /// True if all leaderships are moved.
+    pub should_shut_down: bool,
+}
+
+/// Failure of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RequestFailure {
+    /// There was no response.
+    NoResponse,
+    /// The controller returned an error.
+    Error(ErrorCode),
+}
+
+/// Interval of heartbeats during the start, short so that the broker is up soon.
+const STARTING_INTERVAL_MS: i64 = 10;
+/// Pause after the first heartbeat of a controlled shutdown.
+const SHUTDOWN_INTERVAL_MS: i64 = 50;
+
+/// State machine of one broker.
+#[derive(Clone, Debug)]
+pub struct Lifecycle {
+    settings: LifecycleSettings,
+    state: BrokerState,
+    /// Epoch of the last registration; -1 before the first one.
+    broker_epoch: i64,
+    is_registered: bool,
+    ready_to_unfence: bool,
+    /// False while the disk cannot be written. Such a broker does not apply metadata either.
+    can_write: bool,
+    in_flight: bool,
+    /// True if something changed while a request was in flight.
+    again_at_once: bool,
+    next_ms: i64,
+    register_by_ms: i64,
+    asked_to_shut_down: bool,
+}
+
+impl Lifecycle {
+    /// Starts with the registration.
+    pub fn new(settings: LifecycleSettings, now_ms: i64) -> Self {
+        Self {
+            settings,
+            state: BrokerState::Starting,
+            broker_epoch: -1,
+            is_registered: false,
+            ready_to_unfence: false,
+            can_write: true,
+            in_flight: false,
+            again_at_once: false,
+            next_ms: now_ms,
+            register_by_ms: now_ms.saturating_add(settings.initial_registration_timeout_ms),
+            asked_to_shut_down: false,
+        }
+    }
+
+    /// Starts as a broker that its own controller has registered and unfenced already.
+    pub fn running(settings: LifecycleSettings, broker_epoch: i64, now_ms: i64) -> Self {
+        Self {
+            state: BrokerState::Running,
+            broker_epoch,
+            is_registered: true,
+            ready_to_unfence: true,
+            next_ms: now_ms.saturating_add(settings.heartbeat_interval_ms),
+            ..Self::new(settings, now_ms)
+        }
+    }
+
+    /// Present state.
+    pub fn state(&self) -> BrokerState {
+        self.state
+    }
+
+    /// Epoch of the last registration; -1 before the first one.
+    pub fn broker_epoch(&self) -> i64 {
+        self.broker_epoch
+    }
+
+    /// Time of the next request; `None` while one is in flight, and after the end.
+    pub fn deadline_ms(&self) -> Option<i64> {
+        let waits = !self.in_flight && self.state != BrokerState::ShuttingDown;
+        waits.then_some(self.next_ms)
+    }
+
+    /// Returns the request that is due. Its response has to be reported.
+    pub fn next(&mut self, now_ms: i64, metadata_offset: Offset) -> Option<Communication> {
+        if self.deadline_ms().is_none_or(|at_ms| now_ms < at_ms) {
+            return None;
+        }
+        if self.broker_epoch < 0 && now_ms >= self.register_by_ms {
+            self.state = BrokerState::ShuttingDown;
+            return None;
+        }
+        self.in_flight = true;
+        if !self.is_registered {
+            return Some(Communication::Register);
+        }
+        Some(Communication::Heartbeat(Heartbeat {
+            broker_epoch: self.broker_epoch,
+            current_metadata_offset: metadata_offset,
+            want_fence: !self.ready_to_unfence || !self.can_write,
+            want_shut_down: self.state == BrokerState::PendingControlledShutdown,
+        }))
+    }
+
+    /// Processes the response to a registration, which contains the broker epoch.
+    pub fn registered(&mut self, now_ms: i64, answer: Result<i64, RequestFailure>) {
+        self.in_flight = false;
+        match answer {
+            Ok(broker_epoch) => {
+                self.broker_epoch = broker_epoch;
+                self.is_registered = true;
+                self.next_ms = now_ms;
+            }
+            // The cluster uses a feature level that this broker does not support, so a retry is useless.
+            Err(RequestFailure::Error(ErrorCode::UnsupportedVersion)) if self.broker_epoch < 0 => {
+                self.state = BrokerState::ShuttingDown;
+            }
+            Err(_) => self.after_failure(now_ms),
+        }
+    }
+
+    /// Processes the response to a heartbeat.
+    pub fn heartbeat_answered(&mut self, now_ms: i64, answer: Result<HeartbeatReply, RequestFailure>) {
+        self.in_flight = false;
+        let reply = match answer {
+            Ok(reply) => reply,
+            Err(refusal) => {
+                // The broker was unregistered. If another process has taken its id, the new registration is refused.
+                let unknown = [ErrorCode::StaleBrokerEpoch, ErrorCode::BrokerIdNotRegistered];
+                if unknown.map(RequestFailure::Error).contains(&refusal) {
+                    self.is_registered = false;
+                }
+                self.after_failure(now_ms);
+                return;
+            }
+        };
+        match self.state {
+            BrokerState::Starting => {
+                if reply.is_caught_up {
+                    self.state = BrokerState::Recovery;
+                }
+                self.after(now_ms, STARTING_INTERVAL_MS);
+            }
+            BrokerState::Recovery => {
+                if reply.is_fenced {
+                    let interval_ms = self.settings.heartbeat_interval_ms;
+                    self.after(
+                        now_ms,
+                        if self.ready_to_unfence { STARTING_INTERVAL_MS } else { interval_ms },
+                    );
+                } else {
+                    self.state = BrokerState::Running;
+                    self.after(now_ms, self.settings.heartbeat_interval_ms);
+                }
+            }
+            BrokerState::Running => self.after(now_ms, self.settings.heartbeat_interval_ms),
+            BrokerState::PendingControlledShutdown if reply.should_shut_down => {
+                self.state = BrokerState::ShuttingDown;
+            }
+            BrokerState::PendingControlledShutdown => {
+                let is_first = !std::mem::replace(&mut self.asked_to_shut_down, true);
+                let interval_ms = self.settings.heartbeat_interval_ms;
+                self.after(
+                    now_ms,
+                    if is_first { SHUTDOWN_INTERVAL_MS.min(interval_ms) } else { interval_ms },
+                );
+            }
+            BrokerState::ShuttingDown => {}
+        }
+    }
+
+    /// Allows the controller to unfence the broker.
+    pub fn set_ready_to_unfence(&mut self, now_ms: i64) {
+        self.ready_to_unfence = true;
+        self.at_once(now_ms);
+    }
+
+    /// Reports whether the broker can write. One that cannot requests to be fenced, so that others take over at
+    /// once.
+    pub fn set_can_write(&mut self, now_ms: i64, can_write: bool) {
+        if self.can_write != can_write {
+            self.can_write = can_write;
+            self.at_once(now_ms);
+        }
+    }
+
+    /// Starts a controlled shutdown. A broker that serves waits until its leaderships are moved; any other stops at
+    /// once.
+    pub fn begin_controlled_shutdown(&mut self, now_ms: i64) {
+        match self.state {
+            BrokerState::Running => {
+                self.state = BrokerState::PendingControlledShutdown;
+                self.at_once(now_ms);
+            }
+            BrokerState::PendingControlledShutdown => {}
+            BrokerState::Starting | BrokerState::Recovery | BrokerState::ShuttingDown => {
+                self.state = BrokerState::ShuttingDown;
+            }
+        }
+    }
+
+    /// Registers again after a change of the registration's content.
+    pub fn register_again(&mut self, now_ms: i64) {
+        self.is_registered = false;
+        self.at_once(now_ms);
+    }
+
+    /// Sends the next request without a pause.
+    pub(crate) fn at_once(&mut self, now_ms: i64) {
+        if self.in_flight {
+            self.again_at_once = true;
+        } else {
+            self.next_ms = now_ms;
+        }
+    }
+
+    fn after(&mut self, now_ms: i64, interval_ms: i64) {
+        let at_once = std::mem::take(&mut self.again_at_once);
+        self.next_ms = if at_once { now_ms } else { now_ms.saturating_add(interval_ms) };
+    }
+
+    fn after_failure(&mut self, now_ms: i64) {
+        self.again_at_once = false;
+        self.next_ms = now_ms.saturating_add(self.settings.heartbeat_interval_ms);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SETTINGS: LifecycleSettings =
+        LifecycleSettings { heartbeat_interval_ms: 2_000, initial_registration_timeout_ms: 60_000 };
+
+    fn reply(is_caught_up: bool, is_fenced: bool, should_shut_down: bool) -> HeartbeatReply {
+        HeartbeatReply { is_caught_up, is_fenced, should_shut_down }
+    }
+
+    fn heartbeat(broker_epoch: i64, offset: Offset, fence: bool, shut_down: bool) -> Option<Communication> {
+        Some(Communication::Heartbeat(Heartbeat {
+            broker_epoch,
+            current_metadata_offset: offset,
+            want_fence: fence,
+            want_shut_down: shut_down,
+        }))
+    }
+
+    #[test]
+    fn a_broker_registers_is_unfenced_and_shuts_down() {
+        let mut broker = Lifecycle::new(SETTINGS, 0);
+        assert_eq!(broker.next(0, 0), Some(Communication::Register));
+        assert_eq!((broker.next(0, 0), broker.deadline_ms()), (None, None));
+        broker.registered(5, Ok(17));
+        assert_eq!(broker.next(5, 3), heartbeat(17, 3, true, false));
+        broker.heartbeat_answered(6, Ok(reply(false, true, false)));
+        assert_eq!((broker.state(), broker.deadline_ms()), (BrokerState::Starting, Some(16)));
+        assert_eq!(broker.next(16, 20), heartbeat(17, 20, true, false));
+        broker.set_ready_to_unfence(17);
+        broker.heartbeat_answered(18, Ok(reply(true, true, false)));
+        assert_eq!((broker.state(), broker.deadline_ms()), (BrokerState::Recovery, Some(18)));
+        assert_eq!(broker.next(18, 21), heartbeat(17, 21, false, false));
+        broker.heartbeat_answered(20, Ok(reply(true, false, false)));
+        assert_eq!((broker.state(), broker.deadline_ms()), (BrokerState::Running, Some(2_020)));
+        broker.begin_controlled_shutdown(100);
+        assert_eq!(broker.next(100, 22), heartbeat(17, 22, false, true));
+        broker.heartbeat_answered(101, Ok(reply(true, false, false)));
+        assert_eq!(broker.deadline_ms(), Some(151));
+        assert_eq!(broker.next(151, 23), heartbeat(17, 23, false, true));
+        broker.heartbeat_answered(152, Ok(reply(true, false, true)));
+        assert_eq!((broker.state(), broker.deadline_ms()), (BrokerState::ShuttingDown, None));
+    }
+
+    #[test]
+    fn a_refused_registration_is_retried_until_the_timeout() {
+        let mut broker = Lifecycle::new(SETTINGS, 0);
+        let duplicate = RequestFailure::Error(ErrorCode::DuplicateBrokerRegistration);
+        let mut now_ms = 0;
+        while let Some(at_ms) = broker.deadline_ms() {
+            now_ms = at_ms;
+            if broker.next(now_ms, 0).is_some() {
+                broker.registered(now_ms, Err(duplicate));
+            }
+        }
+        assert_eq!((now_ms, broker.state()), (60_000, BrokerState::ShuttingDown));
+    }
+
+    #[test]
+    fn an_unsupported_feature_level_ends_the_broker_at_once() {
+        let mut broker = Lifecycle::new(SETTINGS, 0);
+        assert_eq!(broker.next(0, 0), Some(Communication::Register));
+        broker.registered(5, Err(RequestFailure::Error(ErrorCode::UnsupportedVersion)));
+        assert_eq!((broker.state(), broker.deadline_ms()), (BrokerState::ShuttingDown, None));
+    }
+
+    #[test]
+    fn an_unregistered_broker_registers_again() {
+        for code in [ErrorCode::StaleBrokerEpoch, ErrorCode::BrokerIdNotRegistered] {
+            let mut broker = Lifecycle::running(SETTINGS, 5, 0);
+            assert_eq!(broker.next(1_999, 0), None);
+            assert_eq!(broker.next(2_000, 0), heartbeat(5, 0, false, false));
+            broker.heartbeat_answered(2_001, Err(RequestFailure::Error(code)));
+            assert_eq!(broker.next(4_001, 0), Some(Communication::Register));
+            broker.registered(4_002, Ok(9));
+            assert_eq!(broker.next(4_002, 10), heartbeat(9, 10, false, false));
+            assert_eq!(broker.state(), BrokerState::Running);
+        }
+    }
+
+    #[test]
+    fn a_heartbeat_without_response_does_not_cause_a_registration() {
+        let mut broker = Lifecycle::running(SETTINGS, 5, 0);
+        broker.next(2_000, 0);
+        broker.heartbeat_answered(2_500, Err(RequestFailure::NoResponse));
+        assert_eq!(broker.next(4_500, 0), heartbeat(5, 0, false, false));
+        broker.heartbeat_answered(4_501, Err(RequestFailure::Error(ErrorCode::NotController)));
+        assert_eq!(broker.next(6_501, 0), heartbeat(5, 0, false, false));
+    }
+
+    #[test]
+    fn a_broker_that_cannot_write_is_fenced() {
+        let mut broker = Lifecycle::running(SETTINGS, 5, 0);
+        broker.set_can_write(10, true);
+        assert_eq!(broker.deadline_ms(), Some(2_000), "nothing changed");
+        broker.set_can_write(10, false);
+        assert_eq!(broker.next(10, 3), heartbeat(5, 3, true, false));
+        broker.set_can_write(11, true);
+        broker.heartbeat_answered(12, Ok(reply(true, true, false)));
+        assert_eq!(broker.next(12, 3), heartbeat(5, 3, false, false));
+        broker.heartbeat_answered(13, Ok(reply(true, false, false)));
+        assert_eq!((broker.state(), broker.deadline_ms()), (BrokerState::Running, Some(2_013)));
+    }
+
+    #[test]
+    fn a_broker_that_never_served_stops_at_once() {
+        let mut broker = Lifecycle::new(SETTINGS, 0);
+        broker.begin_controlled_shutdown(1);
+        assert_eq!((broker.state(), broker.deadline_ms()), (BrokerState::ShuttingDown, None));
+    }
+}

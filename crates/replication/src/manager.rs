@@ -1,0 +1,317 @@
+//! Replicas of this broker: follows the leaders in the metadata image (`ReplicaManager.applyDelta`,
+//! `ReplicaFetcherManager`).
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
+
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use uuid::Uuid;
+
+use super::directories::Directories;
+use super::fetcher::{Environment, Fetcher};
+use super::isr;
+use super::recovery_task::RecoveryTask;
+use super::replica_throttle::{ReplicationQuota, Windows, is_listed};
+use klamm_base::clock::Clock;
+use klamm_base::types::{LeaderEpoch, NodeId, TopicIdPartition};
+use klamm_client::security::PeerSecurity;
+use klamm_client::{Address, ControllerChannel};
+use klamm_config::BrokerConfig;
+use klamm_log::{BrokerStatus, Brokers, LogManager, Partition};
+use klamm_metadata::ReplicaListener;
+use klamm_metadata::image::{Image, PartitionImage, TopicImage};
+
+/// Leader, and index of the connection to it.
+type FetcherKey = (NodeId, i32);
+
+/// Parameters of [`ReplicaManager`].
+pub struct ReplicaOptions {
+    pub node_id: NodeId,
+    pub logs: Arc<LogManager>,
+    pub clock: Clock,
+    /// Static configuration.
+    pub config: Arc<BrokerConfig>,
+    /// Inter-broker listener.
+    pub listener: Arc<str>,
+    /// Security of connections to other brokers.
+    pub security: Arc<PeerSecurity>,
+}
+
+/// Replicas of this broker.
+pub struct ReplicaManager {
+    environment: Arc<Environment>,
+    runtime: tokio::runtime::Handle,
+    listener: Arc<str>,
+    /// Limit of what this broker sends to throttled replicas.
+    sent: ReplicationQuota,
+    directories: Directories,
+    recoveries: RecoveryTask,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    fetchers: HashMap<FetcherKey, Arc<Fetcher>>,
+    /// `num.replica.fetchers`.
+    fetchers_per_leader: i32,
+    followed: HashMap<Uuid, HashMap<i32, Assignment>>,
+    /// Topics with partitions whose leader has no known address, so that they are not fetched yet.
+    unreachable: BTreeSet<Uuid>,
+    /// Number of those partitions by their leader.
+    without_address: BTreeMap<NodeId, usize>,
+}
+
+impl State {
+    /// Sets the number of connections to each leader. A new number reassigns all partitions.
+    fn set_fetchers_per_leader(&mut self, fetchers_per_leader: i32) {
+        if std::mem::replace(&mut self.fetchers_per_leader, fetchers_per_leader) == fetchers_per_leader {
+            return;
+        }
+        for (topic_id, assignments) in self.followed.drain() {
+            for (partition, assignment) in assignments {
+                if let Some(fetcher) = self.fetchers.get(&assignment.fetcher) {
+                    fetcher.remove(TopicIdPartition { topic_id, partition });
+                }
+            }
+            self.unreachable.insert(topic_id);
+        }
+    }
+}
+
+/// Assignment of a partition to a fetcher.
+struct Assignment {
+    leader: NodeId,
+    leader_epoch: LeaderEpoch,
+    fetcher: FetcherKey,
+}
+
+/// State of the followers on this broker.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FollowerState {
+    /// Partitions with their lag behind the leader's high watermark; `None` before the first response.
+    pub lags: Vec<(Arc<str>, i32, Option<i64>)>,
+    /// Number of partitions that wait for a new leader epoch after an error, or that have a lasting error.
+    pub failed: usize,
+}
+
+impl ReplicaManager {
+    /// Starts without replicas. Has to be called on a tokio runtime.
+    pub fn new(options: ReplicaOptions) -> Arc<Self> {
+        let ReplicaOptions { node_id, logs, clock, config, listener, security } = options;
+        let windows = Windows {
+            count: usize::try_from(config.replication_quota_window_num).unwrap_or(1),
+            length_ms: i64::from(config.replication_quota_window_size_seconds) * 1_000,
+        };
+        let directories = Directories::new(logs.store().properties().directory_id);
+        let environment = Environment {
+            security,
+            fetched: ReplicationQuota::new(windows),
+            node_id,
+            clock,
+            logs,
+            config,
+            broker_epoch: AtomicI64::new(-1),
+            metadata_version: AtomicI16::new(0),
+            stopping: CancellationToken::new(),
+            tasks: TaskTracker::new(),
+        };
+        Arc::new(Self {
+            environment: Arc::new(environment),
+            runtime: tokio::runtime::Handle::current(),
+            listener,
+            sent: ReplicationQuota::new(windows),
+            directories,
+            recoveries: RecoveryTask::new(node_id),
+            state: Mutex::default(),
+        })
+    }
+
+    /// Sends ISR changes and the results of recoveries to the controller. Ends when the replicas are stopped.
+    pub async fn run_isr_changes(self: Arc<Self>, channel: Arc<ControllerChannel>) {
+        let stopping = self.environment.stopping.clone();
+        let changes = Box::pin(isr::run(Arc::clone(&self.environment), Arc::clone(&channel)));
+        let recoveries = Box::pin(self.recoveries.run(&self.environment, &channel));
+        stopping.run_until_cancelled(futures_util::future::join(changes, recoveries)).await;
+    }
+
+    /// Reports the directories of the replicas to the controller. Ends when the replicas are stopped.
+    pub async fn run_directories(self: Arc<Self>, channel: Arc<ControllerChannel>) {
+        let stopping = self.environment.stopping.clone();
+        stopping.run_until_cancelled(self.directories.run(&self.environment, &channel)).await;
+    }
+
+    /// Waits until the controller knows the directory of every replica.
+    pub async fn directories_reported(&self) {
+        self.directories.complete().await;
+    }
+
+    /// Stops all fetches and requests, and releases the logs.
+    pub async fn stop(&self) {
+        self.environment.stopping.cancel();
+        self.environment.tasks.close();
+        self.environment.tasks.wait().await;
+        *self.state.lock() = State::default();
+    }
+
+    /// True if a fetch of the replica has to wait: it is throttled, it is not in the ISR, and the limit is reached.
+    pub fn must_throttle(&self, partition: &Partition, replica: NodeId) -> bool {
+        self.is_throttled(partition)
+            && self.sent.is_exceeded(self.environment.clock.steady_ms())
+            && partition.leading(|leadership, _| !leadership.isr().contains(&replica)).unwrap_or_default()
+    }
+
+    /// Records bytes that were sent to a replica.
+    pub fn record_sent(&self, partition: &Partition, bytes: u64) {
+        if bytes > 0 && self.is_throttled(partition) {
+            self.sent.record(bytes, self.environment.clock.steady_ms());
+        }
+    }
+
+    /// True if this broker limits what it sends of a partition that it leads.
+    fn is_throttled(&self, partition: &Partition) -> bool {
+        let node_id = self.environment.node_id;
+        let named = || {
+            is_listed(&partition.config().leader_replication_throttled_replicas, partition.index(), node_id)
+        };
+        self.sent.is_limited() && named()
+    }
+
+    /// Returns the state of the followers.
+    pub fn followers(&self) -> FollowerState {
+        let failed = self.state.lock().without_address.values().sum();
+        let mut found = FollowerState { failed, ..FollowerState::default() };
+        let fetchers: Vec<_> = self.state.lock().fetchers.values().cloned().collect();
+        for fetcher in fetchers {
+            fetcher.visit(|log, lag, is_failed| {
+                found.lags.push((Arc::clone(log.topic()), log.index(), lag));
+                found.failed += usize::from(is_failed);
+            });
+        }
+        found
+    }
+
+    fn update_brokers(&self, image: &Image) {
+        let standing = |broker: &klamm_metadata::image::BrokerImage| BrokerStatus {
+            epoch: broker.epoch,
+            is_fenced: broker.fenced,
+            is_shutting_down: broker.in_controlled_shutdown,
+        };
+        let brokers = image.brokers.values().map(|broker| (broker.id, standing(broker))).collect();
+        self.environment.logs.set_brokers(Brokers(brokers));
+        let own = image.brokers.get(&self.environment.node_id);
+        self.environment.broker_epoch.store(own.map_or(-1, |broker| broker.epoch), Ordering::Relaxed);
+        let level = image.metadata_version().unwrap_or_default();
+        self.environment.metadata_version.store(level, Ordering::Relaxed);
+    }
+
+    fn address(&self, image: &Image, broker: NodeId) -> Option<Address> {
+        let endpoint = image.brokers.get(&broker)?.endpoint(&self.listener)?;
+        Some(Address { host: Arc::clone(&endpoint.host), port: endpoint.port })
+    }
+
+    /// True if this broker is a follower of the partition.
+    fn follows(&self, partition: &PartitionImage) -> bool {
+        let node_id = self.environment.node_id;
+        partition.replicas.contains(&node_id) && partition.leader >= 0 && partition.leader != node_id
+    }
+
+    fn fetcher_key(count: i32, topic: &TopicImage, number: i32, leader: NodeId) -> FetcherKey {
+        let count = i64::from(count.max(1));
+        let (high, low) = topic.id.as_u64_pair();
+        let spread = (high ^ low).wrapping_add(number.unsigned_abs().into()) >> 1;
+        let index = i64::try_from(spread).unwrap_or(0) % count;
+        (leader, i32::try_from(index).unwrap_or(0))
+    }
+
+    fn follow(&self, state: &mut State, image: &Image, topic: &TopicImage) {
+        let mut is_unreachable = false;
+        for (number, partition) in topic.partitions().filter(|(_, partition)| self.follows(partition)) {
+            if state.followed.get(&topic.id).is_some_and(|assignments| assignments.contains_key(&number)) {
+                continue;
+            }
+            let Some(address) = self.address(image, partition.leader) else {
+                is_unreachable = true;
+                *state.without_address.entry(partition.leader).or_default() += 1;
+                continue;
+            };
+            let Some(log) = self.environment.logs.get(topic.id, number) else { continue };
+            let key = Self::fetcher_key(state.fetchers_per_leader, topic, number, partition.leader);
+            let fetcher = state.fetchers.entry(key).or_insert_with(|| {
+                let _entered = self.runtime.enter();
+                Fetcher::start(&self.environment, partition.leader, address)
+            });
+            let leader_epoch = partition.leader_epoch;
+            fetcher.add(TopicIdPartition { topic_id: topic.id, partition: number }, log, leader_epoch);
+            let assignment = Assignment { leader: partition.leader, leader_epoch, fetcher: key };
+            state.followed.entry(topic.id).or_default().insert(number, assignment);
+        }
+        if is_unreachable {
+            state.unreachable.insert(topic.id);
+        }
+    }
+}
+
+impl ReplicaListener for ReplicaManager {
+    /// Stops fetches of partitions that have another leader or leader epoch, or no replica here any more.
+    fn before_role_change(&self, image: &Image, topics: &BTreeSet<Uuid>, config: &BrokerConfig) {
+        self.update_brokers(image);
+        self.sent.set_rate(config.leader_replication_throttled_rate());
+        self.environment.fetched.set_rate(config.follower_replication_throttled_rate());
+        let mut state = self.state.lock();
+        state.set_fetchers_per_leader(config.num_replica_fetchers);
+        let State { fetchers, followed, .. } = &mut *state;
+        for topic_id in topics {
+            let Some(assignments) = followed.get_mut(topic_id) else { continue };
+            let topic = image.topics.by_id(*topic_id);
+            assignments.retain(|number, assignment| {
+                let partition = topic.and_then(|topic| topic.partition(*number));
+                let stays = partition.is_some_and(|partition| {
+                    self.follows(partition)
+                        && (partition.leader, partition.leader_epoch)
+                            == (assignment.leader, assignment.leader_epoch)
+                });
+                if !stays && let Some(fetcher) = fetchers.get(&assignment.fetcher) {
+                    fetcher.remove(TopicIdPartition { topic_id: *topic_id, partition: *number });
+                }
+                stays
+            });
+            if assignments.is_empty() {
+                followed.remove(topic_id);
+            }
+        }
+        // A restarted leader needs a new connection. A fetch on the old one would block until its timeout if the machine
+        // was switched off, or has another address now.
+        for (_, fetcher) in fetchers.extract_if(|_, fetcher| fetcher.is_empty()) {
+            fetcher.stop();
+        }
+    }
+
+    /// Starts fetches of partitions that are led elsewhere.
+    fn after_role_change(&self, image: &Image, topics: &BTreeSet<Uuid>) {
+        let mut state = self.state.lock();
+        for (leader, fetcher) in state.fetchers.iter().map(|((leader, _), fetcher)| (*leader, fetcher)) {
+            if let Some(address) = self.address(image, leader) {
+                fetcher.set_address(address);
+            }
+        }
+        let unreachable = std::mem::take(&mut state.unreachable);
+        let reported = std::mem::take(&mut state.without_address);
+        for topic in topics.union(&unreachable).filter_map(|id| image.topics.by_id(*id)) {
+            self.follow(&mut state, image, topic);
+        }
+        for leader in state.without_address.keys().filter(|leader| !reported.contains_key(leader)) {
+            let listener = &*self.listener;
+            klamm_base::warn!(
+                leader,
+                listener,
+                "cannot replicate: the leader does not advertise the inter-broker listener"
+            );
+        }
+        drop(state);
+        self.directories.update(image, topics);
+        self.recoveries.update(image, topics, self.environment.clock.steady_ms());
+    }
+}

@@ -1,0 +1,197 @@
+//! Task that ends the [recoveries](super::recovery) of this broker by requests to the controller.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use uuid::Uuid;
+
+use super::fetcher::Environment;
+use super::isr::alter_partition_request;
+use super::recovery::{ABSENT_WAIT_MS, LogEnd, Logs, Outcome, Recoveries, Step, partition_of};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, TopicIdPartition};
+use klamm_client::ControllerChannel;
+use klamm_log::Partition;
+use klamm_metadata::image::Image;
+use klamm_protocol::messages::*;
+
+/// Interval of checks while a partition is recovering.
+const CHECK_MS: i64 = 100;
+/// Pause after a request that failed.
+const RETRY_MS: i64 = 500;
+/// Time after which the awaited replicas are logged, and the interval in which that is repeated.
+const WARN_AFTER_MS: i64 = 3_000;
+const WARN_EVERY_MS: i64 = 30_000;
+
+/// Recoveries of this broker, with the image that they refer to.
+pub(crate) struct RecoveryTask {
+    state: Mutex<(Recoveries, Image)>,
+    changed: Notify,
+}
+
+/// Recovery whose request is due.
+struct Ending {
+    log: Arc<Partition>,
+    own: LogEnd,
+    outcome: Outcome,
+    /// True without other replicas. The warning about the unclean shutdown covers such partitions.
+    is_alone: bool,
+}
+
+/// Result of one check of all recoveries.
+#[derive(Default)]
+struct Round {
+    endings: BTreeMap<TopicIdPartition, Ending>,
+    /// Number of partitions that wait, and the replicas that they wait for.
+    waiting: usize,
+    awaited: BTreeSet<NodeId>,
+}
+
+impl RecoveryTask {
+    pub fn new(node_id: NodeId) -> Self {
+        Self { state: Mutex::new((Recoveries::new(node_id), Image::empty())), changed: Notify::new() }
+    }
+
+    /// Applies an image, after the logs have got their roles.
+    pub fn update(&self, image: &Image, topics: &BTreeSet<Uuid>, now_ms: i64) {
+        let mut state = self.state.lock();
+        state.0.update(image, topics, now_ms);
+        state.1 = image.clone();
+        self.changed.notify_one();
+    }
+
+    /// Runs for ever; dropping the future stops it.
+    pub async fn run(&self, environment: &Environment, channel: &ControllerChannel) {
+        let clock = &environment.clock;
+        let mut warn_at_ms = None;
+        loop {
+            let now_ms = clock.steady_ms();
+            let Round { endings, waiting, awaited } = self.check(environment, now_ms);
+            if waiting == 0 {
+                warn_at_ms = None;
+            } else if now_ms >= *warn_at_ms.get_or_insert(now_ms + WARN_AFTER_MS) {
+                warn_at_ms = Some(now_ms + WARN_EVERY_MS);
+                let advice = format!(
+                    "start these brokers, or repair their disks; the wait ends {} s after the election, or with \
+                     unclean.leader.election.enable=true",
+                    ABSENT_WAIT_MS / 1_000
+                );
+                klamm_base::warn!(partitions = waiting, brokers = ?awaited, advice, "waiting for replicas that may have a longer log");
+            }
+            if waiting == 0 && endings.is_empty() {
+                self.changed.notified().await;
+            } else {
+                let is_done = endings.is_empty() || self.send(environment, channel, endings).await;
+                clock.sleep_until(clock.steady_ms() + if is_done { CHECK_MS } else { RETRY_MS }).await;
+            }
+        }
+    }
+
+    fn check(&self, environment: &Environment, now_ms: i64) -> Round {
+        let mut round = Round::default();
+        let (recoveries, image) = &*self.state.lock();
+        for key in recoveries.partitions() {
+            let Some(log) = environment.logs.get(key.topic_id, key.partition) else { continue };
+            let own = LogEnd { epoch: log.latest_epoch().unwrap_or(-1), offset: log.offsets().log_end };
+            let (fetches, unclean) = (log.refused_fetches(), log.config().unclean_leader_election_enable);
+            match recoveries.step(image, key, Logs { own, fetches: &fetches, unclean }, now_ms) {
+                Some(Step::Wait(awaited)) => {
+                    round.waiting += 1;
+                    round.awaited.extend(awaited);
+                }
+                Some(Step::End(outcome)) => {
+                    let is_alone =
+                        partition_of(image, key).is_some_and(|partition| partition.replicas.len() == 1);
+                    round.endings.insert(key, Ending { log, own, outcome, is_alone });
+                }
+                None => {}
+            }
+        }
+        round
+    }
+
+    /// Sends the requests; returns true if all were accepted.
+    async fn send(
+        &self,
+        environment: &Environment,
+        channel: &ControllerChannel,
+        mut endings: BTreeMap<TopicIdPartition, Ending>,
+    ) -> bool {
+        let timeout_ms = environment.config.controller_socket_timeout_ms.into();
+        let answer = match channel.call(request(environment, &endings), 3..=3, timeout_ms).await {
+            Ok(answer) => answer,
+            Err(error) => {
+                klamm_base::warn!(%error, "AlterPartition request failed");
+                return false;
+            }
+        };
+        if let Some(code) = ErrorCode::try_from_code(answer.error_code) {
+            klamm_base::warn!(%code, "AlterPartition request refused");
+            return false;
+        }
+        for topic in answer.topics {
+            for partition in topic.partitions {
+                let key = TopicIdPartition { topic_id: topic.topic_id, partition: partition.partition_index };
+                let Some(ending) = endings.get(&key) else { continue };
+                let error = ErrorCode::try_from_code(partition.error_code);
+                if self.state.lock().0.answered(&ending.outcome.change, error) {
+                    ending.report(environment.node_id);
+                    endings.remove(&key);
+                } else if let Some(code) = error {
+                    let leader = ending.outcome.leader;
+                    klamm_base::info!(partition = ending.log.name(), leader, %code, "end of recovery refused");
+                }
+            }
+        }
+        endings.is_empty()
+    }
+}
+
+impl Ending {
+    /// Logs the result, and what it may have cost.
+    fn report(&self, node_id: NodeId) {
+        if self.is_alone {
+            return;
+        }
+        let Outcome { leader, end, passed_over, .. } = &self.outcome;
+        let (partition, log_end) = (self.log.name(), end.offset);
+        if !passed_over.is_empty() {
+            klamm_base::error!(partition, leader, log_end, brokers = ?passed_over, "recovered without replicas that may have a longer log; records beyond log_end are lost");
+        } else if *leader == node_id {
+            klamm_base::warn!(
+                partition,
+                log_end,
+                "no replica has a longer log; any records beyond log_end are lost"
+            );
+        } else {
+            let own_end = self.own.offset;
+            klamm_base::warn!(
+                partition,
+                leader,
+                log_end,
+                own_end,
+                "handed partition over to the replica with the longest log"
+            );
+        }
+    }
+}
+
+fn request(environment: &Environment, endings: &BTreeMap<TopicIdPartition, Ending>) -> AlterPartitionRequest {
+    let partitions = endings.iter().map(|(key, ending)| {
+        let change = &ending.outcome.change;
+        let member = |(id, epoch): &(NodeId, i64)| {
+            BrokerState::default().with_broker_id((*id).into()).with_broker_epoch(*epoch)
+        };
+        let partition = PartitionData::default()
+            .with_partition_index(key.partition)
+            .with_leader_epoch(change.leader_epoch)
+            .with_partition_epoch(change.partition_epoch)
+            .with_new_isr_with_epochs(change.isr.iter().map(member).collect());
+        (key.topic_id, partition)
+    });
+    alter_partition_request(environment.node_id, environment.broker_epoch.load(Ordering::Relaxed), partitions)
+}

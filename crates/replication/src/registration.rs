@@ -1,0 +1,340 @@
+//! Task that registers this broker and sends its heartbeats, as [`Lifecycle`] requests.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
+use kafka_protocol::protocol::StrBytes;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use uuid::Uuid;
+
+use super::lifecycle::{
+    BrokerState, Communication, Heartbeat, HeartbeatReply, Lifecycle, LifecycleSettings, RequestFailure,
+};
+use klamm_base::clock::Clock;
+use klamm_base::error::{ErrorCode, name};
+use klamm_base::types::{NodeId, Offset};
+use klamm_client::{ClientError, ControllerChannel, versions_request};
+use klamm_metadata::image::Endpoint;
+use klamm_protocol::messages::*;
+use klamm_records::features::FeatureRange;
+
+/// Content of a broker's registration.
+#[derive(Clone, Debug)]
+pub struct BrokerRegistration {
+    /// `node.id`.
+    pub broker_id: NodeId,
+    /// Cluster id.
+    pub cluster_id: Arc<str>,
+    /// Random id of this process.
+    pub incarnation_id: Uuid,
+    /// Advertised listeners.
+    pub endpoints: Vec<Endpoint>,
+    /// Supported feature levels.
+    pub features: Vec<FeatureRange>,
+    /// `broker.rack`.
+    pub rack: Option<Arc<str>>,
+    /// Ids of the data directories.
+    pub log_dirs: Vec<Uuid>,
+    /// Broker epoch of the last registration, if no record was lost since then; -1 otherwise.
+    pub previous_broker_epoch: i64,
+}
+
+/// Parameters of [`BrokerLifecycle`].
+pub struct LifecycleOptions {
+    /// Channel to the controller that no other request shares, so that none delays a heartbeat.
+    pub channel: Arc<ControllerChannel>,
+    /// Source of time.
+    pub clock: Clock,
+    /// Intervals and timeouts.
+    pub settings: LifecycleSettings,
+    /// Timeout of a request: `broker.session.timeout.ms`.
+    pub request_timeout_ms: i64,
+    /// Content of the registration.
+    pub registration: BrokerRegistration,
+    /// Broker epoch, if this node's own controller has registered and unfenced the broker already.
+    pub joined: Option<i64>,
+    /// Returns the offset of the last metadata record that was applied and published.
+    pub metadata_offset: Box<dyn Fn() -> Offset + Send + Sync>,
+}
+
+/// Lifecycle of this broker.
+pub struct BrokerLifecycle {
+    core: Mutex<Lifecycle>,
+    clock: Clock,
+    broker_epoch: AtomicI64,
+    /// Time of the controller's last response, on the monotonic clock.
+    answered_ms: AtomicI64,
+    state: watch::Sender<BrokerState>,
+    changed: Notify,
+    /// Feature levels of the cluster that this broker does not support, as text.
+    unsupported: OnceLock<String>,
+    /// Cordoned directories for the next heartbeat; `None` leaves those that the controller knows.
+    cordoned: Mutex<Option<Vec<Uuid>>>,
+}
+
+impl BrokerLifecycle {
+    /// Creates the lifecycle, and the future that sends its requests. The future ends when the broker can stop.
+    pub fn new(options: LifecycleOptions) -> (Arc<Self>, impl Future<Output = ()> + Send + use<>) {
+        let now_ms = options.clock.steady_ms();
+        let core = match options.joined {
+            Some(broker_epoch) => Lifecycle::running(options.settings, broker_epoch, now_ms),
+            None => Lifecycle::new(options.settings, now_ms),
+        };
+        let lifecycle = Arc::new(Self {
+            broker_epoch: AtomicI64::new(core.broker_epoch()),
+            answered_ms: AtomicI64::new(now_ms),
+            state: watch::Sender::new(core.state()),
+            core: Mutex::new(core),
+            clock: options.clock.clone(),
+            changed: Notify::new(),
+            unsupported: OnceLock::new(),
+            cordoned: Mutex::default(),
+        });
+        (Arc::clone(&lifecycle), async move {
+            while let Some(communication) = lifecycle.next(&options).await {
+                lifecycle.communicate(&options, communication).await;
+            }
+        })
+    }
+
+    /// Epoch of the last registration; -1 before the first one.
+    pub fn broker_epoch(&self) -> i64 {
+        self.broker_epoch.load(Ordering::Relaxed)
+    }
+
+    /// Time of the controller's last response, on the monotonic clock.
+    pub fn answered_ms(&self) -> i64 {
+        self.answered_ms.load(Ordering::Relaxed)
+    }
+
+    /// Feature levels for which the controller refuses this broker permanently, if there are any.
+    pub fn unsupported(&self) -> Option<&str> {
+        self.unsupported.get().map(String::as_str)
+    }
+
+    /// Subscribes to the state of the broker.
+    pub fn state(&self) -> watch::Receiver<BrokerState> {
+        self.state.subscribe()
+    }
+
+    /// Waits until the broker is in this state or a later one.
+    pub async fn wait_for_state(&self, state: BrokerState) -> BrokerState {
+        let mut watched = self.state.subscribe();
+        // The sender lives in `self`.
+        watched.wait_for(|now| *now >= state).await.map_or(BrokerState::ShuttingDown, |now| *now)
+    }
+
+    /// Allows the controller to unfence the broker.
+    pub fn set_ready_to_unfence(&self) {
+        self.change(Lifecycle::set_ready_to_unfence);
+    }
+
+    /// Reports whether the broker can write.
+    pub fn set_can_write(&self, can_write: bool) {
+        self.change(|core, now_ms| core.set_can_write(now_ms, can_write));
+    }
+
+    /// Sets the cordoned directories that heartbeats report (KIP-1066), and sends one at once if they are new.
+    pub fn report_cordoned(&self, directories: Option<Vec<Uuid>>) {
+        let before = std::mem::replace(&mut *self.cordoned.lock(), directories.clone());
+        if directories.is_some() && directories != before {
+            self.change(Lifecycle::at_once);
+        }
+    }
+
+    /// Registers again after a change of the registration's content.
+    pub fn register_again(&self) {
+        self.change(Lifecycle::register_again);
+    }
+
+    /// Asks the controller to move the leaderships of this broker, and waits until that is done.
+    pub async fn controlled_shutdown(&self) {
+        self.change(Lifecycle::begin_controlled_shutdown);
+        self.wait_for_state(BrokerState::ShuttingDown).await;
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Lifecycle, i64)) {
+        let mut core = self.core.lock();
+        change(&mut core, self.clock.steady_ms());
+        self.publish(&core);
+        drop(core);
+        self.changed.notify_one();
+    }
+
+    fn publish(&self, core: &Lifecycle) {
+        self.broker_epoch.store(core.broker_epoch(), Ordering::Relaxed);
+        self.state.send_if_modified(|known| {
+            let moved = *known != core.state();
+            if moved {
+                klamm_base::info!(from = ?known, to = ?core.state(), "broker state changed");
+                *known = core.state();
+            }
+            moved
+        });
+    }
+
+    /// Waits until a request is due; `None` when the broker can stop.
+    async fn next(&self, options: &LifecycleOptions) -> Option<Communication> {
+        loop {
+            let deadline_ms = {
+                let mut core = self.core.lock();
+                let communication = core.next(self.clock.steady_ms(), (options.metadata_offset)());
+                self.publish(&core);
+                if communication.is_some() {
+                    return communication;
+                }
+                core.deadline_ms()?
+            };
+            tokio::select! {
+                () = self.clock.sleep_until(deadline_ms) => {}
+                () = self.changed.notified() => {}
+            }
+        }
+    }
+
+    fn record_response(&self, refusal: Option<RequestFailure>) {
+        if refusal != Some(RequestFailure::NoResponse) {
+            self.answered_ms.store(self.clock.steady_ms(), Ordering::Relaxed);
+        }
+    }
+
+    async fn communicate(&self, options: &LifecycleOptions, communication: Communication) {
+        match communication {
+            Communication::Register => {
+                let answer = register(options).await;
+                self.record_response(answer.err());
+                if answer == Err(RequestFailure::Error(ErrorCode::UnsupportedVersion)) {
+                    let _ = self.unsupported.set(unsupported_features(options).await);
+                }
+                let mut core = self.core.lock();
+                core.registered(self.clock.steady_ms(), answer);
+                self.publish(&core);
+            }
+            Communication::Heartbeat(heartbeat) => {
+                let cordoned = self.cordoned.lock().clone();
+                let answer = send_heartbeat(options, heartbeat, cordoned).await;
+                self.record_response(answer.err());
+                let mut core = self.core.lock();
+                core.heartbeat_answered(self.clock.steady_ms(), answer);
+                self.publish(&core);
+            }
+        }
+    }
+}
+
+async fn register(options: &LifecycleOptions) -> Result<i64, RequestFailure> {
+    let broker = &options.registration;
+    let request = BrokerRegistrationRequest::default()
+        .with_broker_id(broker.broker_id.into())
+        .with_cluster_id(StrBytes::from_string(broker.cluster_id.to_string()))
+        .with_incarnation_id(broker.incarnation_id)
+        .with_listeners(broker.endpoints.iter().map(listener).collect())
+        .with_features(broker.features.iter().map(feature).collect())
+        .with_rack(broker.rack.as_deref().map(|rack| StrBytes::from_string(rack.to_owned())))
+        .with_log_dirs(broker.log_dirs.clone())
+        .with_previous_broker_epoch(broker.previous_broker_epoch);
+    let answer = options.channel.call(request, 4..=4, options.request_timeout_ms).await;
+    let answer = answer.map_err(no_response(options, "register"))?;
+    match ErrorCode::try_from_code(answer.error_code) {
+        None => {
+            klamm_base::info!(epoch = answer.broker_epoch, "registered broker");
+            Ok(answer.broker_epoch)
+        }
+        Some(code) => {
+            klamm_base::warn!(code = name(code), "broker registration refused");
+            Err(RequestFailure::Error(code))
+        }
+    }
+}
+
+/// Describes the feature levels of the cluster that this broker does not support, beside the ones that it does.
+async fn unsupported_features(options: &LifecycleOptions) -> String {
+    let answer = options.channel.call(versions_request(), 3..=4, options.request_timeout_ms).await;
+    let finalized = answer.map(|answer| answer.finalized_features).unwrap_or_default();
+    let finalized = finalized.iter().map(|feature| (feature.name.as_str(), feature.max_version_level));
+    compare_features(finalized, &options.registration.features)
+}
+
+fn compare_features<'a>(
+    finalized: impl Iterator<Item = (&'a str, i16)>,
+    supported: &[FeatureRange],
+) -> String {
+    let unsupported =
+        finalized.filter_map(|(name, level)| match supported.iter().find(|range| *range.name == *name) {
+            Some(range) if (range.min..=range.max).contains(&level) => None,
+            Some(range) => {
+                Some(format!("{name} {level} (this broker supports {} to {})", range.min, range.max))
+            }
+            None => Some(format!("{name} {level} (unknown to this broker)")),
+        });
+    unsupported.collect::<Vec<_>>().join("; ")
+}
+
+async fn send_heartbeat(
+    options: &LifecycleOptions,
+    heartbeat: Heartbeat,
+    cordoned_log_dirs: Option<Vec<Uuid>>,
+) -> Result<HeartbeatReply, RequestFailure> {
+    let request = BrokerHeartbeatRequest {
+        broker_id: options.registration.broker_id,
+        broker_epoch: heartbeat.broker_epoch,
+        current_metadata_offset: heartbeat.current_metadata_offset,
+        want_fence: heartbeat.want_fence,
+        want_shut_down: heartbeat.want_shut_down,
+        cordoned_log_dirs,
+        ..BrokerHeartbeatRequest::default()
+    };
+    let answer = options.channel.call(request, 0..=2, options.request_timeout_ms).await;
+    let answer = answer.map_err(no_response(options, "send a heartbeat"))?;
+    match ErrorCode::try_from_code(answer.error_code) {
+        None => Ok(HeartbeatReply {
+            is_caught_up: answer.is_caught_up,
+            is_fenced: answer.is_fenced,
+            should_shut_down: answer.should_shut_down,
+        }),
+        Some(code) => {
+            klamm_base::warn!(code = name(code), "heartbeat refused");
+            Err(RequestFailure::Error(code))
+        }
+    }
+}
+
+fn no_response(options: &LifecycleOptions, what: &'static str) -> impl FnOnce(ClientError) -> RequestFailure {
+    move |error| {
+        klamm_base::warn!(controller = options.channel.destination(), %error, "cannot {what}");
+        RequestFailure::NoResponse
+    }
+}
+
+fn listener(endpoint: &Endpoint) -> Listener {
+    Listener::default()
+        .with_name(StrBytes::from_string(endpoint.listener.to_string()))
+        .with_host(StrBytes::from_string(endpoint.host.to_string()))
+        .with_port(endpoint.port)
+        .with_security_protocol(endpoint.security_protocol)
+}
+
+fn feature(range: &FeatureRange) -> Feature {
+    Feature::default()
+        .with_name(StrBytes::from_string(range.name.to_string()))
+        .with_min_supported_version(range.min)
+        .with_max_supported_version(range.max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unsupported_features_are_described_with_both_levels() {
+        let range = |name: &str, min, max| FeatureRange { name: name.into(), min, max };
+        let supported = [range("metadata.version", 7, 30), range("group.version", 0, 1)];
+        let finalized = [("metadata.version", 33), ("group.version", 1), ("later.version", 2)];
+        assert_eq!(
+            compare_features(finalized.into_iter(), &supported),
+            "metadata.version 33 (this broker supports 7 to 30); later.version 2 (unknown to this broker)"
+        );
+    }
+}

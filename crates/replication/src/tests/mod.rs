@@ -1,0 +1,5 @@
+//! Tests and their helpers.
+
+mod follower;
+mod manager;
+mod recovery;

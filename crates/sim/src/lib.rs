@@ -1,0 +1,16 @@
+//! Simulation of a cluster: time, network, disks and random choices come from a seed. A search also tries every
+//! schedule of a small quorum.
+#![cfg(test)]
+
+mod disk;
+mod log;
+mod network;
+mod quorum;
+mod random;
+mod replication;
+mod runner;
+mod search;
+mod timeline;
+mod trace;
+
+mod tests;

@@ -1,0 +1,201 @@
+//! Read-only access to RocksDB's blob files, in the format of its `blob_log_format.h`.
+//!
+//! Nothing durable depends on this module. If it misreads a file, reads fall back to RocksDB and space is not
+//! reclaimed.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+const FILE_HEADER_BYTES: u64 = 30;
+/// Key length, value length, expiration, a checksum of these, and a checksum of key and value.
+pub(crate) const RECORD_HEADER_BYTES: usize = 32;
+/// Read sizes for runs of small records and for large records.
+const WINDOW_BYTES: usize = 64 << 10;
+const HEAD_BYTES: usize = 128;
+const SMALL_RECORD_BYTES: u64 = 4 << 10;
+
+/// Masks a CRC32C the way RocksDB stores it.
+pub(crate) fn mask(checksum: u32) -> u32 {
+    checksum.rotate_right(15).wrapping_add(0xa282_ead8)
+}
+
+/// Returns the checksum that a blob record has for this key and value.
+pub(crate) fn checksum(key: &[u8], value: &[u8]) -> u32 {
+    mask(crc32c::crc32c_append(crc32c::crc32c(key), value))
+}
+
+pub fn path(directory: &Path, number: u64) -> PathBuf {
+    directory.join(format!("{number:06}.blob"))
+}
+
+/// Blob file that belongs to the database, and is therefore complete and immutable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BlobFile {
+    pub number: u64,
+    /// Size of all records with their headers.
+    pub bytes: u64,
+    /// Size of the records that no SST file refers to any more.
+    pub garbage: u64,
+}
+
+impl BlobFile {
+    /// Parses a line of the property `rocksdb.sstables`; `None` if it does not describe a blob file.
+    pub fn parse(line: &str) -> Option<Self> {
+        let number = line.strip_prefix("blob_file_number: ")?.split(' ').next()?.parse().ok()?;
+        let field = |name| line.split_once(name)?.1.split(' ').next()?.parse().ok();
+        Some(Self { number, bytes: field("total_blob_bytes: ")?, garbage: field("garbage_blob_bytes: ")? })
+    }
+
+    pub(crate) fn live(&self) -> u64 {
+        self.bytes.saturating_sub(self.garbage)
+    }
+
+    /// Opens a reader over all records, live or dead, that skips large values.
+    pub fn records(&self, directory: &Path) -> io::Result<Records> {
+        let file = File::open(path(directory, self.number))?;
+        let (position, end) = (FILE_HEADER_BYTES, FILE_HEADER_BYTES + self.bytes);
+        Ok(Records { file, position, end, window: Vec::new(), window_at: 0, reads_ahead: false })
+    }
+}
+
+/// Header of a blob record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RecordHeader {
+    pub(crate) key_bytes: usize,
+    pub(crate) value_bytes: usize,
+    pub(crate) checksum: u32,
+}
+
+impl RecordHeader {
+    /// Decodes the header at the start of these bytes; `None` if it is corrupt.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let (fields, rest) = bytes.split_first_chunk::<24>()?;
+        let (own_checksum, rest) = rest.split_first_chunk()?;
+        let length = |at: usize| u32::try_from(u64::from_le_bytes(*fields[at..].first_chunk()?)).ok();
+        let header = Self {
+            key_bytes: length(0)? as usize,
+            value_bytes: length(8)? as usize,
+            checksum: u32::from_le_bytes(*rest.first_chunk()?),
+        };
+        (u32::from_le_bytes(*own_checksum) == mask(crc32c::crc32c(fields))).then_some(header)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct Record {
+    pub key: Vec<u8>,
+    pub header: RecordHeader,
+    pub position: u64,
+}
+
+/// Reader of the records of a blob file. A corrupt header is `InvalidData`.
+pub(crate) struct Records {
+    file: File,
+    position: u64,
+    end: u64,
+    window: Vec<u8>,
+    window_at: u64,
+    reads_ahead: bool,
+}
+
+impl Records {
+    /// Returns the next `bytes` bytes without consuming them.
+    fn head(&mut self, bytes: usize) -> io::Result<&[u8]> {
+        let left = usize::try_from(self.end - self.position).unwrap_or(usize::MAX);
+        if bytes > left {
+            return Err(self.corrupt());
+        }
+        let mut at = usize::try_from(self.position - self.window_at).unwrap_or(usize::MAX);
+        if at.saturating_add(bytes) > self.window.len() {
+            let wanted = if self.reads_ahead { WINDOW_BYTES } else { HEAD_BYTES };
+            self.window.resize(wanted.max(bytes).min(left), 0);
+            self.file.read_exact_at(&mut self.window, self.position)?;
+            (self.window_at, at) = (self.position, 0);
+        }
+        Ok(&self.window[at..at + bytes])
+    }
+
+    fn corrupt(&self) -> io::Error {
+        io::Error::new(io::ErrorKind::InvalidData, format!("corrupt blob record at byte {}", self.position))
+    }
+
+    fn record(&mut self) -> io::Result<Record> {
+        let header = RecordHeader::decode(self.head(RECORD_HEADER_BYTES)?).ok_or_else(|| self.corrupt())?;
+        let key = self.head(RECORD_HEADER_BYTES + header.key_bytes)?[RECORD_HEADER_BYTES..].to_vec();
+        let bytes = (RECORD_HEADER_BYTES + header.key_bytes) as u64 + header.value_bytes as u64;
+        let position = self.position;
+        self.position += bytes;
+        self.reads_ahead = bytes < SMALL_RECORD_BYTES;
+        Ok(Record { key, header, position })
+    }
+
+    /// Returns the next records, as many as one maintenance write should cover; none at the end.
+    pub fn chunk(&mut self) -> io::Result<Vec<Record>> {
+        const RECORDS_MAX: usize = 256;
+        const BYTES_MAX: u64 = 2 << 20;
+        let (start, mut chunk) = (self.position, Vec::new());
+        while self.position < self.end && self.position - start < BYTES_MAX && chunk.len() < RECORDS_MAX {
+            chunk.push(self.record()?);
+        }
+        Ok(chunk)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::Durability;
+    use crate::batch::Batch;
+    use crate::rocks::Rocks;
+    use klamm_config::meta_properties::store_path;
+
+    fn records(file: &BlobFile, store: &Path) -> io::Result<Vec<Record>> {
+        let (mut records, mut all) = (file.records(store)?, Vec::new());
+        loop {
+            match records.chunk()? {
+                chunk if chunk.is_empty() => return Ok(all),
+                chunk => all.extend(chunk),
+            }
+        }
+    }
+
+    /// Fails when an upgrade of RocksDB changes the file format or the property.
+    #[test]
+    fn files_of_rocksdb_are_listed_and_read() {
+        let directory = tempfile::tempdir().expect("the disk works");
+        let store = store_path(directory.path());
+        let rocks = Rocks::open(directory.path(), true, None).expect("a database");
+        let sizes = [1_100, 70_000, 1_100, 1_100, 3_000, 9_000];
+        let entry =
+            |number: u8| (vec![b'g'; 1 + 60 * usize::from(number)], vec![number; sizes[usize::from(number)]]);
+        let mut batch = Batch::default();
+        (0..6).map(entry).for_each(|(key, value)| batch.put(key, value));
+        rocks.write(batch, Durability::Process).and_then(|()| rocks.flush()).expect("the disk works");
+        let [file] = rocks.blob_files().expect("a list")[..] else { panic!("one flush makes one file") };
+        assert_eq!(file.garbage, 0);
+        let found = records(&file, &store).expect("a valid file");
+        assert_eq!(found.len(), sizes.len());
+        for (record, (key, value)) in found.iter().zip((0..6).map(entry)) {
+            let header = RecordHeader {
+                key_bytes: key.len(),
+                value_bytes: value.len(),
+                checksum: checksum(&key, &value),
+            };
+            assert_eq!((&record.key, record.header), (&key, header));
+        }
+
+        let bytes = fs::read(path(&store, file.number)).expect("the file");
+        let starts = found.iter().map(|record| usize::try_from(record.position).expect("a small file"));
+        for at in starts.flat_map(|start| start..start + 28) {
+            let mut flipped = bytes.clone();
+            flipped[at] ^= 0x10;
+            fs::write(path(&store, file.number), flipped).expect("the disk works");
+            let error = records(&file, &store).expect_err("a corrupt header");
+            assert_eq!(error.kind(), io::ErrorKind::InvalidData, "at {at}");
+        }
+    }
+}

@@ -1,0 +1,396 @@
+//! Reads of large extents straight from blob files.
+//!
+//! RocksDB copies a value twice on its way to a socket. With the [`Location`]s that the [`indexer`](super::indexer)
+//! stores, a fetch uses sendfile instead. Every access compares the header and key of the blob record with the index
+//! entry. An extent is also verified against its checksum before it is sent, unless that was just done, or this process
+//! flushed it within the last minute and has not seen its file leave the page cache. On any mismatch the read falls
+//! back to RocksDB, which reports the corruption.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use super::blob_file::{self, RECORD_HEADER_BYTES, RecordHeader};
+use super::file_part::FilePart;
+use super::key::{Key, KeyPrefix};
+use super::location::Location;
+use super::rocks::Rocks;
+use super::{internal_key, options};
+use klamm_base::types::{Offset, PartitionId};
+
+/// Number of cached entries, of about 100 bytes each. A full cache is cleared.
+const ENTRIES_MAX: usize = 32 << 10;
+/// Entries that one lookup in RocksDB caches, by count and by the size of their extents.
+const LOOKAHEAD_ENTRIES: usize = 128;
+const LOOKAHEAD_BYTES: u64 = 8 << 20;
+/// How long a flushed file and a loaded extent are assumed to stay in the page cache. Later the kernel may have read
+/// them from disk again, unverified.
+const FLUSHED_FOR: Duration = Duration::from_mins(1);
+const LOADED_FOR: Duration = Duration::from_secs(5);
+/// Number and size of the read buffers that are kept for reuse.
+const BUFFERS_MAX: usize = 16;
+const BUFFER_BYTES_MAX: usize = 2 << 20;
+
+/// Partition, offset and number of bytes that a fetch asks for.
+pub(crate) type Wanted = (PartitionId, Offset, usize);
+
+#[derive(Debug)]
+pub struct BlobIndex {
+    directory: PathBuf,
+    /// Files up to this number are not trusted: an earlier process flushed them, or one has left the page cache.
+    last_old_file: AtomicU64,
+    cache: Mutex<Cache>,
+    /// Open files, including those that responses still use.
+    files: Mutex<HashMap<u64, OpenFile>>,
+    files_max: usize,
+    /// True if the file system can tell whether a read would block. tmpfs, overlayfs and FUSE cannot.
+    has_nowait: OnceLock<bool>,
+    buffers: Arc<Buffers>,
+}
+
+#[derive(Clone, Debug)]
+struct OpenFile {
+    file: Arc<File>,
+    /// Time after which its extents must be verified.
+    trusted_until: Instant,
+}
+
+impl OpenFile {
+    fn is_unused(&self) -> bool {
+        Arc::strong_count(&self.file) == 1
+    }
+}
+
+#[derive(Debug, Default)]
+struct Cache {
+    spans: BTreeMap<(PartitionId, Offset), Span>,
+    /// Changes when spans become invalid, so that a concurrent lookup does not cache an old snapshot.
+    generation: u64,
+}
+
+impl Cache {
+    /// Inserts a span, replacing those that start within it. An extent that is already cached keeps its state.
+    fn insert(&mut self, partition: PartitionId, start: Offset, span: Span) {
+        let is_same = |cached: &Span| matches!((cached, &span), (Span::Extent(old), Span::Extent(new)) if old.location == new.location);
+        let within = (partition, start)..(partition, span.end().max(start));
+        self.spans.extract_if(within, |_, cached| !is_same(cached)).for_each(drop);
+        self.spans.entry((partition, start)).or_insert(span);
+    }
+}
+
+/// Range of offsets that starts at the span's key.
+#[derive(Clone, Copy, Debug)]
+enum Span {
+    Extent(Entry),
+    Unindexed { end: Offset },
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    partition: PartitionId,
+    base_offset: Offset,
+    location: Location,
+    /// Time at which the extent was last brought into the page cache and, if needed, verified.
+    loaded: Option<Instant>,
+}
+
+impl Span {
+    fn end(&self) -> Offset {
+        match self {
+            Self::Extent(entry) => entry.location.end,
+            Self::Unindexed { end } => *end,
+        }
+    }
+}
+
+impl Entry {
+    fn is_loaded(&self) -> bool {
+        self.loaded.is_some_and(|loaded| loaded.elapsed() < LOADED_FOR)
+    }
+
+    fn key(&self) -> Vec<u8> {
+        Key::Extent { partition: self.partition, base_offset: self.base_offset }.encode()
+    }
+
+    /// True if a blob record that begins with these bytes has this extent.
+    fn matches(&self, record: &[u8], key: &[u8]) -> bool {
+        let Location { bytes, checksum, .. } = self.location;
+        let header = RecordHeader { key_bytes: key.len(), value_bytes: bytes as usize, checksum };
+        RecordHeader::decode(record) == Some(header) && record[RECORD_HEADER_BYTES..].starts_with(key)
+    }
+}
+
+impl BlobIndex {
+    pub fn new(directory: &Path, last_old_file: u64) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            last_old_file: last_old_file.into(),
+            cache: Mutex::default(),
+            files: Mutex::default(),
+            files_max: options::index_descriptors(),
+            has_nowait: OnceLock::new(),
+            buffers: Arc::default(),
+        }
+    }
+
+    /// Drops the cached entries of a partition from an offset on, because the index changed there.
+    pub fn forget(&self, partition: PartitionId, offset: Offset) {
+        let mut cache = self.cache.lock();
+        cache.generation += 1;
+        let before = cache.spans.range((partition, Offset::MIN)..(partition, offset)).next_back();
+        let from =
+            before.filter(|(_, span)| span.end() > offset).map_or((partition, offset), |(key, _)| *key);
+        cache.spans.extract_if(from..=(partition, Offset::MAX), |_, _| true).for_each(drop);
+    }
+
+    /// Frees buffers and closes unused files. An open descriptor pins the space of a deleted file, and closing it may
+    /// block, so this runs in the background.
+    pub fn free(&self) {
+        drop(std::mem::take(&mut *self.buffers.0.lock()));
+        let unused: Vec<_> = self.files.lock().extract_if(|_, open| open.is_unused()).collect();
+        drop(unused);
+    }
+
+    /// Reads and verifies the indexed extent that holds `offset`. Returns it with its base offset. May block.
+    pub fn read(&self, rocks: &Rocks, partition: PartitionId, offset: Offset) -> Option<(Offset, Bytes)> {
+        let Span::Extent(entry) = self.find(rocks, partition, offset, true)? else { return None };
+        Some((entry.base_offset, self.read_entry(&entry)?))
+    }
+
+    /// Returns the indexed extent that holds `offset`, if it can be sent without waiting for the disk.
+    pub(crate) fn locate(&self, rocks: &Rocks, partition: PartitionId, offset: Offset) -> Option<FilePart> {
+        let Span::Extent(entry) = self.find(rocks, partition, offset, false)? else { return None };
+        self.ready(&entry)
+    }
+
+    /// True if [`Self::load`] has work to do. Does not block.
+    pub(crate) fn needs_load(&self, rocks: &Rocks, wanted: &[Wanted]) -> bool {
+        FilePart::CAN_PEEK
+            && wanted.iter().any(|wanted| {
+                self.entries(rocks, *wanted, false).is_none_or(|entries| !self.are_ready(&entries))
+            })
+    }
+
+    /// Loads the wanted extents into the page cache for [`Self::locate`], in file order to benefit from readahead.
+    pub fn load(&self, rocks: &Rocks, wanted: &[Wanted]) {
+        let found = wanted.iter().filter_map(|wanted| self.entries(rocks, *wanted, true));
+        let mut missing: Vec<Entry> = found.filter(|entries| !self.are_ready(entries)).flatten().collect();
+        missing.sort_unstable_by_key(|entry| (entry.location.file, entry.location.position));
+        for entry in missing.iter().filter(|entry| self.ready(entry).is_none()) {
+            // Without `RWF_NOWAIT` every extent takes this path, so avoid copying a trusted one that is probably
+            // cached.
+            if self.has_nowait.get() == Some(&false) && self.trusted(entry).is_some() {
+                if self.trusted(entry).is_some_and(|record| record.prefetch()) {
+                    self.set_loaded(entry);
+                }
+            } else {
+                self.read_entry(entry);
+            }
+        }
+    }
+
+    fn are_ready(&self, entries: &[Entry]) -> bool {
+        [entries.first(), entries.last()].into_iter().flatten().all(|entry| self.ready(entry).is_some())
+    }
+
+    /// Returns the blob record of an extent that needs no verification.
+    fn trusted(&self, entry: &Entry) -> Option<FilePart> {
+        let Location { file: number, position, bytes, .. } = entry.location;
+        let OpenFile { file, trusted_until } = self.file(number)?;
+        let is_fresh = number > self.last_old_file.load(Ordering::Relaxed) && Instant::now() < trusted_until;
+        let length = RECORD_HEADER_BYTES + entry.key().len() + bytes as usize;
+        (is_fresh || entry.is_loaded()).then(|| FilePart::new(file, position, length))
+    }
+
+    fn ready(&self, entry: &Entry) -> Option<FilePart> {
+        let mut record = self.trusted(entry)?;
+        if self.has_nowait.get() == Some(&false) {
+            entry.is_loaded().then(|| record.assume_cached())?;
+        }
+        let key = entry.key();
+        let mut head = vec![0; RECORD_HEADER_BYTES + key.len()];
+        if !record.peek(0, &mut head) {
+            // Stop trusting the file: readahead will reload more of it than gets verified.
+            self.last_old_file.fetch_max(entry.location.file, Ordering::Relaxed);
+            return None;
+        }
+        entry.matches(&head, &key).then(|| record.slice(head.len()..record.len()))
+    }
+
+    fn read_entry(&self, entry: &Entry) -> Option<Bytes> {
+        let (key, Location { file, position, bytes, checksum, .. }) = (entry.key(), entry.location);
+        let value_at = RECORD_HEADER_BYTES + key.len();
+        let record = self.buffers.read(&self.file(file)?.file, position, value_at + bytes as usize).ok()?;
+        let record = Bytes::from_owner(record);
+        if !entry.matches(&record, &key) || blob_file::checksum(&key, &record[value_at..]) != checksum {
+            // This also prevents sendfile from serving the extent if it was trusted.
+            let span = Span::Unindexed { end: entry.location.end };
+            self.cache.lock().spans.insert((entry.partition, entry.base_offset), span);
+            return None;
+        }
+        self.set_loaded(entry);
+        Some(record.slice(value_at..))
+    }
+
+    fn set_loaded(&self, entry: &Entry) {
+        if let Some(Span::Extent(cached)) =
+            self.cache.lock().spans.get_mut(&(entry.partition, entry.base_offset))
+            && cached.location == entry.location
+        {
+            cached.loaded = Some(Instant::now());
+        }
+    }
+
+    /// Opens a blob file; `None` if it is gone, or if all descriptors are in use.
+    fn file(&self, number: u64) -> Option<OpenFile> {
+        let mut files = self.files.lock();
+        if let Some(open) = files.get(&number) {
+            return Some(open.clone());
+        }
+        if files.len() >= self.files_max {
+            files.extract_if(|_, open| open.is_unused()).next()?;
+        }
+        let file = Arc::new(File::open(blob_file::path(&self.directory, number)).ok()?);
+        self.has_nowait.get_or_init(|| FilePart::has_nowait(&file));
+        let age = file
+            .metadata()
+            .and_then(|metadata| metadata.modified())
+            .ok()
+            .and_then(|time| time.elapsed().ok());
+        let trusted_until = Instant::now() + FLUSHED_FOR.saturating_sub(age.unwrap_or(FLUSHED_FOR));
+        Some(files.entry(number).or_insert(OpenFile { file, trusted_until }).clone())
+    }
+
+    /// Returns the consecutive indexed extents that a fetch asks for; `None` if the index could not be read.
+    fn entries(
+        &self,
+        rocks: &Rocks,
+        (partition, mut offset, mut bytes): Wanted,
+        may_block: bool,
+    ) -> Option<Vec<Entry>> {
+        let mut entries = Vec::new();
+        while bytes > 0 && offset < Offset::MAX {
+            let Span::Extent(entry) = self.find(rocks, partition, offset, may_block)? else { break };
+            bytes = bytes.saturating_sub(entry.location.bytes as usize);
+            offset = entry.location.end;
+            entries.push(entry);
+        }
+        Some(entries)
+    }
+
+    /// Returns the span that holds `offset`; `None` if the index could not be read.
+    fn find(&self, rocks: &Rocks, partition: PartitionId, offset: Offset, may_block: bool) -> Option<Span> {
+        let generation = {
+            let cache = self.cache.lock();
+            let before = cache.spans.range((partition, Offset::MIN)..=(partition, offset)).next_back();
+            if let Some((_, span)) = before.filter(|(_, span)| span.end() > offset) {
+                return Some(*span);
+            }
+            cache.generation
+        };
+        let spans = look_up(rocks, partition, offset, may_block)?;
+        let found = spans.first().map(|(_, span)| *span);
+        let mut cache = self.cache.lock();
+        if cache.generation == generation {
+            if cache.spans.len() >= ENTRIES_MAX {
+                cache.spans.clear();
+            }
+            for (start, span) in spans {
+                cache.insert(partition, start, span);
+            }
+        }
+        found
+    }
+}
+
+/// Reads the span that holds `offset` from RocksDB, and some after it.
+fn look_up(
+    rocks: &Rocks,
+    partition: PartitionId,
+    offset: Offset,
+    may_block: bool,
+) -> Option<Vec<(Offset, Span)>> {
+    let prefix = KeyPrefix::ExtentsOf { partition };
+    let [from, end] = [prefix.encode(), prefix.end()].map(|bound| internal_key::location(&bound));
+    let mut iterator = rocks.iterator(from, end, may_block);
+    let key = internal_key::location(&Key::Extent { partition, base_offset: offset }.encode());
+    iterator.seek_for_prev(&key);
+    if !iterator.valid() && iterator.status().is_ok() {
+        iterator.seek(&key);
+    }
+    let (mut spans, mut bytes) = (Vec::new(), 0);
+    let mut next = offset;
+    while spans.len() < LOOKAHEAD_ENTRIES && bytes < LOOKAHEAD_BYTES {
+        let Some((key, value)) = iterator.item() else {
+            if iterator.status().is_ok() {
+                spans.push((next, Span::Unindexed { end: Offset::MAX }));
+            }
+            break;
+        };
+        let Key::Extent { base_offset, .. } = Key::decode(&key[internal_key::PREFIX.len()..])? else {
+            return None;
+        };
+        let location = Location::decode(value)?;
+        if base_offset > next {
+            spans.push((next, Span::Unindexed { end: base_offset }));
+        }
+        if location.end > offset {
+            let entry = Entry { partition, base_offset, location, loaded: None };
+            let span = if location.is_in_file() {
+                Span::Extent(entry)
+            } else {
+                Span::Unindexed { end: location.end }
+            };
+            spans.push((base_offset, span));
+            (next, bytes) = (location.end, bytes + u64::from(location.bytes));
+        }
+        iterator.next();
+    }
+    (!spans.is_empty()).then_some(spans)
+}
+
+/// Pool of read buffers. Faulting in new memory costs as much as copying into it.
+#[derive(Debug, Default)]
+struct Buffers(Mutex<Vec<Vec<u8>>>);
+
+impl Buffers {
+    fn read(self: &Arc<Self>, file: &File, start: u64, length: usize) -> io::Result<Buffer> {
+        let mut bytes = self.0.lock().pop().unwrap_or_default();
+        if bytes.len() < length {
+            bytes.resize(length, 0);
+        }
+        let mut buffer = Buffer { bytes, length, pool: Arc::clone(self) };
+        file.read_exact_at(&mut buffer.bytes[..length], start)?;
+        Ok(buffer)
+    }
+}
+
+struct Buffer {
+    /// May be longer than what was read.
+    bytes: Vec<u8>,
+    length: usize,
+    pool: Arc<Buffers>,
+}
+
+impl AsRef<[u8]> for Buffer {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes[..self.length]
+    }
+}
+
+impl Drop for Buffer {
+    fn drop(&mut self) {
+        let mut pool = self.pool.0.lock();
+        if pool.len() < BUFFERS_MAX && self.bytes.len() <= BUFFER_BYTES_MAX {
+            pool.push(std::mem::take(&mut self.bytes));
+        }
+    }
+}

@@ -1,0 +1,333 @@
+//! RocksDB database that can be closed and reopened while the store stays in use.
+//!
+//! RocksDB stops all writes after most disk errors, and stays stopped when the cause is gone. A reopened database is
+//! consistent, so reopening is how the store recovers from all of them.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use parking_lot::{Condvar, Mutex};
+
+use super::batch::Batch;
+use super::extents::{ExtentCache, Extents};
+use super::rocks::Rocks;
+use super::{Durability, Key, KeyPrefix, Memory, Usage, directory, legacy};
+use klamm_base::error::StorageError;
+use klamm_base::error::explain::unusable;
+use klamm_base::types::{Offset, PartitionId};
+use klamm_config::meta_properties::MetaProperties;
+
+/// How long open readers may delay closing the database before new ones are refused.
+const READER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Interval for polling open readers.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How long a new reader waits for the database to be reopened.
+const REOPEN_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) struct Database {
+    directory: PathBuf,
+    /// Properties of the directory, until it is known to have the current format.
+    to_upgrade: Mutex<Option<MetaProperties>>,
+    memory: Option<Memory>,
+    state: Mutex<State>,
+    /// Lock on the files of an on-disk store. Dropped after the database.
+    _lock: Option<File>,
+    changed: Condvar,
+    cache: Arc<ExtentCache>,
+    /// False after compactions found corrupt data.
+    compacts: AtomicBool,
+    /// Number of the last commit when the database was closed.
+    written: AtomicU64,
+    /// Usage when the database was closed.
+    closed: Mutex<Usage>,
+    /// Set by tests to make writes fail.
+    #[cfg(any(test, feature = "test-util"))]
+    refuses: AtomicBool,
+    /// Number of fsynced writes.
+    #[cfg(any(test, feature = "test-util"))]
+    syncs: AtomicU64,
+}
+
+enum State {
+    Open(Arc<Rocks>),
+    /// Closed, and about to be opened.
+    Opening,
+    /// Cannot be opened, or waits for readers before it is closed.
+    Refused(StorageError),
+}
+
+impl Database {
+    pub fn open(
+        directory: &Path,
+        properties: &MetaProperties,
+        memory: Option<Memory>,
+    ) -> Result<Self, StorageError> {
+        let lock = if memory.is_none() { Some(directory::lock(directory)?) } else { None };
+        if memory.is_none() {
+            legacy::recover(directory, properties)?;
+        }
+        let rocks = Rocks::open(directory, true, memory.as_ref())?;
+        Ok(Self {
+            _lock: lock,
+            directory: directory.to_owned(),
+            to_upgrade: Mutex::new(Some(properties.clone())),
+            memory,
+            state: Mutex::new(State::Open(Arc::new(rocks))),
+            changed: Condvar::new(),
+            cache: Arc::default(),
+            compacts: AtomicBool::new(true),
+            written: AtomicU64::new(0),
+            closed: Mutex::default(),
+            #[cfg(any(test, feature = "test-util"))]
+            refuses: AtomicBool::new(false),
+            #[cfg(any(test, feature = "test-util"))]
+            syncs: AtomicU64::new(0),
+        })
+    }
+
+    /// In-memory file system, if the store is not on disk.
+    pub fn memory(&self) -> Option<&Memory> {
+        self.memory.as_ref()
+    }
+
+    pub(crate) fn extent_cache(&self) -> &ExtentCache {
+        &self.cache
+    }
+
+    /// Opens a reader. Waits while the database is being reopened.
+    pub fn reader(&self) -> Result<Reader, StorageError> {
+        let deadline = Instant::now() + REOPEN_TIMEOUT;
+        let mut state = self.state.lock();
+        loop {
+            match &*state {
+                State::Open(rocks) => {
+                    return Ok(Reader { rocks: Arc::clone(rocks), cache: Arc::clone(&self.cache) });
+                }
+                State::Refused(error) => return Err(error.clone()),
+                State::Opening => {
+                    if self.changed.wait_until(&mut state, deadline).timed_out() {
+                        return Err(reopening());
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns the database if it is open.
+    pub(crate) fn rocks(&self) -> Result<Arc<Rocks>, StorageError> {
+        match &*self.state.lock() {
+            State::Open(rocks) => Ok(Arc::clone(rocks)),
+            State::Opening => Err(reopening()),
+            State::Refused(error) => Err(error.clone()),
+        }
+    }
+
+    pub fn write(&self, batch: Batch, durability: Durability) -> Result<(), StorageError> {
+        #[cfg(any(test, feature = "test-util"))]
+        {
+            self.check_refusal()?;
+            self.syncs.fetch_add(u64::from(durability == Durability::Disk), Ordering::Relaxed);
+        }
+        self.upgrade()?;
+        self.rocks()?.write(batch, durability)
+    }
+
+    /// Marks the directory with the current format. Must precede the first write.
+    pub fn upgrade(&self) -> Result<(), StorageError> {
+        let mut to_upgrade = self.to_upgrade.lock();
+        if let Some(properties) = &*to_upgrade {
+            directory::upgrade(&self.directory, properties)
+                .map_err(|error| unusable(&self.directory, &error))?;
+            *to_upgrade = None;
+        }
+        Ok(())
+    }
+
+    /// Invalidates a partition's cached extents after a change other than an append.
+    pub(crate) fn invalidate(&self, partition: PartitionId) {
+        if let Some(index) = self.rocks().as_ref().ok().and_then(|rocks| rocks.index()) {
+            index.forget(partition, Offset::MIN);
+        }
+        self.cache.invalidate(partition);
+    }
+
+    /// Disk space that a flush or the next open needs for data that is only in the WAL.
+    pub fn unflushed_bytes(&self) -> u64 {
+        self.rocks().map_or_else(|_| self.closed.lock().unflushed_bytes, |rocks| rocks.unflushed_bytes())
+    }
+
+    /// Returns the sizes of the database, and its write stalls since process startup.
+    pub fn usage(&self) -> Usage {
+        let open = self.rocks().map(|rocks| rocks.usage());
+        let closed = *self.closed.lock();
+        open.map_or(closed, |open| Usage { write_stall: closed.write_stall + open.write_stall, ..open })
+    }
+
+    /// True if compactions are enabled.
+    pub fn compacts(&self) -> bool {
+        self.compacts.load(Ordering::Relaxed)
+    }
+
+    /// Disables compactions, starting with the next [`Self::reopen`].
+    pub(crate) fn disable_compactions(&self) {
+        self.compacts.store(false, Ordering::Relaxed);
+    }
+
+    /// Closes the database when its readers are done, and opens it again. Returns true if no write was lost.
+    /// When it cannot be opened, reads fail until a later call succeeds.
+    pub fn reopen(&self) -> Result<bool, StorageError> {
+        self.close();
+        let opened = Rocks::open(&self.directory, self.compacts(), self.memory.as_ref());
+        // Cached extents may be newer than the reopened database.
+        self.cache.clear();
+        let mut state = self.state.lock();
+        let result = match opened {
+            Ok(rocks) => {
+                let has_all = rocks.written() >= self.written.load(Ordering::Relaxed);
+                *state = State::Open(Arc::new(rocks));
+                Ok(has_all)
+            }
+            Err(error) => {
+                *state = State::Refused(error.clone());
+                Err(error)
+            }
+        };
+        drop(state);
+        self.changed.notify_all();
+        result
+    }
+
+    /// Closes the database when its readers are done. Does nothing if it is closed already.
+    pub fn close(&self) {
+        if let Some(rocks) = self.take() {
+            self.written.fetch_max(rocks.written(), Ordering::Relaxed);
+            let (usage, mut closed) = (rocks.usage(), self.closed.lock());
+            *closed = Usage {
+                write_stall: closed.write_stall + usage.write_stall,
+                is_write_stalled: false,
+                ..usage
+            };
+        }
+    }
+
+    /// Takes the database out of the state when nobody else holds it; `None` if it is closed already.
+    fn take(&self) -> Option<Rocks> {
+        // Cancel running compactions and unblock their callers. Readers can continue while this blocks.
+        self.rocks().ok()?.cancel_work();
+        let began = Instant::now();
+        let mut held = None;
+        loop {
+            let mut state = self.state.lock();
+            let rocks = match held.take() {
+                Some(rocks) => rocks,
+                None => match std::mem::replace(&mut *state, State::Opening) {
+                    State::Open(rocks) => rocks,
+                    State::Opening | State::Refused(_) => return None,
+                },
+            };
+            match Arc::try_unwrap(rocks) {
+                Ok(rocks) => {
+                    *state = State::Opening;
+                    return Some(rocks);
+                }
+                // Refuse new readers immediately: their caller may hold another reader and would deadlock.
+                Err(rocks) if began.elapsed() > READER_TIMEOUT => {
+                    *state = State::Refused(reopening());
+                    held = Some(rocks);
+                }
+                Err(rocks) => *state = State::Open(rocks),
+            }
+            drop(state);
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    #[cfg(any(test, feature = "test-util"))]
+    pub fn syncs(&self) -> u64 {
+        self.syncs.load(Ordering::Relaxed)
+    }
+
+    #[cfg(any(test, feature = "test-util"))]
+    pub(crate) fn check_refusal(&self) -> Result<(), StorageError> {
+        if self.refuses.load(Ordering::Relaxed) {
+            return Err(StorageError::Write("No space left on device".to_owned()));
+        }
+        Ok(())
+    }
+
+    #[cfg(any(test, feature = "test-util"))]
+    pub fn fail_writes(&self, fail: bool) {
+        self.refuses.store(fail, Ordering::Relaxed);
+    }
+}
+
+fn reopening() -> StorageError {
+    StorageError::Write("it is being reopened after a failed write".to_owned())
+}
+
+/// Reader of the database. The database stays open while a reader exists.
+pub struct Reader {
+    rocks: Arc<Rocks>,
+    cache: Arc<ExtentCache>,
+}
+
+impl Reader {
+    /// Reads the value of a key.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn get(&self, key: &Key) -> Result<Option<Bytes>, StorageError> {
+        self.rocks.get(&key.encode())
+    }
+
+    /// Iterates over a snapshot of the keys with this prefix, in order. Use [`Self::extents`] for
+    /// [`Key::Extent`], whose values are large.
+    pub fn scan(&self, prefix: &KeyPrefix) -> impl Iterator<Item = Result<(Key, Bytes), StorageError>> {
+        self.scan_range(prefix.encode(), prefix.end())
+    }
+
+    /// Iterates over a snapshot of the keys with this prefix, starting at `from`.
+    pub fn scan_from(
+        &self,
+        from: &Key,
+        prefix: &KeyPrefix,
+    ) -> impl Iterator<Item = Result<(Key, Bytes), StorageError>> {
+        self.scan_range(from.encode(), prefix.end())
+    }
+
+    fn scan_range(
+        &self,
+        from: Vec<u8>,
+        end: Vec<u8>,
+    ) -> impl Iterator<Item = Result<(Key, Bytes), StorageError>> {
+        self.rocks.scan(from, end).map(|item| {
+            let (key, value) = item?;
+            let key =
+                Key::decode(&key).ok_or_else(|| StorageError::Damaged(format!("unknown key {key:02x?}")))?;
+            Ok((key, value))
+        })
+    }
+
+    /// Reads and caches the extent that holds `offset` straight from its blob file, if it is large and flushed. It may
+    /// end before `offset`: the caller checks that.
+    pub fn recent_extent(&self, partition: PartitionId, offset: Offset) -> Option<Bytes> {
+        let generation = self.cache.generation();
+        let (base_offset, batches) = self.rocks.index()?.read(&self.rocks, partition, offset)?;
+        self.cache.keep(partition, base_offset, batches.clone(), generation);
+        Some(batches)
+    }
+
+    /// Iterates over a snapshot of a partition's extents, starting at the one that holds `offset`.
+    pub fn extents(&self, partition: PartitionId, offset: Offset) -> Extents<'_> {
+        Extents::new(&self.rocks, &self.cache, partition, offset)
+    }
+
+    /// Iterates over a snapshot of a partition's extents whose base offset is above `offset`.
+    pub fn extents_after(&self, partition: PartitionId, offset: Offset) -> Extents<'_> {
+        Extents::after(&self.rocks, &self.cache, partition, offset)
+    }
+}

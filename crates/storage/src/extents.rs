@@ -1,0 +1,216 @@
+//! Reads record batches back, through a cache.
+//!
+//! A fetch seldom ends where an extent does. With the cache, a consumer that reads a log from the start reads
+//! each extent from the disk once, and other consumers of the same part do not read it again.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use super::key::{Key, KeyPrefix};
+use super::rocks::{RawIterator, Rocks};
+use klamm_base::error::StorageError;
+use klamm_base::types::{Offset, PartitionId};
+
+/// Size of the cache: the half-read extents of a fetch from a dozen partitions.
+const CACHE_BYTES_MAX: usize = 8 << 20;
+/// Memory overhead of a cache entry.
+const ENTRY_BYTES: usize = 160;
+
+/// Iterator over a snapshot of a partition's extents, in order.
+pub struct Extents<'a> {
+    rocks: &'a Rocks,
+    iterator: RawIterator<'a>,
+    /// True when the iterator is positioned at an extent that was already returned.
+    is_returned: bool,
+    cache: &'a ExtentCache,
+    partition: PartitionId,
+    /// Generation of the cache when the iterator was created.
+    generation: u64,
+}
+
+impl<'a> Extents<'a> {
+    /// Starts at the extent that holds `offset`, or at the next one.
+    pub fn new(rocks: &'a Rocks, cache: &'a ExtentCache, partition: PartitionId, offset: Offset) -> Self {
+        let generation = cache.generation();
+        let prefix = KeyPrefix::ExtentsOf { partition };
+        let mut iterator = rocks.iterator(prefix.encode(), prefix.end(), true);
+        let key = Key::Extent { partition, base_offset: offset }.encode();
+        iterator.seek_for_prev(&key);
+        if !iterator.valid() && iterator.status().is_ok() {
+            iterator.seek(&key);
+        }
+        Self { rocks, iterator, is_returned: false, cache, partition, generation }
+    }
+
+    /// Starts at the first extent whose base offset is above `offset`.
+    pub fn after(rocks: &'a Rocks, cache: &'a ExtentCache, partition: PartitionId, offset: Offset) -> Self {
+        let generation = cache.generation();
+        let key = Key::Extent { partition, base_offset: offset.saturating_add(1) }.encode();
+        let mut iterator = rocks.iterator(key.clone(), KeyPrefix::ExtentsOf { partition }.end(), true);
+        iterator.seek(&key);
+        Self { rocks, iterator, is_returned: false, cache, partition, generation }
+    }
+
+    /// Returns the base offset and the batches of the next extent; `None` at the end.
+    ///
+    /// # Errors
+    /// When it cannot be read or is corrupt.
+    pub fn next_extent(&mut self) -> Result<Option<(Offset, &[u8])>, StorageError> {
+        if std::mem::replace(&mut self.is_returned, true) && self.iterator.valid() {
+            self.iterator.next();
+        }
+        match self.iterator.item() {
+            None => {
+                self.iterator.status().map_err(|error| self.rocks.read_error(&error))?;
+                Ok(None)
+            }
+            Some((key, batches)) => match Key::decode(key) {
+                Some(Key::Extent { base_offset, .. }) => Ok(Some((base_offset, batches))),
+                _ => Err(StorageError::Damaged(format!("unknown key {key:02x?} in the log"))),
+            },
+        }
+    }
+
+    /// Returns the batches of the next extent and caches them for
+    /// [`Store::cached_extent`](super::Store::cached_extent). For consumers, which read a log from one end to
+    /// the other in many fetches.
+    ///
+    /// # Errors
+    /// When it cannot be read or is corrupt.
+    pub fn next_cached(&mut self) -> Result<Option<Bytes>, StorageError> {
+        let Some((base_offset, batches)) = self.next_extent()? else { return Ok(None) };
+        let batches = Bytes::copy_from_slice(batches);
+        self.cache.keep(self.partition, base_offset, batches.clone(), self.generation);
+        Ok(Some(batches))
+    }
+}
+
+/// First-in, first-out cache of the extents of all partitions.
+#[derive(Debug, Default)]
+pub struct ExtentCache(Mutex<Entries>);
+
+#[derive(Debug, Default)]
+struct Entries {
+    extents: BTreeMap<(PartitionId, Offset), Bytes>,
+    /// Keys in insertion order. May contain removed keys and duplicates.
+    order: VecDeque<(PartitionId, Offset)>,
+    bytes: usize,
+    generation: u64,
+}
+
+impl ExtentCache {
+    /// Returns the last cached extent that starts at or before `offset`.
+    pub fn at(&self, partition: PartitionId, offset: Offset) -> Option<Bytes> {
+        let cache = self.0.lock();
+        let (_, extent) = cache.extents.range((partition, 0)..=(partition, offset)).next_back()?;
+        Some(extent.clone())
+    }
+
+    /// Removes the extents of a partition. The writer calls this when they changed, before it completes the
+    /// commit.
+    pub(crate) fn invalidate(&self, partition: PartitionId) {
+        let mut cache = self.0.lock();
+        // A reader with an older snapshot may hold the old extents, and must not cache them.
+        cache.generation += 1;
+        let range = (partition, Offset::MIN)..=(partition, Offset::MAX);
+        let keys: Vec<_> = cache.extents.range(range).map(|(key, _)| *key).collect();
+        for key in keys {
+            cache.remove(key);
+        }
+    }
+
+    /// Removes everything, for a database that was reopened.
+    pub fn clear(&self) {
+        let mut cache = self.0.lock();
+        *cache = Entries { generation: cache.generation + 1, ..Entries::default() };
+    }
+
+    pub fn generation(&self) -> u64 {
+        self.0.lock().generation
+    }
+
+    pub fn keep(&self, partition: PartitionId, base_offset: Offset, batches: Bytes, generation: u64) {
+        let mut cache = self.0.lock();
+        if cache.generation != generation || batches.len() > CACHE_BYTES_MAX / 4 {
+            return;
+        }
+        let key = (partition, base_offset);
+        cache.remove(key);
+        cache.bytes += batches.len() + ENTRY_BYTES;
+        cache.extents.insert(key, batches);
+        cache.order.push_back(key);
+        let mut forgotten = Vec::new();
+        while cache.bytes > CACHE_BYTES_MAX {
+            let Some(oldest) = cache.order.pop_front() else { break };
+            forgotten.extend(cache.remove(oldest));
+        }
+        drop(cache);
+        // Freed outside of the lock.
+        drop(forgotten);
+    }
+}
+
+impl Entries {
+    fn remove(&mut self, key: (PartitionId, Offset)) -> Option<Bytes> {
+        let extent = self.extents.remove(&key)?;
+        self.bytes -= extent.len() + ENTRY_BYTES;
+        if self.order.len() > 2 * self.extents.len() + 16 {
+            let Self { extents, order, .. } = self;
+            order.retain(|key| extents.contains_key(key));
+        }
+        Some(extent)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ONE: PartitionId = PartitionId(1);
+    const TWO: PartitionId = PartitionId(2);
+
+    fn extent(bytes: usize) -> Bytes {
+        vec![7; bytes].into()
+    }
+
+    #[test]
+    fn the_oldest_extent_is_removed_first() {
+        let cache = ExtentCache::default();
+        for base_offset in 0..20 {
+            cache.keep(ONE, base_offset * 10, extent(1 << 20), 0);
+        }
+        assert_eq!(cache.at(ONE, 125), None);
+        assert!(cache.at(ONE, 135).is_some());
+        assert!(cache.at(ONE, 1_000).is_some(), "the last extent, although it ends before");
+        assert_eq!(cache.at(TWO, 95), None);
+        assert!(cache.0.lock().bytes <= CACHE_BYTES_MAX);
+        cache.keep(ONE, 0, extent(CACHE_BYTES_MAX), 0);
+        assert_eq!(cache.at(ONE, 0), None, "too large for the cache");
+    }
+
+    #[test]
+    fn repeated_insertions_do_not_grow_the_order() {
+        let cache = ExtentCache::default();
+        for _ in 0..1_000 {
+            cache.keep(ONE, 0, extent(10), 0);
+        }
+        assert!(cache.0.lock().order.len() < 100);
+        assert_eq!(cache.0.lock().bytes, 10 + ENTRY_BYTES);
+    }
+
+    #[test]
+    fn invalidation_removes_a_partition_and_refuses_older_snapshots() {
+        let cache = ExtentCache::default();
+        let generation = cache.generation();
+        cache.keep(ONE, 0, extent(10), generation);
+        cache.keep(TWO, 0, extent(10), generation);
+        cache.invalidate(ONE);
+        cache.keep(ONE, 10, extent(10), generation);
+        assert_eq!(cache.at(ONE, 100), None);
+        assert!(cache.at(TWO, 100).is_some());
+        cache.keep(ONE, 10, extent(10), cache.generation());
+        assert!(cache.at(ONE, 100).is_some());
+    }
+}

@@ -1,0 +1,49 @@
+//! Persistent per-file marks: one number for each blob file, stored under an [`internal_key`] prefix.
+
+use std::collections::{HashMap, HashSet};
+
+use super::batch::Batch;
+use super::blob_file::BlobFile;
+use super::rocks::Rocks;
+use super::{Durability, internal_key};
+use klamm_base::error::StorageError;
+
+pub(crate) struct FileMarks {
+    prefix: &'static [u8],
+    marks: HashMap<u64, u64>,
+}
+
+impl FileMarks {
+    pub fn load(rocks: &Rocks, prefix: &'static [u8]) -> Result<Self, StorageError> {
+        let mut marks = HashMap::new();
+        let number = |bytes: &[u8]| bytes.try_into().ok().map(u64::from_be_bytes);
+        for entry in rocks.scan(prefix.to_vec(), internal_key::end(prefix)) {
+            let (key, value) = entry?;
+            marks.extend(number(&key[prefix.len()..]).zip(number(&value)));
+        }
+        Ok(Self { prefix, marks })
+    }
+
+    pub fn get(&self, file: u64) -> Option<u64> {
+        self.marks.get(&file).copied()
+    }
+
+    /// Marks these files, and removes the marks of files that are no longer `live`.
+    pub fn update(
+        &mut self,
+        rocks: &Rocks,
+        files: &[u64],
+        mark: u64,
+        live: &[BlobFile],
+    ) -> Result<(), StorageError> {
+        let key = |file: u64| [self.prefix, &file.to_be_bytes()].concat();
+        let live: HashSet<u64> = live.iter().map(|file| file.number).collect();
+        let mut batch = Batch::default();
+        self.marks.extract_if(|file, _| !live.contains(file)).for_each(|(file, _)| batch.delete(key(file)));
+        for file in files {
+            batch.put(key(*file), mark.to_be_bytes());
+            self.marks.insert(*file, mark);
+        }
+        if batch.is_empty() { Ok(()) } else { rocks.write(batch, Durability::Process) }
+    }
+}

@@ -1,0 +1,39 @@
+//! RocksDB's encodings of numbers, strings and blob file footers.
+
+use crate::blob_file::mask;
+
+/// Consumes a varint.
+pub(super) fn number(bytes: &mut &[u8]) -> Option<u64> {
+    let mut value = 0;
+    for shift in (0..64).step_by(7) {
+        let byte = *bytes.split_off_first()?;
+        value |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(value);
+        }
+    }
+    None
+}
+
+/// Consumes a length-prefixed byte string.
+pub(super) fn string<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(number(bytes)?).ok()?;
+    bytes.split_off(..length)
+}
+
+/// Appends a varint.
+pub(super) fn put_number(out: &mut Vec<u8>, mut number: u64) {
+    while number >= 0x80 {
+        out.push(number.to_le_bytes()[0] | 0x80);
+        number >>= 7;
+    }
+    out.push(number.to_le_bytes()[0]);
+}
+
+/// Returns the footer of a blob file with this many records.
+pub(super) fn blob_footer(count: u64) -> Vec<u8> {
+    const MAGIC: u32 = 2_395_959;
+    let mut footer = [&MAGIC.to_le_bytes()[..], &count.to_le_bytes(), &[0; 16]].concat();
+    footer.extend_from_slice(&mask(crc32c::crc32c(&footer)).to_le_bytes());
+    footer
+}

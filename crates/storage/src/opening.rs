@@ -1,0 +1,178 @@
+//! Opening the database: verifies that it has every acknowledged write, and records a loss before anything is served.
+
+use std::collections::HashSet;
+use std::path::Path;
+
+use rocksdb::{DB, ErrorKind, Options, WriteBatch, WriteOptions};
+
+use super::commits::{self, Acknowledged, CommitFile, Loss, Tally};
+use super::directory::was_never_opened;
+use super::key::Key;
+use super::log_check::{self, Defect};
+use super::rocks::blob_files;
+use super::{Memory, blob_file, internal_key, options, quarantine};
+use klamm_base::error::StorageError;
+use klamm_base::error::explain::{file_error, unusable};
+use klamm_config::meta_properties::{RESTORE, store_path};
+
+/// Database that is ready for writes.
+pub(crate) struct Opened {
+    pub(crate) db: DB,
+    pub acknowledged: Acknowledged,
+    /// `None` if the database is in memory.
+    pub(crate) commit_file: Option<CommitFile>,
+}
+
+pub(crate) fn in_memory(directory: &Path, memory: &Memory, compacts: bool) -> Result<Opened, StorageError> {
+    let failed = |error| open_error(directory, &error);
+    let mut options = options::in_memory(memory).map_err(failed)?;
+    options.set_disable_auto_compactions(!compacts);
+    let db = DB::open(&options, store_path(directory)).map_err(failed)?;
+    let last = last_commit(directory, &db)?;
+    Ok(Opened { db, acknowledged: Acknowledged { written: last, synced: last, boot: 0 }, commit_file: None })
+}
+
+pub(crate) fn on_disk(directory: &Path, change: impl FnOnce(&mut Options)) -> Result<Opened, StorageError> {
+    if !options::HAS_FAST_CHECKSUMS {
+        klamm_base::warn!("built without SSE4.2 and PCLMUL, checksums are slow");
+    }
+    let path = store_path(directory);
+    let failed = |error| open_error(directory, &error);
+    let commit_error = |error| unusable(&commits::path(directory), &error);
+    if was_never_opened(&path).map_err(|error| unusable(&path, &error))? {
+        create_wal(directory)?;
+    }
+    let mut options = options::on_disk(true).map_err(failed)?;
+    change(&mut options);
+    let expected = Acknowledged::read(directory).map_err(commit_error)?;
+    if path.join("CURRENT").try_exists().map_err(|error| unusable(&path, &error))? {
+        inspect(directory, &options, expected)?;
+    }
+    let db = DB::open(&options, &path).map_err(failed)?;
+    let recovered = Acknowledged::recovered(last_commit(directory, &db)?);
+    let loss = expected.and_then(|expected| expected.loss(recovered));
+    let is_unknown = expected.is_none() && recovered.written > 0;
+    if let Some((loss, expected)) = loss.zip(expected) {
+        report(directory, loss, expected.written - recovered.written);
+    } else if is_unknown {
+        let file = commits::path(directory);
+        klamm_base::warn!(file = %file.display(), "file is missing or corrupt, assuming an unclean shutdown");
+    }
+    if loss.is_some() || is_unknown {
+        mark_unclean(&db, loss == Some(Loss::Synced))?;
+    }
+    // Only now may the evidence of a loss be overwritten.
+    let commit_file = CommitFile::open(directory).map_err(commit_error)?;
+    commit_file.write(recovered).map_err(commit_error)?;
+    if loss.is_some() {
+        commit_file.sync().map_err(commit_error)?;
+    }
+    Ok(Opened { db, acknowledged: recovered, commit_file: Some(commit_file) })
+}
+
+/// Creates the first WAL file of a database that has none, as WAL verification requires one.
+pub(crate) fn create_wal(directory: &Path) -> Result<(), StorageError> {
+    let opened = options::on_disk(false).and_then(|mut options| {
+        options.set_disable_auto_compactions(true);
+        DB::open(&options, store_path(directory))
+    });
+    opened.map(drop).map_err(|error| open_error(directory, &error))
+}
+
+/// Recovers the database read-only. Refuses a corrupt one before any file has changed, and preserves the files that a
+/// lossy recovery would delete.
+fn inspect(directory: &Path, options: &Options, expected: Option<Acknowledged>) -> Result<(), StorageError> {
+    let path = store_path(directory);
+    let failed = |error| open_error(directory, &error);
+    check_logs(directory, Defect::RecycledType)?;
+    let db = DB::open_for_read_only(options, &path, false).map_err(failed)?;
+    let last =
+        last_commit(directory, &db).or_else(|gap| check_logs(directory, Defect::Zeros).and(Err(gap)))?;
+    let recovered = Acknowledged::recovered(last);
+    let Some(expected) = expected else { return Ok(()) };
+    if !matches!(expected.loss(recovered), Some(Loss::Unsynced | Loss::Synced)) {
+        return Ok(());
+    }
+    let tables = db.live_files().map_err(failed)?.into_iter();
+    let mut live: HashSet<_> = tables.map(|table| path.join(table.name.trim_start_matches('/'))).collect();
+    live.extend(blob_files(&db).map_err(failed)?.iter().map(|file| blob_file::path(&path, file.number)));
+    let name = format!("commits-{}-to-{}", recovered.written + 1, expected.written);
+    let preserved = quarantine::preserve(directory, &name, &live);
+    preserved.map(drop).map_err(|error| unusable(&quarantine::path(directory), &error))
+}
+
+/// Refuses a store with a defect that RocksDB cannot get past, and says how to recover what precedes it.
+fn check_logs(directory: &Path, defect: Defect) -> Result<(), StorageError> {
+    let path = store_path(directory);
+    let found = log_check::find(&path, defect).map_err(|error| unusable(&path, &error))?;
+    let Some((file, position)) = found else { return Ok(()) };
+    let (is_wal, file) = (file.extension().is_some(), file.display());
+    if !is_wal {
+        return Err(damaged(directory, &format!("{file} is corrupt at byte {position}")));
+    }
+    Err(StorageError::Damaged(format!(
+        "{file} is corrupt at byte {position}; nothing was changed: restore a backup, or copy that file elsewhere and \
+         shorten it (truncate -s {position}) to start without the later writes"
+    )))
+}
+
+/// Returns the number of the last commit, after checking that no earlier one is missing.
+fn last_commit(directory: &Path, db: &DB) -> Result<u64, StorageError> {
+    let value = db.get(internal_key::COMMITS).map_err(|error| open_error(directory, &error))?;
+    match value.map_or(Some(Tally::default()), |value| Tally::decode(&value)) {
+        Some(Tally { last, count }) if last == count => Ok(last),
+        Some(Tally { last, count }) => Err(damaged(directory, &format!("it has {count} of {last} commits"))),
+        None => Err(damaged(directory, "its commit count is invalid")),
+    }
+}
+
+fn report(directory: &Path, loss: Loss, commits: u64) {
+    if loss == Loss::SystemCrash {
+        klamm_base::warn!(
+            commits,
+            "the operating system stopped before the last writes were fsynced, they are lost"
+        );
+        return;
+    }
+    klamm_base::error!(
+        commits,
+        fsynced = loss == Loss::Synced,
+        quarantine = %quarantine::path(directory).display(),
+        "acknowledged writes are missing because the store's files are corrupt or incomplete: continuing from the last \
+         consistent state as after an unclean shutdown; check the disk"
+    );
+}
+
+/// Makes this and later startups count as following an unclean shutdown, until the node has told the cluster.
+pub(crate) fn mark_unclean(db: &DB, lost_synced_writes: bool) -> Result<(), StorageError> {
+    let mut batch = WriteBatch::default();
+    batch.delete(Key::BootId.encode());
+    if lost_synced_writes {
+        batch.put(internal_key::LOST_SYNCED_WRITES, []);
+    }
+    let mut options = WriteOptions::default();
+    options.set_sync(true);
+    db.write_opt(batch, &options).map_err(|error| open_error(db.path(), &error))
+}
+
+pub(crate) fn damaged(directory: &Path, problem: &str) -> StorageError {
+    StorageError::Damaged(format!("{problem} ({}); {RESTORE}", directory.display()))
+}
+
+pub(crate) fn open_error(directory: &Path, error: &rocksdb::Error) -> StorageError {
+    let text = error.to_string();
+    // The lock is held by another process, unless the file system does not support locks.
+    let is_locked = text.contains("While lock file") && !text.contains("No locks available");
+    if is_locked || text.contains("lock hold by current process") {
+        return StorageError::Locked { directory: directory.to_owned() };
+    }
+    if let Some(error) = file_error(&text) {
+        return error;
+    }
+    let means_damage = [ErrorKind::Corruption, ErrorKind::InvalidArgument, ErrorKind::NotFound];
+    if means_damage.contains(&error.kind()) || text.contains("No such file") {
+        damaged(directory, text.trim_end())
+    } else {
+        StorageError::Read(text)
+    }
+}

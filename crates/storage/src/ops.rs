@@ -1,0 +1,121 @@
+//! Atomic lists of changes.
+
+use bytes::Bytes;
+
+use super::key::{Key, KeyPrefix};
+use klamm_base::types::{Offset, PartitionId, TimestampMs};
+
+/// Atomic list of changes, applied in order.
+#[derive(Debug, Default)]
+pub struct Ops {
+    pub list: Vec<Op>,
+    pub bytes: usize,
+    /// Partitions whose extents change other than by an append. Their cached extents are invalid.
+    pub(crate) rewritten: Vec<PartitionId>,
+}
+
+#[derive(Debug)]
+pub enum Op {
+    Put { key: Vec<u8>, value: Bytes },
+    Delete { key: Vec<u8> },
+    DeleteRange { from: Vec<u8>, to: Vec<u8> },
+    Extent(ExtentOp),
+}
+
+#[derive(Debug)]
+pub struct ExtentOp {
+    pub partition: PartitionId,
+    pub base_offset: Offset,
+    pub batches: Bytes,
+    pub(crate) new_max_timestamp: Option<TimestampMs>,
+}
+
+impl Op {
+    /// Size of the encoded change: key, value and their lengths.
+    pub fn bytes(&self) -> usize {
+        const LENGTHS: usize = 16;
+        LENGTHS
+            + match self {
+                Self::Put { key, value } => key.len() + value.len(),
+                Self::Delete { key } => key.len(),
+                Self::DeleteRange { from, to } => from.len() + to.len(),
+                Self::Extent(extent) => extent.batches.len(),
+            }
+    }
+}
+
+/// Approximate memory overhead of a change.
+const OP_BYTES: usize = 64;
+
+impl Ops {
+    /// Creates an empty list.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.list.is_empty()
+    }
+
+    /// Sets the value of a key.
+    pub fn put(&mut self, key: &Key, value: impl Into<Bytes>) {
+        let value = value.into();
+        self.mark_rewritten(key);
+        self.push(value.len(), Op::Put { key: key.encode(), value });
+    }
+
+    /// Removes a key.
+    pub fn delete(&mut self, key: &Key) {
+        self.mark_rewritten(key);
+        self.push(0, Op::Delete { key: key.encode() });
+    }
+
+    /// Removes every key with this prefix.
+    pub fn delete_prefix(&mut self, prefix: &KeyPrefix) {
+        if let KeyPrefix::ExtentsOf { partition } = prefix {
+            self.rewritten.push(*partition);
+        }
+        let (from, to) = (prefix.encode(), prefix.end());
+        self.push(0, Op::DeleteRange { from, to });
+    }
+
+    /// Removes every key from `from` up to but excluding `to`. Both are of one family.
+    pub fn delete_range(&mut self, from: &Key, to: &Key) {
+        debug_assert_eq!(from.family(), to.family());
+        self.mark_rewritten(from);
+        let (from, to) = (from.encode(), to.encode());
+        self.push(0, Op::DeleteRange { from, to });
+    }
+
+    /// Appends record batches to a partition's log. The writer joins adjacent batches into one extent.
+    /// `new_max_timestamp` is set if these batches raised the partition's largest timestamp:
+    /// [`Key::TimeIndex`] then points to their extent.
+    pub fn extent(
+        &mut self,
+        partition: PartitionId,
+        base_offset: Offset,
+        batches: Bytes,
+        new_max_timestamp: Option<TimestampMs>,
+    ) {
+        let op = ExtentOp { partition, base_offset, batches, new_max_timestamp };
+        self.push(op.batches.len(), Op::Extent(op));
+    }
+
+    /// Appends the changes of `other`.
+    pub fn extend(&mut self, other: Self) {
+        self.bytes += other.bytes;
+        self.list.extend(other.list);
+        self.rewritten.extend(other.rewritten);
+    }
+
+    fn mark_rewritten(&mut self, key: &Key) {
+        if let Key::Extent { partition, .. } = key {
+            self.rewritten.push(*partition);
+        }
+    }
+
+    fn push(&mut self, bytes: usize, op: Op) {
+        self.bytes += OP_BYTES + bytes;
+        self.list.push(op);
+    }
+}

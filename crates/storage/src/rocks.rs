@@ -1,0 +1,405 @@
+//! The open RocksDB database: reads, numbered commits, flushes and statistics.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
+use rocksdb::checkpoint::Checkpoint;
+use rocksdb::{
+    DB, DBPinnableSlice, DBRawIterator, Direction, ErrorKind, IteratorMode, Options, ReadOptions, ReadTier,
+    WriteOptions,
+};
+
+use super::batch::{Batch, KeyRange};
+use super::blob_file::BlobFile;
+use super::blob_index::BlobIndex;
+use super::commits::{Acknowledged, CommitFile, Tally};
+use super::opening::{self, Opened};
+use super::options::MEMTABLES;
+use super::reclaim_plan::Table;
+use super::{Durability, Memory, Usage, internal_key};
+use klamm_base::error::StorageError;
+
+pub(crate) type RawIterator<'a> = DBRawIterator<'a>;
+
+/// Bounds how long a maintenance write yields to flushes, so that it makes progress under any load.
+const YIELD_STEPS: u32 = 25;
+const YIELD_BYTES_MIN: usize = 64 << 10;
+const YIELD_STEP: Duration = Duration::from_millis(2);
+
+/// Open RocksDB database.
+pub struct Rocks {
+    db: DB,
+    /// `None` if the database is in memory.
+    index: Option<BlobIndex>,
+    /// Locked for the duration of a write.
+    acknowledged: Mutex<Acknowledged>,
+    commit_file: Option<CommitFile>,
+    /// First error of a write. That write may or may not be in the WAL, so no other may follow it.
+    failure: Mutex<Option<StorageError>>,
+    /// Number of commits that changed extents other than by an append.
+    rewrites: AtomicU64,
+    is_cancelled: AtomicBool,
+    /// First corruption that a read found.
+    damage: Mutex<Option<String>>,
+}
+
+impl Rocks {
+    /// Opens the database of a data directory. Without `compacts`, RocksDB does not compact automatically, as it stops
+    /// all writes when that finds corrupt data.
+    pub fn open(directory: &Path, compacts: bool, memory: Option<&Memory>) -> Result<Self, StorageError> {
+        match memory {
+            Some(memory) => Self::new(opening::in_memory(directory, memory, compacts)?),
+            None => Self::open_with(directory, |options| {
+                options.set_disable_auto_compactions(!compacts);
+            }),
+        }
+    }
+
+    /// Opens the database on disk with changed options.
+    pub(crate) fn open_with(
+        directory: &Path,
+        change: impl FnOnce(&mut Options),
+    ) -> Result<Self, StorageError> {
+        Self::new(opening::on_disk(directory, change)?)
+    }
+
+    fn new(Opened { db, acknowledged, commit_file }: Opened) -> Result<Self, StorageError> {
+        let files = blob_files(&db).map_err(|error| StorageError::Read(error.to_string()))?;
+        let last_file = files.last().map_or(0, |file| file.number);
+        Ok(Self {
+            index: commit_file.is_some().then(|| BlobIndex::new(db.path(), last_file)),
+            db,
+            acknowledged: Mutex::new(acknowledged),
+            commit_file,
+            failure: Mutex::default(),
+            rewrites: AtomicU64::new(0),
+            is_cancelled: AtomicBool::new(false),
+            damage: Mutex::default(),
+        })
+    }
+
+    pub fn path(&self) -> &Path {
+        self.db.path()
+    }
+
+    /// Index of the blob files; `None` if the database is in memory.
+    pub fn index(&self) -> Option<&BlobIndex> {
+        self.index.as_ref()
+    }
+
+    /// Number of the last commit. Waits for a running write.
+    pub fn written(&self) -> u64 {
+        self.acknowledged.lock().written
+    }
+
+    /// Number of commits since the open that changed extents other than by an append.
+    pub(crate) fn rewrites(&self) -> u64 {
+        self.rewrites.load(Ordering::Acquire)
+    }
+
+    /// Returns the error after which the database refuses writes.
+    pub fn failure(&self) -> Option<StorageError> {
+        self.failure.lock().clone()
+    }
+
+    /// Returns the first corruption that a read found.
+    pub fn damage(&self) -> Option<String> {
+        self.damage.lock().clone()
+    }
+
+    /// Converts a read error. Corruption gets its own variant, because only a restored copy helps.
+    pub(crate) fn read_error(&self, error: &rocksdb::Error) -> StorageError {
+        let text = error.to_string();
+        if error.kind() == ErrorKind::Corruption || text.contains("No such file") {
+            self.damage.lock().get_or_insert_with(|| text.clone());
+            StorageError::Damaged(text)
+        } else {
+            StorageError::Read(text)
+        }
+    }
+
+    /// Number of flushes and compactions that failed.
+    pub(crate) fn background_errors(&self) -> u64 {
+        self.number("rocksdb.background-errors")
+    }
+
+    /// Reads a property of the database.
+    fn number(&self, name: &str) -> u64 {
+        self.db.property_int_value(name).ok().flatten().unwrap_or(0)
+    }
+
+    /// Size of the memtables, which is the space that a flush or the next startup needs.
+    pub fn unflushed_bytes(&self) -> u64 {
+        self.number("rocksdb.cur-size-all-mem-tables")
+    }
+
+    /// Number of the oldest WAL file with writes that are not flushed; `None` if all are.
+    pub(crate) fn unflushed_wal(&self) -> Option<u64> {
+        let has_writes = self.number("rocksdb.num-entries-active-mem-table") > 0;
+        has_writes.then(|| self.number("rocksdb.min-log-number-to-keep"))
+    }
+
+    /// Number that changes with every flush and compaction.
+    pub fn version(&self) -> u64 {
+        self.number("rocksdb.current-super-version-number")
+    }
+
+    /// Total size of all files and memtables.
+    pub fn bytes(&self) -> u64 {
+        let names =
+            ["rocksdb.total-sst-files-size", "rocksdb.total-blob-file-size", "rocksdb.size-all-mem-tables"];
+        names.iter().map(|name| self.number(name)).sum()
+    }
+
+    /// Sizes, and the write stalls since the open.
+    pub fn usage(&self) -> Usage {
+        let files = self.number("rocksdb.live-sst-files-size") + self.number("rocksdb.live-blob-file-size");
+        let garbage_bytes = self.number("rocksdb.live-blob-file-garbage-size");
+        let statistics = self.db.property_value("rocksdb.dbstats").ok().flatten().unwrap_or_default();
+        Usage {
+            live_bytes: files.saturating_sub(garbage_bytes),
+            garbage_bytes,
+            unflushed_bytes: self.unflushed_bytes(),
+            rewritten_bytes: 0,
+            write_stall: write_stall(&statistics).unwrap_or_default(),
+            is_write_stalled: self.number("rocksdb.is-write-stopped") > 0
+                || self.number("rocksdb.actual-delayed-write-rate") > 0,
+        }
+    }
+
+    pub(crate) fn blob_files(&self) -> Result<Vec<BlobFile>, StorageError> {
+        blob_files(&self.db).map_err(|error| self.read_error(&error))
+    }
+
+    pub fn tables(&self) -> Result<Vec<Table>, StorageError> {
+        let files = self.db.live_files().map_err(|error| self.read_error(&error))?;
+        let table = |file: rocksdb::LiveFile| Table {
+            level: file.level,
+            bytes: file.size as u64,
+            first_key: file.start_key.unwrap_or_default(),
+            last_key: file.end_key.unwrap_or_default(),
+        };
+        Ok(files.into_iter().map(table).collect())
+    }
+
+    pub(crate) fn level_0_tables(&self) -> usize {
+        let count = self.db.property_value("rocksdb.num-files-at-level0").ok().flatten();
+        count.and_then(|count| count.parse().ok()).unwrap_or(0)
+    }
+
+    /// Level into which level 0 is compacted.
+    pub(crate) fn base_level(&self) -> i32 {
+        i32::try_from(self.number("rocksdb.base-level")).unwrap_or(0)
+    }
+
+    /// Cancels flushes and compactions, and the calls that wait for them. Only reads work afterwards.
+    pub(crate) fn cancel_work(&self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+        self.db.cancel_all_background_work(false);
+    }
+
+    /// Fails if background work was cancelled or has failed.
+    pub(crate) fn check_running(&self) -> Result<(), StorageError> {
+        if self.is_cancelled.load(Ordering::Relaxed) || self.background_errors() > 0 {
+            return Err(StorageError::Write("flushes and compactions have stopped".to_owned()));
+        }
+        self.failure().map_or(Ok(()), Err)
+    }
+
+    pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
+        let value = self.db.get(key).map_err(|error| self.read_error(&error))?;
+        Ok(value.map(Bytes::from))
+    }
+
+    /// Same as [`Self::get`], without a copy.
+    pub(crate) fn get_pinned(&self, key: &[u8]) -> Result<Option<DBPinnableSlice<'_>>, StorageError> {
+        self.db.get_pinned(key).map_err(|error| self.read_error(&error))
+    }
+
+    pub fn scan(
+        &self,
+        from: Vec<u8>,
+        end: Vec<u8>,
+    ) -> impl Iterator<Item = Result<(Box<[u8]>, Bytes), StorageError>> {
+        let mut options = ReadOptions::default();
+        options.set_iterate_upper_bound(end);
+        let mode = IteratorMode::From(&from, Direction::Forward);
+        self.db.iterator_opt(mode, options).map(|item| {
+            let (key, value) = item.map_err(|error| self.read_error(&error))?;
+            Ok((key, Bytes::from(value)))
+        })
+    }
+
+    /// Opens an iterator between two keys. Unless it `may_block`, it fails where it would have to read a file.
+    pub(crate) fn iterator(&self, from: Vec<u8>, end: Vec<u8>, may_block: bool) -> RawIterator<'_> {
+        let mut options = ReadOptions::default();
+        options.set_iterate_lower_bound(from);
+        options.set_iterate_upper_bound(end);
+        if !may_block {
+            options.set_read_tier(ReadTier::BlockCache);
+        }
+        self.db.raw_iterator_opt(options)
+    }
+
+    /// Calls `entry` for each non-internal entry of a snapshot, in key order.
+    pub fn each(
+        &self,
+        mut entry: impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        let mut options = ReadOptions::default();
+        options.fill_cache(false);
+        options.set_iterate_upper_bound(internal_key::PREFIX);
+        for item in self.db.iterator_opt(IteratorMode::Start, options) {
+            let (key, value) = item.map_err(|error| self.read_error(&error))?;
+            entry(&key, &value)?;
+        }
+        Ok(())
+    }
+
+    /// Creates a checkpoint: a point-in-time copy of the database that shares its files.
+    pub fn checkpoint(&self, path: &Path) -> Result<(), StorageError> {
+        let checkpoint = Checkpoint::new(&self.db).map_err(|error| self.read_error(&error))?;
+        // Any nonzero size copies the WAL as is, which is cheaper than a flush.
+        checkpoint.create_checkpoint_with_log_size(path, u64::MAX).map_err(|error| write_error(&error))
+    }
+
+    pub fn write(&self, batch: Batch, durability: Durability) -> Result<(), StorageError> {
+        self.commit(&mut self.acknowledged.lock(), batch, durability)
+    }
+
+    /// Writes a batch that `prepare` derives from current values, atomically with respect to them. `prepare` first runs
+    /// optimistically, without the write lock. It runs again under the lock if an extent was rewritten meanwhile, or if
+    /// `reads_only_extents` is false. A large batch yields to other writes while flushes are behind.
+    pub fn update(
+        &self,
+        reads_only_extents: bool,
+        mut prepare: impl FnMut() -> Result<Batch, StorageError>,
+    ) -> Result<(), StorageError> {
+        self.check_running()?;
+        let rewrites = self.rewrites();
+        let mut batch = prepare()?;
+        if batch.is_empty() {
+            return Ok(());
+        }
+        let is_behind = |_: &u32| self.number("rocksdb.num-immutable-mem-table") + 1 >= MEMTABLES.into();
+        if batch.bytes() >= YIELD_BYTES_MIN {
+            (0..YIELD_STEPS).take_while(is_behind).for_each(|_| std::thread::sleep(YIELD_STEP));
+        }
+        let mut acknowledged = self.acknowledged.lock();
+        if !reads_only_extents || self.rewrites() != rewrites {
+            batch = prepare()?;
+        }
+        let written = self.commit(&mut acknowledged, batch, Durability::Process);
+        MutexGuard::unlock_fair(acknowledged);
+        written
+    }
+
+    fn commit(
+        &self,
+        acknowledged: &mut Acknowledged,
+        batch: Batch,
+        durability: Durability,
+    ) -> Result<(), StorageError> {
+        self.failure().map_or(Ok(()), Err)?;
+        let (number, is_rewrite) = (acknowledged.written + 1, batch.has_dead_ranges());
+        let syncs = durability == Durability::Disk;
+        let mut changes = batch.finish(number);
+        changes.merge(internal_key::COMMITS, Tally { last: number, count: 1 }.encode());
+        let mut options = WriteOptions::default();
+        options.set_sync(syncs);
+        let synced = if syncs { number } else { acknowledged.synced };
+        let next = Acknowledged { written: number, synced, ..*acknowledged };
+        let written =
+            self.db.write_opt(changes, &options).map_err(|error| write_error(&error)).and_then(|()| {
+                let recorded = self.commit_file.as_ref().map_or(Ok(()), |file| file.write(next));
+                recorded.map_err(|error| StorageError::Write(format!("cannot write last-commit: {error}")))
+            });
+        if is_rewrite {
+            self.rewrites.fetch_add(1, Ordering::Release);
+        }
+        match &written {
+            Ok(()) => *acknowledged = next,
+            Err(error) => *self.failure.lock() = Some(error.clone()),
+        }
+        written
+    }
+
+    /// Flushes the memtables and waits until the files are durable.
+    pub fn flush(&self) -> Result<(), StorageError> {
+        self.db.flush().map_err(|error| write_error(&error))
+    }
+
+    /// Fsyncs the WAL if it has unsynced writes.
+    pub fn sync(&self) -> Result<(), StorageError> {
+        let mut acknowledged = self.acknowledged.lock();
+        if acknowledged.synced == acknowledged.written {
+            return Ok(());
+        }
+        self.commit(&mut acknowledged, Batch::default(), Durability::Disk)
+    }
+
+    /// Flushes for a graceful shutdown, so that the next startup has nothing to replay.
+    pub fn finish(&self) -> Result<(), StorageError> {
+        self.flush()?;
+        let synced = self.commit_file.as_ref().map_or(Ok(()), CommitFile::sync);
+        synced.map_err(|error| StorageError::Write(format!("cannot fsync last-commit: {error}")))
+    }
+
+    /// Compacts the SST files of a key range, which drops its deleted and replaced values.
+    pub fn compact(&self, range: &KeyRange) -> Result<(), StorageError> {
+        self.db.compact_range(Some(&range.from), Some(&range.to));
+        // The binding does not return the result.
+        self.check_running()
+    }
+
+    /// See [`opening::mark_unclean`].
+    pub(crate) fn mark_unclean(&self, lost_synced_writes: bool) -> Result<(), StorageError> {
+        opening::mark_unclean(&self.db, lost_synced_writes)
+    }
+
+    /// Waits until no flush and no compaction runs.
+    #[cfg(any(test, feature = "test-util"))]
+    pub fn wait_until_idle(&self) {
+        let running = ["rocksdb.num-running-flushes", "rocksdb.num-running-compactions"];
+        while running.iter().map(|name| self.number(name)).sum::<u64>() > 0
+            || self.number("rocksdb.mem-table-flush-pending") > 0
+        {
+            std::thread::yield_now();
+        }
+    }
+}
+
+/// Lists the blob files of a database, oldest first.
+pub(crate) fn blob_files(db: &DB) -> Result<Vec<BlobFile>, rocksdb::Error> {
+    let listing = db.property_value("rocksdb.sstables")?.unwrap_or_default();
+    Ok(listing.lines().filter_map(BlobFile::parse).collect())
+}
+
+/// Parses the line `Cumulative stall: 00:01:2.345 H:M:S, …` of the property `rocksdb.dbstats`.
+fn write_stall(statistics: &str) -> Option<Duration> {
+    let time = statistics.split_once("Cumulative stall: ")?.1.split(' ').next()?;
+    let seconds = time.split(':').try_fold(0.0, |sum, part| Some(sum * 60.0 + part.parse::<f64>().ok()?))?;
+    Duration::try_from_secs_f64(seconds).ok()
+}
+
+fn write_error(error: &rocksdb::Error) -> StorageError {
+    StorageError::Write(error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn write_stalls_are_read_from_the_statistics() {
+        let directory = tempfile::tempdir().expect("the disk works");
+        let rocks = Rocks::open(directory.path(), true, None).expect("a database");
+        let statistics = rocks.db.property_value("rocksdb.dbstats").expect("a property").unwrap_or_default();
+        assert_eq!(write_stall(&statistics), Some(Duration::ZERO), "{statistics}");
+        let line = "Cumulative stall: 01:02:3.500 H:M:S, 0.1 percent";
+        assert_eq!(write_stall(line), Some(Duration::from_millis(3_723_500)));
+    }
+}

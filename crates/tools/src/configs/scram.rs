@@ -1,0 +1,160 @@
+//! SCRAM credentials of users.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU32;
+
+use bytes::Bytes;
+use kafka_protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
+use kafka_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
+
+use super::changes::Changes;
+use super::usage;
+use crate::Output;
+use crate::options::join;
+use klamm_base::error::ErrorCode;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::{Failure, check};
+use klamm_client::text;
+use klamm_security::sasl::Mechanism;
+use klamm_security::sasl::scram::{Hash, ITERATIONS_MIN};
+
+const SALT_BYTES: usize = 16;
+
+/// Hash function of a mechanism.
+fn hash(mechanism: &str) -> Result<Hash, Failure> {
+    match Mechanism::from_name(mechanism) {
+        Some(Mechanism::Scram(hash)) => Ok(hash),
+        Some(Mechanism::Plain | Mechanism::OAuthBearer | Mechanism::Gssapi) | None => {
+            usage(format!("unknown mechanism {mechanism}: expected SCRAM-SHA-256 or SCRAM-SHA-512"))
+        }
+    }
+}
+
+/// Reads `iterations=8192,password=secret`, where the iterations may be left out.
+fn parse(credential: &str) -> Option<(NonZeroU32, &str)> {
+    let (iterations, password) = match credential.strip_prefix("iterations=") {
+        Some(rest) => rest.split_once(',')?,
+        None => ("-1", credential),
+    };
+    let iterations = if iterations == "-1" { ITERATIONS_MIN } else { iterations.parse().ok()? };
+    let iterations = NonZeroU32::new(iterations).filter(|iterations| iterations.get() >= ITERATIONS_MIN)?;
+    Some((iterations, password.strip_prefix("password=")?))
+}
+
+pub(super) async fn alter(cluster: &Cluster, user: &str, changes: &Changes) -> Result<(), Failure> {
+    if user.is_empty() {
+        return usage("SCRAM credentials belong to one user: name it with --entity-name");
+    }
+    let mut upsertions = Vec::new();
+    for (name, credential) in &changes.set {
+        let hash = hash(name)?;
+        let Some((iterations, password)) = parse(credential) else {
+            return usage(format!(
+                "{name}={credential}: expected {name}=[iterations=N,password=…], with {ITERATIONS_MIN} iterations or more"
+            ));
+        };
+        upsertions.push(upsertion(user, hash, iterations, password));
+    }
+    let deletion = |name: &String| {
+        let mechanism = hash(name)?.code();
+        Ok(ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(mechanism))
+    };
+    store(cluster, upsertions, changes.removed.iter().map(deletion).collect::<Result<_, Failure>>()?).await
+}
+
+/// Credential with a new salt.
+pub(crate) fn upsertion(
+    user: &str,
+    hash: Hash,
+    iterations: NonZeroU32,
+    password: &str,
+) -> ScramCredentialUpsertion {
+    let salt: [u8; SALT_BYTES] = rand::random();
+    ScramCredentialUpsertion::default()
+        .with_name(text(user))
+        .with_mechanism(hash.code())
+        .with_iterations(i32::try_from(iterations.get()).unwrap_or(i32::MAX))
+        .with_salted_password(hash.salt(password, &salt, iterations).into())
+        .with_salt(Bytes::copy_from_slice(&salt))
+}
+
+/// Changes credentials in the cluster.
+pub async fn store(
+    cluster: &Cluster,
+    upsertions: Vec<ScramCredentialUpsertion>,
+    deletions: Vec<ScramCredentialDeletion>,
+) -> Result<(), Failure> {
+    let request =
+        AlterUserScramCredentialsRequest::default().with_upsertions(upsertions).with_deletions(deletions);
+    let response = cluster.ask_controller(request).await?;
+    response.results.iter().try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+}
+
+/// Users with credentials.
+pub async fn users(cluster: &Cluster) -> Result<BTreeSet<String>, Failure> {
+    let request = DescribeUserScramCredentialsRequest::default().with_users(None);
+    let response = cluster.ask(request).await?;
+    check(response.error_code, response.error_message.as_deref())?;
+    Ok(response.results.iter().map(|result| result.user.to_string()).collect())
+}
+
+pub(super) async fn describe(
+    cluster: &Cluster,
+    user: Option<&str>,
+    output: Output<'_>,
+) -> Result<(), Failure> {
+    let users = user.map(|user| vec![UserName::default().with_name(text(user))]);
+    let request = DescribeUserScramCredentialsRequest::default().with_users(users);
+    let response = cluster.ask(request).await?;
+    check(response.error_code, response.error_message.as_deref())?;
+    for result in response.results {
+        let user = result.user.as_str();
+        match check(result.error_code, result.error_message.as_deref()) {
+            Err(failure) if failure.code() == Some(ErrorCode::ResourceNotFound) => {}
+            Err(failure) => writeln!(
+                output,
+                "Error retrieving SCRAM credential configs for user-principal '{user}': {failure}"
+            )?,
+            Ok(()) => {
+                let credentials = result.credential_infos.iter().map(|credential| {
+                    let name = if credential.mechanism == Hash::Sha256.code() { "256" } else { "512" };
+                    format!("SCRAM-SHA-{name}=iterations={}", credential.iterations)
+                });
+                let credentials = join(credentials, ", ");
+                writeln!(output, "SCRAM credential configs for user-principal '{user}' are {credentials}")?;
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "a test")]
+
+    use super::*;
+
+    #[test]
+    fn credentials_have_iterations_and_a_password() {
+        let read = |text| parse(text).map(|(iterations, password)| (iterations.get(), password));
+        assert_eq!(read("password=a,b=c"), Some((4096, "a,b=c")));
+        assert_eq!(read("iterations=8192,password=pw"), Some((8192, "pw")));
+        assert_eq!(read("iterations=-1,password=pw"), Some((4096, "pw")));
+        assert_eq!(read("iterations=10,password=pw"), None);
+        assert_eq!(read("pw"), None);
+    }
+
+    /// RFC 7677 has this password, salt and number of iterations.
+    #[test]
+    fn passwords_are_salted() {
+        let iterations = NonZeroU32::new(4096).unwrap();
+        let salt =
+            [0x5b, 0x6d, 0x99, 0x68, 0x9d, 0x12, 0x35, 0x8e, 0xec, 0xa0, 0x4b, 0x14, 0x12, 0x36, 0xfa, 0x81];
+        let salted = Hash::Sha256.salt("pencil", &salt, iterations);
+        assert_eq!(salted.len(), 32);
+        assert_eq!(salted[..4], [0xc4, 0xa4, 0x95, 0x10]);
+    }
+}

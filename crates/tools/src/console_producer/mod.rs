@@ -1,0 +1,289 @@
+//! `kafka-console-producer.sh`: writes the lines of standard input as records.
+
+mod input;
+mod lines;
+
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use super::signals::{exit_by, supervise};
+use super::{Output, Tool};
+use input::{Lines, read_chunks};
+use klamm_base::error::ErrorCode;
+use klamm_client::client_config::{ClientConfig, Properties, merged};
+use klamm_client::cluster::{Bootstrap, Cluster};
+use klamm_client::failure::Failure;
+use klamm_client::producer::{Delivery, Producer, ProducerConfig};
+use lines::LineReader;
+
+/// The reader of Kafka's tool.
+const READER: &str = "org.apache.kafka.tools.LineMessageReader";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Bootstrap brokers, comma-separated
+    #[arg(long, alias = "broker-list", value_name = "HOST:PORT,…")]
+    bootstrap_server: String,
+    /// The topic to write to
+    #[arg(long)]
+    topic: String,
+    /// Send synchronously: wait for each response before sending the next record
+    #[arg(long)]
+    sync: bool,
+    /// Compression codec: none, gzip, snappy, lz4 or zstd; gzip if given without a value
+    #[arg(long, value_name = "CODEC", num_args = 0..=1, default_missing_value = "gzip")]
+    compression_codec: Option<String>,
+    /// Batch size in bytes
+    #[arg(long, value_name = "BYTES")]
+    batch_size: Option<u32>,
+    /// Batch size in bytes; use --batch-size
+    #[arg(long, value_name = "BYTES", hide = true)]
+    max_partition_memory_bytes: Option<u32>,
+    /// Number of retries [default: 3]
+    #[arg(long, value_name = "N")]
+    message_send_max_retries: Option<u32>,
+    /// Backoff before a retry [default: 100]
+    #[arg(long, value_name = "MS")]
+    retry_backoff_ms: Option<u32>,
+    /// Linger time: how long a batch waits for more records [default: 1000]
+    #[arg(long, value_name = "MS")]
+    timeout: Option<u32>,
+    /// Required acknowledgements: all, 1 or 0 [default: all]
+    #[arg(long, value_name = "ACKS")]
+    request_required_acks: Option<String>,
+    /// Request timeout [default: 1500]
+    #[arg(long, value_name = "MS")]
+    request_timeout_ms: Option<u32>,
+    /// Maximum time to wait for a missing topic [default: 60000]
+    #[arg(long, value_name = "MS")]
+    max_block_ms: Option<u32>,
+    /// Buffer memory in bytes for unsent records [default: 33554432]
+    #[arg(long, value_name = "BYTES")]
+    max_memory_bytes: Option<u64>,
+    /// Metadata refresh interval [default: 300000]
+    #[arg(long, value_name = "MS")]
+    metadata_expiry_ms: Option<u64>,
+    /// No effect: the operating system sizes the buffer
+    #[arg(long, value_name = "BYTES", hide = true)]
+    socket_buffer_size: Option<u32>,
+    /// Line reader class; only Kafka's default is supported
+    #[arg(long, value_name = "CLASS", default_value = READER, hide = true)]
+    line_reader: String,
+    /// Format of the lines: parse.key=true, key.separator=\t, parse.headers=true, headers.delimiter=\t,
+    /// headers.separator=, headers.key.separator=:, null.marker=NULL, ignore.error=true; repeatable
+    #[arg(long, value_name = "KEY=VALUE", conflicts_with = "property")]
+    reader_property: Vec<String>,
+    /// Deprecated alias of --reader-property
+    #[arg(long, value_name = "KEY=VALUE", hide = true)]
+    property: Vec<String>,
+    /// Properties file with the settings of --reader-property
+    #[arg(long, value_name = "FILE")]
+    reader_config: Option<PathBuf>,
+    /// Producer property; repeatable
+    #[arg(long, value_name = "KEY=VALUE", conflicts_with = "producer_property")]
+    command_property: Vec<String>,
+    /// Deprecated alias of --command-property
+    #[arg(long, value_name = "KEY=VALUE", hide = true)]
+    producer_property: Vec<String>,
+    /// Producer properties file
+    #[arg(long, value_name = "FILE", conflicts_with = "producer_config")]
+    command_config: Option<PathBuf>,
+    /// Deprecated alias of --command-config
+    #[arg(long = "producer.config", value_name = "FILE", hide = true)]
+    producer_config: Option<PathBuf>,
+}
+
+impl Options {
+    /// Warns of options that Kafka will remove, on standard output as Kafka does.
+    fn warn(&self, output: Output<'_>) -> Result<(), Failure> {
+        let old = [
+            (!self.producer_property.is_empty(), "--producer-property", "--command-property"),
+            (self.producer_config.is_some(), "--producer.config", "--command-config"),
+            (!self.property.is_empty(), "--property", "--reader-property"),
+        ];
+        for (_, old, new) in old.iter().filter(|(is_used, ..)| *is_used) {
+            writeln!(
+                output,
+                "Warning: {old} is deprecated and will be removed in a future version. Use {new} instead."
+            )?;
+        }
+        if self.max_partition_memory_bytes.is_some() {
+            writeln!(
+                output,
+                "Warning: --max-partition-memory-bytes is deprecated and will be removed in Apache Kafka 5.0. Use --batch-size instead."
+            )?;
+        }
+        Ok(())
+    }
+
+    /// The settings of the producer. An option wins over a property, and that over the default of the option.
+    fn properties(&self) -> Result<Properties, Failure> {
+        let file = self.command_config.as_ref().or(self.producer_config.as_ref());
+        let mut properties = merged(file, &[&self.command_property, &self.producer_property])?;
+        let text = |value: Option<u32>| value.map(|value| value.to_string());
+        for (name, option, default) in [
+            ("compression.type", self.compression_codec.clone(), "none"),
+            ("metadata.max.age.ms", self.metadata_expiry_ms.map(|ms| ms.to_string()), "300000"),
+            ("linger.ms", text(self.timeout), "1000"),
+            ("acks", self.request_required_acks.clone(), "-1"),
+            ("request.timeout.ms", text(self.request_timeout_ms), "1500"),
+            ("retries", text(self.message_send_max_retries), "3"),
+            ("retry.backoff.ms", text(self.retry_backoff_ms), "100"),
+            ("buffer.memory", self.max_memory_bytes.map(|bytes| bytes.to_string()), "33554432"),
+            ("batch.size", text(self.max_partition_memory_bytes.or(self.batch_size)), "16384"),
+            ("max.block.ms", text(self.max_block_ms), "60000"),
+        ] {
+            if let Some(value) = option {
+                properties.insert(name.to_owned(), value);
+            } else {
+                properties.entry(name.to_owned()).or_insert_with(|| default.to_owned());
+            }
+        }
+        Ok(properties)
+    }
+
+    fn line_reader(&self) -> Result<LineReader, Failure> {
+        if !self.line_reader.ends_with("LineMessageReader") {
+            let text = format!(
+                "--line-reader {}: klamm cannot load Java classes; write the records with a program instead",
+                self.line_reader
+            );
+            return Err(Failure::Usage(text));
+        }
+        LineReader::new(&merged(self.reader_config.as_ref(), &[&self.reader_property, &self.property])?)
+    }
+}
+
+impl Tool for Options {
+    /// Like Kafka's script it reports records that are lost, and ends with exit code 0 all the same; with `--sync` it ends
+    /// at the first one.
+    async fn run(self, output: Output<'_>) -> Result<(), Failure> {
+        self.warn(output)?;
+        output.flush()?;
+        let reader = self.line_reader()?;
+        let properties = self.properties()?;
+        let client = ClientConfig::new(&properties, "console-producer")?;
+        let config = ProducerConfig::new(&properties)?;
+        let cluster = Cluster::connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), client).await?;
+        let mut writer =
+            Writer { options: &self, cluster, config, reader, lines: Lines::default(), open: None };
+        let stopping = CancellationToken::new();
+        let write = async {
+            let copied = writer.copy(&stopping).await;
+            // Lines that were read before an error are written too.
+            let flushed = writer.flush().await;
+            copied.and(flushed)
+        };
+        exit_by(supervise(&stopping, write).await?)
+    }
+}
+
+/// Turns lines into records.
+struct Writer<'a> {
+    options: &'a Options,
+    cluster: Arc<Cluster>,
+    config: ProducerConfig,
+    reader: LineReader,
+    lines: Lines,
+    /// Opened by the first record, so that an empty input creates no topic.
+    open: Option<(Producer, mpsc::UnboundedReceiver<Delivery>)>,
+}
+
+impl Writer<'_> {
+    /// Sends the lines of standard input until it ends or the tool is stopped.
+    async fn copy(&mut self, stopping: &CancellationToken) -> Result<(), Failure> {
+        let mut chunks = read_chunks();
+        loop {
+            let delivered = async { self.open.as_mut()?.1.recv().await };
+            tokio::select! {
+                biased;
+                () = stopping.cancelled() => break,
+                Some(delivery) = delivered => self.options.settle(delivery)?,
+                chunk = chunks.recv() => {
+                    let Some(chunk) = chunk else {
+                        self.lines.end();
+                        return self.send_lines().await;
+                    };
+                    self.lines.push(&chunk?);
+                    self.send_lines().await?;
+                }
+            }
+        }
+        chunks.close();
+        // A read that is under way may still return during the flush.
+        self.flush().await?;
+        if let Ok(chunk) = chunks.try_recv() {
+            self.lines.push(&chunk?);
+            self.send_lines().await?;
+        }
+        let bytes = self.lines.partial_bytes();
+        if bytes > 0 {
+            writeln!(io::stderr(), "The last line was incomplete and was not sent ({bytes} bytes)")?;
+        }
+        Ok(())
+    }
+
+    async fn send_lines(&mut self) -> Result<(), Failure> {
+        while let Some(line) = self.lines.pop() {
+            let record = self.reader.parse(&line)?;
+            let (producer, _) = match &mut self.open {
+                Some(open) => open,
+                none => none
+                    .insert(Producer::open(&self.cluster, &self.options.topic, self.config.clone()).await?),
+            };
+            let (key, value) = (record.key.clone(), record.value.clone());
+            match producer.send(record).await {
+                Err(failure) if failure.code() == Some(ErrorCode::MessageTooLarge) => {
+                    self.options.lose(key.as_ref(), value.as_ref(), &failure)?;
+                }
+                sent => sent?,
+            }
+            if self.options.sync {
+                self.flush().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for the outcome of all records that were sent.
+    async fn flush(&mut self) -> Result<(), Failure> {
+        let Some((producer, deliveries)) = &mut self.open else { return Ok(()) };
+        producer.flush().await;
+        while let Ok(delivery) = deliveries.try_recv() {
+            self.options.settle(delivery)?;
+        }
+        Ok(())
+    }
+}
+
+impl Options {
+    fn settle(&self, delivery: Delivery) -> Result<(), Failure> {
+        let Err(failure) = delivery.result else { return Ok(()) };
+        delivery
+            .records
+            .iter()
+            .try_for_each(|sent| self.lose(sent.key.as_ref(), sent.value.as_ref(), &failure))
+    }
+
+    /// Reports a record that was not written.
+    fn lose(&self, key: Option<&Bytes>, value: Option<&Bytes>, failure: &Failure) -> Result<(), Failure> {
+        if self.sync {
+            return Err(failure.clone());
+        }
+        let shown = |bytes: Option<&Bytes>| {
+            bytes.map_or_else(|| "null".to_owned(), |bytes| format!("{} bytes", bytes.len()))
+        };
+        let (topic, key, value) = (&self.topic, shown(key), shown(value));
+        let written = writeln!(
+            io::stderr(),
+            "Error when sending message to topic {topic} with key: {key}, value: {value} with error: {failure}"
+        );
+        // A loss that cannot be reported must show in the exit code.
+        written.map_err(|_| failure.clone())
+    }
+}

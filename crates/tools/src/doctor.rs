@@ -1,0 +1,386 @@
+//! `klamm doctor`: connects as a client does, follows the address of each broker, and says what to change.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponseTopic};
+use kafka_protocol::messages::{
+    DescribeConfigsRequest, MetadataRequest, MetadataResponse, SaslHandshakeRequest,
+};
+use tokio::net::lookup_host;
+
+use super::metadata_quorum::quorum_request;
+use super::options::join;
+use super::resources::Kind;
+use super::{FAILED, Output, Tool};
+use klamm_base::clock::Clock;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::NodeId;
+use klamm_client::client_config::{ClientConfig, merged};
+use klamm_client::failure::Failure;
+use klamm_client::security::PeerSecurity;
+use klamm_client::text;
+use klamm_client::{Address, ClientError, Peer, PeerOptions, is_refused};
+use klamm_config::key::ConfigError;
+use klamm_config::listener::{SecurityProtocol, parse_host_port};
+use klamm_protocol::messages::Request;
+
+const CLIENT_ID: &str = "klamm-doctor";
+/// Timeout of a connection, and of a response.
+const PATIENCE_MS: i64 = 5_000;
+/// Number of partitions that a problem names.
+const NAMES_MAX: usize = 5;
+
+/// Check that clients reach every broker, and say what to change if not
+///
+/// Connects as a client does, follows the address that each broker advertises, and looks for partitions without a leader
+/// or with missing replicas. Works with Apache Kafka too. The exit code is 1 if there is a problem.
+#[derive(Debug, clap::Parser)]
+#[command(name = "doctor", bin_name = "klamm doctor")]
+pub(crate) struct Doctor {
+    /// Bootstrap address that clients use
+    #[arg(value_name = "HOST:PORT", default_value = "localhost:9092")]
+    address: String,
+    /// Client properties file, for TLS and SASL
+    #[arg(long, value_name = "FILE")]
+    command_config: Option<PathBuf>,
+}
+
+impl Tool for Doctor {
+    async fn run(self, output: Output<'_>) -> Result<(), Failure> {
+        let (host, port) = parse_host_port(klamm_client::cluster::without_protocol(&self.address))?;
+        if host.is_empty() || port == 0 {
+            return Err(ConfigError(format!(
+                "\"{}\" is not a valid address: expected HOST:PORT",
+                self.address
+            ))
+            .into());
+        }
+        let config = ClientConfig::new(&merged(self.command_config.as_ref(), &[])?, CLIENT_ID)?;
+        let mut options =
+            PeerOptions::new(&config.client_id, Clock::system()).with_security(&config.security);
+        options.connect_timeout_ms = PATIENCE_MS;
+        let problems = examine(&Address { host: host.into(), port }, &options, output).await?;
+        if problems.is_empty() {
+            return Ok(());
+        }
+        for problem in problems {
+            writeln!(output, "{problem}")?;
+        }
+        Err(Failure::Reported(FAILED))
+    }
+}
+
+/// Sentence about a problem, and one that says what to change.
+#[derive(Debug, PartialEq, Eq)]
+struct Problem {
+    fault: String,
+    cure: String,
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.\n  {}.", self.fault, self.cure)
+    }
+}
+
+/// Looks for problems, and prints a line if there are none.
+async fn examine(
+    address: &Address,
+    options: &PeerOptions,
+    output: Output<'_>,
+) -> Result<Vec<Problem>, Failure> {
+    let first = match Visit::to(address, options, None).await {
+        Ok(first) => first,
+        Err(obstacle) => {
+            let fault = format!("Clients cannot use {address}: {obstacle}");
+            return Ok(vec![Problem { fault, cure: obstacle.cure(&options.security) }]);
+        }
+    };
+    let brokers = &first.metadata.brokers;
+    let follow = brokers.iter().map(|broker| first.follow(broker, address, options));
+    let mut problems: Vec<_> = join_all(follow).await.into_iter().flatten().collect();
+    if first.lacks_controller().await {
+        problems.insert(
+            0,
+            Problem {
+                fault: "The cluster has no active controller".to_owned(),
+                cure: "Start the controllers that are down: more than half of them have to run".to_owned(),
+            },
+        );
+    } else if brokers.is_empty() {
+        problems.push(Problem {
+            fault: "No broker serves clients yet".to_owned(),
+            cure: "Wait until one has started, or look at its log".to_owned(),
+        });
+    }
+    problems.extend(partition_problems(&first.metadata.topics));
+    if problems.is_empty() {
+        let ids = join(brokers.iter().map(|broker| broker.node_id.0), ", ");
+        let cluster = first.metadata.cluster_id.as_deref().unwrap_or_default();
+        writeln!(output, "All is well: clients reach every broker of cluster {cluster} ({ids}).")?;
+    }
+    Ok(problems)
+}
+
+/// Broker that answers at an address, and what it tells clients.
+struct Visit {
+    peer: Arc<Peer>,
+    metadata: MetadataResponse,
+}
+
+impl Visit {
+    /// Asks for the metadata of no topics, or of all if `topics` is `None`.
+    async fn to(
+        address: &Address,
+        options: &PeerOptions,
+        topics: Option<Vec<MetadataRequestTopic>>,
+    ) -> Result<Self, Obstacle> {
+        if lookup_host((&*address.host, address.port)).await.is_err() {
+            return Err(Obstacle::UnknownHost);
+        }
+        let peer = Peer::new(address.clone(), options.clone());
+        let request = MetadataRequest::default().with_topics(topics).with_allow_auto_topic_creation(false);
+        match ask(&peer, request).await {
+            Ok(metadata) => Ok(Self { peer, metadata }),
+            Err(error) => Err(Obstacle::of(error, address, options).await),
+        }
+    }
+
+    /// Connects to the address of a broker as a client does that has come by `way`.
+    async fn follow(
+        &self,
+        broker: &MetadataResponseBroker,
+        way: &Address,
+        options: &PeerOptions,
+    ) -> Option<Problem> {
+        let id = broker.node_id.0;
+        let port = u16::try_from(broker.port).unwrap_or(0);
+        let address = Address { host: broker.host.as_str().into(), port };
+        let obstacle = match Self::to(&address, options, Some(Vec::new())).await {
+            Err(obstacle) => obstacle,
+            Ok(there) if there.metadata.cluster_id != self.metadata.cluster_id => Obstacle::OtherCluster,
+            Ok(there) if there.has_id(id).await == Some(false) => Obstacle::OtherBroker,
+            Ok(_) => return None,
+        };
+        let is_here = self.has_id(id).await == Some(true);
+        let right = if is_here { way.to_string() } else { "HOST:PORT".to_owned() };
+        let start = if !is_here && obstacle.is_silence() {
+            "If it is down, start it; if not, start"
+        } else {
+            "Start"
+        };
+        let security = &options.security;
+        let protocol = SecurityProtocol::of(security.tls.is_some(), security.login.is_some()).name();
+        Some(Problem {
+            fault: format!("Broker {id} sends clients to {address}, but {obstacle}"),
+            cure: format!(
+                "{start} klamm with --advertise {right}, or Apache Kafka with advertised.listeners={protocol}://{right} \
+                 (KAFKA_ADVERTISED_LISTENERS in its image)"
+            ),
+        })
+    }
+
+    /// True if this is the broker with the id; `None` if the user may not know. Only the broker itself describes its
+    /// configuration.
+    async fn has_id(&self, id: NodeId) -> Option<bool> {
+        let resource = DescribeConfigsResource::default()
+            .with_resource_type(Kind::Broker as i8)
+            .with_resource_name(text(&id.to_string()))
+            .with_configuration_keys(Some(vec![text("node.id")]));
+        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+        let code = ask(&self.peer, request).await.ok()?.results.first()?.error_code;
+        match ErrorCode::try_from_code(code) {
+            None => Some(true),
+            Some(ErrorCode::InvalidRequest) => Some(false),
+            Some(_) => None,
+        }
+    }
+
+    /// The metadata of a cluster without one names any broker as the controller.
+    async fn lacks_controller(&self) -> bool {
+        match ask(&self.peer, quorum_request()).await {
+            Ok(response) => {
+                let code = ErrorCode::try_from_code(response.error_code);
+                let is_denied = code == Some(ErrorCode::ClusterAuthorizationFailed);
+                let mut logs = response.topics.iter().flat_map(|topic| &topic.partitions);
+                !is_denied && !logs.any(|log| log.error_code == 0 && log.leader_id.0 >= 0)
+            }
+            Err(error) => matches!(error, ClientError::TimedOut(_) | ClientError::Disconnected { .. }),
+        }
+    }
+}
+
+async fn ask<R: Request + Send + 'static>(peer: &Peer, request: R) -> Result<R::Response, ClientError> {
+    Ok(peer.call(request, R::VERSIONS, PATIENCE_MS).await?.response)
+}
+
+/// Reason why a client cannot use an address.
+#[derive(Debug, thiserror::Error)]
+enum Obstacle {
+    #[error("the host name is unknown here")]
+    UnknownHost,
+    #[error("nothing listens there")]
+    Refused,
+    #[error("the connection fails ({0})")]
+    Unreachable(String),
+    #[error("there is no response within {} s", PATIENCE_MS / 1_000)]
+    Silent,
+    #[error("it closes connections without a response")]
+    Closed,
+    /// Login with one of these mechanisms.
+    #[error("it requires authentication")]
+    Login(String),
+    #[error("{0}")]
+    Denied(String),
+    #[error("it is the port of a controller")]
+    Controller,
+    #[error("another cluster answers there")]
+    OtherCluster,
+    #[error("another broker answers there")]
+    OtherBroker,
+}
+
+impl Obstacle {
+    async fn of(error: ClientError, address: &Address, options: &PeerOptions) -> Self {
+        match error {
+            ClientError::Unreachable { reason, is_denied: true, .. }
+            | ClientError::Malformed(reason)
+            | ClientError::Unencodable(reason) => Self::Denied(reason),
+            ClientError::Unreachable { .. } if is_refused(address, options).await => Self::Refused,
+            ClientError::Unreachable { reason, .. } => Self::Unreachable(reason),
+            ClientError::TimedOut(_) => Self::Silent,
+            ClientError::Unsupported { .. } => Self::Controller,
+            ClientError::Disconnected { .. } => {
+                mechanisms(address, options).await.map_or(Self::Closed, Self::Login)
+            }
+        }
+    }
+
+    /// True if the broker may simply be down.
+    fn is_silence(&self) -> bool {
+        matches!(self, Self::Refused | Self::Unreachable(_) | Self::Silent)
+    }
+
+    /// Change that lets clients use the first address.
+    fn cure(&self, security: &PeerSecurity) -> String {
+        match self {
+            Self::UnknownHost => {
+                "Use another name or the IP address: only containers know the names of containers".to_owned()
+            }
+            Self::Refused => {
+                "Start the broker, or use its port: a container has to publish it (docker run -p 9092:9092)"
+                    .to_owned()
+            }
+            Self::Unreachable(_) | Self::Silent => {
+                "Check the address, and that no firewall blocks the port".to_owned()
+            }
+            Self::Closed => {
+                "Use the port of a broker; in a container it has to listen on all addresses: start klamm with --listen \
+                 :9092, or Apache Kafka with listeners=PLAINTEXT://:9092"
+                    .to_owned()
+            }
+            Self::Login(mechanisms) => format!(
+                "Write security.protocol={}, sasl.jaas.config and sasl.mechanism (one of {mechanisms}) to a file, and \
+                 add --command-config FILE",
+                SecurityProtocol::of(security.tls.is_some(), true).name()
+            ),
+            Self::Denied(_) => {
+                "Correct the settings of the client (--command-config FILE), or use the port of a broker"
+                    .to_owned()
+            }
+            Self::Controller | Self::OtherCluster | Self::OtherBroker => {
+                "Use the port of a broker".to_owned()
+            }
+        }
+    }
+}
+
+/// Mechanisms for logins at an address; `None` if it wants no login.
+async fn mechanisms(address: &Address, options: &PeerOptions) -> Option<String> {
+    let security = PeerSecurity { tls: options.security.tls.clone(), ..PeerSecurity::default() };
+    let peer = Peer::new(address.clone(), options.clone().with_security(&Arc::new(security)));
+    // The name of no mechanism is answered by those that there are.
+    let names = ask(&peer, SaslHandshakeRequest::default()).await.ok()?.mechanisms;
+    Some(join(names, ", ")).filter(|names| !names.is_empty())
+}
+
+fn partition_problems(topics: &[MetadataResponseTopic]) -> Vec<Problem> {
+    let (mut leaderless, mut lagging) = (Vec::new(), Vec::new());
+    let (mut owners, mut late) = (BTreeSet::new(), BTreeSet::new());
+    for topic in topics {
+        let name = topic.name.as_ref().map_or("", |name| name.as_str());
+        for partition in &topic.partitions {
+            let shown = format!("{name}-{}", partition.partition_index);
+            let (replicas, isr) = (&partition.replica_nodes, &partition.isr_nodes);
+            let missing = replicas.iter().filter(|id| !isr.contains(id)).map(|id| id.0);
+            if partition.leader_id.0 < 0 {
+                leaderless.push(shown);
+                owners.extend(replicas.iter().map(|id| id.0));
+            } else if isr.len() < replicas.len() {
+                lagging.push(shown);
+                late.extend(missing);
+            }
+        }
+    }
+    let mut problems = Vec::new();
+    if !leaderless.is_empty() {
+        problems.push(Problem {
+            fault: format!("Partitions have no leader: {}", shortened(&leaderless)),
+            cure: format!("Start the brokers with their replicas again: {}", join(owners, ", ")),
+        });
+    }
+    if !lagging.is_empty() {
+        problems.push(Problem {
+            fault: format!("Partitions are under-replicated: {}", shortened(&lagging)),
+            cure: format!("Start these brokers, or wait until they have caught up: {}", join(late, ", ")),
+        });
+    }
+    problems
+}
+
+fn shortened(names: &[String]) -> String {
+    let shown = names.iter().take(NAMES_MAX).cloned().collect::<Vec<_>>().join(", ");
+    let more = names.len().saturating_sub(NAMES_MAX);
+    if more == 0 { shown } else { format!("{shown} and {more} more") }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
+    use kafka_protocol::messages::{BrokerId, TopicName};
+
+    use super::*;
+
+    #[test]
+    fn partitions_without_a_leader_or_with_missing_replicas_are_problems() {
+        let partition = |index, leader, isr: &[i32]| {
+            MetadataResponsePartition::default()
+                .with_partition_index(index)
+                .with_leader_id(BrokerId(leader))
+                .with_replica_nodes([1, 2, 3].map(BrokerId).into())
+                .with_isr_nodes(isr.iter().copied().map(BrokerId).collect())
+        };
+        let topic = |partitions| {
+            MetadataResponseTopic::default().with_name(Some(TopicName(text("t")))).with_partitions(partitions)
+        };
+        assert_eq!(partition_problems(&[topic(vec![partition(0, 1, &[2, 1, 3])])]), []);
+        let lagging = (1..=7).map(|index| partition(index, 1, &[1, 3]));
+        let problems =
+            partition_problems(&[topic([partition(0, -1, &[2])].into_iter().chain(lagging).collect())]);
+        let shown: Vec<_> = problems.iter().map(ToString::to_string).collect();
+        assert_eq!(
+            shown,
+            [
+                "Partitions have no leader: t-0.\n  Start the brokers with their replicas again: 1, 2, 3.",
+                "Partitions are under-replicated: t-1, t-2, t-3, t-4, t-5 and 2 more.\n  \
+                 Start these brokers, or wait until they have caught up: 2.",
+            ]
+        );
+    }
+}

@@ -1,0 +1,331 @@
+//! `klamm dump`: writes topics, records, offsets and ACLs of a cluster as files that `klamm seed` reads. It works with any Kafka.
+//!
+//! Offsets of groups are converted to numbers of records, because a new topic begins at 0 and has no transaction markers.
+//! Partitions are read one after the other, so the same contents always give the same files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::options::{Connect, TopicPattern, is_shown, json_string};
+use super::resources::{self, Kind};
+use super::seed::limits::{Config, Limits};
+use super::seed::read::{Extent, Reader, extents};
+use super::seed::record::{Line, Record};
+use super::seed::source::LINE_BYTES_MAX;
+use super::seed::{access, warn};
+use super::{Output, Tool};
+use klamm_base::clock::Clock;
+use klamm_base::types::{Offset, TopicPartition, invalid_topic_name};
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::{Failure, check};
+use klamm_client::groups;
+use klamm_protocol::batch::RecordView;
+use klamm_security::acl::{AclParts, Operation, PatternType, Permission, ResourceType};
+use klamm_security::grants::{Grant, Right};
+
+/// Source of a value that was set for the topic (`ConfigSource.DYNAMIC_TOPIC_CONFIG`).
+const TOPIC_SOURCE: i8 = 1;
+/// Length of a YAML key above which it needs the explicit form, with `?`. The limit is 1,024 characters.
+const IMPLICIT_KEY_BYTES_MAX: usize = 1_000;
+
+/// Write topics, records, offsets and ACLs of a cluster into files for klamm seed
+///
+/// Only committed records are written, up to the last stable offset of each partition. Passwords cannot be read from a cluster.
+/// Works with Apache Kafka too.
+#[derive(Debug, clap::Parser)]
+#[command(name = "dump", bin_name = "klamm dump")]
+pub(crate) struct Dump {
+    #[command(flatten)]
+    connect: Connect,
+    /// Topics to write, a regular expression [default: all]
+    #[arg(long, value_name = "REGEX")]
+    topic: Option<String>,
+    /// New directory for seed.yaml and a file with the records of each topic
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+}
+
+/// A committed offset.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Commit {
+    offset: Offset,
+    group: String,
+    metadata: String,
+}
+
+/// State of a dump across its topics.
+struct Dumper<'a> {
+    cluster: &'a Arc<Cluster>,
+    directory: &'a Path,
+    /// Committed offsets of each partition that were not reached yet, the highest first.
+    commits: BTreeMap<TopicPartition, Vec<Commit>>,
+    /// YAML entries of the partitions, by group and topic.
+    groups: BTreeMap<String, BTreeMap<String, Vec<String>>>,
+    /// Names of files in lower case.
+    files: BTreeSet<String>,
+    records: u64,
+}
+
+impl Tool for Dump {
+    async fn run(self, output: Output<'_>) -> Result<(), Failure> {
+        let pattern = self.topic.as_deref().map(TopicPattern::new).transpose()?;
+        let directory = self.directory.display();
+        if fs::read_dir(&self.directory).is_ok_and(|mut files| files.next().is_some()) {
+            return Err(Failure::Failed(format!("{directory} is not empty: choose a new directory")));
+        }
+        let cluster = self.connect.open().await?;
+        fs::create_dir_all(&self.directory)
+            .map_err(|error| Failure::Failed(format!("cannot create {directory}: {error}")))?;
+        let file = self.directory.join("seed.yaml");
+        let count = dump(&cluster, &self.directory, pattern.as_ref(), &file).await.map_err(|failure| {
+            Failure::Failed(format!(
+                "{failure}\nThe dump is incomplete: remove {directory} and run it again."
+            ))
+        })?;
+        writeln!(output, "{}: {count} records", file.display())?;
+        Ok(())
+    }
+}
+
+/// Writes all files, and returns the number of records.
+async fn dump(
+    cluster: &Arc<Cluster>,
+    directory: &Path,
+    pattern: Option<&TopicPattern>,
+    file: &Path,
+) -> Result<u64, Failure> {
+    let acls = acls_text(cluster).await?;
+    let commits = commits(cluster).await?;
+    let mut dumper =
+        Dumper { cluster, directory, commits, groups: BTreeMap::new(), files: BTreeSet::new(), records: 0 };
+    let mut topics = String::new();
+    for topic in cluster.topics(None).await? {
+        let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
+        if is_shown(&name, pattern, true) {
+            check(topic.error_code, None)?;
+            topics += &dumper.topic(&name).await?;
+        }
+    }
+    if topics.is_empty() && pattern.is_some() {
+        warn("no topic matches --topic");
+    }
+    // The rename leaves no seed.yaml behind a dump that was interrupted.
+    let temporary = file.with_extension("tmp");
+    let mut document = File::create_new(&temporary)?;
+    document.write_all(format!("topics:\n{topics}{}{acls}", dumper.groups_text()).as_bytes())?;
+    document.sync_all()?;
+    fs::rename(temporary, file)?;
+    Ok(dumper.records)
+}
+
+/// Committed offsets of all groups.
+async fn commits(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Vec<Commit>>, Failure> {
+    let mut commits: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for listed in groups::list(cluster, &[], &[]).await? {
+        let group = listed.group_id.to_string();
+        if listed.group_type.eq_ignore_ascii_case("share") {
+            warn(&format!("the state of share group {group:?} is not in the dump"));
+            continue;
+        }
+        for (partition, (committed, metadata)) in groups::committed_with_metadata(cluster, &group).await? {
+            commits.entry(partition).or_default().push(Commit {
+                offset: committed.offset,
+                group: group.clone(),
+                metadata,
+            });
+        }
+    }
+    commits.values_mut().for_each(|commits| commits.sort_by(|one, other| other.cmp(one)));
+    Ok(commits)
+}
+
+/// Name for the records of a topic that is unique also on a file system that ignores case.
+fn file_name(topic: &str, taken: &mut BTreeSet<String>) -> String {
+    let (mut name, mut number) = (format!("{topic}.jsonl"), 1);
+    while !taken.insert(name.to_ascii_lowercase()) {
+        number += 1;
+        name = format!("{topic:.240}~{number}.jsonl");
+    }
+    name
+}
+
+impl Dumper<'_> {
+    /// Writes the records of a topic, and returns its part of the YAML file.
+    async fn topic(&mut self, name: &str) -> Result<String, Failure> {
+        // The name becomes part of a path.
+        if let Some(problem) = invalid_topic_name(name) {
+            return Err(Failure::Failed(problem));
+        }
+        let configs = resources::describe(self.cluster, Kind::Topic, name).await?.into_iter();
+        let configs = configs.filter(|config| config.config_source == TOPIC_SOURCE);
+        let config: Config =
+            configs.filter_map(|config| Some((config.name.to_string(), config.value?.to_string()))).collect();
+        let (limits, mut load_config, now_ms) =
+            (Limits::new(&config), Config::new(), Clock::system().now_ms());
+        let file_name = file_name(name, &mut self.files);
+        let mut file = None;
+        let extents = extents(self.cluster, name).await?;
+        for extent in &extents {
+            let Extent { partition, stable, end, .. } = extent;
+            if stable < end {
+                let (partition, last) = (partition.partition, end - 1);
+                warn(&format!(
+                    "topic {name}, partition {partition}: offsets {stable} to {last} are not in the dump, because a transaction is open"
+                ));
+            }
+            let (mut reader, mut count) = (Reader::open(self.cluster, extent).await?, 0);
+            while let Some(view) = reader.next().await? {
+                self.convert_commits(partition, view.offset, count);
+                limits.relax(&Record::from_view(&view), now_ms, &mut load_config);
+                let writer = match &mut file {
+                    Some(writer) => writer,
+                    none => none.insert(BufWriter::new(File::create_new(self.directory.join(&file_name))?)),
+                };
+                writer.write_all(&line(partition, &view)?)?;
+                count += 1;
+            }
+            self.convert_commits(partition, Offset::MAX, count);
+            self.records += count;
+        }
+        let mut text = format!("  {}:\n    partitions: {}\n", json_string(name), extents.len());
+        text += &config_text("config", &config);
+        text += &config_text("load_config", &load_config);
+        if let Some(writer) = file {
+            writer.into_inner().map_err(io::IntoInnerError::into_error)?.sync_all()?;
+            text += &format!("    records: {}\n", json_string(&file_name));
+        }
+        Ok(text)
+    }
+
+    /// Converts the commits up to `offset`, before which the partition has `count` records.
+    fn convert_commits(&mut self, partition: &TopicPartition, offset: Offset, count: u64) {
+        let Some(commits) = self.commits.get_mut(partition) else { return };
+        while let Some(Commit { group, metadata, .. }) = commits.pop_if(|commit| commit.offset <= offset) {
+            let index = partition.partition;
+            let entry = if metadata.is_empty() {
+                format!("{index}: {count}")
+            } else {
+                format!("{index}: {{ offset: {count}, metadata: {} }}", json_string(&metadata))
+            };
+            self.groups.entry(group).or_default().entry(partition.topic.to_string()).or_default().push(entry);
+        }
+    }
+
+    fn groups_text(&self) -> String {
+        let mut text = String::new();
+        for (group, topics) in &self.groups {
+            let key = json_string(group);
+            text += &if key.len() > IMPLICIT_KEY_BYTES_MAX {
+                format!("  ? {key}\n  :\n")
+            } else {
+                format!("  {key}:\n")
+            };
+            for (topic, partitions) in topics {
+                text += &format!("    {}: {{ {} }}\n", json_string(topic), partitions.join(", "));
+            }
+        }
+        if text.is_empty() { text } else { format!("groups:\n{text}") }
+    }
+}
+
+/// A record as a line of a `.jsonl` file.
+fn line(partition: &TopicPartition, view: &RecordView) -> Result<Vec<u8>, Failure> {
+    let mut line = serde_json::to_vec(&Line::new(partition.partition, view)).map_err(io::Error::from)?;
+    line.push(b'\n');
+    let record =
+        || format!("topic {}, partition {}, offset {}", partition.topic, partition.partition, view.offset);
+    if line.len() > LINE_BYTES_MAX {
+        let limit = LINE_BYTES_MAX >> 20;
+        return Err(Failure::Failed(format!(
+            "{}: the record takes more than {limit} MiB as JSON: leave the topic out with --topic",
+            record()
+        )));
+    }
+    if view.headers().any(|(name, _)| std::str::from_utf8(&name).is_err()) {
+        warn(&format!("{}: invalid UTF-8 in the name of a header was replaced", record()));
+    }
+    Ok(line)
+}
+
+fn config_text(key: &str, config: &Config) -> String {
+    let lines =
+        config.iter().map(|(key, value)| format!("      {}: {}\n", json_string(key), json_string(value)));
+    if config.is_empty() { String::new() } else { format!("    {key}:\n{}", lines.collect::<String>()) }
+}
+
+/// The ACLs that a seed can express. The others become comments.
+async fn acls_text(cluster: &Cluster) -> Result<String, Failure> {
+    let mut lines = Vec::new();
+    for found in access::acls(cluster).await?.unwrap_or_default() {
+        for acl in &found.acls {
+            let parts = (|| {
+                Some(AclParts {
+                    resource_type: ResourceType::from_code(found.resource_type)?,
+                    pattern_type: PatternType::from_code(found.pattern_type)?,
+                    resource: found.resource_name.to_string(),
+                    principal: acl.principal.to_string(),
+                    host: acl.host.to_string(),
+                    operation: Operation::from_code(acl.operation)?,
+                    permission: Permission::from_code(acl.permission_type)?,
+                })
+            })();
+            lines.push(
+                parts.map_or_else(|| "  # an ACL that this release does not know\n".to_owned(), acl_text),
+            );
+        }
+    }
+    lines.sort();
+    let comments = lines.iter().filter(|line| line.starts_with("  #")).count();
+    if comments > 0 {
+        warn(&format!(
+            "{comments} ACLs, such as DENY rules, are only comments in seed.yaml: add them with kafka-acls.sh"
+        ));
+    }
+    Ok(if lines.is_empty() { String::new() } else { format!("acls:\n{}", lines.concat()) })
+}
+
+fn acl_text(parts: AclParts) -> String {
+    let right = Right {
+        operation: parts.operation,
+        resource_type: parts.resource_type,
+        pattern_type: parts.pattern_type,
+        resource: parts.resource.clone(),
+    };
+    let grant = Grant { principal: parts.principal.clone(), rights: vec![right] }.to_string();
+    let is_same = Grant::parse(&grant).is_ok_and(|read| read.acls().collect::<Vec<_>>() == [parts.clone()]);
+    if is_same {
+        format!("  - {}\n", json_string(&grant))
+    } else {
+        // Line breaks in names would end the comment.
+        format!("  # not for a seed, use kafka-acls: {}\n", json_string(&format!("{parts:?}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_names_differ_in_more_than_case() {
+        let long = "x".repeat(249);
+        let mut taken = BTreeSet::new();
+        let names = ["Orders", "orders", "ORDERS", &long, &long.to_uppercase()]
+            .map(|topic| file_name(topic, &mut taken));
+        assert_eq!(names[..3], ["Orders.jsonl", "orders~2.jsonl", "ORDERS~3.jsonl"]);
+        assert!(names.iter().all(|name| name.len() <= 255) && taken.len() == 5, "{names:?}");
+    }
+
+    #[test]
+    fn acls_are_written_so_that_a_seed_reads_them() {
+        let grant = Grant::parse("alice: read orders-*, write cluster, read group app").expect("a grant");
+        let acls: Vec<_> = grant.acls().collect();
+        let texts: Vec<_> = acls.iter().cloned().map(acl_text).collect();
+        assert_eq!(texts[0], "  - \"alice: read orders-*\"\n");
+        assert!(texts.iter().all(|text| text.starts_with("  - ")), "{texts:?}");
+        let denied = AclParts { permission: Permission::Deny, ..acls[0].clone() };
+        assert!(acl_text(denied).starts_with("  # not for a seed"));
+    }
+}

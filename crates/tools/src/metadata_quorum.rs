@@ -1,0 +1,327 @@
+//! `kafka-metadata-quorum.sh`: shows the quorum of controllers, and adds and removes controllers.
+
+use std::path::Path;
+
+use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as Quorum, ReplicaState};
+use kafka_protocol::messages::{DescribeQuorumRequest, RemoveRaftVoterRequest, TopicName};
+
+use super::cluster_command::unregister_controller;
+use super::options::{ConnectAny, join};
+use super::table::print_tabbed;
+use super::{Output, Tool};
+use klamm_base::clock::Clock;
+use klamm_base::types::{CLUSTER_METADATA_TOPIC, NodeId, kafka_id, parse_kafka_id};
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::{Failure, check};
+use klamm_client::text;
+use klamm_config::listener::parse_host_port;
+use klamm_config::meta_properties;
+use klamm_protocol::messages::add_raft_voter::{AddRaftVoterListener, AddRaftVoterRequest};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    #[command(flatten)]
+    connect: ConnectAny,
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// Show the quorum
+    Describe {
+        /// Show leader, epoch, lag and members
+        #[arg(long, conflicts_with = "replication", required_unless_present = "replication")]
+        status: bool,
+        /// Show how far each member has replicated the log
+        #[arg(long)]
+        replication: bool,
+        /// Show times as "5 ms ago"
+        #[arg(long, requires = "replication")]
+        human_readable: bool,
+    },
+    /// Add a controller, described by its configuration file in --command-config
+    AddController {
+        /// Show what would be done without doing it
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Remove a controller
+    RemoveController {
+        /// The id of the controller
+        #[arg(short = 'i', long, value_name = "ID")]
+        controller_id: NodeId,
+        /// Its directory id
+        #[arg(short = 'd', long, value_name = "ID")]
+        controller_directory_id: String,
+        /// Also unregister it
+        #[arg(long)]
+        unregister: bool,
+        /// Show what would be done without doing it
+        #[arg(long)]
+        dry_run: bool,
+    },
+}
+
+impl Tool for Options {
+    async fn run(self, output: Output<'_>) -> Result<(), Failure> {
+        match self.action {
+            Action::Describe { replication, human_readable, .. } => {
+                let cluster = self.connect.open().await?;
+                if replication {
+                    print_replication(&quorum(&cluster).await?.0, human_readable, output)
+                } else {
+                    print_status(&cluster, output).await
+                }
+            }
+            Action::AddController { dry_run } => {
+                let file = self.connect.command_config.as_deref().ok_or_else(|| {
+                    Failure::Usage(
+                        "add-controller needs the configuration of the controller in --command-config"
+                            .to_owned(),
+                    )
+                })?;
+                let controller = NewController::read(file)?;
+                if !dry_run {
+                    add(&self.connect, &controller).await?;
+                }
+                let verb = if dry_run { "DRY RUN of adding" } else { "Added" };
+                let endpoints = controller
+                    .listeners
+                    .iter()
+                    .map(|listener| endpoint(&listener.name, &listener.host, listener.port));
+                let (id, directory) = (controller.id, &controller.directory_id);
+                writeln!(
+                    output,
+                    "{verb} controller {id} with directory id {} and endpoints: {}",
+                    kafka_id(*directory),
+                    join(endpoints, ", ")
+                )?;
+                Ok(())
+            }
+            Action::RemoveController { controller_id, controller_directory_id, unregister, dry_run } => {
+                let directory = parse_kafka_id(&controller_directory_id).ok_or_else(|| {
+                    Failure::Usage(format!(
+                        "--controller-directory-id {controller_directory_id} is not an id"
+                    ))
+                })?;
+                if !dry_run {
+                    let request = RemoveRaftVoterRequest::default()
+                        .with_cluster_id(None)
+                        .with_voter_id(controller_id)
+                        .with_voter_directory_id(directory);
+                    let response = self.connect.open().await?.ask_controller(request).await?;
+                    check(response.error_code, response.error_message.as_deref())?;
+                }
+                let verb = if dry_run { "DRY RUN of removing " } else { "Removed " };
+                writeln!(
+                    output,
+                    "{verb} KRaft controller {controller_id} with directory id {}",
+                    kafka_id(directory)
+                )?;
+                if unregister {
+                    if !dry_run {
+                        unregister_controller(&*self.connect.open().await?, controller_id).await.map_err(|failure| {
+                            Failure::Failed(format!(
+                                "Failed to unregister controller {controller_id}: {failure}\nTo try again, run \
+                                 kafka-cluster.sh unregister-controller --id {controller_id}"
+                            ))
+                        })?;
+                    }
+                    let verb = if dry_run { "DRY RUN of unregistering" } else { "Unregistered" };
+                    writeln!(output, "{verb} KRaft controller {controller_id}")?;
+                }
+                Ok(())
+            }
+        }
+    }
+}
+
+/// Request for the state of the metadata log.
+pub(crate) fn quorum_request() -> DescribeQuorumRequest {
+    let topic = TopicData::default()
+        .with_topic_name(TopicName(text(CLUSTER_METADATA_TOPIC)))
+        .with_partitions(vec![PartitionData::default().with_partition_index(0)]);
+    DescribeQuorumRequest::default().with_topics(vec![topic])
+}
+
+async fn quorum(cluster: &Cluster) -> Result<(Quorum, Vec<Node>), Failure> {
+    let request = quorum_request();
+    cluster
+        .retry(|| async {
+            let response = cluster.ask_controller(request.clone()).await?;
+            check(response.error_code, response.error_message.as_deref())?;
+            let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+            let partition = partition.ok_or_else(|| {
+                Failure::Failed("the response does not contain the metadata log".to_owned())
+            })?;
+            check(partition.error_code, partition.error_message.as_deref())?;
+            Ok((partition, response.nodes))
+        })
+        .await
+}
+
+/// The voters, the leader first, and the observers, each with its role.
+fn replicas(quorum: &Quorum) -> impl Iterator<Item = (&ReplicaState, &'static str)> {
+    let is_leader = |replica: &&ReplicaState| replica.replica_id == quorum.leader_id;
+    let leaders = quorum.current_voters.iter().filter(move |replica| is_leader(replica));
+    let followers = quorum.current_voters.iter().filter(move |replica| !is_leader(replica));
+    leaders
+        .map(|replica| (replica, "Leader"))
+        .chain(followers.map(|replica| (replica, "Follower")))
+        .chain(quorum.observers.iter().map(|replica| (replica, "Observer")))
+}
+
+fn leader_of(quorum: &Quorum) -> Result<&ReplicaState, Failure> {
+    let leader = replicas(quorum).next().filter(|(_, role)| *role == "Leader");
+    leader.map(|(leader, _)| leader).ok_or_else(|| Failure::Failed("the quorum has no leader".to_owned()))
+}
+
+fn print_replication(quorum: &Quorum, is_for_people: bool, output: Output<'_>) -> Result<(), Failure> {
+    let end = leader_of(quorum)?.log_end_offset;
+    let now_ms = Clock::system().now_ms();
+    let time = |at_ms: i64| match at_ms {
+        at_ms if at_ms >= 0 && is_for_people => format!("{} ms ago", (now_ms - at_ms).max(0)),
+        at_ms => at_ms.to_string(),
+    };
+    let rows = replicas(quorum).map(|(replica, role)| {
+        vec![
+            replica.replica_id.0.to_string(),
+            kafka_id(replica.replica_directory_id),
+            replica.log_end_offset.to_string(),
+            (end - replica.log_end_offset).to_string(),
+            time(replica.last_fetch_timestamp),
+            time(replica.last_caught_up_timestamp),
+            role.to_owned(),
+        ]
+    });
+    let headers = [
+        "NodeId",
+        "DirectoryId",
+        "LogEndOffset",
+        "Lag",
+        "LastFetchTimestamp",
+        "LastCaughtUpTimestamp",
+        "Status",
+    ];
+    print_tabbed(output, &headers, &rows.collect::<Vec<_>>())?;
+    Ok(())
+}
+
+async fn print_status(cluster: &Cluster, output: Output<'_>) -> Result<(), Failure> {
+    let cluster_id = cluster.describe(false).await?.cluster_id;
+    let (quorum, nodes) = quorum(cluster).await?;
+    let leader = leader_of(&quorum)?;
+    let slowest = quorum.current_voters.iter().min_by_key(|replica| replica.log_end_offset).unwrap_or(leader);
+    let lag_ms = if slowest.replica_id == leader.replica_id {
+        0
+    } else if leader.last_caught_up_timestamp >= 0 && slowest.last_caught_up_timestamp >= 0 {
+        leader.last_caught_up_timestamp - slowest.last_caught_up_timestamp
+    } else {
+        -1
+    };
+    for (name, value) in [
+        ("ClusterId", cluster_id.to_string()),
+        ("LeaderId", quorum.leader_id.0.to_string()),
+        ("LeaderEpoch", quorum.leader_epoch.to_string()),
+        ("HighWatermark", quorum.high_watermark.to_string()),
+        ("MaxFollowerLag", (leader.log_end_offset - slowest.log_end_offset).to_string()),
+        ("MaxFollowerLagTimeMs", lag_ms.to_string()),
+        ("CurrentVoters", members(&quorum.current_voters, &nodes)),
+        ("CurrentObservers", members(&quorum.observers, &nodes)),
+    ] {
+        writeln!(output, "{:<24}{value}", format!("{name}:"))?;
+    }
+    Ok(())
+}
+
+fn endpoint(name: &str, host: &str, port: u16) -> String {
+    let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+    format!("{name}://{host}:{port}")
+}
+
+/// Members as JSON, in Kafka's notation.
+fn members(replicas: &[ReplicaState], nodes: &[Node]) -> String {
+    let member = |replica: &ReplicaState| {
+        let mut text = format!("{{\"id\": {}", replica.replica_id.0);
+        if !replica.replica_directory_id.is_nil() {
+            text += &format!(", \"directoryId\": \"{}\"", kafka_id(replica.replica_directory_id));
+        }
+        let node = nodes.iter().find(|node| node.node_id == replica.replica_id);
+        let endpoints = node.into_iter().flat_map(|node| &node.listeners);
+        let endpoints = join(
+            endpoints
+                .map(|listener| format!("\"{}\"", endpoint(&listener.name, &listener.host, listener.port))),
+            ", ",
+        );
+        if !endpoints.is_empty() {
+            text += &format!(", \"endpoints\": [{endpoints}]");
+        }
+        text + "}"
+    };
+    format!("[{}]", join(replicas.iter().map(member), ", "))
+}
+
+/// A controller to add, as its configuration describes it.
+struct NewController {
+    id: NodeId,
+    directory_id: uuid::Uuid,
+    listeners: Vec<AddRaftVoterListener>,
+}
+
+impl NewController {
+    fn read(file: &Path) -> Result<Self, Failure> {
+        let properties = klamm_client::client_config::read(file)?;
+        let missing = |key: &str| {
+            let text =
+                format!("{} lacks {key}: name the configuration file of the controller", file.display());
+            Failure::Failed(text)
+        };
+        let get = |key: &str| properties.get(key).map(String::as_str).ok_or_else(|| missing(key));
+        let id = get("node.id")?.trim().parse().map_err(|_| missing("node.id"))?;
+        if !get("process.roles")?.contains("controller") {
+            return Err(Failure::Failed(format!("process.roles in {} has no controller", file.display())));
+        }
+        let directory =
+            ["metadata.log.dir", "log.dirs", "log.dir"].iter().find_map(|key| properties.get(*key));
+        let directory = directory.ok_or_else(|| missing("log.dirs"))?.split(',').next().unwrap_or_default();
+        let owner = meta_properties::owner(Path::new(directory.trim()))
+            .map_err(|error| Failure::Failed(error.to_string()))?;
+        let owner = owner.ok_or_else(|| Failure::Failed(format!("{directory} is not formatted")))?;
+        let mut listeners = Vec::new();
+        for name in get("controller.listener.names")?.split(',').map(str::trim) {
+            let find = |key: &str| {
+                let listeners = properties.get(key)?.split(',');
+                let mut addresses = listeners.filter_map(|listener| listener.trim().split_once("://"));
+                addresses.find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, address)| address)
+            };
+            let address = find("advertised.listeners").or_else(|| find("listeners"));
+            let address = address.ok_or_else(|| missing(&format!("an address of the listener {name}")))?;
+            let (host, port) = parse_host_port(address)?;
+            let host = if host.is_empty() { "localhost".to_owned() } else { host };
+            listeners.push(AddRaftVoterListener {
+                name: name.to_uppercase(),
+                host,
+                port,
+                ..AddRaftVoterListener::default()
+            });
+        }
+        Ok(Self { id, directory_id: owner.directory_id, listeners })
+    }
+}
+
+async fn add(connect: &ConnectAny, controller: &NewController) -> Result<(), Failure> {
+    let cluster = connect.open().await?;
+    let request = AddRaftVoterRequest {
+        // The cluster is that of the node that was asked.
+        cluster_id: None,
+        timeout_ms: i32::try_from(cluster.config().request_timeout_ms).unwrap_or(i32::MAX),
+        voter_id: controller.id,
+        voter_directory_id: controller.directory_id,
+        listeners: controller.listeners.clone(),
+        ..AddRaftVoterRequest::default()
+    };
+    let response = cluster.ask_controller(request).await?;
+    check(response.error_code, response.error_message.as_deref())
+}

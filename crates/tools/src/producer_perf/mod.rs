@@ -1,0 +1,296 @@
+//! `kafka-producer-perf-test.sh`: measures how fast records are written.
+
+mod stats;
+
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _};
+use regex::Regex;
+use tokio::sync::mpsc;
+use tokio::time::sleep_until;
+use tokio_util::sync::CancellationToken;
+
+use super::options::read_text;
+use super::signals::{exit_by, supervise};
+use super::{Output, Tool};
+use klamm_client::client_config::{ClientConfig, Properties, merged, value};
+use klamm_client::cluster::{Bootstrap, Cluster};
+use klamm_client::failure::Failure;
+use klamm_client::metrics::PRODUCER;
+use klamm_client::producer::{Delivery, Producer, ProducerConfig, Record};
+use stats::Stats;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Bootstrap brokers, comma-separated
+    #[arg(long, value_name = "HOST:PORT,…")]
+    bootstrap_server: Option<String>,
+    /// The topic to write to
+    #[arg(long)]
+    topic: String,
+    /// The number of records
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    num_records: u64,
+    /// Record size in bytes
+    #[arg(
+        long,
+        value_name = "BYTES",
+        conflicts_with_all = ["payload_file", "payload_monotonic"],
+        required_unless_present_any = ["payload_file", "payload_monotonic"]
+    )]
+    record_size: Option<u32>,
+    /// Text file with records, one of which is chosen at random for each send
+    #[arg(long, value_name = "FILE", conflicts_with = "payload_monotonic")]
+    payload_file: Option<PathBuf>,
+    /// Regular expression that separates the records in the file
+    #[arg(long, value_name = "TEXT", default_value = "\\n")]
+    payload_delimiter: String,
+    /// Send increasing integers from 0 as payloads
+    #[arg(long)]
+    payload_monotonic: bool,
+    /// Records per second, or -1 for as many as possible
+    #[arg(long, value_name = "N", value_parser = parse_throughput)]
+    throughput: f64,
+    /// Producer properties
+    #[arg(long, value_name = "KEY=VALUE", num_args = 1.., conflicts_with = "producer_props")]
+    command_property: Vec<String>,
+    /// Deprecated alias of --command-property
+    #[arg(long, value_name = "KEY=VALUE", num_args = 1.., hide = true)]
+    producer_props: Vec<String>,
+    /// Producer properties file
+    #[arg(long, value_name = "FILE", conflicts_with = "producer_config")]
+    command_config: Option<PathBuf>,
+    /// Deprecated alias of --command-config
+    #[arg(long = "producer.config", value_name = "FILE", hide = true)]
+    producer_config: Option<PathBuf>,
+    /// Number of warm-up records, which the steady-state summary excludes
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    warmup_records: u64,
+    /// Reporting interval in milliseconds
+    #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(1..))]
+    reporting_interval: u64,
+    /// Key distribution: none, or the numbers below --record-key-range in round-robin or random order
+    #[arg(long, value_enum, default_value = "none")]
+    key_distribution: KeyDistribution,
+    /// The number of different keys
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    record_key_range: Option<u64>,
+    /// Seed for random keys and payloads
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    random_seed: i64,
+    /// Print the metrics of the producer at the end
+    #[arg(long)]
+    print_metrics: bool,
+    /// Not supported: klamm's producer has no transactions
+    #[arg(long, value_name = "ID", hide = true)]
+    transactional_id: Option<String>,
+    /// Not supported: klamm's producer has no transactions
+    #[arg(long, value_name = "MS", hide = true)]
+    transaction_duration_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum KeyDistribution {
+    None,
+    Range,
+    Random,
+}
+
+impl Options {
+    fn key(&self, number: u64, random: &mut SmallRng) -> Option<Bytes> {
+        let range = self.record_key_range?;
+        let is_random = self.key_distribution == KeyDistribution::Random;
+        let key = if is_random { random.random_range(0..range) } else { number % range };
+        Some(key.to_string().into())
+    }
+
+    fn properties(&self, output: Output<'_>) -> Result<Properties, Failure> {
+        for (is_used, old, new) in [
+            (!self.producer_props.is_empty(), "--producer-props", "--command-property"),
+            (self.producer_config.is_some(), "--producer.config", "--command-config"),
+        ] {
+            if is_used {
+                writeln!(
+                    output,
+                    "Option {old} has been deprecated and will be removed in a future version. Use {new} instead."
+                )?;
+            }
+        }
+        let file = self.command_config.as_ref().or(self.producer_config.as_ref());
+        let mut properties = merged(file, &[&self.command_property, &self.producer_props])?;
+        if (self.key_distribution == KeyDistribution::None) == self.record_key_range.is_some() {
+            let text = "--record-key-range and --key-distribution range or random must be used together";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        if value(&properties, "acks") == Some("0") {
+            writeln!(
+                io::stderr(),
+                "Warning: acks=0 is measured as acks=1: klamm's producer waits for responses"
+            )?;
+        }
+        if let Some(servers) = &self.bootstrap_server {
+            properties.insert("bootstrap.servers".to_owned(), servers.clone());
+        }
+        let has_transactions = self.transactional_id.is_some()
+            || self.transaction_duration_ms.is_some()
+            || properties.contains_key("transactional.id");
+        if has_transactions {
+            let text = "klamm's producer has no transactions yet: measure them with Apache Kafka's tool";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        if self.warmup_records >= self.num_records {
+            return Err(Failure::Usage("--warmup-records must be less than --num-records".to_owned()));
+        }
+        Ok(properties)
+    }
+
+    fn payloads(&self, output: Output<'_>) -> Result<Payloads, Failure> {
+        if let Some(file) = &self.payload_file {
+            writeln!(output, "Reading payloads from: {}", file.display())?;
+            // A delimiter such as | or * is no useful regular expression, and stands for itself.
+            let typed = &self.payload_delimiter;
+            let mut patterns = [Regex::new(typed), Regex::new(&regex::escape(typed))].into_iter().flatten();
+            let delimiter = patterns.find(|regex| !regex.is_match(""));
+            let delimiter =
+                delimiter.ok_or_else(|| Failure::Usage("--payload-delimiter is empty".to_owned()))?;
+            let text = read_text(file)?;
+            let mut records: Vec<_> =
+                delimiter.split(&text).map(|text| Bytes::copy_from_slice(text.as_bytes())).collect();
+            records.pop_if(|last| last.is_empty());
+            if text.is_empty() {
+                return Err(Failure::Failed(format!("{} is empty", file.display())));
+            }
+            writeln!(output, "Number of records read: {}", records.len())?;
+            return Ok(Payloads::Chosen(records));
+        }
+        Ok(self.record_size.map_or(Payloads::Numbers, Payloads::Random))
+    }
+}
+
+/// Contents of the records.
+enum Payloads {
+    Random(u32),
+    Chosen(Vec<Bytes>),
+    Numbers,
+}
+
+impl Payloads {
+    fn get(&self, number: u64, random: &mut SmallRng) -> Bytes {
+        match self {
+            Self::Random(bytes) => (0..*bytes).map(|_| random.random_range(b'A'..=b'Z')).collect(),
+            Self::Chosen(records) => records[random.random_range(0..records.len())].clone(),
+            Self::Numbers => number.to_string().into(),
+        }
+    }
+}
+
+impl Tool for Options {
+    async fn run(self, output: Output<'_>) -> Result<(), Failure> {
+        let properties = self.properties(output)?;
+        let payloads = self.payloads(output)?;
+        if self.warmup_records > 0 {
+            writeln!(
+                output,
+                "Warmup first {} records. Steady state results will print after the complete test summary.",
+                self.warmup_records
+            )?;
+        }
+        output.flush()?;
+        let client = ClientConfig::new(&properties, "perf-producer-client")?;
+        let config = ProducerConfig::new(&properties)?;
+        let servers = properties.get("bootstrap.servers").cloned();
+        let servers =
+            servers.ok_or_else(|| Failure::Usage("--bootstrap-server names the brokers".to_owned()))?;
+        let cluster = Cluster::connect(&Bootstrap::Brokers(servers), client).await?;
+        let (metrics, start) = (config.metrics.clone(), Instant::now());
+        let (producer, deliveries) = Producer::open(&cluster, &self.topic, config).await?;
+        let stopping = CancellationToken::new();
+        let signal =
+            supervise(&stopping, self.measure(producer, deliveries, &payloads, &stopping, output)).await?;
+        if self.print_metrics {
+            metrics.print(&PRODUCER, &cluster.config().client_id, start.elapsed(), output)?;
+        }
+        exit_by(signal)
+    }
+}
+
+impl Options {
+    async fn measure(
+        &self,
+        mut producer: Producer,
+        mut deliveries: mpsc::UnboundedReceiver<Delivery>,
+        payloads: &Payloads,
+        stopping: &CancellationToken,
+        output: Output<'_>,
+    ) -> Result<(), Failure> {
+        let interval = Duration::from_millis(self.reporting_interval);
+        let mut stats = Stats::new(interval, false);
+        let mut steady: Option<Stats> = None;
+        let mut random = SmallRng::seed_from_u64(self.random_seed.cast_unsigned());
+        let start = Instant::now();
+        let mut sent = Ok(());
+        for number in 0..self.num_records {
+            if number == self.warmup_records && self.warmup_records > 0 {
+                steady = Some(Stats::new(interval, true));
+                stats.is_silent = true;
+            }
+            let value = Some(payloads.get(number, &mut random));
+            let record = Record { key: self.key(number, &mut random), value, ..Record::default() };
+            sent = producer.send(record).await;
+            if sent.is_err() {
+                break;
+            }
+            collect(&mut deliveries, &mut stats, steady.as_mut(), output)?;
+            if stopping.run_until_cancelled(throttle(start, number + 1, self.throughput)).await.is_none() {
+                break;
+            }
+        }
+        producer.flush().await;
+        collect(&mut deliveries, &mut stats, steady.as_mut(), output)?;
+        stats.print_total(output)?;
+        steady.map_or(Ok(()), |steady| steady.print_total(output))?;
+        sent
+    }
+}
+
+/// Parses `--throughput`. With 0 Kafka's tools would wait for ever.
+pub(crate) fn parse_throughput(text: &str) -> Result<f64, &'static str> {
+    let throughput = text.parse().ok().filter(|rate: &f64| rate.is_normal());
+    throughput.ok_or("expected a positive number, or -1 for no limit")
+}
+
+/// Waits until so many records are due, at a rate per second; a negative rate is unlimited.
+pub async fn throttle(start: Instant, records: u64, throughput: f64) {
+    #[expect(clippy::cast_precision_loss, reason = "far from 2^52 records")]
+    let elapsed = Duration::try_from_secs_f64(records as f64 / throughput);
+    if let Some(due) = elapsed.ok().and_then(|elapsed| start.checked_add(elapsed)) {
+        sleep_until(due.into()).await;
+    }
+}
+
+/// Takes in what has been answered.
+fn collect(
+    deliveries: &mut mpsc::UnboundedReceiver<Delivery>,
+    stats: &mut Stats,
+    mut steady: Option<&mut Stats>,
+    output: Output<'_>,
+) -> Result<(), Failure> {
+    while let Ok(Delivery { records, result, .. }) = deliveries.try_recv() {
+        if let Err(failure) = result {
+            writeln!(io::stderr(), "{} records were lost: {failure}", records.len())?;
+            continue;
+        }
+        for sent in records {
+            let (latency, bytes) = (sent.at.elapsed(), sent.value.map_or(0, |value| value.len()));
+            stats.record(latency, bytes, output)?;
+            if let Some(steady) = &mut steady {
+                steady.record(latency, bytes, output)?;
+            }
+        }
+    }
+    Ok(())
+}

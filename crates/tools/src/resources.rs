@@ -1,0 +1,106 @@
+//! Configurations of resources: topics, brokers, groups and client metrics.
+
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{
+    DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
+};
+
+use klamm_base::types::NodeId;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::{Failure, check};
+use klamm_client::text;
+
+/// Types of resources with their codes (`ConfigResource.Type`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Topic = 2,
+    Broker = 4,
+    BrokerLogger = 8,
+    ClientMetrics = 16,
+    Group = 32,
+}
+
+/// Source of a value that nobody has set (`ConfigSource.DEFAULT_CONFIG`).
+pub(crate) const DEFAULT_SOURCE: i8 = 5;
+
+/// Kafka's name for the source of a value.
+pub(crate) fn source_name(source: i8) -> &'static str {
+    match source {
+        1 => "DYNAMIC_TOPIC_CONFIG",
+        2 => "DYNAMIC_BROKER_CONFIG",
+        3 => "DYNAMIC_DEFAULT_BROKER_CONFIG",
+        4 => "STATIC_BROKER_CONFIG",
+        DEFAULT_SOURCE => "DEFAULT_CONFIG",
+        6 => "DYNAMIC_BROKER_LOGGER_CONFIG",
+        7 => "DYNAMIC_CLIENT_METRICS_CONFIG",
+        8 => "DYNAMIC_GROUP_CONFIG",
+        _ => "UNKNOWN",
+    }
+}
+
+/// The broker that has to be asked for a resource. Other resources, and those of dead brokers, are known to all.
+fn broker_of(cluster: &Cluster, kind: Kind, name: &str) -> Option<NodeId> {
+    let id = matches!(kind, Kind::Broker | Kind::BrokerLogger).then(|| name.parse().ok()).flatten();
+    id.filter(|id| cluster.node_ids().contains(id))
+}
+
+/// The configurations of a resource, in the order of the response.
+pub async fn describe(
+    cluster: &Cluster,
+    kind: Kind,
+    name: &str,
+) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(kind as i8)
+        .with_resource_name(text(name))
+        .with_configuration_keys(None);
+    let request =
+        DescribeConfigsRequest::default().with_resources(vec![resource]).with_include_synonyms(true);
+    let response = match broker_of(cluster, kind, name) {
+        Some(broker) => cluster.ask_node(broker, request).await?,
+        None => cluster.ask(request).await?,
+    };
+    let result = response.results.into_iter().next();
+    let result =
+        result.ok_or_else(|| Failure::Failed("the response does not contain the resource".to_owned()))?;
+    check(result.error_code, result.error_message.as_deref())?;
+    Ok(result.configs)
+}
+
+/// Sets the configurations that have a value and removes the others.
+pub async fn alter(
+    cluster: &Cluster,
+    kind: Kind,
+    name: &str,
+    changes: &[(String, Option<String>)],
+) -> Result<(), Failure> {
+    let configs = changes.iter().map(|(key, value)| {
+        AlterableConfig::default()
+            .with_name(text(key))
+            .with_config_operation(i8::from(value.is_none()))
+            .with_value(value.as_deref().map(text))
+    });
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(kind as i8)
+        .with_resource_name(text(name))
+        .with_configs(configs.collect());
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let response = match broker_of(cluster, kind, name) {
+        Some(broker) => cluster.ask_node(broker, request).await?,
+        None => cluster.ask_controller(request).await?,
+    };
+    response.responses.iter().try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+}
+
+/// The names of the resources that have configurations.
+pub async fn list(cluster: &Cluster, kind: Kind) -> Result<Vec<String>, Failure> {
+    let request = ListConfigResourcesRequest::default().with_resource_types(vec![kind as i8]);
+    let response = cluster.ask(request).await?;
+    check(response.error_code, None)?;
+    let mut names: Vec<_> =
+        response.config_resources.iter().map(|resource| resource.resource_name.to_string()).collect();
+    names.sort_unstable();
+    Ok(names)
+}

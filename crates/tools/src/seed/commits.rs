@@ -1,0 +1,97 @@
+//! Checks the offsets of a seed's groups against the topics, and computes those to commit.
+
+use std::collections::BTreeMap;
+
+use super::document::{Contents, OffsetSeed, Position};
+use super::plan::TopicPlan;
+use super::read::extents;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{Offset, TopicPartition};
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::Failure;
+use klamm_client::groups::{self, Committed};
+
+/// Offsets with their metadata.
+type Offsets = BTreeMap<TopicPartition, (Committed, String)>;
+
+/// Returns the offsets that each group has not committed yet. Writes nothing.
+pub(super) async fn plan<'a>(
+    cluster: &Cluster,
+    contents: &Contents<'a>,
+    topics: &[TopicPlan<'_>],
+    warnings: &mut Vec<String>,
+) -> Result<Vec<(&'a str, Offsets)>, Failure> {
+    let topics: BTreeMap<_, _> = topics.iter().map(|topic| (topic.seed.name, topic)).collect();
+    let (mut bounds, mut commits) = (BTreeMap::new(), Vec::new());
+    for (group, seeds) in &contents.groups {
+        let named = |failure: Failure| Failure::Failed(format!("group {group}: {failure}"));
+        let (committed, mut offsets) =
+            (groups::committed(cluster, group).await.map_err(named)?, Offsets::new());
+        for seed in seeds {
+            let at = |problem: &str| seed.node.at(format!("group {group}: topic {}{problem}", seed.topic));
+            if !bounds.contains_key(seed.topic) {
+                let found = final_bounds(cluster, seed, topics.get(seed.topic).copied()).await;
+                let found = found.map_err(|failure| match failure.code() {
+                    Some(ErrorCode::UnknownTopicOrPartition) => {
+                        Failure::Failed(at(" does not exist: add it to topics"))
+                    }
+                    _ => Failure::Failed(at(&format!(": {failure}"))),
+                });
+                bounds.insert(seed.topic, found?);
+            }
+            let bounds: &Vec<_> = &bounds[seed.topic];
+            let last = i32::try_from(bounds.len()).unwrap_or(i32::MAX) - 1;
+            for partition in seed.partition.map_or(0..=last, |partition| partition..=partition) {
+                let (start, end) = *bounds.get(partition.unsigned_abs() as usize).ok_or_else(|| {
+                    Failure::Failed(at(&format!(" has no partition {partition}: expected 0 to {last}")))
+                })?;
+                let offset = match seed.position {
+                    Position::Start => start,
+                    Position::End => end,
+                    Position::Offset(offset) => offset,
+                };
+                let key = TopicPartition { topic: seed.topic.into(), partition };
+                if committed.contains_key(&key) {
+                    continue;
+                }
+                if offset > end {
+                    warnings.push(at(&format!(
+                        ", partition {partition} ends at {end}, so consumers will reset offset {offset}"
+                    )));
+                }
+                offsets.insert(key, (Committed { offset, leader_epoch: None }, seed.metadata.to_owned()));
+            }
+        }
+        if !offsets.is_empty() {
+            check_no_members(cluster, group).await.map_err(named)?;
+            commits.push((*group, offsets));
+        }
+    }
+    Ok(commits)
+}
+
+/// Start and end offset of each partition of a topic after the seed.
+async fn final_bounds(
+    cluster: &Cluster,
+    seed: &OffsetSeed<'_>,
+    plan: Option<&TopicPlan<'_>>,
+) -> Result<Vec<(Offset, Offset)>, Failure> {
+    let counts = plan.and_then(TopicPlan::counts).unwrap_or_default();
+    if plan.is_some_and(|plan| plan.is_new) {
+        return Ok(counts.iter().map(|count| (0, *count)).collect());
+    }
+    let extents = extents(cluster, seed.topic).await?;
+    let counts = counts.iter().copied().chain(std::iter::repeat(0));
+    Ok(extents.iter().zip(counts).map(|(extent, count)| (extent.start, extent.end.max(count))).collect())
+}
+
+/// The coordinator accepts offsets from other clients only while a group is empty.
+async fn check_no_members(cluster: &Cluster, group: &str) -> Result<(), Failure> {
+    match groups::describe(cluster, group).await {
+        Ok(group) if !group.members.is_empty() => Err(Failure::Failed(
+            "offsets cannot be committed while it has members: stop its consumers".to_owned(),
+        )),
+        Err(failure) if failure.code() != Some(ErrorCode::GroupIdNotFound) => Err(failure),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,282 @@
+//! The YAML file of a seed. `docs/seed.md` describes its format.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use saphyr::Scalar;
+
+use super::limits::Config;
+use super::source::{Source, cannot_read};
+use super::write::Partitioner;
+use super::yaml::{BYTES_MAX, ENTRIES_MAX, Node, Tree};
+use klamm_base::types::datetime::parse_duration_ms;
+use klamm_base::types::{Offset, invalid_topic_name};
+use klamm_client::failure::Failure;
+use klamm_security::acl::AclParts;
+use klamm_security::grants::Grant;
+
+const TOPIC_KEYS: &str = "partitions, replication_factor, config, load_config, partitioner, records";
+
+/// Contents of a cluster.
+#[derive(Debug, Default)]
+pub(super) struct Contents<'a> {
+    pub(super) topics: Vec<TopicSeed<'a>>,
+    pub(super) groups: BTreeMap<&'a str, Vec<OffsetSeed<'a>>>,
+    /// Users with their passwords.
+    pub(super) users: BTreeMap<&'a str, &'a str>,
+    pub(super) acls: Vec<AclParts>,
+}
+
+#[derive(Debug)]
+pub(super) struct TopicSeed<'a> {
+    pub(super) name: &'a str,
+    pub(super) node: Node<'a>,
+    pub(super) partitions: Option<i32>,
+    pub(super) replication_factor: Option<i16>,
+    pub(super) config: Config,
+    /// Overrides `config` until the records are written.
+    pub(super) load_config: Config,
+    pub(super) partitioner: Partitioner,
+    pub(super) source: Option<Source<'a>>,
+}
+
+/// An offset that a group commits.
+#[derive(Debug)]
+pub(super) struct OffsetSeed<'a> {
+    pub(super) node: Node<'a>,
+    pub(super) topic: &'a str,
+    /// `None` for all partitions.
+    pub(super) partition: Option<i32>,
+    pub(super) position: Position,
+    pub(super) metadata: &'a str,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Position {
+    Start,
+    End,
+    Offset(Offset),
+}
+
+/// Reads a YAML file. One that is too large is refused before it is parsed.
+pub(super) fn read(path: &Path) -> Result<Tree, Failure> {
+    let file = File::open(path).map_err(|error| cannot_read(path, &error))?;
+    // The size of a pipe is known only after reading.
+    let size = file.metadata().map_or(0, |metadata| usize::try_from(metadata.len()).unwrap_or(usize::MAX));
+    let mut bytes = Vec::new();
+    if size <= BYTES_MAX {
+        bytes.reserve_exact(size);
+        file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| cannot_read(path, &error))?;
+    }
+    if size.max(bytes.len()) > BYTES_MAX {
+        let problem =
+            format!("it is larger than {} MiB: put the records into a .jsonl file", BYTES_MAX >> 20);
+        return Err(cannot_read(path, &problem));
+    }
+    let text =
+        String::from_utf8(bytes).map_err(|error| cannot_read(path, &format!("{error}: save it as UTF-8")))?;
+    Tree::parse(&path.display().to_string(), &text).map_err(Failure::Failed)
+}
+
+fn unknown(node: Node<'_>, key: &str, known: &str) -> String {
+    node.at(format!("unknown key {key}: expected {known}"))
+}
+
+/// Interprets the documents of a file. Files of records are relative to `folder`.
+pub(super) fn contents<'a>(tree: &'a Tree, folder: &Path) -> Result<Contents<'a>, String> {
+    let mut contents = Contents::default();
+    let mut names = BTreeSet::new();
+    let mut once = |kind: &'static str, name: &'a str, node: Node<'a>| match names.insert((kind, name)) {
+        true if names.len() > ENTRIES_MAX => {
+            Err(node.at(format!("more than {ENTRIES_MAX} topics, groups and users")))
+        }
+        true => Ok(()),
+        false => Err(node.at(format!("{kind} {name} is already in an earlier document"))),
+    };
+    for document in tree.documents() {
+        for (key, section) in document.entries("a seed")? {
+            match key {
+                "topics" => {
+                    for (name, node) in section.entries(key)? {
+                        once("topic", name, node)?;
+                        contents.topics.push(topic(name, node, folder)?);
+                    }
+                }
+                "groups" => {
+                    for (name, node) in section.entries(key)? {
+                        once("group", name, node)?;
+                        contents.groups.insert(name, offsets(node)?);
+                    }
+                }
+                "users" => {
+                    for (name, node) in section.entries(key)? {
+                        once("user", name, node)?;
+                        if name.is_empty() {
+                            return Err(node.at("a user needs a name"));
+                        }
+                        contents.users.insert(name, node.text("a password")?);
+                    }
+                }
+                "acls" => acls(section, &mut contents.acls)?,
+                _ => return Err(unknown(section, key, "topics, groups, users, acls")),
+            }
+        }
+    }
+    Ok(contents)
+}
+
+fn acls(node: Node<'_>, acls: &mut Vec<AclParts>) -> Result<(), String> {
+    if node.is_null() {
+        return Ok(());
+    }
+    for line in
+        node.items().ok_or_else(|| node.at("acls must be a list of strings such as 'alice: read orders'"))?
+    {
+        let text = line.typed().ok_or_else(|| line.at("an ACL needs quotes: write 'alice: read orders'"))?;
+        if acls.len() + text.matches(',').count() >= ENTRIES_MAX {
+            return Err(line.at(format!("more than {ENTRIES_MAX} ACLs")));
+        }
+        acls.extend(Grant::parse(text).map_err(|error| line.at(error))?.acls());
+    }
+    Ok(())
+}
+
+fn positive<T: TryFrom<i64>>(node: Node<'_>, problem: &str) -> Result<T, String> {
+    let number = node.integer().filter(|number| *number > 0);
+    number.and_then(|number| T::try_from(number).ok()).ok_or_else(|| node.at(problem))
+}
+
+fn topic<'a>(name: &'a str, node: Node<'a>, folder: &Path) -> Result<TopicSeed<'a>, String> {
+    if let Some(problem) = invalid_topic_name(name) {
+        return Err(node.at(problem));
+    }
+    let mut topic = TopicSeed {
+        name,
+        node,
+        partitions: None,
+        replication_factor: None,
+        config: Config::new(),
+        load_config: Config::new(),
+        partitioner: Partitioner::Murmur2,
+        source: None,
+    };
+    if !node.is_map() && !node.is_null() {
+        topic.partitions = Some(positive(node, "a topic must be a partition count or a map")?);
+        return Ok(topic);
+    }
+    for (key, value) in node.entries("a topic")? {
+        let not_positive = || format!("{key} must be a positive integer, without quotes");
+        match key {
+            "partitions" => topic.partitions = Some(positive(value, &not_positive())?),
+            "replication_factor" => topic.replication_factor = Some(positive(value, &not_positive())?),
+            "config" => topic.config = config(value)?,
+            "load_config" => topic.load_config = config(value)?,
+            "partitioner" => {
+                topic.partitioner = match value.text(key)? {
+                    "murmur2" => Partitioner::Murmur2,
+                    "crc32" => Partitioner::Crc32,
+                    other => {
+                        return Err(value.at(format!(
+                            "unknown partitioner {other}: expected murmur2 (Java) or crc32 (librdkafka)"
+                        )));
+                    }
+                }
+            }
+            "records" => topic.source = Some(source(value, folder)?),
+            _ => return Err(unknown(value, key, TOPIC_KEYS)),
+        }
+    }
+    Ok(topic)
+}
+
+fn config(node: Node<'_>) -> Result<Config, String> {
+    let mut config = Config::new();
+    for (key, value) in node.entries("config")? {
+        let text = value.text(key)?;
+        // Brokers parse only decimal numbers, and YAML also has 1e9 and 0x100000.
+        let text = match value.scalar() {
+            Some(Scalar::Integer(number)) => number.to_string(),
+            Some(Scalar::FloatingPoint(number)) => number.to_string(),
+            _ if key.ends_with(".ms") && text.ends_with(char::is_alphabetic) => {
+                parse_duration_ms(text).map_err(|problem| value.at(problem))?.to_string()
+            }
+            _ => text.to_owned(),
+        };
+        config.insert(key.to_owned(), text);
+    }
+    Ok(config)
+}
+
+fn source<'a>(node: Node<'a>, folder: &Path) -> Result<Source<'a>, String> {
+    if let Some(items) = node.items() {
+        if items.count() > ENTRIES_MAX {
+            return Err(
+                node.at(format!("there are more than {ENTRIES_MAX} records: put them into a .jsonl file"))
+            );
+        }
+        return Ok(Source::List(node));
+    }
+    let name =
+        node.text("records").map_err(|_| node.at("records must be a list, or the name of a .jsonl file"))?;
+    let file = folder.join(name);
+    if file.is_file() {
+        Ok(Source::File(file))
+    } else {
+        Err(node.at(format!("file {} does not exist", file.display())))
+    }
+}
+
+fn offsets(group: Node<'_>) -> Result<Vec<OffsetSeed<'_>>, String> {
+    let mut offsets = Vec::new();
+    for (topic, node) in group.entries("a group")? {
+        if !node.is_map() {
+            let Some(position @ (Position::Start | Position::End)) = position(node).ok() else {
+                return Err(node
+                    .at("expected start, end, or an offset for each partition, such as { 0: 10, 1: end }"));
+            };
+            offsets.push(OffsetSeed { node, topic, partition: None, position, metadata: "" });
+            continue;
+        }
+        let mut partitions = BTreeSet::new();
+        for (key, node) in node.entries("a topic of a group")? {
+            let partition = key.parse().ok().filter(|partition: &i32| *partition >= 0);
+            let partition = partition.ok_or_else(|| {
+                node.at(format!("invalid partition {key}: expected a non-negative integer"))
+            })?;
+            if !partitions.insert(partition) {
+                return Err(node.at(format!("duplicate partition {partition}")));
+            }
+            let (position, metadata) =
+                if node.is_map() { with_metadata(node)? } else { (position(node)?, "") };
+            offsets.push(OffsetSeed { node, topic, partition: Some(partition), position, metadata });
+        }
+    }
+    Ok(offsets)
+}
+
+fn with_metadata(node: Node<'_>) -> Result<(Position, &str), String> {
+    let (mut offset, mut metadata) = (None, "");
+    for (key, value) in node.entries("an offset")? {
+        match key {
+            "offset" => offset = Some(position(value)?),
+            "metadata" => metadata = value.text(key)?,
+            _ => return Err(unknown(value, key, "offset, metadata")),
+        }
+    }
+    Ok((offset.ok_or_else(|| node.at("the offset is missing: write { offset: 10, metadata: … }"))?, metadata))
+}
+
+fn position(node: Node<'_>) -> Result<Position, String> {
+    match node.text("an offset")? {
+        "start" => Ok(Position::Start),
+        "end" => Ok(Position::End),
+        text => {
+            let offset = node.integer().or_else(|| text.parse().ok()).filter(|offset| *offset >= 0);
+            offset
+                .map(Position::Offset)
+                .ok_or_else(|| node.at(format!("invalid offset {text}: expected a number, start or end")))
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Finds out how many records of a file a topic already has, so that an interrupted seed can be completed.
+//!
+//! A seed writes to an empty topic without transactions, so the n-th record of a partition has offset n. No marker is stored: the
+//! records are compared. Those that retention or compaction has removed are left out of the comparison.
+
+use std::collections::VecDeque;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::read::{Extent, Reader};
+use super::record::Record;
+use klamm_base::types::Offset;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::Failure;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// The topic has all records of the file.
+    Complete,
+    /// Each partition has the first of its records, or none.
+    Partial,
+    /// The topic has other records.
+    Different,
+    /// The topic was written to, but nothing is left to compare: its records were deleted, or are not committed.
+    Unknown,
+}
+
+/// The records of a partition in the cluster and in the file, at the offsets that both have.
+#[derive(Default)]
+struct Comparison {
+    offsets: VecDeque<Range<Offset>>,
+    count: i64,
+    in_cluster: DefaultHasher,
+    in_file: DefaultHasher,
+    /// Offset of the next record of the file.
+    next: Offset,
+}
+
+/// Times are left out, because relative ones differ in each run.
+pub(super) fn hash(record: &Record, hasher: &mut DefaultHasher) {
+    (&record.key, &record.value, &record.headers).hash(hasher);
+}
+
+impl Comparison {
+    fn add_from_cluster(&mut self, offset: Offset, record: &Record) {
+        match self.offsets.back_mut() {
+            Some(last) if last.end == offset => last.end += 1,
+            _ => self.offsets.push_back(offset..offset + 1),
+        }
+        self.count += 1;
+        hash(record, &mut self.in_cluster);
+    }
+
+    fn add_from_file(&mut self, record: &Record) {
+        if self.offsets.front().is_some_and(|range| range.end == self.next) {
+            self.offsets.pop_front();
+        }
+        if self.offsets.front().is_some_and(|range| range.contains(&self.next)) {
+            hash(record, &mut self.in_file);
+        }
+        self.next += 1;
+    }
+}
+
+/// Compares a topic that is not empty with the records of a file. `counts` has their number for each partition.
+pub(super) async fn compare(
+    cluster: &Arc<Cluster>,
+    extents: &[Extent],
+    counts: &[i64],
+    records: impl Iterator<Item = Result<(usize, Record), Failure>>,
+) -> Result<Progress, Failure> {
+    let mut comparisons = Vec::new();
+    for (extent, count) in extents.iter().zip(counts) {
+        let mut comparison = Comparison::default();
+        let mut reader =
+            Reader::open(cluster, &Extent { stable: extent.stable.min(*count), ..extent.clone() }).await?;
+        while let Some(view) = reader.next().await? {
+            comparison.add_from_cluster(view.offset, &Record::from_view(&view));
+        }
+        comparisons.push(comparison);
+    }
+    for record in records {
+        let (partition, record) = record?;
+        if let Some(comparison) = comparisons.get_mut(partition) {
+            comparison.add_from_file(&record);
+        }
+    }
+    let is_equal = comparisons.iter().all(|one| one.in_cluster.finish() == one.in_file.finish());
+    let overlaps = comparisons.iter().zip(extents).any(|(one, extent)| one.next > 0 && extent.end > 0);
+    if overlaps && comparisons.iter().all(|one| one.count == 0) {
+        return Ok(Progress::Unknown);
+    }
+    let short: Vec<_> =
+        comparisons.iter().zip(extents).filter(|(one, extent)| extent.end < one.next).collect();
+    // Appending needs proof that the file wrote what is there. A surplus in one partition may be the records that another seems
+    // to lack, as after partitions were added.
+    let is_prefix = comparisons.iter().zip(extents).all(|(one, extent)| extent.end <= one.next)
+        && short.iter().all(|(one, extent)| one.count == extent.end);
+    Ok(match (is_equal, short.is_empty(), is_prefix) {
+        (true, true, _) => Progress::Complete,
+        (true, false, true) => Progress::Partial,
+        _ => Progress::Different,
+    })
+}

@@ -1,0 +1,195 @@
+//! Looks up, validates and creates the topics of a seed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
+use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+
+use super::document::TopicSeed;
+use super::limits::Config;
+use crate::resources::{self, Kind};
+use klamm_base::error::ErrorCode;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::{Failure, check};
+use klamm_client::text;
+
+const TIMEOUT_MS: i32 = 30_000;
+/// Partitions in one request. A controller refuses to write more than 10,000 metadata records at once.
+const PARTITIONS_PER_REQUEST: i32 = 500;
+
+/// A topic as it is in the cluster, or as it will be.
+#[derive(Debug)]
+pub(super) struct Description {
+    pub(super) is_new: bool,
+    pub(super) partitions: i32,
+    pub(super) replication_factor: usize,
+    /// Effective configuration; `None` without the permission to read it.
+    pub(super) config: Option<Config>,
+}
+
+/// Describes a topic; `None` if it does not exist.
+pub(super) async fn describe(cluster: &Cluster, name: &str) -> Result<Option<Description>, Failure> {
+    let found = cluster.retry(|| async {
+        let Some(topic) = cluster.topics(Some(vec![name.to_owned()])).await?.pop() else { return Ok(None) };
+        if topic.error_code == ErrorCode::UnknownTopicOrPartition.code() {
+            return Ok(None);
+        }
+        check(topic.error_code, None).map(|()| Some(topic))
+    });
+    let Some(topic) = found.await? else { return Ok(None) };
+    let config = match resources::describe(cluster, Kind::Topic, name).await {
+        Err(failure) if failure.code() == Some(ErrorCode::TopicAuthorizationFailed) => None,
+        configs => {
+            let configs = configs?.into_iter();
+            Some(
+                configs
+                    .filter_map(|config| Some((config.name.to_string(), config.value?.to_string())))
+                    .collect(),
+            )
+        }
+    };
+    Ok(Some(Description {
+        is_new: false,
+        partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+        replication_factor: topic.partitions.first().map_or(0, |partition| partition.replica_nodes.len()),
+        config,
+    }))
+}
+
+/// Describes a topic that the controller has created. Brokers learn of it a little later.
+pub(super) async fn wait_for(cluster: &Cluster, name: &str) -> Result<Description, Failure> {
+    let message = format!("timeout: topic {name} was created, but the broker does not know it yet");
+    let unknown = || Failure::Refused { code: ErrorCode::LeaderNotAvailable, message: message.clone() };
+    cluster
+        .retry(|| async {
+            match describe(cluster, name).await {
+                Err(failure) if failure.code() == Some(ErrorCode::UnknownTopicOrPartition) => Err(unknown()),
+                found => found?.ok_or_else(unknown),
+            }
+        })
+        .await
+}
+
+/// Describes the topics of a file, in their order. The controller validates those that are missing, and creates none.
+pub(super) async fn describe_all(
+    cluster: &Cluster,
+    topics: &[TopicSeed<'_>],
+) -> Result<Vec<Description>, Failure> {
+    let names = topics.iter().map(|topic| topic.name.to_owned()).collect();
+    let listed = cluster.topics(Some(names)).await?;
+    let unknown = listed.iter().filter(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code());
+    let unknown: BTreeSet<_> = unknown.filter_map(|topic| Some(topic.name.as_ref()?.as_str())).collect();
+    let new: Vec<_> = topics.iter().filter(|topic| unknown.contains(topic.name)).collect();
+    let with_load_config: Vec<_> =
+        new.iter().copied().filter(|topic| !topic.load_config.is_empty()).collect();
+    request(cluster, &with_load_config, Step::ValidateFinal).await?;
+    let mut validated = request(cluster, &new, Step::Validate).await?;
+    let mut descriptions = Vec::new();
+    for topic in topics {
+        let Some(result) = validated.remove(topic.name) else {
+            descriptions
+                .push(wait_for(cluster, topic.name).await.map_err(|failure| refused(topic, &failure))?);
+            continue;
+        };
+        let configs = result.configs.unwrap_or_default().into_iter();
+        let config: Config =
+            configs.filter_map(|config| Some((config.name.to_string(), config.value?.to_string()))).collect();
+        descriptions.push(Description {
+            is_new: true,
+            // The response has neither without the permission to read configurations.
+            partitions: Some(result.num_partitions)
+                .filter(|count| *count > 0)
+                .or(topic.partitions)
+                .ok_or_else(|| {
+                    refused(
+                        topic,
+                        &Failure::Failed(
+                            "the broker does not report its default: write partitions".to_owned(),
+                        ),
+                    )
+                })?,
+            replication_factor: usize::try_from(result.replication_factor).unwrap_or(0),
+            config: Some(config).filter(|config| !config.is_empty()),
+        });
+    }
+    Ok(descriptions)
+}
+
+/// Creates topics. Returns the names of all but those that another client has created meanwhile.
+pub(super) async fn create(
+    cluster: &Cluster,
+    topics: &[&TopicSeed<'_>],
+) -> Result<BTreeSet<String>, Failure> {
+    Ok(request(cluster, topics, Step::Create).await?.into_keys().collect())
+}
+
+/// Replaces `load_config` with `config`, or with the broker's defaults.
+pub(super) async fn finish_loading(cluster: &Cluster, topic: &TopicSeed<'_>) -> Result<(), Failure> {
+    let changes: Vec<_> =
+        topic.load_config.keys().map(|key| (key.clone(), topic.config.get(key).cloned())).collect();
+    resources::alter(cluster, Kind::Topic, topic.name, &changes).await
+}
+
+/// Configuration of a topic while its records are written.
+pub(super) fn loading_config(topic: &TopicSeed<'_>) -> Config {
+    topic.config.clone().into_iter().chain(topic.load_config.clone()).collect()
+}
+
+pub(super) fn refused(topic: &TopicSeed<'_>, failure: &Failure) -> Failure {
+    Failure::Failed(topic.node.at(format!("topic {}: {failure}", topic.name)))
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Step {
+    /// Validates `config` without `load_config`.
+    ValidateFinal,
+    Validate,
+    Create,
+}
+
+/// Sends CreateTopics. Returns the results of the topics that did not exist.
+async fn request(
+    cluster: &Cluster,
+    mut topics: &[&TopicSeed<'_>],
+    step: Step,
+) -> Result<BTreeMap<String, CreatableTopicResult>, Failure> {
+    let mut results = BTreeMap::new();
+    while !topics.is_empty() {
+        let mut partitions = 0_i32;
+        let fits = |topic: &&&TopicSeed<'_>| {
+            partitions = partitions.saturating_add(topic.partitions.unwrap_or(1));
+            partitions <= PARTITIONS_PER_REQUEST
+        };
+        let (chunk, rest) = topics.split_at(topics.iter().take_while(fits).count().max(1));
+        topics = rest;
+        let request = CreateTopicsRequest::default()
+            .with_topics(chunk.iter().map(|topic| creatable(topic, step)).collect())
+            .with_validate_only(step != Step::Create)
+            .with_timeout_ms(TIMEOUT_MS);
+        let mut response = cluster.ask_controller(request).await?.topics;
+        for topic in chunk {
+            let index = response.iter().position(|result| result.name.as_str() == topic.name);
+            let missing = || refused(topic, &Failure::Failed("the response does not contain it".to_owned()));
+            let result = response.swap_remove(index.ok_or_else(missing)?);
+            if result.error_code != ErrorCode::TopicAlreadyExists.code() {
+                check(result.error_code, result.error_message.as_deref())
+                    .map_err(|failure| refused(topic, &failure))?;
+                results.insert(topic.name.to_owned(), result);
+            }
+        }
+    }
+    Ok(results)
+}
+
+fn creatable(topic: &TopicSeed<'_>, step: Step) -> CreatableTopic {
+    let config = if step == Step::ValidateFinal { topic.config.clone() } else { loading_config(topic) };
+    let configs = config.iter().map(|(key, value)| {
+        CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
+    });
+    CreatableTopic::default()
+        .with_name(TopicName(text(topic.name)))
+        .with_num_partitions(topic.partitions.unwrap_or(-1))
+        .with_replication_factor(topic.replication_factor.unwrap_or(-1))
+        .with_configs(configs.collect())
+}

@@ -1,0 +1,199 @@
+//! Assigns records to partitions and writes them, so that a failure leaves a prefix in each partition.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use tokio::sync::mpsc::UnboundedReceiver;
+
+use super::limits::{Limits, size_bound};
+use super::record::Record;
+use super::topics::describe;
+use klamm_base::clock::Clock;
+use klamm_base::types::Offset;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::Failure;
+use klamm_client::producer::{self, Delivery, Producer, ProducerConfig, SharedIdentity, partition_for_key};
+use klamm_protocol::batch::HEADER_BYTES;
+
+/// Maximum size of the records between two flushes.
+const WINDOW_BYTES: usize = 16 << 20;
+/// Long enough that only a flush ends a batch.
+const LINGER_MS: u128 = 2_000;
+
+/// Hash function for keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Partitioner {
+    /// Default of the Java client.
+    Murmur2,
+    /// Default of librdkafka.
+    Crc32,
+}
+
+/// Chooses partitions. The same records always get the same ones.
+pub(super) struct Placer {
+    partitioner: Partitioner,
+    partitions: i32,
+    /// Partition of the next record without a key.
+    next: i32,
+}
+
+impl Placer {
+    pub(super) fn new(partitioner: Partitioner, partitions: i32) -> Self {
+        Self { partitioner, partitions: partitions.max(1), next: 0 }
+    }
+
+    pub(super) fn place(&mut self, record: &Record) -> Result<i32, String> {
+        let count = self.partitions;
+        Ok(match (record.partition, record.key.as_deref(), self.partitioner) {
+            (Some(partition), ..) if (0..count).contains(&partition) => partition,
+            (Some(partition), ..) => {
+                return Err(format!("the topic has no partition {partition}: expected 0 to {}", count - 1));
+            }
+            (None, Some(key), Partitioner::Murmur2) => partition_for_key(key, count),
+            // librdkafka treats an empty key as none.
+            (None, Some(key), Partitioner::Crc32) if !key.is_empty() => {
+                let mut crc = flate2::Crc::new();
+                crc.update(key);
+                (crc.sum() % count.unsigned_abs()).cast_signed()
+            }
+            (None, ..) => {
+                let partition = self.next;
+                self.next = (partition + 1) % count;
+                partition
+            }
+        })
+    }
+}
+
+/// Writer of one topic. Each partition has at most one batch in flight, because the producer would continue after a failed batch
+/// and leave a gap.
+pub(super) struct Writer {
+    /// Offset that the next batch of each partition gets if nobody else writes; empty if that does not matter.
+    expected: HashMap<i32, Offset>,
+    is_interleaved: bool,
+    producer: Producer,
+    deliveries: UnboundedReceiver<Delivery>,
+    batch_bytes: usize,
+    /// Size of the open batch of each partition, and of all.
+    batches: HashMap<i32, usize>,
+    window_bytes: usize,
+    unacknowledged: usize,
+    stored: usize,
+}
+
+impl Writer {
+    /// `position` has the fingerprint of a seed's records and the end offset of each partition. With it, the broker keeps
+    /// simultaneous seeds from storing a record twice.
+    pub(super) async fn open(
+        cluster: &Arc<Cluster>,
+        topic: &str,
+        limits: &Limits,
+        position: Option<(u64, &[Offset])>,
+    ) -> Result<Self, Failure> {
+        let batch_bytes = limits.batch_bytes();
+        let request_ms = u128::from(cluster.config().request_timeout_ms.unsigned_abs());
+        let properties = [
+            ("batch.size", batch_bytes.to_string()),
+            ("buffer.memory", (2 * WINDOW_BYTES).to_string()),
+            ("linger.ms", LINGER_MS.to_string()),
+            // The limit of the topic was checked.
+            ("max.request.size", i32::MAX.to_string()),
+            ("request.timeout.ms", request_ms.to_string()),
+            (
+                "delivery.timeout.ms",
+                cluster.config().api_timeout.as_millis().max(request_ms + LINGER_MS).to_string(),
+            ),
+        ];
+        let properties = BTreeMap::from(properties.map(|(name, value)| (name.to_owned(), value)));
+        let mut config = ProducerConfig::new(&properties)?;
+        config.shared = position.map(|(fingerprint, ends)| SharedIdentity::new(fingerprint, ends));
+        let (producer, deliveries) = Producer::open(cluster, topic, config).await?;
+        Ok(Self {
+            expected: (0..).zip(position.into_iter().flat_map(|(_, ends)| ends).copied()).collect(),
+            is_interleaved: false,
+            producer,
+            deliveries,
+            batch_bytes,
+            batches: HashMap::new(),
+            window_bytes: 0,
+            unacknowledged: 0,
+            stored: 0,
+        })
+    }
+
+    /// Number of acknowledged records, except those that the broker reported as duplicates.
+    pub(super) fn stored(&self) -> usize {
+        self.stored
+    }
+
+    /// True if another client's records came before some of this writer's.
+    pub(super) fn is_interleaved(&self) -> bool {
+        self.is_interleaved
+    }
+
+    fn acknowledge(&mut self, Delivery { partition, records, result }: Delivery) -> Result<(), Failure> {
+        // The offset of a batch that was sent twice can be -1.
+        let offset = result?;
+        self.unacknowledged -= records.len();
+        self.stored += if offset < 0 { 0 } else { records.len() };
+        if let Some(next) = self.expected.get_mut(&partition) {
+            self.is_interleaved |= offset > *next;
+            *next = offset.max(*next) + Offset::try_from(records.len()).unwrap_or(0);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn send(&mut self, partition: i32, record: Record) -> Result<(), Failure> {
+        let bytes = size_bound(&record);
+        let is_full = self.batches.get(&partition).is_some_and(|batch| batch + bytes > self.batch_bytes);
+        if is_full || self.window_bytes + bytes > WINDOW_BYTES {
+            self.flush().await?;
+        }
+        *self.batches.entry(partition).or_insert(HEADER_BYTES) += bytes;
+        self.window_bytes += bytes;
+        self.unacknowledged += 1;
+        let Record { key, value, headers, timestamp, partition: _ } = record;
+        self.producer
+            .send(producer::Record { key, value, headers, partition: Some(partition), timestamp })
+            .await
+    }
+
+    /// Waits until all records are acknowledged.
+    pub(super) async fn flush(&mut self) -> Result<(), Failure> {
+        self.producer.flush().await;
+        self.batches.clear();
+        self.window_bytes = 0;
+        let mut result = Ok(());
+        while let Ok(delivery) = self.deliveries.try_recv() {
+            result = result.and(self.acknowledge(delivery));
+        }
+        result?;
+        match self.unacknowledged {
+            0 => Ok(()),
+            count => Err(Failure::Failed(format!("{count} records were not acknowledged"))),
+        }
+    }
+}
+
+/// Appends records to an existing topic, after checking all of them against its configuration.
+pub async fn produce(cluster: &Arc<Cluster>, topic: &str, records: Vec<Record>) -> Result<(), Failure> {
+    let found = describe(cluster, topic).await?;
+    let found =
+        found.ok_or_else(|| Failure::Failed(format!("topic {topic} does not exist: create it first")))?;
+    let limits = Limits::new(&found.config.unwrap_or_default());
+    let (mut placer, now_ms) =
+        (Placer::new(Partitioner::Murmur2, found.partitions), Clock::system().now_ms());
+    let mut partitions = Vec::new();
+    for (index, record) in records.iter().enumerate() {
+        // The clock of a lab cluster differs from this one, so the broker checks the times.
+        let timeless = Record { timestamp: None, ..record.clone() };
+        let partition = limits.check(&timeless, now_ms).and_then(|()| placer.place(record));
+        partitions
+            .push(partition.map_err(|problem| Failure::Failed(format!("record {}: {problem}", index + 1)))?);
+    }
+    let mut writer = Writer::open(cluster, topic, &limits, None).await?;
+    for (partition, record) in partitions.into_iter().zip(records) {
+        writer.send(partition, record).await?;
+    }
+    writer.flush().await
+}

@@ -1,0 +1,434 @@
+//! `kafka-share-groups.sh`: lists, describes and deletes share groups, and resets their offsets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write as _};
+
+use kafka_protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
+use kafka_protocol::messages::share_group_describe_response::{DescribedGroup, Member};
+use kafka_protocol::messages::{
+    AlterShareGroupOffsetsRequest, DeleteGroupsRequest, DeleteShareGroupOffsetsRequest, GroupId,
+    ShareGroupDescribeRequest, TopicName,
+};
+
+use super::options::{Connect, join};
+use super::reset_offsets::{Plan, Reset, csv, print_plans};
+use super::table::print_padded;
+use super::{Output, Tool};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::TopicPartition;
+use klamm_client::cluster::{Cluster, Coordinator};
+use klamm_client::failure::{Failure, check};
+use klamm_client::groups::{Committed, list};
+use klamm_client::text;
+use klamm_protocol::messages::describe_share_group_offsets::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+};
+
+const STATES: [&str; 3] = ["Stable", "Empty", "Dead"];
+/// Cell without a value.
+const MISSING: &str = "-";
+
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("action").required(true).args(
+    ["list", "describe", "delete", "reset_offsets", "delete_offsets"]
+))]
+pub(crate) struct Options {
+    #[command(flatten)]
+    connect: Connect,
+    /// List all share groups
+    #[arg(long)]
+    list: bool,
+    /// Describe groups: the start offset of each partition
+    #[arg(long, requires = "scope")]
+    describe: bool,
+    /// Delete groups without members
+    #[arg(long, requires = "scope")]
+    delete: bool,
+    /// Reset the offsets of a group without members
+    #[arg(long, requires_all = ["group", "reset_to"])]
+    reset_offsets: bool,
+    /// Delete the offsets of a group for topics
+    #[arg(long, requires_all = ["group", "topic"])]
+    delete_offsets: bool,
+    /// The group; repeatable
+    #[arg(long, group = "scope", conflicts_with = "list")]
+    group: Vec<String>,
+    /// All share groups
+    #[arg(long, group = "scope")]
+    all_groups: bool,
+    /// The topic, or some of its partitions as in orders:0,1; repeatable
+    #[arg(long, value_name = "TOPIC[:PARTITION,…]", conflicts_with_all = ["list", "describe", "delete"])]
+    topic: Vec<String>,
+    /// Time to wait for the cluster [default: 60000]
+    #[arg(long, value_name = "MS")]
+    timeout: Option<u32>,
+    /// Show the members of the groups
+    #[arg(long, conflicts_with_all = ["offsets", "state"])]
+    members: bool,
+    /// Show the offsets (the default for --describe)
+    #[arg(long, conflicts_with = "state")]
+    offsets: bool,
+    /// With --describe show the state of the groups; with --list too, or only groups in these states
+    #[arg(long, value_name = "STATE,…", num_args = 0..=1)]
+    state: Option<Option<String>>,
+    /// Show more columns
+    #[arg(long)]
+    verbose: bool,
+    #[command(flatten)]
+    reset: Reset,
+}
+
+impl Tool for Options {
+    const MODIFIERS: &'static [(&'static str, &'static [&'static str])] = &[
+        ("describe", &["members", "offsets", "verbose"]),
+        ("reset-offsets", &["all-topics", "dry-run", "execute", "export"]),
+    ];
+
+    /// Prints errors to standard output and ends with exit code 0, as Kafka's script does.
+    async fn run(self, output: Output<'_>) -> Result<(), Failure> {
+        match self.act(output).await {
+            Err(failure @ (Failure::Io { .. } | Failure::Usage(_) | Failure::Reported(_))) => Err(failure),
+            Err(failure) => {
+                writeln!(output, "\nError: Executing share group command failed due to {failure}")?;
+                Ok(())
+            }
+            Ok(()) => Ok(()),
+        }
+    }
+}
+
+impl Options {
+    async fn act(&self, output: Output<'_>) -> Result<(), Failure> {
+        let states = match &self.state {
+            Some(Some(states)) => states.split(',').map(state).collect::<Result<_, _>>()?,
+            _ => Vec::new(),
+        };
+        let cluster = self.connect.open_within(self.timeout).await?;
+        let all = list(&cluster, &states, &["share".to_owned()]).await?;
+        if self.list {
+            if self.state.is_none() {
+                all.iter().try_for_each(|group| writeln!(output, "{}", group.group_id.as_str()))?;
+                return Ok(());
+            }
+            let rows =
+                all.iter().map(|group| vec![group.group_id.to_string(), group.group_state.to_string()]);
+            print_padded(output, &[("GROUP", 15), ("STATE", 0)], &rows.collect::<Vec<_>>())?;
+            return Ok(());
+        }
+        let ids: BTreeSet<_> = if self.all_groups {
+            all.iter().map(|group| group.group_id.to_string()).collect()
+        } else {
+            self.group.iter().cloned().collect()
+        };
+        if self.delete {
+            let known = all.iter().map(|group| (group.group_id.to_string(), group.group_state.to_string()));
+            return delete(&cluster, ids, &known.collect(), output).await;
+        }
+        if self.describe {
+            for id in ids {
+                self.describe(&cluster, &id, output).await?;
+            }
+            return Ok(());
+        }
+        let [group] = self.group.as_slice() else {
+            return Err(Failure::Usage("name one --group".to_owned()));
+        };
+        if self.delete_offsets {
+            return delete_offsets(&cluster, group, &self.topic, output).await;
+        }
+        self.reset(&cluster, group, output).await
+    }
+
+    async fn describe(&self, cluster: &Cluster, id: &str, output: Output<'_>) -> Result<(), Failure> {
+        let group = describe(cluster, id).await?;
+        if self.members {
+            return print_members(&group, self.verbose, output);
+        }
+        if self.state.is_some() {
+            return print_state(cluster, &group, self.verbose, output).await;
+        }
+        let offsets = offsets(cluster, id).await?;
+        if offsets.is_empty() {
+            writeln!(output, "\nShare group '{id}' has no offset information.")?;
+            return Ok(());
+        }
+        let mut columns = vec![("GROUP", 15), ("TOPIC", 15), ("PARTITION", 10)];
+        columns.extend(self.verbose.then_some(("LEADER-EPOCH", 13)));
+        columns.extend([("START-OFFSET", 13), ("LAG", 0)]);
+        let shown = |value: i64| if value < 0 { MISSING.to_owned() } else { value.to_string() };
+        let rows = offsets.iter().map(|(partition, offset)| {
+            let mut row = vec![id.to_owned(), partition.topic.to_string(), partition.partition.to_string()];
+            row.extend(self.verbose.then(|| shown(offset.leader_epoch.into())));
+            row.extend([shown(offset.start), shown(offset.lag)]);
+            row
+        });
+        writeln!(output)?;
+        print_padded(output, &columns, &rows.collect::<Vec<_>>())?;
+        Ok(())
+    }
+
+    async fn reset(&self, cluster: &Cluster, group: &str, output: Output<'_>) -> Result<(), Failure> {
+        match describe(cluster, group).await {
+            Ok(described) if !matches!(described.group_state.as_str(), "Empty" | "Dead") => {
+                writeln!(io::stderr(), "Share group '{group}' is not empty.")?;
+                return Err(Failure::Reported(1));
+            }
+            Err(failure) if failure.code() != Some(ErrorCode::GroupIdNotFound) => return Err(failure),
+            _ => {}
+        }
+        let start = |offset: ShareOffset| Committed { offset: offset.start, leader_epoch: None };
+        let current = match offsets(cluster, group).await {
+            // Setting offsets creates the group.
+            Err(failure) if failure.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
+            known => known?,
+        };
+        let current = current.into_iter().filter(|(_, offset)| offset.start >= 0);
+        let current = current.map(|(partition, offset)| (partition, start(offset))).collect();
+        let plan = self.reset.plan(cluster, group, &self.group, &self.topic, &current, output).await?;
+        if self.reset.is_executed() {
+            alter_offsets(cluster, group, &plan).await?;
+        }
+        let plans = BTreeMap::from([(group.to_owned(), plan)]);
+        if self.reset.is_exported() {
+            writeln!(output, "{}", csv(&plans, true))?;
+            return Ok(());
+        }
+        print_plans(&plans, output)
+    }
+}
+
+fn state(name: &str) -> Result<String, Failure> {
+    let known = STATES.iter().find(|known| known.eq_ignore_ascii_case(name.trim()));
+    known
+        .map(|known| (*known).to_owned())
+        .ok_or_else(|| Failure::Usage(format!("\"{}\" is not one of: {}", name.trim(), join(STATES, ", "))))
+}
+
+async fn describe(cluster: &Cluster, id: &str) -> Result<DescribedGroup, Failure> {
+    let request = ShareGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(id))]);
+    cluster
+        .ask_coordinator(Coordinator::Group, id, request, |response| {
+            let group = response.groups.into_iter().next();
+            let group =
+                group.ok_or_else(|| Failure::Failed("the response does not contain the group".to_owned()))?;
+            check(group.error_code, group.error_message.as_deref())?;
+            Ok(group)
+        })
+        .await
+}
+
+/// Position of a share group in a partition; unknown numbers are -1.
+struct ShareOffset {
+    start: i64,
+    leader_epoch: i32,
+    lag: i64,
+}
+
+async fn offsets(cluster: &Cluster, id: &str) -> Result<BTreeMap<TopicPartition, ShareOffset>, Failure> {
+    let group = DescribeShareGroupOffsetsRequestGroup {
+        group_id: id.to_owned(),
+        topics: None,
+        ..DescribeShareGroupOffsetsRequestGroup::default()
+    };
+    let request = DescribeShareGroupOffsetsRequest {
+        groups: vec![group],
+        ..DescribeShareGroupOffsetsRequest::default()
+    };
+    cluster
+        .ask_coordinator(Coordinator::Group, id, request, |response| {
+            let mut offsets = BTreeMap::new();
+            for group in response.groups {
+                check(group.error_code, group.error_message.as_deref())?;
+                for topic in group.topics {
+                    for found in topic.partitions {
+                        check(found.error_code, found.error_message.as_deref())?;
+                        let partition = TopicPartition {
+                            topic: topic.topic_name.as_str().into(),
+                            partition: found.partition_index,
+                        };
+                        let offset = ShareOffset {
+                            start: found.start_offset,
+                            leader_epoch: found.leader_epoch,
+                            lag: found.lag,
+                        };
+                        offsets.insert(partition, offset);
+                    }
+                }
+            }
+            Ok(offsets)
+        })
+        .await
+}
+
+fn warn_of_empty_group(group: &DescribedGroup) -> io::Result<()> {
+    if group.group_state.as_str() == "Empty" {
+        let id = group.group_id.as_str();
+        writeln!(io::stderr(), "\nShare group '{id}' has no active members.")?;
+    }
+    Ok(())
+}
+
+fn print_members(group: &DescribedGroup, verbose: bool, output: Output<'_>) -> Result<(), Failure> {
+    warn_of_empty_group(group)?;
+    if group.members.is_empty() {
+        return Ok(());
+    }
+    let mut members: Vec<_> = group.members.iter().collect();
+    members.sort_by(|one, other| one.member_id.cmp(&other.member_id));
+    let assignment = |member: &Member| {
+        let topics = member.assignment.topic_partitions.iter();
+        let mut topics: Vec<_> = topics
+            .map(|topic| format!("{}:{}", topic.topic_name.as_str(), join(&topic.partitions, ",")))
+            .collect();
+        topics.sort_unstable();
+        topics.join(";")
+    };
+    let rows = members.iter().map(|member| {
+        let count: usize =
+            member.assignment.topic_partitions.iter().map(|topic| topic.partitions.len()).sum();
+        let mut row = vec![
+            group.group_id.to_string(),
+            member.member_id.to_string(),
+            member.client_host.to_string(),
+            member.client_id.to_string(),
+            count.to_string(),
+        ];
+        row.extend(verbose.then(|| member.member_epoch.to_string()));
+        row.push(assignment(member));
+        row
+    });
+    let mut columns =
+        vec![("GROUP", 15), ("CONSUMER-ID", 15), ("HOST", 15), ("CLIENT-ID", 15), ("#PARTITIONS", 12)];
+    columns.extend(verbose.then_some(("MEMBER-EPOCH", 13)));
+    columns.push(("ASSIGNMENT", 0));
+    writeln!(output)?;
+    print_padded(output, &columns, &rows.collect::<Vec<_>>())?;
+    Ok(())
+}
+
+async fn print_state(
+    cluster: &Cluster,
+    group: &DescribedGroup,
+    verbose: bool,
+    output: Output<'_>,
+) -> Result<(), Failure> {
+    warn_of_empty_group(group)?;
+    let id = group.group_id.to_string();
+    let node = cluster.find_coordinator(Coordinator::Group, &id).await?;
+    let address = cluster.address(node).map(|address| address.to_string()).unwrap_or_default();
+    let mut columns = vec![("GROUP", 15), ("COORDINATOR (ID)", 25), ("STATE", 15)];
+    let mut row = vec![id, format!("{address}  ({node})"), group.group_state.to_string()];
+    if verbose {
+        columns.extend([("GROUP-EPOCH", 12), ("ASSIGNMENT-EPOCH", 17)]);
+        row.extend([group.group_epoch.to_string(), group.assignment_epoch.to_string()]);
+    }
+    columns.push(("#MEMBERS", 0));
+    row.push(group.members.len().to_string());
+    writeln!(output)?;
+    print_padded(output, &columns, &vec![row])?;
+    Ok(())
+}
+
+async fn delete(
+    cluster: &Cluster,
+    ids: BTreeSet<String>,
+    known: &BTreeMap<String, String>,
+    output: Output<'_>,
+) -> Result<(), Failure> {
+    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    for id in ids {
+        let result = match known.get(&id).map(String::as_str) {
+            None => Err(Failure::Failed(format!("Group '{id}' is not a share group."))),
+            Some("Empty") => {
+                let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(&id))]);
+                let deleted = cluster.ask_coordinator(Coordinator::Group, &id, request, |response| {
+                    response.results.iter().try_for_each(|result| check(result.error_code, None))
+                });
+                deleted.await
+            }
+            Some(_) => Err(Failure::Failed(format!("Share group '{id}' is not EMPTY."))),
+        };
+        match result {
+            Ok(()) => deleted.push(format!("'{id}'")),
+            Err(failure) => failed.push((id, failure)),
+        }
+    }
+    let deleted = deleted.join(", ");
+    if failed.is_empty() {
+        writeln!(output, "Deletion of requested share groups ({deleted}) was successful.")?;
+        return Ok(());
+    }
+    writeln!(output, "\nError: Deletion of some share groups failed:")?;
+    for (id, failure) in failed {
+        writeln!(output, "* Group '{id}' could not be deleted due to: {failure}")?;
+    }
+    if !deleted.is_empty() {
+        writeln!(output, "\nThese share groups were deleted successfully: {deleted}")?;
+    }
+    Ok(())
+}
+
+async fn delete_offsets(
+    cluster: &Cluster,
+    group: &str,
+    topics: &[String],
+    output: Output<'_>,
+) -> Result<(), Failure> {
+    let topics = topics
+        .iter()
+        .map(|topic| DeleteShareGroupOffsetsRequestTopic::default().with_topic_name(TopicName(text(topic))));
+    let request = DeleteShareGroupOffsetsRequest::default()
+        .with_group_id(GroupId(text(group)))
+        .with_topics(topics.collect());
+    let response = cluster.ask_coordinator(Coordinator::Group, group, request, |response| {
+        check(response.error_code, response.error_message.as_deref())?;
+        Ok(response.responses)
+    });
+    let results = match response.await {
+        Ok(results) => results,
+        Err(failure) => {
+            writeln!(output, "\nError: {failure}")?;
+            return Ok(());
+        }
+    };
+    let rows = results.iter().map(|result| {
+        let status = match check(result.error_code, result.error_message.as_deref()) {
+            Ok(()) => "Successful".to_owned(),
+            Err(failure) => format!("Error: {failure}"),
+        };
+        vec![result.topic_name.to_string(), status]
+    });
+    writeln!(output)?;
+    print_padded(output, &[("TOPIC", 15), ("STATUS", 0)], &rows.collect::<Vec<_>>())?;
+    Ok(())
+}
+
+/// Sets start offsets of a group without members.
+pub async fn alter_offsets(cluster: &Cluster, group: &str, plan: &Plan) -> Result<(), Failure> {
+    let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (partition, new) in plan {
+        let altered = AlterShareGroupOffsetsRequestPartition::default()
+            .with_partition_index(partition.partition)
+            .with_start_offset(new.offset);
+        topics.entry(partition.topic.to_string()).or_default().push(altered);
+    }
+    let topics = topics.into_iter().map(|(name, partitions)| {
+        AlterShareGroupOffsetsRequestTopic::default()
+            .with_topic_name(TopicName(text(&name)))
+            .with_partitions(partitions)
+    });
+    let request = AlterShareGroupOffsetsRequest::default()
+        .with_group_id(GroupId(text(group)))
+        .with_topics(topics.collect());
+    cluster
+        .ask_coordinator(Coordinator::Group, group, request, |response| {
+            check(response.error_code, response.error_message.as_deref())?;
+            let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+            partitions
+                .try_for_each(|partition| check(partition.error_code, partition.error_message.as_deref()))
+        })
+        .await
+}

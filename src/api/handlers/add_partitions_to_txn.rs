@@ -1,0 +1,187 @@
+//! AddPartitionsToTxn (24): adds partitions to a transaction, before the first write to them.
+//!
+//! - Versions 0 to 3 are for clients, with one transaction. Versions 4 and 5 are for brokers, with several, and can
+//!   also only verify that the partitions are part of the transaction (KIP-890).
+//! - If one partition cannot be added, none is: the others get OPERATION_NOT_ATTEMPTED.
+//! - Versions 0 and 1 do not know PRODUCER_FENCED and get INVALID_PRODUCER_EPOCH.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use kafka_protocol::messages::add_partitions_to_txn_response::{
+    AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
+};
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::text;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{TopicPartition, is_internal_topic};
+use klamm_coordinator::Decision;
+use klamm_coordinator::transaction::core::{Producer, TransactionCore, TransactionPartitions};
+use klamm_coordinator::transaction::state::EPOCH_BUMP_FROM;
+use klamm_metadata::Image;
+use klamm_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
+use klamm_security::acl::Operation;
+
+/// First version for brokers.
+const BATCHED_FROM: i16 = 4;
+/// First version with PRODUCER_FENCED.
+pub(in crate::api) const FENCED_FROM: i16 = 2;
+
+pub(in crate::api) fn is_of_broker(_: &Context, _: &AddPartitionsToTxnRequest, version: i16) -> bool {
+    version >= BATCHED_FROM
+}
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: AddPartitionsToTxnRequest,
+    version: i16,
+) -> Result<AddPartitionsToTxnResponse, Disconnect> {
+    let response = AddPartitionsToTxnResponse::default();
+    if version < BATCHED_FROM {
+        let transaction = Transaction {
+            transactional_id: text::shared(&request.v3_and_below_transactional_id),
+            producer: Producer {
+                id: request.v3_and_below_producer_id.0,
+                epoch: request.v3_and_below_producer_epoch,
+            },
+            topics: request.v3_and_below_topics,
+            verify_only: false,
+            client_version: 0,
+        };
+        let results = transaction.run(context, version).await;
+        return Ok(response.with_results_by_topic_v3_and_below(results));
+    }
+    if let Err(code) = context.check_cluster(Operation::ClusterAction) {
+        return Ok(response.with_error_code(code.code()));
+    }
+    let mut results = Vec::with_capacity(request.transactions.len());
+    for transaction in request.transactions {
+        let transactional_id = transaction.transactional_id;
+        let transaction = Transaction {
+            transactional_id: text::shared(&transactional_id),
+            producer: Producer { id: transaction.producer_id.0, epoch: transaction.producer_epoch },
+            topics: transaction.topics,
+            verify_only: transaction.verify_only,
+            client_version: EPOCH_BUMP_FROM,
+        };
+        let result = AddPartitionsToTxnResult::default().with_transactional_id(transactional_id);
+        results.push(result.with_topic_results(transaction.run(context, version).await));
+    }
+    Ok(response.with_results_by_transaction(results))
+}
+
+/// Partitions of one transaction.
+struct Transaction {
+    transactional_id: Arc<str>,
+    producer: Producer,
+    topics: Vec<AddPartitionsToTxnTopic>,
+    verify_only: bool,
+    client_version: i16,
+}
+
+impl Transaction {
+    async fn run(self, context: &Context, version: i16) -> Vec<AddPartitionsToTxnTopicResult> {
+        let errors = self.errors(context, version).await;
+        let topics = self.topics.into_iter().map(|topic| {
+            let partitions = topic.partitions.iter().map(|index| {
+                AddPartitionsToTxnPartitionResult::default()
+                    .with_partition_index(*index)
+                    .with_partition_error_code(text::wire_error(errors.of(&topic.name, *index)))
+            });
+            let partitions = partitions.collect();
+            AddPartitionsToTxnTopicResult::default()
+                .with_name(topic.name)
+                .with_results_by_partition(partitions)
+        });
+        topics.collect()
+    }
+
+    async fn errors(&self, context: &Context, version: i16) -> Errors {
+        let partitions = self.partitions();
+        let image = context.broker.metadata.image();
+        // Since version 4 only brokers send this request. They have checked their client.
+        let is_client = version < BATCHED_FROM;
+        if is_client
+            && let Err(code) = context.check_transactional_id(Operation::Write, &self.transactional_id)
+        {
+            return Errors::All(Some(code));
+        }
+        let error = |partition: &TopicPartition| {
+            let allowed = match is_client {
+                true if is_internal_topic(&partition.topic) => {
+                    Err(context.reject(ErrorCode::TopicAuthorizationFailed))
+                }
+                true => context.check_topic(Operation::Write, &partition.topic),
+                false => Ok(()),
+            };
+            allowed.err().or((!exists(&image, partition)).then_some(ErrorCode::UnknownTopicOrPartition))
+        };
+        let (mut known, mut unknown) = (Vec::new(), Vec::new());
+        for partition in partitions.iter().cloned() {
+            match error(&partition) {
+                None => known.push(partition),
+                Some(code) => unknown.push((partition, Some(code))),
+            }
+        }
+        if !unknown.is_empty() {
+            let mut each: HashMap<_, _> = unknown.into_iter().collect();
+            let skipped = |partition| (partition, Some(ErrorCode::OperationNotAttempted));
+            each.extend(known.into_iter().map(skipped));
+            return Errors::Each(each);
+        }
+        let request = TransactionPartitions {
+            transactional_id: Arc::clone(&self.transactional_id),
+            producer: self.producer,
+            partitions,
+            client_version: self.client_version,
+        };
+        if self.verify_only {
+            let verify = |core: &TransactionCore, _| Decision::answer(core.verify_partitions(request));
+            return match context.broker.transactions.ask(&self.transactional_id, verify).await {
+                Ok(verified) => Errors::Each(verified.into_iter().collect()),
+                Err(code) => Errors::All(Some(code)),
+            };
+        }
+        let added = context.broker.transactions.add_partitions(request).await;
+        Errors::All(added.err().map(|code| fenced_code(code, version >= FENCED_FROM)))
+    }
+
+    fn partitions(&self) -> Vec<TopicPartition> {
+        let of_topic = |topic: &AddPartitionsToTxnTopic| {
+            let name = text::shared(&topic.name);
+            let partitions = topic.partitions.clone();
+            partitions
+                .into_iter()
+                .map(move |partition| TopicPartition { topic: Arc::clone(&name), partition })
+        };
+        self.topics.iter().flat_map(of_topic).collect()
+    }
+}
+
+/// Error of each partition, or one for all.
+enum Errors {
+    All(Option<ErrorCode>),
+    Each(HashMap<TopicPartition, Option<ErrorCode>>),
+}
+
+impl Errors {
+    fn of(&self, topic: &str, partition: i32) -> Option<ErrorCode> {
+        match self {
+            Self::All(error) => *error,
+            Self::Each(each) => {
+                each.get(&TopicPartition { topic: text::shared(topic), partition }).copied().flatten()
+            }
+        }
+    }
+}
+
+fn exists(image: &Image, partition: &TopicPartition) -> bool {
+    image.topics.get(&partition.topic).is_some_and(|topic| topic.partition(partition.partition).is_some())
+}
+
+/// Replaces PRODUCER_FENCED for older clients, which do not know it.
+pub(in crate::api) fn fenced_code(code: ErrorCode, knows_fenced: bool) -> ErrorCode {
+    if code == ErrorCode::ProducerFenced && !knows_fenced { ErrorCode::InvalidProducerEpoch } else { code }
+}

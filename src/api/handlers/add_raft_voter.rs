@@ -1,0 +1,40 @@
+//! AddRaftVoter (80): makes a controller that follows the metadata log a voter (KIP-853).
+//!
+//! Since version 1 the response may be sent before the change is committed (KIP-1186).
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::quorum;
+use klamm_base::error::sentence;
+use klamm_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
+use klamm_quorum::message::{AddVoterRequest, Request};
+use klamm_quorum::{ReplicaKey, VersionRange, Voter};
+use klamm_security::acl::Operation;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: AddRaftVoterRequest,
+    _version: i16,
+) -> Result<AddRaftVoterResponse, Disconnect> {
+    if let Err(code) = context.check_cluster(Operation::Alter) {
+        let error_message = Some(sentence(code).to_owned());
+        return Ok(AddRaftVoterResponse { error_code: code.code(), error_message, ..Default::default() });
+    }
+    let answer = match quorum::check_cluster_id(context, request.cluster_id.as_deref()) {
+        Ok(()) => quorum::ask(context, Request::AddVoter(asked(&request))).await,
+        Err(code) => Err(code),
+    };
+    let (error_code, message) = quorum::outcome(answer);
+    let error_message = message.map(|message| message.to_string());
+    Ok(AddRaftVoterResponse { error_code, error_message, ..AddRaftVoterResponse::default() })
+}
+
+fn asked(request: &AddRaftVoterRequest) -> AddVoterRequest {
+    let listeners = request.listeners.iter();
+    let voter = Voter {
+        key: ReplicaKey { id: request.voter_id, directory_id: request.voter_directory_id },
+        endpoints: listeners.map(|one| quorum::endpoint(&one.name, &one.host, one.port)).collect(),
+        // The leader requests the supported features from the new voter.
+        kraft_versions: VersionRange::SUPPORTED,
+    };
+    AddVoterRequest { voter, ack_when_committed: request.ack_when_committed }
+}

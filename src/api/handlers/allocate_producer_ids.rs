@@ -1,0 +1,28 @@
+//! AllocateProducerIds (67): allocates a block of producer ids to a broker (KIP-730).
+
+use crate::api::context::{Context, Disconnect};
+use klamm_base::error::wire_code;
+use klamm_metadata::controller::producer_ids;
+use klamm_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
+use klamm_security::acl::Operation;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: AllocateProducerIdsRequest,
+    _version: i16,
+) -> Result<AllocateProducerIdsResponse, Disconnect> {
+    if let Err(code) = context.check_cluster(Operation::ClusterAction) {
+        return Ok(AllocateProducerIdsResponse::default().with_error_code(code.code()));
+    }
+    let (id, epoch) = (request.broker_id.0, request.broker_epoch);
+    let (metadata, now_ms) = (&context.broker.metadata, context.broker.clock.now_ms());
+    let decided = metadata.decide(move |context| producer_ids::allocate(context, id, epoch, now_ms)).await;
+    let result = decided.and_then(|reply| reply);
+    let response = AllocateProducerIdsResponse::default().with_error_code(wire_code(&result));
+    Ok(match result {
+        Ok(ids) => response
+            .with_producer_id_start(ids.start.into())
+            .with_producer_id_len(i32::try_from(ids.end - ids.start).unwrap_or(i32::MAX)),
+        Err(_) => response,
+    })
+}

@@ -1,0 +1,76 @@
+//! AlterReplicaLogDirs (34): moves replicas of this broker between its log directories (KIP-113).
+//!
+//! klamm has only one directory. A request for that directory succeeds, and one for any other directory fails with
+//! LOG_DIR_NOT_FOUND. Without a replica on this broker the error is REPLICA_NOT_AVAILABLE, as in Kafka.
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::alter_replica_log_dirs_response::{
+    AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
+};
+
+use crate::api::context::{BrokerHandles, Context, Disconnect};
+use crate::api::outcome::text;
+use crate::api::resolve::{TopicRef, replica, topic};
+use klamm_base::error::ErrorCode;
+use klamm_metadata::Image;
+use klamm_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
+use klamm_security::acl::Operation;
+
+/// Maximum length of a file name. Kafka names the directory of a moved log by topic, partition, 32 digits and a
+/// suffix.
+const FILE_NAME_LENGTH_MAX: usize = 255;
+const FUTURE_SUFFIX_LENGTH: usize = ".-future".len() + 32;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: AlterReplicaLogDirsRequest,
+    _version: i16,
+) -> Result<AlterReplicaLogDirsResponse, Disconnect> {
+    // A replica that is listed under two directories is moved to the last one.
+    let mut asked = BTreeMap::<String, BTreeMap<i32, &str>>::new();
+    for directory in &request.dirs {
+        for topic in &directory.topics {
+            let partitions = asked.entry(topic.name.to_string()).or_default();
+            partitions.extend(topic.partitions.iter().map(|index| (*index, directory.path.as_str())));
+        }
+    }
+    let image = context.broker.metadata.image();
+    let allowed = context.check_cluster(Operation::Alter);
+    let results = asked.into_iter().map(|(name, partitions)| {
+        let moved = partitions.into_iter().map(|(index, directory)| {
+            let checked = allowed.and_then(|()| check(&context.broker, &image, &name, index, directory));
+            let error = checked.err();
+            AlterReplicaLogDirPartitionResult::default()
+                .with_partition_index(index)
+                .with_error_code(error.map_or(0, |error| error.code()))
+        });
+        let partitions = moved.collect();
+        AlterReplicaLogDirTopicResult::default()
+            .with_topic_name(text(name).into())
+            .with_partitions(partitions)
+    });
+    Ok(AlterReplicaLogDirsResponse::default().with_results(results.collect()))
+}
+
+/// Checks whether a replica is in this directory.
+fn check(
+    broker: &BrokerHandles,
+    image: &Image,
+    name: &str,
+    index: i32,
+    directory: &str,
+) -> Result<(), ErrorCode> {
+    if name.len() + "-".len() + index.to_string().len() + FUTURE_SUFFIX_LENGTH > FILE_NAME_LENGTH_MAX {
+        return Err(ErrorCode::InvalidTopicException);
+    }
+    if broker.data_dir.as_os_str() != directory {
+        return Err(ErrorCode::LogDirNotFound);
+    }
+    let found = topic(image, TopicRef::Name(name)).and_then(|topic| replica(broker, topic, index));
+    match found {
+        Ok(_) => Ok(()),
+        Err(ErrorCode::NotLeaderOrFollower) => Err(ErrorCode::ReplicaNotAvailable),
+        Err(error) => Err(error),
+    }
+}

@@ -1,0 +1,48 @@
+//! AlterUserScramCredentials (51): sets and removes SCRAM credentials of users (KIP-554). They are stored in the
+//! metadata for nodes that authenticate clients.
+
+use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::outcome::{code_and_message, text};
+use klamm_metadata::command::{CredentialChange, NewCredential};
+use klamm_metadata::controller::credentials;
+use klamm_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
+use klamm_security::acl::Operation;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: AlterUserScramCredentialsRequest,
+    _version: i16,
+) -> Result<AlterUserScramCredentialsResponse, Disconnect> {
+    let removed = request.deletions.into_iter().map(|deletion| CredentialChange {
+        user: deletion.name.to_string(),
+        mechanism: deletion.mechanism,
+        new: None,
+    });
+    let set = request.upsertions.into_iter().map(|upsertion| CredentialChange {
+        user: upsertion.name.to_string(),
+        mechanism: upsertion.mechanism,
+        new: Some(NewCredential {
+            iterations: upsertion.iterations,
+            salt: upsertion.salt,
+            salted_password: upsertion.salted_password,
+        }),
+    });
+    let changes: Vec<_> = removed.chain(set).collect();
+    let users: Vec<_> = changes.iter().map(|change| change.user.clone()).collect();
+    let decided = match context.check_cluster(Operation::Alter) {
+        Ok(()) => context.broker.metadata.ask(move |context| credentials::alter(context, &changes)).await,
+        Err(code) => Err(code.into()),
+    };
+    let results =
+        decided.unwrap_or_else(|error| users.into_iter().map(|user| (user, Err(error.clone()))).collect());
+    let results = results.into_iter().map(|(user, result)| {
+        let (code, message) = code_and_message(&result);
+        AlterUserScramCredentialsResult::default()
+            .with_user(text(user))
+            .with_error_code(code)
+            .with_error_message(message)
+    });
+    Ok(AlterUserScramCredentialsResponse::default().with_results(results.collect()))
+}

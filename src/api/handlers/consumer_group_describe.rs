@@ -1,0 +1,98 @@
+//! ConsumerGroupDescribe (69): describes groups of the consumer protocol with their members (KIP-848).
+//!
+//! - Since version 1 it has the protocol of each member (KIP-1099).
+
+use futures_util::future::join_all;
+use kafka_protocol::messages::TopicName;
+use kafka_protocol::messages::consumer_group_describe_response::{
+    Assignment, DescribedGroup, Member, TopicPartitions,
+};
+
+use super::consumer_group_heartbeat::check_enabled;
+use crate::api::context::{Context, Disconnect};
+use crate::api::{outcome, text};
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_coordinator::Decision;
+use klamm_coordinator::group::consumer::describe::{
+    ConsumerGroupDescription, ConsumerMemberDescription, NamedPartitions,
+};
+use klamm_coordinator::group::core::GroupCore;
+use klamm_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
+use klamm_security::acl::{Operation, ResourceType};
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: ConsumerGroupDescribeRequest,
+    _version: i16,
+) -> Result<ConsumerGroupDescribeResponse, Disconnect> {
+    let enabled = &check_enabled(context);
+    let groups = request.group_ids.iter().map(|group_id| async move {
+        let described = match enabled {
+            Ok(()) => describe(context, group_id).await,
+            Err(error) => Err(error.clone()),
+        };
+        let asked = request.include_authorized_operations && described.is_ok();
+        let group = group(described).with_group_id(group_id.clone());
+        group.with_authorized_operations(context.operations_if(asked, ResourceType::Group, group_id))
+    });
+    Ok(ConsumerGroupDescribeResponse::default().with_groups(join_all(groups).await))
+}
+
+async fn describe(context: &Context, group_id: &str) -> Result<ConsumerGroupDescription, ApiError> {
+    context.check_group(Operation::Describe, group_id)?;
+    if group_id.is_empty() {
+        return Err(ErrorCode::InvalidGroupId.into());
+    }
+    let asked = group_id.to_owned();
+    let describe = move |core: &GroupCore, _| Decision::answer(core.describe_consumer(&asked));
+    let described: ConsumerGroupDescription = context.broker.groups.ask(group_id, describe).await?;
+    let assigned =
+        described.members.iter().flat_map(|member| member.assignment.values().chain(member.target.values()));
+    context.check_group_topics(assigned.map(|(name, _)| &**name))?;
+    Ok(described)
+}
+
+fn group(described: Result<ConsumerGroupDescription, ApiError>) -> DescribedGroup {
+    let (error_code, error_message) = outcome::code_and_message(&described);
+    let group = DescribedGroup::default().with_error_code(error_code).with_error_message(error_message);
+    match described {
+        Ok(found) => with_description(group, found),
+        Err(_) => group,
+    }
+}
+
+fn with_description(group: DescribedGroup, found: ConsumerGroupDescription) -> DescribedGroup {
+    group
+        .with_group_state(text::wire(found.state))
+        .with_group_epoch(found.epoch)
+        .with_assignment_epoch(found.target_epoch)
+        .with_assignor_name(text::wire(&found.assignor))
+        .with_members(found.members.into_iter().map(member).collect())
+}
+
+fn member(member: ConsumerMemberDescription) -> Member {
+    let metadata = &member.metadata;
+    let topics = metadata.topics.iter().map(|name| TopicName::from(text::wire(name)));
+    Member::default()
+        .with_member_id(text::wire(&member.member_id))
+        .with_instance_id(text::wire_optional(metadata.instance_id.as_ref()))
+        .with_rack_id(text::wire_optional(metadata.rack_id.as_ref()))
+        .with_member_epoch(member.member_epoch)
+        .with_client_id(text::wire(&metadata.client_id))
+        .with_client_host(text::wire(&metadata.client_host))
+        .with_subscribed_topic_names(topics.collect())
+        .with_subscribed_topic_regex(text::wire_optional(metadata.expression.as_ref()))
+        .with_member_type(i8::from(metadata.classic.is_none()))
+        .with_assignment(assignment(member.assignment))
+        .with_target_assignment(assignment(member.target))
+}
+
+fn assignment(partitions: NamedPartitions) -> Assignment {
+    let topics = partitions.into_iter().map(|(topic_id, (name, partitions))| {
+        TopicPartitions::default()
+            .with_topic_id(topic_id)
+            .with_topic_name(text::wire(&name).into())
+            .with_partitions(partitions)
+    });
+    Assignment::default().with_topic_partitions(topics.collect())
+}

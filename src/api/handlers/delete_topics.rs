@@ -1,0 +1,159 @@
+//! DeleteTopics (20): deletes topics, each independently.
+//!
+//! Up to version 5 topics are identified by name, since version 6 by name or id (KIP-516). A deleted topic cannot
+//! be read any more when the response is sent.
+
+use std::collections::HashMap;
+
+use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
+use uuid::Uuid;
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::outcome::{code_and_full_message, text};
+use crate::api::throttle;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_metadata::command::PartitionQuota;
+use klamm_metadata::{Image, Metadata};
+use klamm_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
+use klamm_security::acl::Operation;
+
+/// First version with an error code for disabled deletion.
+const DISABLED_SINCE: i16 = 3;
+/// First version with topic ids, and with null for the name of an unknown topic.
+const IDS_SINCE: i16 = 6;
+
+/// First version whose clients know THROTTLING_QUOTA_EXCEEDED (KIP-599).
+const STRICT_SINCE: i16 = 5;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: DeleteTopicsRequest,
+    version: i16,
+) -> Result<DeleteTopicsResponse, Disconnect> {
+    let quota = throttle::partition_quota(context, version >= STRICT_SINCE);
+    let may_all = context.holds_on_cluster(Operation::Delete);
+    let check = |name: Option<&str>, found: Option<&str>| match (name, found) {
+        _ if may_all => Ok(()),
+        // By name, nobody learns whether a hidden topic exists.
+        (Some(name), found) => {
+            context.check_topic(Operation::Describe, name)?;
+            found.map_or(Ok(()), |name| context.check_topic(Operation::Delete, name))
+        }
+        (None, Some(found)) => context.check_topic(Operation::Delete, found),
+        (None, None) => Ok(()),
+    };
+    Ok(delete(&context.broker.metadata, request, version, quota, &check).await)
+}
+
+/// Checks whether the client may delete a topic, by its name in the request and its name in the metadata.
+pub(in crate::api) type Check<'a> = &'a (dyn Fn(Option<&str>, Option<&str>) -> Result<(), ErrorCode> + Sync);
+
+/// Topic of the request with its result.
+struct RequestedTopic {
+    name: Option<String>,
+    id: Uuid,
+    result: Result<(), ApiError>,
+}
+
+pub(in crate::api) async fn delete(
+    metadata: &Metadata,
+    request: DeleteTopicsRequest,
+    version: i16,
+    quota: PartitionQuota,
+    check: Check<'_>,
+) -> DeleteTopicsResponse {
+    let mut topics = read(request, version);
+    if metadata.broker_config().delete_topic_enable {
+        refuse_duplicates(&mut topics);
+        resolve(&metadata.image(), &mut topics, check);
+        let ids: Vec<Uuid> =
+            topics.iter().filter(|topic| topic.result.is_ok()).map(|topic| topic.id).collect();
+        let mut results = metadata.delete_topics(ids, quota).await.into_iter();
+        for topic in topics.iter_mut().filter(|topic| topic.result.is_ok()) {
+            topic.result = results.next().unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into()));
+        }
+    } else {
+        let code = if version < DISABLED_SINCE {
+            ErrorCode::InvalidRequest
+        } else {
+            ErrorCode::TopicDeletionDisabled
+        };
+        topics.iter_mut().for_each(|topic| topic.result = Err(code.into()));
+    }
+    let answer = |topic: RequestedTopic| {
+        let (code, message) = code_and_full_message(&topic.result);
+        DeletableTopicResult::default()
+            .with_name(topic.name.map(|name| text(name).into()))
+            .with_topic_id(topic.id)
+            .with_error_code(code)
+            .with_error_message(message)
+    };
+    DeleteTopicsResponse::default().with_responses(topics.into_iter().map(answer).collect())
+}
+
+fn read(request: DeleteTopicsRequest, version: i16) -> Vec<RequestedTopic> {
+    if version < IDS_SINCE {
+        let names = request.topic_names.into_iter();
+        return names
+            .map(|name| RequestedTopic { name: Some(name.to_string()), id: Uuid::nil(), result: Ok(()) })
+            .collect();
+    }
+    let invalid = |why: &str| Err(ApiError::with(ErrorCode::InvalidRequest, why));
+    let topics = request.topics.into_iter().map(|topic| {
+        let result = match (&topic.name, topic.topic_id.is_nil()) {
+            (None, true) => invalid("Neither topic name nor id were specified."),
+            (Some(_), false) => invalid("You may not specify both topic name and topic id."),
+            (None, false) | (Some(_), true) => Ok(()),
+        };
+        RequestedTopic { name: topic.name.map(|name| name.to_string()), id: topic.topic_id, result }
+    });
+    topics.collect()
+}
+
+/// Rejects duplicate topics, with one result for each.
+fn refuse_duplicates(topics: &mut Vec<RequestedTopic>) {
+    let mut times: HashMap<(Option<String>, Uuid), usize> = HashMap::new();
+    let key = |topic: &RequestedTopic| (topic.name.clone(), topic.id);
+    for topic in topics.iter().filter(|topic| topic.result.is_ok()) {
+        *times.entry(key(topic)).or_default() += 1;
+    }
+    topics.retain_mut(|topic| match times.get_mut(&key(topic)) {
+        Some(0) => false,
+        Some(count) if *count > 1 => {
+            *count = 0;
+            let what = if topic.name.is_some() { "name" } else { "id" };
+            topic.result = Err(ApiError::with(ErrorCode::InvalidRequest, format!("Duplicate topic {what}.")));
+            true
+        }
+        Some(_) | None => true,
+    });
+}
+
+/// Finds the id of each name and the name of each id.
+fn resolve(image: &Image, topics: &mut [RequestedTopic], check: Check<'_>) {
+    let mut by_id: HashMap<Uuid, usize> = HashMap::new();
+    let mut twice = Vec::new();
+    for (at, topic) in topics.iter_mut().enumerate().filter(|(_, topic)| topic.result.is_ok()) {
+        let found = match &topic.name {
+            Some(name) => image.topics.get(name).ok_or(ErrorCode::UnknownTopicOrPartition),
+            None => image.topics.by_id(topic.id).ok_or(ErrorCode::UnknownTopicId),
+        };
+        let name = found.as_ref().ok().map(|found| &*found.name);
+        if let Err(code) = check(topic.name.as_deref(), name) {
+            topic.result = Err(code.into());
+            continue;
+        }
+        match found {
+            Ok(found) => {
+                topic.id = found.id;
+                topic.name = Some(found.name.to_string());
+                twice.extend(by_id.insert(found.id, at).map(|other| [other, at]));
+            }
+            Err(code) => topic.result = Err(code.into()),
+        }
+    }
+    for at in twice.into_iter().flatten() {
+        let why = "The provided topic name maps to an ID that was already supplied.";
+        topics[at].result = Err(ApiError::with(ErrorCode::InvalidRequest, why));
+    }
+}

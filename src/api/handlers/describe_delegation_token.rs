@@ -1,0 +1,87 @@
+//! DescribeDelegationToken (41): lists delegation tokens with their secrets (KIP-48): those that the client owns or may
+//! renew, and those of others where an ACL allows it.
+
+use kafka_protocol::messages::describe_delegation_token_response::{
+    DescribedDelegationToken, DescribedDelegationTokenRenewer,
+};
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::delegation_tokens::{secret, settings};
+use crate::api::outcome::text;
+use klamm_base::error::ErrorCode;
+use klamm_metadata::image::Token;
+use klamm_protocol::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
+use klamm_security::acl::{Operation, ResourceType};
+use klamm_security::principal::Principal;
+
+/// First version that tells who asked for a token.
+const REQUESTER_FROM: i16 = 3;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: DescribeDelegationTokenRequest,
+    version: i16,
+) -> Result<DescribeDelegationTokenResponse, Disconnect> {
+    Ok(match describe(context, &request, version) {
+        Ok(tokens) => DescribeDelegationTokenResponse::default().with_tokens(tokens),
+        Err(code) => DescribeDelegationTokenResponse::default().with_error_code(code.code()),
+    })
+}
+
+/// True if the principal owns, has requested or may renew the token (`TokenInformation.ownerOrRenewer`).
+fn is_party(token: &Token, principal: &str) -> bool {
+    [&token.owner, &token.requester].into_iter().chain(&token.renewers).any(|party| party == principal)
+}
+
+fn describe(
+    context: &Context,
+    request: &DescribeDelegationTokenRequest,
+    version: i16,
+) -> Result<Vec<DescribedDelegationToken>, ErrorCode> {
+    let key = settings(context)?.key;
+    let owners = request.owners.as_ref().map(|owners| {
+        let owner = owners
+            .iter()
+            .map(|owner| Principal::new(&owner.principal_type, &owner.principal_name).to_string());
+        owner.collect::<Vec<_>>()
+    });
+    let client = context.connection.principal().as_str();
+    let may_see = |id: &str, token: &Token| {
+        is_party(token, client)
+            || context.may_see(Operation::Describe, ResourceType::DelegationToken, id)
+            || context.may_see(Operation::DescribeTokens, ResourceType::User, &token.owner)
+    };
+    let image = context.broker.metadata.image();
+    let selected = image.security.tokens().filter(|(id, token)| {
+        owners.as_ref().is_none_or(|owners| owners.iter().any(|owner| is_party(token, owner)))
+            && may_see(id, token)
+    });
+    let describe = |(id, token): (&str, &std::sync::Arc<Token>)| {
+        let parts = |principal: &str| {
+            let (kind, name) = principal.split_once(':').unwrap_or(("", principal));
+            (text(kind), text(name))
+        };
+        let (owner, requester) = (parts(&token.owner), parts(&token.requester));
+        let renewers = token.renewers.iter().map(|renewer| {
+            let (kind, name) = parts(renewer);
+            DescribedDelegationTokenRenewer::default().with_principal_type(kind).with_principal_name(name)
+        });
+        let described = DescribedDelegationToken::default()
+            .with_principal_type(owner.0)
+            .with_principal_name(owner.1)
+            .with_issue_timestamp(token.issued_ms)
+            .with_expiry_timestamp(token.expires_ms)
+            .with_max_timestamp(token.ends_ms)
+            .with_token_id(text(id))
+            .with_hmac(secret(&key, id))
+            .with_renewers(renewers.collect());
+        if version >= REQUESTER_FROM {
+            described
+                .with_token_requester_principal_type(requester.0)
+                .with_token_requester_principal_name(requester.1)
+        } else {
+            described
+        }
+    };
+    Ok(selected.map(describe).collect())
+}

@@ -1,0 +1,88 @@
+//! DescribeGroups (15): describes groups of the classic protocol with their members.
+//!
+//! - The state of a missing group is `Dead`; since version 6 there is also an error (KIP-1043).
+
+use futures_util::future::join_all;
+use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::text;
+use klamm_base::error::ErrorCode;
+use klamm_coordinator::Decision;
+use klamm_coordinator::group::classic::{GroupDescription, MemberDescription};
+use klamm_coordinator::group::core::GroupCore;
+use klamm_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
+use klamm_security::acl::{Operation, ResourceType};
+
+/// First version with an error for a missing group.
+const NOT_FOUND_FROM: i16 = 6;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: DescribeGroupsRequest,
+    version: i16,
+) -> Result<DescribeGroupsResponse, Disconnect> {
+    let described = join_all(request.groups.iter().map(|group_id| async move {
+        let (groups, asked) = (&context.broker.groups, group_id.clone());
+        let describe = move |core: &GroupCore, _| Decision::answer(Ok(core.describe(&asked)));
+        match context.check_group(Operation::Describe, group_id) {
+            Ok(()) => (group_id, groups.ask(group_id, describe).await),
+            Err(code) => (group_id, Err(code)),
+        }
+    }));
+    let groups = described.await.into_iter().map(|(group_id, described)| {
+        let mut group = group(group_id, described, version);
+        let asked = request.include_authorized_operations && group.error_code == 0;
+        group.authorized_operations = context.operations_if(asked, ResourceType::Group, group_id);
+        group
+    });
+    Ok(DescribeGroupsResponse::default().with_groups(groups.collect()))
+}
+
+fn group(
+    group_id: &str,
+    described: Result<Option<GroupDescription>, ErrorCode>,
+    version: i16,
+) -> DescribedGroup {
+    let group = DescribedGroup::default().with_group_id(text::wire(group_id).into()).with_error_message(None);
+    match described {
+        Ok(Some(found)) => with_description(group, found),
+        Ok(None) if version >= NOT_FOUND_FROM => group
+            .with_error_code(ErrorCode::GroupIdNotFound.code())
+            .with_error_message(Some(text::wire(&format!("Group {group_id} not found."))))
+            .with_group_state(text::wire("Dead")),
+        Ok(None) => group.with_group_state(text::wire("Dead")),
+        Err(code) => group.with_error_code(code.code()),
+    }
+}
+
+fn with_description(group: DescribedGroup, found: GroupDescription) -> DescribedGroup {
+    let member = |member: MemberDescription| {
+        DescribedGroupMember::default()
+            .with_member_id(text::wire(&member.member_id))
+            .with_group_instance_id(text::wire_optional(member.group_instance_id.as_ref()))
+            .with_client_id(text::wire(&member.client_id))
+            .with_client_host(text::wire(&member.client_host))
+            .with_member_metadata(member.metadata)
+            .with_member_assignment(member.assignment)
+    };
+    group
+        .with_group_state(text::wire(found.state))
+        .with_protocol_type(text::wire(&found.protocol_type))
+        .with_protocol_data(text::wire(&found.protocol_name))
+        .with_members(found.members.into_iter().map(member).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_group_is_dead_and_an_error_since_version_6() {
+        for version in 0..=6 {
+            let group = group("g", Ok(None), version);
+            assert_eq!(&*group.group_state, "Dead");
+            assert_eq!(group.error_code, if version >= 6 { 69 } else { 0 });
+        }
+    }
+}

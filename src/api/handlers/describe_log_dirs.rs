@@ -1,0 +1,79 @@
+//! DescribeLogDirs (35): reports the size of each partition and of the data directory.
+//!
+//! klamm has only one directory, so no replica is being moved from another one. Version 4 has the size and the
+//! free space of its volume, version 5 whether it is cordoned (KIP-1066).
+
+use std::collections::{BTreeMap, HashSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::api::context::{Context, Disconnect};
+use klamm_base::types::CLUSTER_METADATA_TOPIC_ID;
+use klamm_log::Partition;
+use klamm_protocol::messages::describe_log_dirs::{
+    DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
+};
+use klamm_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+use klamm_security::acl::Operation;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: DescribeLogDirsRequest,
+    _version: i16,
+) -> Result<DescribeLogDirsResponse, Disconnect> {
+    if let Err(code) = context.check_cluster(Operation::Describe) {
+        return Ok(DescribeLogDirsResponse { error_code: code.code(), ..Default::default() });
+    }
+    let asked: Option<HashSet<(String, i32)>> = request.topics.map(|topics| {
+        let partitions = topics.into_iter().flat_map(|topic| {
+            let name = topic.topic;
+            topic.partitions.into_iter().map(move |partition| (name.clone(), partition))
+        });
+        partitions.collect()
+    });
+    let mut topics = BTreeMap::<Arc<str>, Vec<DescribeLogDirsPartition>>::new();
+    // The metadata log belongs to the quorum and is omitted, as in Kafka.
+    let logs = context.broker.logs.all().into_iter();
+    for partition in logs.filter(|partition| partition.topic_id() != CLUSTER_METADATA_TOPIC_ID) {
+        let key = (partition.topic().to_string(), partition.index());
+        if asked.as_ref().is_none_or(|asked| asked.contains(&key)) {
+            topics.entry(Arc::clone(partition.topic())).or_default().push(described(&partition));
+        }
+    }
+    let topics = topics.into_iter().map(|(name, mut partitions)| {
+        partitions.sort_by_key(|partition| partition.partition_index);
+        DescribeLogDirsTopic { name: name.to_string(), partitions, ..DescribeLogDirsTopic::default() }
+    });
+    let (total_bytes, usable_bytes) = volume(&context.broker.data_dir);
+    let image = context.broker.metadata.image();
+    let own = image.brokers.get(&context.broker.node_id);
+    let result = DescribeLogDirsResult {
+        log_dir: context.broker.data_dir.display().to_string(),
+        topics: topics.collect(),
+        total_bytes,
+        usable_bytes,
+        is_cordoned: own.is_some_and(|broker| broker.is_cordoned()),
+        ..DescribeLogDirsResult::default()
+    };
+    Ok(DescribeLogDirsResponse { results: vec![result], ..DescribeLogDirsResponse::default() })
+}
+
+fn described(partition: &Partition) -> DescribeLogDirsPartition {
+    let offsets = partition.offsets();
+    DescribeLogDirsPartition {
+        partition_index: partition.index(),
+        partition_size: i64::try_from(partition.size_bytes()).unwrap_or(i64::MAX),
+        // The known high watermark of a follower may be behind its log end offset.
+        offset_lag: (offsets.high_watermark - offsets.log_end).max(0),
+        // There is no other directory from which a replica could be moved.
+        is_future_key: false,
+        ..DescribeLogDirsPartition::default()
+    }
+}
+
+/// Returns the total and the free space of the volume in bytes; -1 if the operating system does not report it.
+fn volume(directory: &Path) -> (i64, i64) {
+    let Ok(volume) = rustix::fs::statvfs(directory) else { return (-1, -1) };
+    let bytes = |blocks: u64| i64::try_from(blocks.saturating_mul(volume.f_frsize)).unwrap_or(i64::MAX);
+    (bytes(volume.f_blocks), bytes(volume.f_bavail))
+}

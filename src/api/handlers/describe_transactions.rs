@@ -1,0 +1,67 @@
+//! DescribeTransactions (65): describes the transactions of transactional ids (KIP-664).
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
+use kafka_protocol::messages::{TopicName, TransactionalId};
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::text;
+use klamm_base::error::ErrorCode;
+use klamm_coordinator::Decision;
+use klamm_coordinator::transaction::core::TransactionCore;
+use klamm_coordinator::transaction::state::Transaction;
+use klamm_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse};
+use klamm_security::acl::{Operation, ResourceType};
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: DescribeTransactionsRequest,
+    _version: i16,
+) -> Result<DescribeTransactionsResponse, Disconnect> {
+    let mut states = Vec::with_capacity(request.transactional_ids.len());
+    for transactional_id in request.transactional_ids {
+        if let Err(code) = context.check_transactional_id(Operation::Describe, &transactional_id) {
+            states.push(state(transactional_id, Err(code)));
+            continue;
+        }
+        let id = transactional_id.clone();
+        let describe = move |core: &TransactionCore, _| {
+            Decision::answer(core.describe(&id).ok_or(ErrorCode::TransactionalIdNotFound))
+        };
+        let mut found = context.broker.transactions.ask(&transactional_id, describe).await;
+        if let Ok(found) = &mut found {
+            let may_see = |topic: &str| context.may_see(Operation::Describe, ResourceType::Topic, topic);
+            found.partitions.retain(|partition| may_see(&partition.topic));
+        }
+        states.push(state(transactional_id, found));
+    }
+    Ok(DescribeTransactionsResponse::default().with_transaction_states(states))
+}
+
+fn state(transactional_id: TransactionalId, found: Result<Transaction, ErrorCode>) -> TransactionState {
+    let state = TransactionState::default().with_transactional_id(transactional_id);
+    match found {
+        Ok(transaction) => state
+            .with_transaction_state(text::wire(transaction.state.name()))
+            .with_transaction_timeout_ms(transaction.timeout_ms)
+            .with_transaction_start_time_ms(transaction.started_ms)
+            .with_producer_id(transaction.producer_id.into())
+            .with_producer_epoch(transaction.producer_epoch)
+            .with_topics(topics(&transaction)),
+        Err(code) => state.with_error_code(code.code()),
+    }
+}
+
+fn topics(transaction: &Transaction) -> Vec<TopicData> {
+    let mut by_topic = BTreeMap::<_, Vec<_>>::new();
+    for partition in &transaction.partitions {
+        by_topic.entry(&partition.topic).or_default().push(partition.partition);
+    }
+    let topics = by_topic.into_iter();
+    topics
+        .map(|(topic, partitions)| {
+            TopicData::default().with_topic(TopicName(text::wire(topic))).with_partitions(partitions)
+        })
+        .collect()
+}

@@ -1,0 +1,30 @@
+//! ExpireDelegationToken (40): sets the end of a delegation token, or removes it at once (KIP-48).
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::delegation_tokens::{find, settings};
+use klamm_base::error::ErrorCode;
+use klamm_metadata::controller::tokens;
+use klamm_protocol::messages::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: ExpireDelegationTokenRequest,
+    _version: i16,
+) -> Result<ExpireDelegationTokenResponse, Disconnect> {
+    let (code, expires_ms) = match expire(context, &request).await {
+        Ok(expires_ms) => (0, expires_ms),
+        Err(code) => (code.code(), -1),
+    };
+    Ok(ExpireDelegationTokenResponse::default().with_error_code(code).with_expiry_timestamp_ms(expires_ms))
+}
+
+async fn expire(context: &Context, request: &ExpireDelegationTokenRequest) -> Result<i64, ErrorCode> {
+    let settings = settings(context)?;
+    let id = find(context, &settings.key, &request.hmac)?;
+    let principal = context.connection.principal().to_string();
+    let (period_ms, now_ms) = (request.expiry_time_period_ms, context.broker.clock.now_ms());
+    let metadata = &context.broker.metadata;
+    let expired =
+        metadata.ask(move |context| tokens::expire(context, (&id, &principal), period_ms, now_ms)).await;
+    expired.and_then(|expired| expired).map_err(|error| error.code)
+}

@@ -1,0 +1,792 @@
+//! Fetch (1): reads record batches, and waits for new ones if there are not enough (long poll).
+//!
+//! - The response is sent when there are `min_bytes`, after `max_wait_ms`, or at once if a partition has an error.
+//!   As in Kafka, a partition that has more than its limit counts with that limit, though only whole batches are sent.
+//! - The first partition with records returns at least one batch whatever the limits are, so that a client always
+//!   makes progress (KIP-74). Only whole batches are returned. The first one may begin before the requested offset.
+//! - Sessions are in [`fetch_session`](crate::api::fetch_session) (KIP-227). Version 13 has topic ids.
+//! - Version 16 has the leader of partitions that moved (KIP-951).
+//! - The kind of client determines what it can read ([`replica`]). Followers get all records, and report their
+//!   position. If their log diverges, `diverging_epoch` tells them where to truncate. They have no sessions, as
+//!   each of their fetches counts for all of their partitions. Consumers can also read from followers, up to the
+//!   high watermark that these know, and are sent to a replica in their rack if `replica.selector.class` is set
+//!   (KIP-392).
+//! - Records in memory are read by the connection's task, and large batches in the page cache are not read at all
+//!   ([`Chunk::File`]). Reads that may need the disk run on other threads, a few at a time. A waiting fetch only reads
+//!   partitions again that have changed. The size of all responses together is limited
+//!   ([`fetch_bounds`](crate::api::fetch_bounds)), so one may be smaller than the client allows. Its partitions then share
+//!   it ([`room`]).
+
+mod encode;
+mod quorum;
+mod replica;
+mod room;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+
+pub(in crate::api) use self::quorum::is_quorum_fetch;
+use self::replica::Reader;
+use self::room::Room;
+use crate::api::chunk::Chunk;
+use crate::api::context::{Context, Disconnect};
+use crate::api::fetch_session::{
+    FetchContext, NO_SESSION, NoRecords, Owner, PartitionKey, PartitionRequest, PartitionState, Resolved,
+    Resolver, SessionRequest, Target, TopicKey,
+};
+use crate::api::nodes::{self, Node};
+use crate::api::request::Encoded;
+use crate::api::resolve::{self, CurrentLeader, TopicRef};
+use crate::api::throttle::{self, Metered};
+use klamm_base::error::ErrorCode;
+use klamm_base::metrics::{Fetcher, TopicMetrics};
+use klamm_base::types::{Offset, ProducerId};
+use klamm_log::{FilePart, LogManager, Offsets, Partition, Read, ReadUpTo};
+use klamm_metadata::Image;
+use klamm_protocol::batch::BatchView;
+use klamm_protocol::header::RequestHeader;
+use klamm_protocol::messages::FetchRequest;
+use klamm_security::acl::Operation;
+
+/// First version with topic ids.
+const TOPIC_IDS_FROM: i16 = 13;
+/// First version whose clients know KAFKA_STORAGE_ERROR.
+const STORAGE_ERROR_FROM: i16 = 6;
+/// First version with an error for the whole response.
+const SESSIONS_FROM: i16 = 7;
+/// First version with the current leader.
+const CURRENT_LEADER_FROM: i16 = 16;
+
+/// Number of partitions that a fetch reads from disk at the same time. More were hardly faster, and cost CPU.
+const READS_TOGETHER_MAX: usize = 2;
+
+/// Maximum bytes that a fetch loads into the page cache at once. A slow disk needs a tenth of a second for it.
+const LOAD_BYTES_MAX: usize = 16 << 20;
+
+/// Approximate size of a response without partitions, and of a partition without records, for quotas.
+const RESPONSE_BYTES: usize = 20;
+const PARTITION_BYTES: usize = 70;
+
+/// Response before encoding.
+#[derive(Debug, Default)]
+struct Answer {
+    error_code: i16,
+    session_id: i32,
+    topics: Vec<TopicAnswer>,
+    nodes: Vec<Node>,
+}
+
+#[derive(Debug)]
+struct TopicAnswer {
+    topic: TopicKey,
+    partitions: Vec<PartitionAnswer>,
+}
+
+#[derive(Debug)]
+struct PartitionAnswer {
+    index: i32,
+    error_code: i16,
+    high_watermark: Offset,
+    last_stable_offset: Offset,
+    log_start_offset: Offset,
+    aborted: Option<Vec<(ProducerId, Offset)>>,
+    records: Vec<Chunk>,
+    /// True if there is nothing more to read.
+    is_at_end: bool,
+    leader: Option<CurrentLeader>,
+    no_records: Option<NoRecords>,
+    /// Log end offset at the time of the read.
+    stored_end: Offset,
+    /// Limit that kept further records out, if that matters for `min_bytes`.
+    cut_at: Option<usize>,
+}
+
+impl PartitionAnswer {
+    fn error(index: i32, code: ErrorCode) -> Self {
+        Self {
+            index,
+            error_code: code.code(),
+            high_watermark: -1,
+            last_stable_offset: -1,
+            log_start_offset: -1,
+            aborted: None,
+            records: Vec::new(),
+            is_at_end: false,
+            leader: None,
+            no_records: None,
+            stored_end: -1,
+            cut_at: None,
+        }
+    }
+
+    /// Placeholder for a partition that is read after later ones.
+    fn unread() -> Self {
+        Self { error_code: 0, ..Self::error(-1, ErrorCode::UnknownServerError) }
+    }
+
+    /// Creates a response without records.
+    fn no_records(index: i32, no_records: NoRecords, partition: &Partition) -> Self {
+        let Offsets { log_start, high_watermark, last_stable, .. } = partition.offsets();
+        Self {
+            error_code: 0,
+            high_watermark,
+            last_stable_offset: last_stable,
+            log_start_offset: log_start,
+            no_records: Some(no_records),
+            ..Self::error(index, ErrorCode::UnknownServerError)
+        }
+    }
+
+    /// `in_place` has the batches in files, and the offset after them.
+    fn read(
+        target: &Target,
+        limits: &Limits,
+        budget: Budget,
+        read: Read,
+        in_place: Option<(Vec<FilePart>, Offset)>,
+    ) -> Self {
+        let end = match limits.upto {
+            ReadUpTo::LastStable => read.offsets.last_stable,
+            ReadUpTo::HighWatermark => read.offsets.high_watermark,
+            ReadUpTo::LogEnd => read.stored_end,
+        };
+        let (in_place, next_offset) = in_place.unzip();
+        let in_place = in_place.unwrap_or_default();
+        let bytes = read.len() + in_place.iter().map(FilePart::len).sum::<usize>();
+        let has_more = || {
+            if bytes == 0 {
+                return !budget.at_least_one_batch && target.requested.fetch_offset < end;
+            }
+            let last_batch = || BatchView::all(read.batches.last()?).last()?.ok();
+            next_offset.or_else(|| Some(last_batch()?.last_offset() + 1)).is_some_and(|next| next < end)
+        };
+        let cut_at = (bytes < limits.min_bytes && has_more()).then_some(budget.bytes);
+        Self {
+            index: target.key.partition,
+            error_code: 0,
+            high_watermark: read.offsets.high_watermark,
+            last_stable_offset: read.offsets.last_stable,
+            log_start_offset: read.offsets.log_start,
+            aborted: read.aborted,
+            is_at_end: read.batches.is_empty() && target.requested.fetch_offset >= end,
+            records: read
+                .batches
+                .into_iter()
+                .map(Chunk::Memory)
+                .chain(in_place.into_iter().map(Chunk::File))
+                .collect(),
+            leader: None,
+            no_records: None,
+            stored_end: read.stored_end,
+            cut_at,
+        }
+    }
+
+    /// True if the response must not wait.
+    fn is_urgent(&self) -> bool {
+        self.error_code != 0 || self.no_records.is_some_and(|no_records| no_records != NoRecords::Throttled)
+    }
+
+    fn records_bytes(&self) -> usize {
+        self.records.iter().map(Chunk::len).sum()
+    }
+
+    /// Size with which the partition counts for `min_bytes` (`DelayedFetch.tryComplete`).
+    fn available_bytes(&self) -> usize {
+        self.records_bytes().max(self.cut_at.unwrap_or(0))
+    }
+
+    /// True if there are records, but the next batch did not fit.
+    fn lacks_room(&self) -> bool {
+        self.records.is_empty() && !self.is_at_end && self.error_code == 0 && self.no_records.is_none()
+    }
+
+    fn state(&self) -> PartitionState {
+        PartitionState {
+            high_watermark: self.high_watermark,
+            log_start: self.log_start_offset,
+            has_records: !self.records.is_empty(),
+            has_error: self.is_urgent(),
+            is_at_end: self.is_at_end,
+        }
+    }
+}
+
+pub(in crate::api) fn is_of_follower(_: &Context, request: &FetchRequest, version: i16) -> bool {
+    Reader::of(request, version).is_follower()
+}
+
+/// Handles the request. Also returns whether the client is a consumer or a follower.
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: FetchRequest,
+    header: &RequestHeader,
+) -> Result<Encoded, Disconnect> {
+    let is_follower = is_of_follower(context, &request, header.api_version);
+    let fetcher = if is_follower { Fetcher::Follower } else { Fetcher::Consumer };
+    Ok(respond(context, request, header).await?.answering(fetcher))
+}
+
+/// Reads, waits if necessary, and encodes the response.
+async fn respond(
+    context: &Context,
+    request: FetchRequest,
+    header: &RequestHeader,
+) -> Result<Encoded, Disconnect> {
+    let version = header.api_version;
+    if is_quorum_fetch(context, &request, version) {
+        context.metered.iter().for_each(|metered| metered.exempt());
+        return quorum::handle(context, request, header).await;
+    }
+    let mut limits = Limits::of(context, &request, version);
+    // Records that were read are kept while the request waits for more.
+    limits.min_bytes = limits.min_bytes.min(context.broker.fetch_bounds.response_bytes_max());
+    if limits.reader.is_follower() {
+        context.metered.iter().for_each(|metered| metered.exempt());
+    } else if let Some(bytes_max) = throttle::fetch_bytes_max(context) {
+        limits.bytes_max = limits.bytes_max.min(bytes_max);
+        limits.min_bytes = limits.min_bytes.min(bytes_max);
+    }
+    let rack = request.rack_id.clone();
+    let mut fetch = match begin(context, session_request(context, request, version, &limits), &limits, &rack)
+    {
+        Ok(fetch) => fetch,
+        Err(code) => {
+            let error_code = context.reject(code).code();
+            let answer = Answer { error_code, session_id: NO_SESSION, ..Answer::default() };
+            return encode::response(header, &answer);
+        }
+    };
+    let reads = read_or_wait(context, &mut fetch, limits).await?;
+    if is_throttled(context, &reads, limits.reader) {
+        let answer = throttled(context, &fetch);
+        return encode::response(header, &answer);
+    }
+    let held = context.broker.fetch_bounds.hold(reads.bytes);
+    count_fetch(context, &fetch, &reads, limits.reader);
+    Ok(encode::response(header, &answer(context, &fetch, reads, version))?.holding(held))
+}
+
+fn begin(
+    context: &Context,
+    request: SessionRequest,
+    limits: &Limits,
+    rack: &str,
+) -> Result<FetchContext, ErrorCode> {
+    let image = context.broker.metadata.image();
+    let resolve = |key: &PartitionKey| -> Resolved {
+        // A follower needs a right on the cluster instead, and is refused with the error of the topic all the same.
+        let found = if limits.reader.is_follower() {
+            let allowed = context.check_cluster(Operation::ClusterAction);
+            allowed.or(Err(ErrorCode::TopicAuthorizationFailed))?;
+            resolve::topic(&image, topic_ref(&key.topic))
+        } else {
+            context.topic(&image, topic_ref(&key.topic), Operation::Read)
+        };
+        found.and_then(|topic| limits.reader.resolve(&context.broker, topic, key.partition))
+    };
+    let resolver = Resolver { image_offset: image.offset, resolve: &resolve };
+    let mut fetch = context.broker.fetch_sessions.begin(request, &resolver, context.broker.clock.now_ms())?;
+    replica::prepare(context, &image, &mut fetch, (limits.reader, rack));
+    if context.broker.logs.is_rewound() {
+        refuse_stale_positions(context, &mut fetch);
+    }
+    Ok(fetch)
+}
+
+/// Tells consumers that send no leader epoch of a reset of the lab, once for each partition. Others learn of it from the epoch.
+fn refuse_stale_positions(context: &Context, fetch: &mut FetchContext) {
+    for target in fetch.targets.iter_mut().filter(|target| target.requested.current_leader_epoch < 0) {
+        let (logs, client_id) = (&context.broker.logs, context.client_id());
+        if target.partition.as_ref().is_ok_and(|log| logs.take_stale_position(client_id, log)) {
+            target.partition = Err(ErrorCode::NotLeaderOrFollower);
+        }
+    }
+}
+
+/// Parameters of the request that apply to all partitions.
+#[derive(Clone, Copy)]
+struct Limits {
+    min_bytes: usize,
+    bytes_max: usize,
+    wait_ms_max: i64,
+    upto: ReadUpTo,
+    reader: Reader,
+    /// Limit for each partition, unless its next batch is larger.
+    share: usize,
+}
+
+/// Limit of one read.
+#[derive(Clone, Copy)]
+struct Budget {
+    bytes: usize,
+    at_least_one_batch: bool,
+}
+
+impl Limits {
+    fn of(context: &Context, request: &FetchRequest, version: i16) -> Self {
+        let reader = Reader::of(request, version);
+        let bytes_max = request.max_bytes.min(context.broker.metadata.broker_config().fetch_max_bytes);
+        Self {
+            min_bytes: usize::try_from(request.min_bytes.min(bytes_max)).unwrap_or(0),
+            bytes_max: usize::try_from(bytes_max).unwrap_or(0),
+            wait_ms_max: request.max_wait_ms.into(),
+            upto: reader.upto(),
+            reader,
+            share: usize::MAX,
+        }
+    }
+
+    /// Number of new bytes after which reading again is worthwhile.
+    fn missing_bytes(&self, bytes: usize) -> u64 {
+        match self.upto {
+            // Transaction markers are small, but make many records readable.
+            ReadUpTo::LastStable => 1,
+            ReadUpTo::HighWatermark | ReadUpTo::LogEnd => self.min_bytes.saturating_sub(bytes) as u64,
+        }
+    }
+}
+
+fn session_request(
+    context: &Context,
+    request: FetchRequest,
+    version: i16,
+    limits: &Limits,
+) -> SessionRequest {
+    let uses_topic_ids = version >= TOPIC_IDS_FROM;
+    let topic_key =
+        |name: &str, id| if uses_topic_ids { TopicKey::Id(id) } else { TopicKey::Name(name.into()) };
+    let mut requested = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
+    for topic in request.topics {
+        let key = topic_key(&topic.topic, topic.topic_id);
+        requested.extend(topic.partitions.into_iter().map(|partition| {
+            let partition_request = PartitionRequest {
+                fetch_offset: partition.fetch_offset,
+                bytes_max: partition.partition_max_bytes,
+                current_leader_epoch: partition.current_leader_epoch,
+                last_fetched_epoch: partition.last_fetched_epoch,
+                log_start: partition.log_start_offset,
+            };
+            (PartitionKey { topic: key.clone(), partition: partition.partition }, partition_request)
+        }));
+    }
+    let mut forgotten = Vec::new();
+    for topic in request.forgotten_topics_data {
+        let key = topic_key(&topic.topic, topic.topic_id);
+        let partitions = topic.partitions.into_iter();
+        forgotten.extend(partitions.map(|partition| PartitionKey { topic: key.clone(), partition }));
+    }
+    // Before version 7 there were no sessions.
+    let upto = limits.upto;
+    let has_session = version >= SESSIONS_FROM && upto != ReadUpTo::LogEnd;
+    let (session_id, epoch) =
+        if has_session { (request.session_id, request.session_epoch) } else { (NO_SESSION, -1) };
+    let owner = Owner { principal: context.connection.principal().clone(), host: context.connection.host() };
+    SessionRequest { owner, session_id, epoch, uses_topic_ids, requested, forgotten, upto }
+}
+
+fn topic_ref(topic: &TopicKey) -> TopicRef<'_> {
+    match topic {
+        TopicKey::Name(name) => TopicRef::Name(name),
+        TopicKey::Id(id) => TopicRef::Id(*id),
+    }
+}
+
+/// Results of reading the targets, and the targets that still have to be read.
+#[derive(Default)]
+struct Reads {
+    answers: Vec<PartitionAnswer>,
+    bytes: usize,
+    /// Size that counts for `min_bytes`.
+    available_bytes: usize,
+    /// True if the response has no room for records that the client would take, so that waiting is useless.
+    is_full: bool,
+    /// Number of results that must not wait.
+    urgent: usize,
+    /// Targets to read, in order.
+    pending: VecDeque<usize>,
+}
+
+impl Reads {
+    fn is_enough(&self, limits: &Limits) -> bool {
+        self.urgent > 0 || self.is_full || self.available_bytes >= limits.min_bytes
+    }
+
+    /// Reads the remaining targets, or stops when that would have to wait for the disk and `may_block` is false.
+    /// `bytes_max` limits all partitions together.
+    fn read_pending(&mut self, targets: &[Target], limits: &Limits, mut bytes_max: usize, may_block: bool) {
+        while let Some(position) = self.pending.front().copied() {
+            if let Some(target) = targets.get(position) {
+                // The previous result is replaced, so it does not count for the limit.
+                let before = self.answers.get(position).map_or(0, PartitionAnswer::records_bytes);
+                let others = self.bytes - before;
+                let left = bytes_max.saturating_sub(others);
+                let read = |bytes| read_one(target, limits, bytes, others == 0, may_block);
+                let Some(mut answer) = read(left.min(limits.share)) else { return };
+                if answer.lacks_room() && limits.share < left.min(target.requested.wanted_bytes()) {
+                    let Some(larger) = read(left) else { return };
+                    answer = larger;
+                }
+                if others > 0 && answer.lacks_room() && left < target.requested.wanted_bytes() {
+                    // A search for smaller batches in all other partitions would cost more than the next request.
+                    bytes_max = 0;
+                }
+                self.put(position, target, answer);
+            }
+            self.pending.pop_front();
+        }
+    }
+
+    /// Returns the next positions for whose records there is room, however many they are.
+    fn fitting(&self, targets: &[Target], share: usize, bytes_max: usize) -> Vec<usize> {
+        let mut left = bytes_max.saturating_sub(self.bytes);
+        let fits = |position: &usize| {
+            let wanted = targets.get(*position).map(|target| target.requested.wanted_bytes().min(share));
+            let rest = wanted.and_then(|wanted| left.checked_sub(wanted));
+            left = rest.unwrap_or(0);
+            rest.is_some()
+        };
+        self.pending.iter().copied().take_while(fits).collect()
+    }
+
+    /// Returns a function that loads the requested batches into the page cache; `None` if there is nothing to do. What
+    /// this response has no room for, the next one needs, and it is often in between.
+    fn load(
+        &self,
+        logs: &LogManager,
+        targets: &[Target],
+        limits: &Limits,
+    ) -> Option<impl FnOnce() + Send + use<>> {
+        let mut left = limits.bytes_max.min(LOAD_BYTES_MAX);
+        let wanted = self.pending.iter().filter_map(|position| {
+            let target = targets.get(*position)?;
+            let partition = target.partition.as_ref().ok()?;
+            let wanted = target.requested.wanted_bytes().min(left);
+            left -= wanted;
+            Some((partition.id(), target.requested.fetch_offset, wanted))
+        });
+        logs.load(&wanted.collect::<Vec<_>>())
+    }
+
+    fn put(&mut self, position: usize, target: &Target, answer: PartitionAnswer) {
+        self.bytes += answer.records_bytes();
+        self.available_bytes += answer.available_bytes();
+        self.is_full |= answer.cut_at.is_some_and(|limit| limit < target.requested.wanted_bytes());
+        self.urgent += usize::from(answer.is_urgent());
+        if self.answers.len() <= position {
+            self.answers.resize_with(position + 1, PartitionAnswer::unread);
+        }
+        let before = std::mem::replace(&mut self.answers[position], answer);
+        self.bytes -= before.records_bytes();
+        self.available_bytes -= before.available_bytes();
+        self.urgent -= usize::from(before.is_urgent());
+    }
+}
+
+/// Reads a partition; `None` if it would block and must not.
+fn read_one(
+    target: &Target,
+    limits: &Limits,
+    bytes_left: usize,
+    at_least_one_batch: bool,
+    may_block: bool,
+) -> Option<PartitionAnswer> {
+    let requested = &target.requested;
+    let failed = |code| Some(PartitionAnswer::error(target.key.partition, code));
+    let partition = match &target.partition {
+        Ok(partition) => partition,
+        Err(code) => return failed(*code),
+    };
+    if let Err(code) = partition.check_leader_epoch(requested.current_leader_epoch) {
+        let code = if partition.is_deleted() { ErrorCode::UnknownTopicOrPartition } else { code };
+        return failed(code);
+    }
+    if let Some(no_records) = target.no_records {
+        return Some(PartitionAnswer::no_records(target.key.partition, no_records, partition));
+    }
+    // For followers, the logs were already compared when the fetch was recorded.
+    if !limits.reader.is_follower() {
+        match partition.diverging(requested.last_fetched_epoch, requested.fetch_offset) {
+            Ok(None) => {}
+            Ok(Some((epoch, end))) => {
+                let no_records = NoRecords::Diverging(epoch, end);
+                return Some(PartitionAnswer::no_records(target.key.partition, no_records, partition));
+            }
+            Err(code) => return failed(code),
+        }
+    }
+    let bytes_max = requested.wanted_bytes().min(bytes_left);
+    let (offset, upto) = (requested.fetch_offset, limits.upto);
+    let read = if may_block {
+        partition.read(offset, bytes_max, at_least_one_batch, upto).map(|read| Some((read, None)))
+    } else {
+        match partition.read_memory(offset, bytes_max, at_least_one_batch, upto) {
+            Ok(None) => partition
+                .find_in_place(offset, bytes_max, at_least_one_batch, upto)
+                .map(|found| found.map(|(read, parts, next_offset)| (read, Some((parts, next_offset))))),
+            read => read.map(|read| read.map(|read| (read, None))),
+        }
+    };
+    let budget = Budget { bytes: bytes_max, at_least_one_batch };
+    match read {
+        Ok(read) => {
+            read.map(|(read, in_place)| PartitionAnswer::read(target, limits, budget, read, in_place))
+        }
+        Err(error) => {
+            let is_behind = !partition.is_leader() && requested.fetch_offset > partition.offsets().log_end;
+            failed(limits.reader.refusal(error.code, is_behind))
+        }
+    }
+}
+
+/// Reads these targets again.
+async fn read_some(
+    context: &Context,
+    fetch: &mut FetchContext,
+    mut reads: Reads,
+    positions: impl IntoIterator<Item = usize>,
+    limits: &Limits,
+) -> Result<Reads, Disconnect> {
+    let bounds = &context.broker.fetch_bounds;
+    let bytes_max = || limits.bytes_max.min(bounds.response_bytes_max());
+    reads.pending.extend(positions);
+    reads.read_pending(&fetch.targets, limits, bytes_max(), false);
+    if reads.pending.is_empty() {
+        return Ok(reads);
+    }
+    let _turn = bounds.store_read().await;
+    if let Some(load) = reads.load(&context.broker.logs, &fetch.targets, limits) {
+        read_blocking(context.metered.clone(), load).await?;
+        reads.read_pending(&fetch.targets, limits, bytes_max(), false);
+    }
+    read_together(context, &fetch.targets, &mut reads, limits, bytes_max()).await?;
+    reads.read_pending(&fetch.targets, limits, bytes_max(), false);
+    if reads.pending.is_empty() {
+        return Ok(reads);
+    }
+    let (limits, bytes_max) = (*limits, bytes_max());
+    let targets = std::mem::take(&mut fetch.targets);
+    let (reads, targets) = read_blocking(context.metered.clone(), move || {
+        reads.read_pending(&targets, &limits, bytes_max, true);
+        (reads, targets)
+    })
+    .await?;
+    fetch.targets = targets;
+    Ok(reads)
+}
+
+/// Reads the next targets at the same time, as far as the response has room for all that they may return. A disk
+/// is faster when it has several requests.
+async fn read_together(
+    context: &Context,
+    targets: &[Target],
+    reads: &mut Reads,
+    limits: &Limits,
+    bytes_max: usize,
+) -> Result<(), Disconnect> {
+    let positions = reads.fitting(targets, limits.share, bytes_max);
+    if positions.len() < 2 {
+        return Ok(());
+    }
+    let is_first = reads.bytes == 0;
+    let mut each = Vec::with_capacity(positions.len());
+    for (index, position) in positions.iter().enumerate() {
+        let Some(target) = targets.get(*position).cloned() else { continue };
+        let (limits, at_least_one_batch) = (*limits, is_first && index == 0);
+        each.push(read_blocking(context.metered.clone(), move || {
+            read_one(&target, &limits, bytes_max.min(limits.share), at_least_one_batch, true)
+        }));
+    }
+    let answers: Vec<_> = stream::iter(each).buffered(READS_TOGETHER_MAX).try_collect().await?;
+    let begins_empty =
+        answers.first().and_then(Option::as_ref).is_none_or(|first| first.records_bytes() == 0);
+    if is_first && begins_empty {
+        // The next partition with records may exceed its limit. Which one that is depends on those before.
+        return Ok(());
+    }
+    for (position, answer) in positions.into_iter().zip(answers.into_iter().flatten()) {
+        let target = &targets[position];
+        if answer.lacks_room() && limits.share < target.requested.wanted_bytes() {
+            // Its batch exceeds the share, and takes room from the partitions after it.
+            break;
+        }
+        reads.put(position, target, answer);
+        reads.pending.pop_front();
+    }
+    Ok(())
+}
+
+/// Runs a read that may have to wait for the disk on another thread.
+async fn read_blocking<T: Send + 'static>(
+    metered: Option<Arc<Metered>>,
+    read: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Disconnect> {
+    let blocking = tokio::task::spawn_blocking(move || {
+        let began = metered.as_ref().map(|_| Instant::now());
+        let result = read();
+        if let (Some(metered), Some(began)) = (metered, began) {
+            metered.worked(began.elapsed());
+        }
+        result
+    });
+    blocking.await.map_err(|error| Disconnect::FailedUnanswered(format!("cannot read from store: {error}")))
+}
+
+async fn read_or_wait(
+    context: &Context,
+    fetch: &mut FetchContext,
+    limits: Limits,
+) -> Result<Reads, Disconnect> {
+    let all = 0..fetch.targets.len();
+    let bytes_max = context.broker.fetch_bounds.response_bytes_max();
+    let Room { share, order } = if bytes_max < limits.bytes_max {
+        Room::divide(&fetch.targets, limits.upto, bytes_max, fetch.is_incremental())
+    } else {
+        Room::undivided(all.len())
+    };
+    let limits = &Limits { share, ..limits };
+    let mut reads = read_some(context, fetch, Reads::default(), order, limits).await?;
+    if limits.wait_ms_max <= 0 || reads.is_enough(limits) || fetch.is_empty() {
+        return Ok(reads);
+    }
+    let clock = &context.broker.clock;
+    let mut deadline =
+        std::pin::pin!(clock.sleep_until(clock.steady_ms().saturating_add(limits.wait_ms_max)));
+    let (watch, is_new) = fetch.watch(limits.upto);
+    if is_new {
+        // Changes before the watch started are checked here; later ones are reported by it.
+        let moved: Vec<usize> =
+            all.filter(|position| has_changed(fetch, &reads, *position, limits.upto)).collect();
+        reads = read_some(context, fetch, reads, moved, limits).await?;
+    }
+    let mut is_over = false;
+    while !reads.is_enough(limits) && !is_over {
+        tokio::select! {
+            () = watch.changed(limits.missing_bytes(reads.available_bytes)) => {}
+            () = &mut deadline => is_over = true,
+            () = context.broker.stopping.cancelled() => is_over = true,
+        }
+        let changed = fetch.changed();
+        reads = read_some(context, fetch, reads, changed, limits).await?;
+    }
+    Ok(reads)
+}
+
+/// True if a partition has changed since it was read.
+fn has_changed(fetch: &FetchContext, reads: &Reads, position: usize, upto: ReadUpTo) -> bool {
+    let (Some(target), Some(answer)) = (fetch.targets.get(position), reads.answers.get(position)) else {
+        return true;
+    };
+    let Ok(partition) = &target.partition else { return false };
+    let Offsets { log_start, high_watermark, last_stable, .. } = partition.offsets();
+    (log_start, high_watermark, last_stable)
+        != (answer.log_start_offset, answer.high_watermark, answer.last_stable_offset)
+        || partition.check_leader_epoch(target.requested.current_leader_epoch).is_err()
+        || partition.is_deleted()
+        || (upto == ReadUpTo::LogEnd && partition.stored_end() != answer.stored_end)
+}
+
+/// True if a consumer is throttled, and so gets no records.
+fn is_throttled(context: &Context, reads: &Reads, reader: Reader) -> bool {
+    if context.metered.is_none() || reader.is_follower() {
+        return false;
+    }
+    let state =
+        reads.answers.iter().filter(|answer| !answer.records.is_empty() || answer.is_urgent()).count();
+    throttle::is_fetch_throttled(context, RESPONSE_BYTES + state * PARTITION_BYTES + reads.bytes)
+}
+
+/// Response to a throttled client, which has to request the records again.
+fn throttled(context: &Context, fetch: &FetchContext) -> Answer {
+    let (session_id, error) = context.broker.fetch_sessions.throttled(fetch);
+    let error_code = error.map_or(0, |code| code.code());
+    Answer { error_code, session_id, ..Answer::default() }
+}
+
+/// Counts the requests and the bytes of each topic. Partitions of a session that were not read, because they had
+/// not changed, do not count.
+fn count_fetch(context: &Context, fetch: &FetchContext, reads: &Reads, reader: Reader) {
+    let metrics = &context.broker.metrics;
+    let image = context.broker.metadata.image();
+    let mut last: Option<(&TopicKey, Arc<TopicMetrics>)> = None;
+    for (target, answer) in fetch.targets.iter().zip(&reads.answers) {
+        let key = &target.key.topic;
+        let of_topic = match &last {
+            Some((last, counts)) if *last == key => counts,
+            _ => {
+                let Ok(topic) = resolve::topic(&image, topic_ref(key)) else { continue };
+                &last.insert((key, metrics.topic(&topic.name))).1
+            }
+        };
+        let bytes = answer.records_bytes() as u64;
+        if let (true, Ok(partition)) = (reader.is_follower(), &target.partition) {
+            context.broker.replicas.record_sent(partition, bytes);
+        }
+        for counts in [&**of_topic, metrics.all_topics()] {
+            counts.fetch_requests.increment(1);
+            let bytes_out =
+                if reader.is_follower() { &counts.replication_bytes_out } else { &counts.bytes_out };
+            bytes_out.increment(bytes);
+            if answer.error_code != 0 {
+                counts.failed_fetch_requests.increment(1);
+            }
+        }
+    }
+}
+
+/// Builds the response: the partitions that the session has to include, grouped by topic.
+fn answer(context: &Context, fetch: &FetchContext, reads: Reads, version: i16) -> Answer {
+    let state: Vec<_> = reads.answers.iter().map(PartitionAnswer::state).collect();
+    let (session_id, must_include) =
+        match context.broker.fetch_sessions.finish(fetch, &state, context.broker.clock.now_ms()) {
+            Ok(finished) => finished,
+            Err((session_id, code)) => {
+                return Answer { error_code: code.code(), session_id, ..Answer::default() };
+            }
+        };
+    let image = context.broker.metadata.image();
+    let mut answer = Answer { session_id, ..Answer::default() };
+    for ((target, mut partition), must_include) in fetch.targets.iter().zip(reads.answers).zip(must_include) {
+        if !must_include {
+            continue;
+        }
+        let key = &target.key;
+        if partition.error_code != 0 {
+            adjust_error(context, &image, key, &mut partition, &mut answer.nodes, version);
+        }
+        match answer.topics.last_mut().filter(|last| last.topic == key.topic) {
+            Some(last) => last.partitions.push(partition),
+            None => {
+                answer.topics.push(TopicAnswer { topic: key.topic.clone(), partitions: vec![partition] });
+            }
+        }
+    }
+    answer
+}
+
+/// Replaces error codes that older clients do not know, and adds the leader for newer ones.
+fn adjust_error(
+    context: &Context,
+    image: &Image,
+    key: &PartitionKey,
+    partition: &mut PartitionAnswer,
+    nodes: &mut Vec<Node>,
+    version: i16,
+) {
+    if version < STORAGE_ERROR_FROM && partition.error_code == ErrorCode::KafkaStorageError.code() {
+        partition.error_code = ErrorCode::NotLeaderOrFollower.code();
+    }
+    let moved = [ErrorCode::NotLeaderOrFollower.code(), ErrorCode::FencedLeaderEpoch.code()];
+    if version < CURRENT_LEADER_FROM || !moved.contains(&partition.error_code) {
+        return;
+    }
+    let topic = resolve::topic(image, topic_ref(&key.topic)).ok();
+    let Some(leader) = topic.and_then(|topic| resolve::current_leader(topic, key.partition)) else { return };
+    partition.leader = Some(leader);
+    if !nodes.iter().any(|node| node.id == leader.id) {
+        nodes.extend(nodes::alive_node(context, image, leader.id));
+    }
+}

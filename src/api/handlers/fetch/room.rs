@@ -1,0 +1,130 @@
+//! Division of a response among partitions when the broker allows less than the client does.
+//!
+//! A client relies on its own limits: if they leave room for all partitions, it need not change their order. So the
+//! broker's lower limit must not go to the first partitions alone.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use crate::api::fetch_session::Target;
+use klamm_base::types::Offset;
+use klamm_log::ReadUpTo;
+
+/// Smallest share of a partition. Smaller reads cost more for each byte, so with more partitions they take turns.
+const SHARE_BYTES_MIN: usize = 128 << 10;
+
+/// Partition with records to read.
+#[derive(Clone, Copy, Debug)]
+struct Demand {
+    /// Position in the request.
+    position: usize,
+    fetch_offset: Offset,
+    /// Estimated size of its records, up to the client's limit for the partition.
+    bytes: usize,
+}
+
+/// Plan for reading the partitions of a fetch.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Room {
+    /// Limit for each partition, unless its next batch is larger.
+    pub(super) share: usize,
+    /// Positions of all partitions in the order of reading.
+    pub(super) order: Vec<usize>,
+}
+
+impl Room {
+    /// Reads in the order of the request, up to the client's limits.
+    pub(super) fn undivided(partitions: usize) -> Self {
+        Self { share: usize::MAX, order: (0..partitions).collect() }
+    }
+
+    /// Divides `bytes` among the partitions that have records. A session rotates them automatically.
+    pub(super) fn divide(targets: &[Target], upto: ReadUpTo, bytes: usize, has_session: bool) -> Self {
+        let wanted = targets.iter().map(|target| target.requested.wanted_bytes());
+        if wanted.fold(0, usize::saturating_add) <= bytes {
+            return Self::undivided(targets.len());
+        }
+        let demands =
+            targets.iter().enumerate().filter_map(|(position, target)| demand(position, target, upto));
+        Self::of(&demands.collect::<Vec<_>>(), targets.len(), bytes, has_session)
+    }
+
+    fn of(demands: &[Demand], partitions: usize, bytes: usize, has_session: bool) -> Self {
+        let mut room = Self { share: share(demands, bytes), ..Self::undivided(partitions) };
+        // The first partition with records stays first, as only it may exceed its limit (KIP-74). The turn of the
+        // others follows from the offsets, which change with every response.
+        if let (false, [first, others @ ..]) = (has_session, demands)
+            && !others.is_empty()
+        {
+            let mut hasher = DefaultHasher::new();
+            demands.iter().for_each(|demand| demand.fetch_offset.hash(&mut hasher));
+            let turn = usize::try_from(hasher.finish() % others.len() as u64).unwrap_or(0);
+            let after_first = first.position + 1;
+            room.order[after_first..].rotate_left(others[turn].position - after_first);
+        }
+        room
+    }
+}
+
+fn demand(position: usize, target: &Target, upto: ReadUpTo) -> Option<Demand> {
+    let partition = target.partition.as_ref().ok().filter(|_| target.no_records.is_none())?;
+    let (offsets, fetch_offset) = (partition.offsets(), target.requested.fetch_offset);
+    let end = match upto {
+        ReadUpTo::LastStable => offsets.last_stable,
+        ReadUpTo::HighWatermark => offsets.high_watermark,
+        ReadUpTo::LogEnd => offsets.log_end,
+    };
+    let unread = u64::try_from(end.saturating_sub(fetch_offset)).ok().filter(|unread| *unread > 0)?;
+    let records = u64::try_from(offsets.log_end - offsets.log_start).unwrap_or(0).max(1);
+    let estimate = partition.size_bytes().div_ceil(records).saturating_mul(unread);
+    let bytes = usize::try_from(estimate).unwrap_or(usize::MAX).min(target.requested.wanted_bytes());
+    Some(Demand { position, fetch_offset, bytes })
+}
+
+/// Returns the highest limit with which all demands fit. What small ones leave goes to the large ones.
+fn share(demands: &[Demand], mut left: usize) -> usize {
+    let mut sizes: Vec<usize> = demands.iter().map(|demand| demand.bytes).collect();
+    sizes.sort_unstable();
+    for (served, size) in sizes.iter().enumerate() {
+        let equal = left / (sizes.len() - served);
+        if *size > equal {
+            return equal.max(SHARE_BYTES_MIN);
+        }
+        left -= size;
+    }
+    usize::MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MB: usize = 1 << 20;
+
+    fn demands(sizes: &[usize]) -> Vec<Demand> {
+        let demand = |(position, bytes): (usize, &usize)| Demand { position, fetch_offset: 0, bytes: *bytes };
+        sizes.iter().enumerate().map(demand).collect()
+    }
+
+    #[test]
+    fn large_demands_share_what_small_ones_leave() {
+        assert_eq!(share(&demands(&[MB; 6]), 6 * MB), usize::MAX);
+        assert_eq!(share(&demands(&[MB; 12]), 6 * MB), MB / 2);
+        assert_eq!(share(&demands(&[9 * MB, MB, 9 * MB, MB]), 6 * MB), 2 * MB);
+        assert_eq!(share(&demands(&[MB; 1_000]), 6 * MB), SHARE_BYTES_MIN);
+    }
+
+    #[test]
+    fn without_a_session_every_partition_gets_a_turn_after_the_first() {
+        // Partition 0 has no records, and a response has room for two of the others.
+        let mut demands = demands(&[MB; 12]).split_off(1);
+        assert_eq!(Room::of(&demands, 12, 2 * MB, true).order, Room::undivided(12).order);
+        for _ in 0..200 {
+            let mut order = Room::of(&demands, 12, 2 * MB, false).order;
+            assert_eq!(order[..2], [0, 1]);
+            order[1..3].iter().for_each(|position| demands[position - 1].fetch_offset += 1);
+            order.sort_unstable();
+            assert_eq!(order, Room::undivided(12).order);
+        }
+        assert!(demands.iter().all(|demand| demand.fetch_offset >= 5), "{demands:?}");
+    }
+}

@@ -1,0 +1,29 @@
+//! Heartbeat (12): keeps a member alive, and tells it whether it has to rejoin.
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::text;
+use klamm_base::error::ErrorCode;
+use klamm_coordinator::group::classic::sync::Heartbeat;
+use klamm_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
+use klamm_security::acl::Operation;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: HeartbeatRequest,
+    _version: i16,
+) -> Result<HeartbeatResponse, Disconnect> {
+    let heartbeat = Heartbeat {
+        group_id: text::shared(&request.group_id),
+        generation_id: request.generation_id,
+        member_id: text::shared(&request.member_id),
+        group_instance_id: text::shared_optional(request.group_instance_id.as_ref()),
+    };
+    if let Err(code) = context.check_group(Operation::Read, &request.group_id) {
+        return Ok(HeartbeatResponse::default().with_error_code(code.code()));
+    }
+    let (groups, group_id) = (&context.broker.groups, heartbeat.group_id.clone());
+    let alive = groups.ask(&group_id, move |core, now_ms| core.heartbeat(now_ms, &heartbeat)).await;
+    // The member's state is unknown while the group is loading, so it can continue.
+    let error = alive.err().filter(|code| *code != ErrorCode::CoordinatorLoadInProgress);
+    Ok(HeartbeatResponse::default().with_error_code(text::wire_error(error)))
+}

@@ -1,0 +1,63 @@
+//! InitProducerId (22): assigns a producer id to an idempotent producer.
+//!
+//! - Ids come from blocks of 1000 that the controller allocates, and are never reused.
+//! - As in Kafka, a producer without a transactional id always gets a new id with epoch 0. It increases its epoch
+//!   itself (KIP-360).
+//! - With a transactional id, the previous producer is fenced, its open transaction is aborted, and the epoch is
+//!   increased. A producer that recovers from an error sends its current id and epoch (KIP-360).
+//! - Versions 0 to 3 do not know PRODUCER_FENCED and get INVALID_PRODUCER_EPOCH.
+
+use super::add_partitions_to_txn::fenced_code;
+use crate::api::context::{Context, Disconnect};
+use crate::api::text;
+use klamm_base::error::ErrorCode;
+use klamm_coordinator::transaction::core::{InitProducerId, Producer};
+use klamm_coordinator::transaction::state::{NO_EPOCH, NO_PRODUCER_ID};
+use klamm_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
+use klamm_security::acl::Operation;
+
+/// First version with PRODUCER_FENCED.
+const FENCED_FROM: i16 = 4;
+
+pub(in crate::api) fn is_transactional(_: &Context, request: &InitProducerIdRequest, _: i16) -> bool {
+    request.transactional_id.is_some()
+}
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: InitProducerIdRequest,
+    version: i16,
+) -> Result<InitProducerIdResponse, Disconnect> {
+    let (id, epoch) = (request.producer_id.0, request.producer_epoch);
+    let allowed = match &request.transactional_id {
+        Some(id) => context.check_transactional_id(Operation::Write, id),
+        // Producers are idempotent by default, so a right to write anywhere is enough (KIP-679).
+        None if context.holds_on_cluster(Operation::IdempotentWrite)
+            || context.holds_on_any_topic(Operation::Write) =>
+        {
+            Ok(())
+        }
+        None => context.check_cluster(Operation::IdempotentWrite),
+    };
+    let producer = match &request.transactional_id {
+        _ if allowed.is_err() => Err(allowed.err().unwrap_or(ErrorCode::ClusterAuthorizationFailed)),
+        _ if (id == NO_PRODUCER_ID) != (epoch == NO_EPOCH) => Err(ErrorCode::InvalidRequest),
+        Some(transactional_id) => {
+            let init = InitProducerId {
+                transactional_id: text::shared(transactional_id),
+                timeout_ms: request.transaction_timeout_ms,
+                expected: (id != NO_PRODUCER_ID).then_some(Producer { id, epoch }),
+            };
+            context.broker.transactions.init(init).await
+        }
+        None => context.broker.producer_ids.next().await.map(|id| Producer { id, epoch: 0 }),
+    };
+    let response = InitProducerIdResponse::default();
+    Ok(match producer {
+        Ok(producer) => response.with_producer_id(producer.id.into()).with_producer_epoch(producer.epoch),
+        Err(code) => response
+            .with_error_code(fenced_code(code, version >= FENCED_FROM).code())
+            .with_producer_id(NO_PRODUCER_ID.into())
+            .with_producer_epoch(NO_EPOCH),
+    })
+}

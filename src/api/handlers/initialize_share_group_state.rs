@@ -1,0 +1,38 @@
+//! InitializeShareGroupState (83): creates or resets the state of share partitions (KIP-932). Group coordinators
+//! send it to share coordinators.
+
+use kafka_protocol::messages::initialize_share_group_state_request::PartitionData;
+use kafka_protocol::messages::initialize_share_group_state_response::{
+    InitializeStateResult, PartitionResult,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::share_state::{ask_each, if_allowed, outcome};
+use klamm_base::error::ApiError;
+use klamm_protocol::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
+use klamm_security::acl::Operation;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: InitializeShareGroupStateRequest,
+    _version: i16,
+) -> Result<InitializeShareGroupStateResponse, Disconnect> {
+    let topics = request.topics.into_iter().map(|topic| (topic.topic_id, topic.partitions)).collect();
+    let partition = |asked: &PartitionData| asked.partition;
+    let shares = &context.broker.share_state;
+    let allowed = &context.check_cluster(Operation::ClusterAction).map_err(ApiError::from);
+    let results = ask_each(&request.group_id, topics, partition, |of, asked| async move {
+        let result = if_allowed(allowed, shares.initialize(&of, asked.state_epoch, asked.start_offset)).await;
+        let (error_code, message) = outcome(&result);
+        PartitionResult::default()
+            .with_partition(of.partition)
+            .with_error_code(error_code)
+            .with_error_message(message.map(StrBytes::from_string))
+    })
+    .await;
+    let results = results.into_iter().map(|(topic_id, partitions)| {
+        InitializeStateResult::default().with_topic_id(topic_id).with_partitions(partitions)
+    });
+    Ok(InitializeShareGroupStateResponse::default().with_results(results.collect()))
+}

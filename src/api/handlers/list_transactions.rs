@@ -1,0 +1,53 @@
+//! ListTransactions (66): lists the transactional ids that this broker coordinates (KIP-664).
+//!
+//! - A transaction has to match all given filters. The response lists unknown state names.
+//! - Version 1 can filter by the duration of transactions (KIP-994), version 2 by a regular expression that has to
+//!   match the whole transactional id (KIP-1152).
+
+use kafka_protocol::messages::TransactionalId;
+use kafka_protocol::messages::list_transactions_response::TransactionState as WireState;
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::text;
+use klamm_base::error::ErrorCode;
+use klamm_coordinator::transaction::core::TransactionFilter;
+use klamm_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
+use klamm_protocol::pattern::{Alphabet, Pattern};
+use klamm_records::transaction::TransactionState;
+use klamm_security::acl::{Operation, ResourceType};
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: ListTransactionsRequest,
+    _version: i16,
+) -> Result<ListTransactionsResponse, Disconnect> {
+    let unknown = request.state_filters.iter().filter(|name| !TransactionState::is_name(name));
+    let response = ListTransactionsResponse::default().with_unknown_state_filters(unknown.cloned().collect());
+    let pattern = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
+    let Ok(pattern) = pattern.map(|pattern| Pattern::new(&pattern, Alphabet::Unicode)).transpose() else {
+        return Ok(response.with_error_code(ErrorCode::InvalidRegularExpression.code()));
+    };
+    let filter = TransactionFilter {
+        states: request.state_filters.iter().map(ToString::to_string).collect(),
+        producer_ids: request.producer_id_filters.iter().map(|id| id.0).collect(),
+        duration_ms: request.duration_filter,
+    };
+    Ok(match context.broker.transactions.list(filter).await {
+        Ok(transactions) => {
+            let matching = |id: &str| {
+                pattern.as_ref().is_none_or(|pattern| pattern.matches(id))
+                    && context.may_see(Operation::Describe, ResourceType::TransactionalId, id)
+            };
+            let matching =
+                transactions.into_iter().filter(|transaction| matching(&transaction.transactional_id));
+            let states = matching.map(|transaction| {
+                WireState::default()
+                    .with_transactional_id(TransactionalId(text::wire(&transaction.transactional_id)))
+                    .with_producer_id(transaction.producer_id.into())
+                    .with_transaction_state(text::wire(transaction.state))
+            });
+            response.with_transaction_states(states.collect())
+        }
+        Err(code) => response.with_error_code(code.code()),
+    })
+}

@@ -1,0 +1,262 @@
+//! Metadata (3): lists brokers and topics, and creates missing topics that a client is about to use.
+//!
+//! - No list of topics means all topics; an empty list means none, except in version 0, where it means all.
+//! - With `auto.create.topics.enable` a missing topic is created before the response. Apache Kafka responds with
+//!   UNKNOWN_TOPIC_OR_PARTITION and lets the client retry. Clients support both, and this saves them a retry and a
+//!   warning.
+//! - The address of this broker is the one by which the client reached it, unless an address is configured.
+//! - `controller_id` is a broker to which clients send admin requests; every broker accepts them.
+//! - Version 0 reports unavailable replicas by an error. Versions up to 5 expect LEADER_NOT_AVAILABLE only if the
+//!   leader lacks the listener.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kafka_protocol::messages::TopicName;
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use crate::api::auto_create;
+use crate::api::context::{Context, Disconnect};
+use crate::api::nodes::{self, Node};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, invalid_topic_name, is_internal_topic};
+use klamm_metadata::{Image, PartitionImage, TopicImage};
+use klamm_protocol::messages::{MetadataRequest, MetadataResponse};
+use klamm_security::acl::{CLUSTER, Operation, ResourceType};
+
+/// First version with topic ids.
+const TOPIC_IDS_FROM: i16 = 12;
+/// First version in which a client can disable the creation of topics.
+const AUTO_CREATION_FLAG_FROM: i16 = 4;
+
+pub(in crate::api) fn names_topics(_: &Context, request: &MetadataRequest, version: i16) -> bool {
+    matches!(RequestedTopics::of(request, version), RequestedTopics::Names(names) if !names.is_empty())
+}
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: MetadataRequest,
+    version: i16,
+) -> Result<MetadataResponse, Disconnect> {
+    let allowed = version < AUTO_CREATION_FLAG_FROM || request.allow_auto_topic_creation;
+    let mut asked = RequestedTopics::of(&request, version);
+    let mut hidden = BTreeSet::new();
+    if let RequestedTopics::Names(names) = &mut asked {
+        hidden = split_hidden(names, |name| context.check_topic(Operation::Describe, name).is_ok());
+        if allowed {
+            hidden.append(&mut create_missing(context, names).await);
+        }
+    }
+    let image = context.broker.metadata.image();
+    let nodes = nodes::alive(context, &image);
+    let view = View { image: &image, nodes: &nodes, version };
+    let may_see = |topic: &TopicImage, is_named: bool| {
+        if is_named {
+            context.check_topic(Operation::Describe, &topic.name).is_ok()
+        } else {
+            context.may_see(Operation::Describe, ResourceType::Topic, &topic.name)
+        }
+    };
+    let mut topics = view.topics(asked, &may_see);
+    if request.include_topic_authorized_operations {
+        for topic in &mut topics {
+            let name = topic.name.as_ref().map_or("", |name| name.as_str());
+            topic.topic_authorized_operations = context.operations(ResourceType::Topic, name);
+        }
+    }
+    topics.extend(
+        hidden.into_iter().map(|name| {
+            missing_topic(ErrorCode::TopicAuthorizationFailed, Some(TopicName(name)), Uuid::nil())
+        }),
+    );
+    let mut response = MetadataResponse::default()
+        .with_controller_id(controller(context, &nodes).into())
+        .with_cluster_id(Some(StrBytes::from_string(context.broker.cluster_id.to_string())))
+        .with_topics(topics)
+        .with_brokers(nodes.into_iter().map(broker).collect());
+    // Since version 11 there is a separate API for this (DescribeCluster).
+    if (8..=10).contains(&version) {
+        response.cluster_authorized_operations = context.operations_if(
+            request.include_cluster_authorized_operations,
+            ResourceType::Cluster,
+            CLUSTER,
+        );
+    }
+    Ok(response)
+}
+
+/// Returns the broker to which the client should send admin requests.
+pub(in crate::api) fn controller(context: &Context, nodes: &[Node]) -> NodeId {
+    let this = nodes.iter().find(|node| node.id == context.broker.node_id);
+    this.or(nodes.first()).map_or(-1, |node| node.id)
+}
+
+/// Topics in a request.
+enum RequestedTopics {
+    All,
+    Names(BTreeSet<StrBytes>),
+    Ids(Vec<Uuid>),
+    /// Topic identifiers that the version does not support.
+    Invalid(Vec<(Option<TopicName>, Uuid)>),
+}
+
+impl RequestedTopics {
+    fn of(request: &MetadataRequest, version: i16) -> Self {
+        let Some(topics) = &request.topics else { return Self::All };
+        if topics.is_empty() && version == 0 {
+            return Self::All;
+        }
+        if version < TOPIC_IDS_FROM
+            && topics.iter().any(|topic| topic.name.is_none() || !topic.topic_id.is_nil())
+        {
+            return Self::Invalid(topics.iter().map(|topic| (topic.name.clone(), topic.topic_id)).collect());
+        }
+        let mut ids: Vec<_> = topics.iter().map(|topic| topic.topic_id).filter(|id| !id.is_nil()).collect();
+        if ids.is_empty() {
+            Self::Names(
+                topics.iter().filter_map(|topic| topic.name.as_ref()).map(|name| name.0.clone()).collect(),
+            )
+        } else {
+            ids.sort_unstable();
+            ids.dedup();
+            Self::Ids(ids)
+        }
+    }
+}
+
+/// Removes the topics that the client may not use, and returns them.
+fn split_hidden(names: &mut BTreeSet<StrBytes>, may_use: impl Fn(&str) -> bool) -> BTreeSet<StrBytes> {
+    let hidden: BTreeSet<_> = names.iter().filter(|name| !may_use(name)).cloned().collect();
+    names.retain(|name| !hidden.contains(name));
+    hidden
+}
+
+/// Creates missing topics with valid names, if that is enabled. Returns those that the client may not create.
+async fn create_missing(context: &Context, names: &mut BTreeSet<StrBytes>) -> BTreeSet<StrBytes> {
+    let metadata = &context.broker.metadata;
+    let image = metadata.image();
+    let missing = names.iter().map(|name| &**name).filter(|name| image.topics.get(name).is_none());
+    let missing: Vec<_> = missing.filter(|name| invalid_topic_name(name).is_none()).collect();
+    if missing.is_empty() || !metadata.broker_config().auto_create_topics_enable {
+        return BTreeSet::new();
+    }
+    let mut missing: BTreeSet<StrBytes> = missing.into_iter().map(|name| name.to_owned().into()).collect();
+    let may_all = context.holds_on_cluster(Operation::Create);
+    let may_create = |name: &str| may_all || context.check_topic(Operation::Create, name).is_ok();
+    let hidden = split_hidden(&mut missing, may_create);
+    names.retain(|name| !hidden.contains(name));
+    // A topic that could not be created is reported as missing; the reason is logged.
+    auto_create::create_for(context, missing.iter().map(|name| &**name).collect()).await;
+    hidden
+}
+
+/// Cluster metadata for one response.
+struct View<'a> {
+    image: &'a Image,
+    nodes: &'a [Node],
+    version: i16,
+}
+
+impl View<'_> {
+    /// `may_see` also gets whether the client named the topic.
+    fn topics(
+        &self,
+        asked: RequestedTopics,
+        may_see: &dyn Fn(&TopicImage, bool) -> bool,
+    ) -> Vec<MetadataResponseTopic> {
+        match asked {
+            RequestedTopics::All => {
+                let shown = self.image.topics.iter().filter(|topic| may_see(topic, false));
+                shown.map(|topic| self.topic(topic)).collect()
+            }
+            RequestedTopics::Names(names) => names.into_iter().map(|name| self.named(name)).collect(),
+            RequestedTopics::Ids(ids) => ids.into_iter().map(|id| self.identified(id, may_see)).collect(),
+            RequestedTopics::Invalid(topics) => topics
+                .into_iter()
+                .map(|(name, id)| {
+                    missing_topic(ErrorCode::InvalidRequest, Some(name.unwrap_or_default()), id)
+                })
+                .collect(),
+        }
+    }
+
+    fn named(&self, name: StrBytes) -> MetadataResponseTopic {
+        if let Some(topic) = self.image.topics.get(&name) {
+            return self.topic(topic);
+        }
+        let code = match invalid_topic_name(&name) {
+            Some(_) => ErrorCode::InvalidTopicException,
+            None => ErrorCode::UnknownTopicOrPartition,
+        };
+        let internal = is_internal_topic(&name);
+        missing_topic(code, Some(TopicName(name)), Uuid::nil()).with_is_internal(internal)
+    }
+
+    fn identified(&self, id: Uuid, may_see: &dyn Fn(&TopicImage, bool) -> bool) -> MetadataResponseTopic {
+        match self.image.topics.by_id(id) {
+            Some(topic) if !may_see(topic, true) => {
+                missing_topic(ErrorCode::TopicAuthorizationFailed, None, id)
+            }
+            Some(topic) => self.topic(topic),
+            None => missing_topic(ErrorCode::UnknownTopicId, None, id),
+        }
+    }
+
+    fn topic(&self, topic: &Arc<TopicImage>) -> MetadataResponseTopic {
+        MetadataResponseTopic::default()
+            .with_name(Some(TopicName(StrBytes::from_string(topic.name.to_string()))))
+            .with_topic_id(topic.id)
+            .with_is_internal(is_internal_topic(&topic.name))
+            .with_partitions(
+                topic.partitions().map(|(index, partition)| self.partition(index, partition)).collect(),
+            )
+    }
+
+    fn partition(&self, index: i32, partition: &PartitionImage) -> MetadataResponsePartition {
+        let is_alive = |id: &NodeId| self.nodes.iter().any(|node| node.id == *id);
+        // Version 0 omits unavailable replicas, and reports them by an error.
+        let shown = |ids: &[NodeId]| -> Vec<NodeId> {
+            ids.iter().copied().filter(|id| self.version > 0 || is_alive(id)).collect()
+        };
+        let (replicas, isr) = (shown(&partition.replicas), shown(&partition.isr));
+        let leader_alive = is_alive(&partition.leader);
+        let code = if !leader_alive {
+            let registered = self.image.brokers.contains_key(&partition.leader);
+            Some(if registered && self.version >= 6 {
+                ErrorCode::ListenerNotFound
+            } else {
+                ErrorCode::LeaderNotAvailable
+            })
+        } else if replicas.len() < partition.replicas.len() || isr.len() < partition.isr.len() {
+            Some(ErrorCode::ReplicaNotAvailable)
+        } else {
+            None
+        };
+        let offline = partition.replicas.iter().copied().filter(|id| !is_alive(id)).collect();
+        let ids = |ids: Vec<NodeId>| ids.into_iter().map(Into::into).collect();
+        MetadataResponsePartition::default()
+            .with_error_code(code.map_or(0, |code| code.code()))
+            .with_partition_index(index)
+            .with_leader_id(if leader_alive { partition.leader } else { -1 }.into())
+            .with_leader_epoch(partition.leader_epoch)
+            .with_replica_nodes(ids(replicas))
+            .with_isr_nodes(ids(isr))
+            .with_offline_replicas(ids(offline))
+    }
+}
+
+fn missing_topic(code: ErrorCode, name: Option<TopicName>, id: Uuid) -> MetadataResponseTopic {
+    MetadataResponseTopic::default().with_error_code(code.code()).with_name(name).with_topic_id(id)
+}
+
+fn broker(node: Node) -> MetadataResponseBroker {
+    MetadataResponseBroker::default()
+        .with_node_id(node.id.into())
+        .with_host(StrBytes::from_string(node.host))
+        .with_port(node.port.into())
+        .with_rack(node.rack.map(|rack| StrBytes::from_string(rack.to_string())))
+}

@@ -1,0 +1,248 @@
+//! OffsetFetch (9): returns the committed offsets of groups.
+//!
+//! - Up to version 7 there is one group, since version 8 several with their own errors (KIP-709).
+//! - No list of topics means all committed offsets (since version 2).
+//! - Without a committed offset the result is -1 and no error; a missing group has no committed offsets.
+//! - Version 1 has no error for the whole response: each partition has it.
+//! - Since version 10 topics have ids. In all versions, offsets of a deleted topic with the same name are omitted.
+//! - With `require_stable` (since version 7) an offset that an open transaction may change is
+//!   UNSTABLE_OFFSET_COMMIT.
+//! - A broker that another one has just named as the coordinator may not know that yet. It waits for its metadata,
+//!   because librdkafka does not repeat this request after NOT_COORDINATOR and never starts to fetch.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use uuid::Uuid;
+
+use crate::api::context::{BrokerHandles, Context, Disconnect};
+use crate::api::{auto_create, text};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::CONSUMER_OFFSETS_TOPIC;
+use klamm_coordinator::Decision;
+use klamm_coordinator::group::offsets::{FetchOffsets, FetchTopic, FetchedTopic};
+use klamm_metadata::Image;
+use klamm_protocol::messages::offset_fetch::{
+    OffsetFetchRequestTopic, OffsetFetchRequestTopics, OffsetFetchResponseGroup,
+    OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
+    OffsetFetchResponseTopics,
+};
+use klamm_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
+use klamm_security::acl::{Operation, ResourceType};
+
+/// First version with an error for the whole group, and with null for all topics.
+const GROUP_ERROR_FROM: i16 = 2;
+/// First version with several groups.
+const GROUPS_FROM: i16 = 8;
+/// First version with topic ids.
+const TOPIC_IDS_FROM: i16 = 10;
+
+pub(in crate::api) fn has_one_group(_: &Context, _: &OffsetFetchRequest, version: i16) -> bool {
+    version < GROUPS_FROM
+}
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: OffsetFetchRequest,
+    version: i16,
+) -> Result<OffsetFetchResponse, Disconnect> {
+    let image = context.broker.metadata.image();
+    if version < GROUPS_FROM {
+        return Ok(one_group(context, request, version).await);
+    }
+    let (image, require_stable) = (&image, request.require_stable);
+    let groups = request.groups.into_iter().map(|group| async move {
+        let (asked, mut topics) = resolve(context, image, group.topics, version);
+        // If the request has a member id, the member and its epoch are checked.
+        let is_member = group.member_id.is_some() || group.member_epoch >= 0;
+        let member =
+            is_member.then(|| (group.member_id.as_deref().unwrap_or_default().into(), group.member_epoch));
+        let fetched = fetch(context, &group.group_id, member, asked, require_stable).await;
+        let error = fetched.as_ref().err().copied();
+        if error.is_some() {
+            topics.clear();
+        }
+        let found = fetched.unwrap_or_default().into_iter();
+        topics.extend(found.filter_map(|topic| identified(image, topic, version)));
+        OffsetFetchResponseGroup {
+            group_id: group.group_id,
+            topics,
+            error_code: text::wire_error(error),
+            ..OffsetFetchResponseGroup::default()
+        }
+    });
+    Ok(OffsetFetchResponse { groups: join_all(groups).await, ..OffsetFetchResponse::default() })
+}
+
+async fn fetch(
+    context: &Context,
+    group_id: &str,
+    member: Option<(Arc<str>, i32)>,
+    topics: Option<Vec<FetchTopic>>,
+    require_stable: bool,
+) -> Result<Vec<FetchedTopic>, ErrorCode> {
+    context.check_group(Operation::Describe, group_id)?;
+    let fetch = FetchOffsets { group_id: text::shared(group_id), member, topics, require_stable };
+    let (groups, all) = (&context.broker.groups, fetch.topics.is_none());
+    if !groups.is_coordinator(group_id) {
+        wait_for_election(&context.broker).await;
+    }
+    let image = context.broker.metadata.image();
+    let mut fetched: Vec<FetchedTopic> = groups
+        .ask(group_id, move |core, _| {
+            let id_of = |name: &str| image.topics.get(name).map(|topic| topic.id);
+            Decision::answer(core.fetch_current_offsets(fetch, &id_of))
+        })
+        .await
+        .map_err(client_error)?;
+    if all {
+        fetched.retain(|topic| context.may_see(Operation::Describe, ResourceType::Topic, &topic.topic));
+    }
+    Ok(fetched)
+}
+
+/// Waits until this broker has the offsets topic, and coordinates the partitions that its metadata assigns to it.
+async fn wait_for_election(broker: &BrokerHandles) {
+    if broker.metadata.image().topics.get(CONSUMER_OFFSETS_TOPIC).is_none() {
+        // If another broker has created the topic, this waits for its metadata.
+        auto_create::create(broker, vec![CONSUMER_OFFSETS_TOPIC]).await;
+    }
+    broker.metadata.wait_for_listeners().await;
+}
+
+/// Java's consumers before 3.9 fail on COORDINATOR_NOT_AVAILABLE in this response (`handleOffsetFetchException`).
+fn client_error(code: ErrorCode) -> ErrorCode {
+    if code == ErrorCode::CoordinatorNotAvailable { ErrorCode::NotCoordinator } else { code }
+}
+
+async fn one_group(context: &Context, mut request: OffsetFetchRequest, version: i16) -> OffsetFetchResponse {
+    let is_hidden =
+        |topic: &mut OffsetFetchRequestTopic| context.check_topic(Operation::Describe, &topic.name).is_err();
+    let hidden: Vec<_> =
+        request.topics.iter_mut().flat_map(|topics| topics.extract_if(.., is_hidden)).collect();
+    let failed = |topics: Vec<_>, code| topics.into_iter().map(move |topic| failed_topic(topic, code));
+    let asked = |topic: &OffsetFetchRequestTopic| FetchTopic {
+        topic: text::shared(&topic.name),
+        topic_id: Uuid::nil(),
+        partitions: topic.partition_indexes.clone(),
+    };
+    let topics = request.topics.as_ref().map(|topics| topics.iter().map(asked).collect());
+    match fetch(context, &request.group_id, None, topics, request.require_stable).await {
+        Ok(topics) => OffsetFetchResponse {
+            topics: topics
+                .into_iter()
+                .map(topic_with_name)
+                .chain(failed(hidden, ErrorCode::TopicAuthorizationFailed))
+                .collect(),
+            ..OffsetFetchResponse::default()
+        },
+        Err(code) if version >= GROUP_ERROR_FROM => {
+            OffsetFetchResponse { error_code: code.code(), ..OffsetFetchResponse::default() }
+        }
+        Err(code) => OffsetFetchResponse {
+            topics: failed(request.topics.unwrap_or_default(), code).chain(failed(hidden, code)).collect(),
+            ..OffsetFetchResponse::default()
+        },
+    }
+}
+
+fn stability(is_unstable: bool) -> i16 {
+    if is_unstable { ErrorCode::UnstableOffsetCommit.code() } else { 0 }
+}
+
+fn topic_with_name(topic: FetchedTopic) -> OffsetFetchResponseTopic {
+    let partitions = topic.partitions.into_iter().map(|partition| OffsetFetchResponsePartition {
+        partition_index: partition.partition,
+        committed_offset: partition.offset,
+        committed_leader_epoch: partition.leader_epoch,
+        metadata: Some(partition.metadata.to_string()),
+        error_code: stability(partition.is_unstable),
+        ..OffsetFetchResponsePartition::default()
+    });
+    OffsetFetchResponseTopic {
+        name: topic.topic.to_string(),
+        partitions: partitions.collect(),
+        ..OffsetFetchResponseTopic::default()
+    }
+}
+
+fn failed_topic(topic: OffsetFetchRequestTopic, code: ErrorCode) -> OffsetFetchResponseTopic {
+    let partitions =
+        topic.partition_indexes.into_iter().map(|partition_index| OffsetFetchResponsePartition {
+            partition_index,
+            committed_offset: -1,
+            metadata: Some(String::new()),
+            error_code: code.code(),
+            ..OffsetFetchResponsePartition::default()
+        });
+    OffsetFetchResponseTopic {
+        name: topic.name,
+        partitions: partitions.collect(),
+        ..OffsetFetchResponseTopic::default()
+    }
+}
+
+/// Returns the request to the group coordinator, and the results of topics that do not exist.
+fn resolve(
+    context: &Context,
+    image: &Image,
+    topics: Option<Vec<OffsetFetchRequestTopics>>,
+    version: i16,
+) -> (Option<Vec<FetchTopic>>, Vec<OffsetFetchResponseTopics>) {
+    let Some(topics) = topics else { return (None, Vec::new()) };
+    let (mut asked, mut unknown) = (Vec::with_capacity(topics.len()), Vec::new());
+    for topic in topics {
+        let name = if version < TOPIC_IDS_FROM {
+            text::shared(&topic.name)
+        } else if let Some(found) = image.topics.by_id(topic.topic_id) {
+            found.name.clone()
+        } else {
+            unknown.push(refused_topic(&topic, ErrorCode::UnknownTopicId));
+            continue;
+        };
+        if let Err(code) = context.check_topic(Operation::Describe, &name) {
+            unknown.push(refused_topic(&topic, code));
+            continue;
+        }
+        asked.push(FetchTopic { topic: name, topic_id: topic.topic_id, partitions: topic.partition_indexes });
+    }
+    (Some(asked), unknown)
+}
+
+fn refused_topic(topic: &OffsetFetchRequestTopics, code: ErrorCode) -> OffsetFetchResponseTopics {
+    let partitions = topic.partition_indexes.iter().map(|index| OffsetFetchResponsePartitions {
+        partition_index: *index,
+        committed_offset: -1,
+        metadata: Some(String::new()),
+        error_code: code.code(),
+        ..OffsetFetchResponsePartitions::default()
+    });
+    OffsetFetchResponseTopics {
+        name: topic.name.clone(),
+        topic_id: topic.topic_id,
+        partitions: partitions.collect(),
+        ..OffsetFetchResponseTopics::default()
+    }
+}
+
+/// Returns the result of a topic. A deleted topic is omitted in versions that identify topics by id.
+fn identified(image: &Image, topic: FetchedTopic, version: i16) -> Option<OffsetFetchResponseTopics> {
+    let mut topic_id = topic.topic_id;
+    if version >= TOPIC_IDS_FROM && topic_id.is_nil() {
+        topic_id = image.topics.get(&topic.topic)?.id;
+    }
+    let partitions = topic.partitions.into_iter().map(|partition| OffsetFetchResponsePartitions {
+        partition_index: partition.partition,
+        committed_offset: partition.offset,
+        committed_leader_epoch: partition.leader_epoch,
+        metadata: Some(partition.metadata.to_string()),
+        error_code: stability(partition.is_unstable),
+        ..OffsetFetchResponsePartitions::default()
+    });
+    Some(OffsetFetchResponseTopics {
+        name: topic.topic.to_string(),
+        topic_id,
+        partitions: partitions.collect(),
+        ..OffsetFetchResponseTopics::default()
+    })
+}

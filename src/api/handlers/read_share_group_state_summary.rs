@@ -1,0 +1,48 @@
+//! ReadShareGroupStateSummary (87): returns the state of share partitions without the state of records (KIP-932).
+//! Group coordinators use it to describe a group's offsets.
+//!
+//! - Since version 1 it has the number of completed records (KIP-1226).
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::share_state::{ask_each, if_allowed, outcome};
+use klamm_base::error::ApiError;
+use klamm_protocol::messages::read_share_group_state_summary::{
+    ReadStateSummaryPartition, ReadStateSummaryPartitionResult, ReadStateSummaryResult,
+};
+use klamm_protocol::messages::{ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse};
+use klamm_security::acl::Operation;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: ReadShareGroupStateSummaryRequest,
+    _version: i16,
+) -> Result<ReadShareGroupStateSummaryResponse, Disconnect> {
+    let topics = request.topics.into_iter().map(|topic| (topic.topic_id, topic.partitions)).collect();
+    let partition = |asked: &ReadStateSummaryPartition| asked.partition;
+    let shares = &context.broker.share_state;
+    let allowed = &context.check_cluster(Operation::ClusterAction).map_err(ApiError::from);
+    let results = ask_each(&request.group_id, topics, partition, |of, _| async move {
+        let read = if_allowed(allowed, shares.read_summary(&of)).await;
+        let (error_code, error_message) = outcome(&read);
+        let partition = of.partition;
+        let result =
+            ReadStateSummaryPartitionResult { partition, error_code, error_message, ..Default::default() };
+        match read {
+            Ok(summary) => ReadStateSummaryPartitionResult {
+                state_epoch: summary.state_epoch,
+                leader_epoch: summary.leader_epoch,
+                start_offset: summary.start_offset,
+                delivery_complete_count: summary.delivery_complete_count,
+                ..result
+            },
+            Err(_) => result,
+        }
+    })
+    .await;
+    let results = results.into_iter().map(|(topic_id, partitions)| ReadStateSummaryResult {
+        topic_id,
+        partitions,
+        ..Default::default()
+    });
+    Ok(ReadShareGroupStateSummaryResponse { results: results.collect(), ..Default::default() })
+}

@@ -1,0 +1,84 @@
+//! ShareAcknowledge (79): acknowledges records that a member of a share group has acquired (KIP-932).
+//!
+//! - The response is sent once the share coordinator has stored the state.
+//! - Epoch -1 closes the member's share session, which releases its remaining records.
+//! - Since version 2 record locks can be renewed (KIP-1222).
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::share::{self, Acknowledged};
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_protocol::messages::share_acknowledge::{
+    ShareAcknowledgePartitionData, ShareAcknowledgeTopicResponse,
+};
+use klamm_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use klamm_share_partition::sessions::{FINAL_EPOCH, ShareMember, TopicIdPartition};
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: ShareAcknowledgeRequest,
+    version: i16,
+) -> Result<ShareAcknowledgeResponse, Disconnect> {
+    let member = match begin(context, &request) {
+        Ok(member) => member,
+        Err(code) => {
+            return Ok(ShareAcknowledgeResponse {
+                error_code: code.code(),
+                ..ShareAcknowledgeResponse::default()
+            });
+        }
+    };
+    let (epoch, is_renew) = (request.share_session_epoch, request.is_renew_ack);
+    let all = request.topics.into_iter().flat_map(|topic| {
+        let topic_id = topic.topic_id;
+        topic.partitions.into_iter().map(move |partition| Acknowledged {
+            partition: (topic_id, partition.partition_index),
+            batches: partition.acknowledgement_batches,
+        })
+    });
+    let answers = share::acknowledge(context, &member, all.collect(), (version, is_renew)).await;
+    if epoch == FINAL_EPOCH {
+        // Another request may have closed the session in the meantime.
+        let _ = context.broker.shares.release_session(&member);
+    }
+    Ok(response(context, &member, answers))
+}
+
+fn begin(context: &Context, request: &ShareAcknowledgeRequest) -> Result<ShareMember, ErrorCode> {
+    let member = share::member(context, request.group_id.as_deref(), request.member_id.as_deref())?;
+    let owner = context.connection.principal().as_str();
+    context.broker.shares.sessions().acknowledge(owner, &member, request.share_session_epoch)?;
+    Ok(member)
+}
+
+fn response(
+    context: &Context,
+    member: &ShareMember,
+    answers: Vec<(TopicIdPartition, Result<(), ApiError>)>,
+) -> ShareAcknowledgeResponse {
+    let image = context.broker.metadata.image();
+    let mut response = ShareAcknowledgeResponse {
+        acquisition_lock_timeout_ms: share::lock_timeout_ms(context, member),
+        ..ShareAcknowledgeResponse::default()
+    };
+    for ((topic_id, partition_index), outcome) in answers {
+        let error = outcome.err();
+        let error_code = error.as_ref().map_or(0, |error| error.code.code());
+        let nodes = &mut response.node_endpoints;
+        let partition = ShareAcknowledgePartitionData {
+            partition_index,
+            error_code,
+            error_message: error.and_then(|error| error.message),
+            current_leader: share::leader(context, &image, (topic_id, partition_index), error_code, nodes),
+            ..ShareAcknowledgePartitionData::default()
+        };
+        match response.responses.iter_mut().find(|topic| topic.topic_id == topic_id) {
+            Some(topic) => topic.partitions.push(partition),
+            None => response.responses.push(ShareAcknowledgeTopicResponse {
+                topic_id,
+                partitions: vec![partition],
+                ..ShareAcknowledgeTopicResponse::default()
+            }),
+        }
+    }
+    response
+}

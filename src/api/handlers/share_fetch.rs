@@ -1,0 +1,291 @@
+//! ShareFetch (78): returns records to a member of a share group, which locks them until it acknowledges them or
+//! the lock times out. Also acknowledges earlier records (KIP-932).
+//!
+//! - Acknowledgements are stored before the fetch begins.
+//! - The partitions are those of the member's [share session](klamm_share_partition::sessions). The session ends
+//!   with its connection, which releases the member's records.
+//! - Version 2 has acquire modes (KIP-1206), and requests that renew record locks without a fetch (KIP-1222).
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::request::Encoded;
+use crate::api::resolve::{self, TopicRef};
+use crate::api::share::{self, Acknowledged};
+use crate::api::throttle;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_log::Partition;
+use klamm_metadata::Image;
+use klamm_protocol::header::RequestHeader;
+use klamm_protocol::messages::share_fetch::{
+    ShareAcquiredRecords, ShareFetchPartitionData, ShareFetchableTopicResponse,
+};
+use klamm_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
+use klamm_security::acl::Operation;
+use klamm_share_partition::fetch::{ShareFetch, ShareFetched, ShareTarget};
+use klamm_share_partition::in_flight::AcquireMode;
+use klamm_share_partition::sessions::{
+    FINAL_EPOCH, PartitionAnswer, ShareContext, ShareMember, StartedFetch, TopicIdPartition,
+};
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: ShareFetchRequest,
+    header: &RequestHeader,
+) -> Result<Encoded, Disconnect> {
+    let mut response = match fetch(context, request, header.api_version).await {
+        Ok(response) => response,
+        Err(error) => ShareFetchResponse { error_code: error.code.code(), ..ShareFetchResponse::default() },
+    };
+    response.responses.retain(|topic| !topic.partitions.is_empty());
+    let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+    let bytes = partitions.map(|partition| partition.records.len()).sum();
+    let held = context.broker.fetch_bounds.hold(bytes);
+    Ok(Encoded::response(header, &response)?.holding(held))
+}
+
+async fn fetch(
+    context: &Context,
+    mut request: ShareFetchRequest,
+    version: i16,
+) -> Result<ShareFetchResponse, ApiError> {
+    let member = share::member(context, request.group_id.as_deref(), request.member_id.as_deref())?;
+    if request.is_renew_ack {
+        check_renewal(&request)?;
+    }
+    let shares = &context.broker.shares;
+    let begun = match begin(context, &member, &request) {
+        Ok(begun) => begun,
+        Err(code) => {
+            if code == ErrorCode::ShareSessionLimitReached {
+                wait(context, request.max_wait_ms).await;
+            }
+            return Err(code.into());
+        }
+    };
+    let acknowledged = if acknowledges(&request) {
+        let is_renew = request.is_renew_ack;
+        share::acknowledge(context, &member, take_acknowledged(&mut request), (version, is_renew)).await
+    } else {
+        Vec::new()
+    };
+    let fetched = if request.is_renew_ack {
+        Vec::new()
+    } else {
+        let fetch = requested(context, &member, &request, &begun)?;
+        shares.fetch(fetch).await
+    };
+    let epoch = request.share_session_epoch;
+    let mut response = response(context, &member, &begun.context, fetched)?;
+    response.acquisition_lock_timeout_ms = share::lock_timeout_ms(context, &member);
+    for (partition, outcome) in acknowledged {
+        let of_partition = data_of(&mut response, partition);
+        if let Err(error) = outcome {
+            of_partition.acknowledge_error_code = error.code.code();
+            of_partition.acknowledge_error_message = error.message;
+        }
+    }
+    if epoch == FINAL_EPOCH {
+        // Another request may have closed the session in the meantime.
+        let _ = shares.release_session(&member);
+    }
+    Ok(response)
+}
+
+/// Checks that a request that renews record locks fetches nothing (KIP-1222).
+fn check_renewal(request: &ShareFetchRequest) -> Result<(), ErrorCode> {
+    let limits = [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms];
+    if limits == [0; 4] { Ok(()) } else { Err(ErrorCode::InvalidRequest) }
+}
+
+fn begin(
+    context: &Context,
+    member: &ShareMember,
+    request: &ShareFetchRequest,
+) -> Result<StartedFetch, ErrorCode> {
+    let of_topic =
+        |topic_id, partitions: Vec<i32>| partitions.into_iter().map(move |index| (topic_id, index));
+    let requested: Vec<TopicIdPartition> = request
+        .topics
+        .iter()
+        .flat_map(|topic| {
+            let partitions = topic.partitions.iter().map(|partition| partition.partition_index);
+            of_topic(topic.topic_id, partitions.collect())
+        })
+        .collect();
+    let forgotten: Vec<TopicIdPartition> = request
+        .forgotten_topics_data
+        .iter()
+        .flat_map(|topic| of_topic(topic.topic_id, topic.partitions.clone()))
+        .collect();
+    let sessions = context.broker.shares.sessions();
+    let epoch = request.share_session_epoch;
+    let owner = context.connection.principal().as_str();
+    let added = sessions.missing(member, epoch, &requested);
+    let begun = sessions.begin(owner, member, epoch, &requested, &forgotten, acknowledges(request))?;
+    context.broker.shares.revalidate(&member.group_id, &added);
+    if let Some(ticket) = &begun.ticket {
+        context.connection.set_share_session(ticket.clone());
+    }
+    Ok(begun)
+}
+
+fn acknowledges(request: &ShareFetchRequest) -> bool {
+    let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+    partitions.any(|partition| !partition.acknowledgement_batches.is_empty())
+}
+
+fn take_acknowledged(request: &mut ShareFetchRequest) -> Vec<Acknowledged> {
+    let partitions = request.topics.iter_mut().flat_map(|topic| {
+        let topic_id = topic.topic_id;
+        topic.partitions.iter_mut().map(move |partition| Acknowledged {
+            partition: (topic_id, partition.partition_index),
+            batches: std::mem::take(&mut partition.acknowledgement_batches),
+        })
+    });
+    partitions.filter(|one| !one.batches.is_empty()).collect()
+}
+
+/// Delays the response when there is no room for another session, so that the client does not retry at once.
+async fn wait(context: &Context, wait_ms: i32) {
+    let clock = &context.broker.clock;
+    let until = clock.steady_ms().saturating_add(wait_ms.into());
+    tokio::select! {
+        () = clock.sleep_until(until) => {}
+        () = context.broker.stopping.cancelled() => {}
+    }
+}
+
+fn requested(
+    context: &Context,
+    member: &ShareMember,
+    request: &ShareFetchRequest,
+    begun: &StartedFetch,
+) -> Result<ShareFetch, ApiError> {
+    let mode = match request.share_acquire_mode {
+        0 => AcquireMode::BatchOptimized,
+        1 => AcquireMode::RecordLimit,
+        mode => {
+            let message = format!("Unknown share acquire mode id: {mode}");
+            return Err(ApiError::with(ErrorCode::UnknownServerError, message));
+        }
+    };
+    let image = context.broker.metadata.image();
+    let bytes = |bytes: i32| usize::try_from(bytes).unwrap_or(0);
+    let bytes_max = bytes(request.max_bytes.min(context.broker.metadata.broker_config().fetch_max_bytes))
+        .min(context.broker.fetch_bounds.response_bytes_max())
+        .min(throttle::fetch_bytes_max(context).unwrap_or(usize::MAX));
+    // The session moves partitions that had records to the end, so that all get their turn.
+    let targets = begun
+        .partitions
+        .iter()
+        .map(|id| {
+            let log = target(context, &image, *id);
+            ShareTarget { id: *id, log }
+        })
+        .collect();
+    Ok(ShareFetch {
+        member: member.clone(),
+        mode,
+        batch_size: request.batch_size,
+        records_max: request.max_records,
+        bytes_max,
+        bytes_min: bytes(request.min_bytes).min(bytes_max),
+        wait_ms_max: request.max_wait_ms.into(),
+        targets,
+    })
+}
+
+fn target(
+    context: &Context,
+    image: &Image,
+    (topic_id, partition): TopicIdPartition,
+) -> Result<Arc<Partition>, ErrorCode> {
+    let topic = context.topic(image, TopicRef::Id(topic_id), Operation::Read)?;
+    let counts = context.broker.metrics.topic(&topic.name);
+    counts.share_fetch_requests.increment(1);
+    context.broker.metrics.all_topics().share_fetch_requests.increment(1);
+    resolve::partition(&context.broker, topic, partition)
+}
+
+/// Builds the response.
+fn response(
+    context: &Context,
+    member: &ShareMember,
+    of: &ShareContext,
+    fetched: Vec<ShareFetched>,
+) -> Result<ShareFetchResponse, ApiError> {
+    let included: Vec<_> = fetched
+        .iter()
+        .map(|one| PartitionAnswer {
+            partition: one.id,
+            has_records: !one.records.is_empty(),
+            has_error: one.error.is_some(),
+        })
+        .collect();
+    let included = context.broker.shares.sessions().finish(member, of, &included)?;
+    let image = context.broker.metadata.image();
+    let mut response = ShareFetchResponse::default();
+    for (one, _) in fetched.into_iter().zip(included).filter(|(_, included)| *included) {
+        count(context, &image, &one);
+        let error_code = one.error.as_ref().map_or(0, |error| error.code.code());
+        let leader = share::leader(context, &image, one.id, error_code, &mut response.node_endpoints);
+        let data = data_of(&mut response, one.id);
+        data.error_code = error_code;
+        data.current_leader = leader;
+        data.records = joined(one.records);
+        data.acquired_records = one
+            .acquired
+            .iter()
+            .map(|range| ShareAcquiredRecords {
+                first_offset: range.first,
+                last_offset: range.last,
+                delivery_count: range.delivery_count,
+                ..ShareAcquiredRecords::default()
+            })
+            .collect();
+    }
+    Ok(response)
+}
+
+fn count(context: &Context, image: &Image, one: &ShareFetched) {
+    let Some(topic) = image.topics.by_id(one.id.0) else { return };
+    let bytes = one.records.iter().map(Bytes::len).sum::<usize>() as u64;
+    let metrics = &context.broker.metrics;
+    for counts in [&*metrics.topic(&topic.name), metrics.all_topics()] {
+        counts.bytes_out.increment(bytes);
+        counts.failed_share_fetch_requests.increment(u64::from(one.error.is_some()));
+    }
+}
+
+/// Joins the batches into one buffer.
+fn joined(mut pieces: Vec<Bytes>) -> Bytes {
+    if pieces.len() == 1 {
+        return pieces.remove(0);
+    }
+    let mut all = BytesMut::with_capacity(pieces.iter().map(Bytes::len).sum());
+    pieces.iter().for_each(|piece| all.extend_from_slice(piece));
+    all.freeze()
+}
+
+/// Returns the entry of a partition in the response.
+fn data_of(
+    response: &mut ShareFetchResponse,
+    (topic_id, index): TopicIdPartition,
+) -> &mut ShareFetchPartitionData {
+    let topics = &mut response.responses;
+    let place = topics.iter().position(|topic| topic.topic_id == topic_id).unwrap_or(topics.len());
+    if place == topics.len() {
+        topics.push(ShareFetchableTopicResponse { topic_id, ..ShareFetchableTopicResponse::default() });
+    }
+    let partitions = &mut topics[place].partitions;
+    let known = partitions.iter().position(|partition| partition.partition_index == index);
+    let place = known.unwrap_or(partitions.len());
+    if place == partitions.len() {
+        partitions
+            .push(ShareFetchPartitionData { partition_index: index, ..ShareFetchPartitionData::default() });
+    }
+    &mut partitions[place]
+}

@@ -1,0 +1,194 @@
+//! StreamsGroupDescribe (89): describes streams groups with their topology and members (KIP-1071).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+
+use super::streams_group_heartbeat::{check_enabled, wire_endpoint, wire_tasks};
+use super::streams_group_topology_description_update::stored_topology;
+use crate::api::context::{Context, Disconnect};
+use crate::api::outcome;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_coordinator::Decision;
+use klamm_coordinator::group::core::GroupCore;
+use klamm_coordinator::group::streams::configured::InternalTopic;
+use klamm_coordinator::group::streams::describe::{
+    StreamsGroupDescription, StreamsMemberDescription, SubtopologyDescription,
+};
+use klamm_coordinator::group::streams::tasks::{Offsets, Tasks};
+use klamm_protocol::messages::streams_group_describe::{
+    Assignment, DescribedGroup, DescribedMember, DescribedSubtopology, DescribedTopology,
+};
+use klamm_protocol::messages::streams_group_heartbeat::{KeyValue, TaskOffset, TopicInfo};
+use klamm_protocol::messages::streams_group_topology_description_update::TopologyDescription;
+use klamm_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
+use klamm_security::acl::{Operation, ResourceType};
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: StreamsGroupDescribeRequest,
+    version: i16,
+) -> Result<StreamsGroupDescribeResponse, Disconnect> {
+    let enabled = &check_enabled(context);
+    let groups = request.group_ids.into_iter().map(|group_id| async move {
+        let described = match enabled {
+            Ok(()) => describe(context, &group_id).await,
+            Err(error) => Err(error.clone()),
+        };
+        let asked = request.include_authorized_operations && described.is_ok();
+        let authorized_operations = context.operations_if(asked, ResourceType::Group, &group_id);
+        let assignor_name = described.is_ok().then(|| ASSIGNOR.to_owned());
+        let wants_topology = version >= DESCRIPTIONS_FROM && request.include_topology_description;
+        let (topology_description_status, topology_description) = match &described {
+            Ok(found) if wants_topology => topology_description(found),
+            Ok(_) | Err(_) => (NOT_REQUESTED, None),
+        };
+        DescribedGroup {
+            group_id,
+            authorized_operations,
+            topology_description_status,
+            topology_description,
+            assignor_name,
+            ..group(described)
+        }
+    });
+    Ok(StreamsGroupDescribeResponse { groups: join_all(groups).await, ..Default::default() })
+}
+
+/// Only assignor of streams groups.
+const ASSIGNOR: &str = "sticky";
+/// First version with descriptions of topologies.
+const DESCRIPTIONS_FROM: i16 = 1;
+/// States of a description of a topology.
+const NOT_REQUESTED: i8 = 0;
+const NOT_STORED: i8 = 1;
+const AVAILABLE: i8 = 3;
+
+fn topology_description(group: &StreamsGroupDescription) -> (i8, Option<TopologyDescription>) {
+    let decode = |stored: &Bytes| stored_topology(stored.clone()).ok();
+    match group.topology_description.as_ref().and_then(decode) {
+        Some(description) => (AVAILABLE, Some(description)),
+        None => (NOT_STORED, None),
+    }
+}
+
+async fn describe(context: &Context, group_id: &str) -> Result<StreamsGroupDescription, ApiError> {
+    context.check_group(Operation::Describe, group_id)?;
+    if group_id.is_empty() {
+        return Err(ErrorCode::InvalidGroupId.into());
+    }
+    let asked = group_id.to_owned();
+    let describe = move |core: &GroupCore, _| Decision::answer(core.describe_streams(&asked));
+    let described: StreamsGroupDescription = context.broker.groups.ask(group_id, describe).await?;
+    let topics = described.subtopologies.iter().flat_map(|part| {
+        let internal = part.repartition_source_topics.iter().chain(&part.changelog_topics);
+        let named = part.source_topics.iter().chain(&part.repartition_sink_topics).map(|name| &**name);
+        named.chain(internal.map(|topic| &*topic.name))
+    });
+    context.check_group_topics(topics)?;
+    Ok(described)
+}
+
+fn group(described: Result<StreamsGroupDescription, ApiError>) -> DescribedGroup {
+    let (error_code, error_message) = outcome::code_and_message(&described);
+    let group = DescribedGroup {
+        error_code,
+        error_message: error_message.map(|text| text.to_string()),
+        ..DescribedGroup::default()
+    };
+    match described {
+        Ok(found) => with_description(group, found),
+        Err(_) => group,
+    }
+}
+
+fn with_description(group: DescribedGroup, found: StreamsGroupDescription) -> DescribedGroup {
+    let topology = DescribedTopology {
+        epoch: found.topology_epoch,
+        subtopologies: Some(found.subtopologies.iter().map(subtopology).collect()),
+        ..DescribedTopology::default()
+    };
+    DescribedGroup {
+        group_state: found.state.to_owned(),
+        group_epoch: found.epoch,
+        assignment_epoch: found.target_epoch,
+        topology: Some(topology),
+        members: found.members.into_iter().map(member).collect(),
+        ..group
+    }
+}
+
+fn texts(names: &[Arc<str>]) -> Vec<String> {
+    names.iter().map(ToString::to_string).collect()
+}
+
+fn pairs<'a>(pairs: impl Iterator<Item = (&'a Arc<str>, &'a Arc<str>)>) -> Vec<KeyValue> {
+    let pair = |(key, value): (&Arc<str>, &Arc<str>)| KeyValue {
+        key: key.to_string(),
+        value: value.to_string(),
+        ..KeyValue::default()
+    };
+    pairs.map(pair).collect()
+}
+
+fn subtopology(found: &SubtopologyDescription) -> DescribedSubtopology {
+    let topics = |topics: &[InternalTopic]| -> Vec<TopicInfo> {
+        let topic = |topic: &InternalTopic| TopicInfo {
+            name: topic.name.to_string(),
+            partitions: topic.partitions,
+            replication_factor: topic.replication_factor,
+            topic_configs: pairs(topic.configs.iter()),
+            ..TopicInfo::default()
+        };
+        topics.iter().map(topic).collect()
+    };
+    DescribedSubtopology {
+        subtopology_id: found.id.to_string(),
+        source_topics: texts(&found.source_topics),
+        repartition_sink_topics: texts(&found.repartition_sink_topics),
+        state_changelog_topics: topics(&found.changelog_topics),
+        repartition_source_topics: topics(&found.repartition_source_topics),
+        ..DescribedSubtopology::default()
+    }
+}
+
+fn assignment(tasks: &Tasks) -> Assignment {
+    Assignment {
+        active_tasks: wire_tasks(&tasks.active),
+        standby_tasks: wire_tasks(&tasks.standby),
+        warmup_tasks: wire_tasks(&tasks.warmup),
+        ..Assignment::default()
+    }
+}
+
+fn task_offsets(offsets: &Offsets) -> Vec<TaskOffset> {
+    let one = |((id, partition), offset): (&(Arc<str>, i32), &i64)| TaskOffset {
+        subtopology_id: id.to_string(),
+        partition: *partition,
+        offset: *offset,
+        ..TaskOffset::default()
+    };
+    offsets.iter().map(one).collect()
+}
+
+fn member(member: StreamsMemberDescription) -> DescribedMember {
+    let metadata = &member.metadata;
+    DescribedMember {
+        member_id: member.member_id.to_string(),
+        member_epoch: member.member_epoch,
+        instance_id: metadata.instance_id.as_ref().map(ToString::to_string),
+        rack_id: metadata.rack_id.as_ref().map(ToString::to_string),
+        client_id: metadata.client_id.to_string(),
+        client_host: metadata.client_host.to_string(),
+        topology_epoch: metadata.topology_epoch,
+        process_id: metadata.process_id.to_string(),
+        user_endpoint: metadata.user_endpoint.as_ref().map(wire_endpoint),
+        client_tags: pairs(metadata.client_tags.iter()),
+        task_offsets: task_offsets(&member.offsets.restored),
+        task_end_offsets: task_offsets(&member.offsets.end),
+        assignment: assignment(&member.assignment),
+        target_assignment: assignment(&member.target),
+        ..DescribedMember::default()
+    }
+}

@@ -1,0 +1,142 @@
+//! TxnOffsetCommit (28): commits offsets of a group as part of a producer's transaction.
+//!
+//! - The offsets are visible once the transaction is committed. Until then, OffsetFetch with `require_stable` does
+//!   not return the old ones either.
+//! - Since version 5 the first commit adds the group's offsets to the transaction (KIP-890); before,
+//!   AddOffsetsToTxn is required.
+//! - Since version 3 member id, generation and instance id are checked if they are set.
+//! - Topics are identified by name up to version 5, and by id since version 6 (KIP-1319); the response uses the same.
+
+use super::offset_commit::AskedTopics;
+use crate::api::context::{Context, Disconnect};
+use crate::api::text;
+use crate::api::transactional::{self, Supports};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, TopicPartition};
+use klamm_coordinator::group::core::GroupCore;
+use klamm_coordinator::group::offsets::{CommitOffsets, CommittedTopic, TopicOutcome};
+use klamm_coordinator::group::transactions::{CommitTransactionalOffsets, TransactionalCommit};
+use klamm_coordinator::transaction::core::Producer;
+use klamm_protocol::messages::offset_commit::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponsePartition,
+    OffsetCommitResponseTopic,
+};
+use klamm_protocol::messages::txn_offset_commit::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
+};
+use klamm_protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
+use klamm_security::acl::Operation;
+
+/// First versions with TRANSACTION_ABORTABLE, and with implicitly added offsets.
+const ABORTABLE_FROM: i16 = 4;
+const EPOCH_BUMP_FROM: i16 = 5;
+/// First version whose clients retry while the coordinator is loading; older ones fail (KAFKA-7296).
+const LOADING_FROM: i16 = 2;
+/// First version with topic ids, GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.
+const TOPIC_IDS_FROM: i16 = 6;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    mut request: TxnOffsetCommitRequest,
+    version: i16,
+) -> Result<TxnOffsetCommitResponse, Disconnect> {
+    let image = context.broker.metadata.image();
+    let allowed = context
+        .check_transactional_id(Operation::Write, &request.transactional_id)
+        .and_then(|()| context.check_group(Operation::Read, &request.group_id));
+    let topics = std::mem::take(&mut request.topics).into_iter().map(asked_topic).collect();
+    let asked = AskedTopics::check(context, &image, topics, version >= TOPIC_IDS_FROM, allowed);
+    let topics = asked.existing();
+    let committed = if topics.is_empty() {
+        Ok(Vec::new())
+    } else {
+        let is_unknown = |code| version < LOADING_FROM && code == ErrorCode::CoordinatorLoadInProgress;
+        let committed = commit(context, &request, topics, version).await;
+        committed.map_err(|code| if is_unknown(code) { ErrorCode::CoordinatorNotAvailable } else { code })
+    };
+    let topics = asked.answer(committed).into_iter().map(answered_topic).collect();
+    Ok(TxnOffsetCommitResponse { topics, ..TxnOffsetCommitResponse::default() })
+}
+
+async fn commit(
+    context: &Context,
+    request: &TxnOffsetCommitRequest,
+    topics: Vec<CommittedTopic>,
+    version: i16,
+) -> Result<Vec<TopicOutcome>, ErrorCode> {
+    if request.group_id.is_empty() {
+        return Err(ErrorCode::InvalidGroupId);
+    }
+    let supports = Supports::of(version, ABORTABLE_FROM, EPOCH_BUMP_FROM);
+    let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
+    let mut commit = CommitTransactionalOffsets {
+        producer_id: producer.id,
+        producer_epoch: producer.epoch,
+        supports_epoch_bump: supports.epoch_bump(),
+        reports_epochs: version >= TOPIC_IDS_FROM,
+        verified_at: None,
+        offsets: CommitOffsets {
+            group_id: text::shared(&request.group_id),
+            generation_id: request.generation_id_or_member_epoch,
+            member_id: text::shared(&request.member_id),
+            group_instance_id: request.group_instance_id.as_deref().map(text::shared),
+            retention_time_ms: None,
+            unknown_group: ErrorCode::GroupIdNotFound,
+            topics,
+        },
+    };
+    let broker = &context.broker;
+    if !broker.verifies_transactions() && !supports.epoch_bump() {
+        commit.verified_at = Some(u64::MAX);
+    }
+    loop {
+        let again = commit.clone();
+        let decide = |core: &GroupCore, now_ms| core.commit_transactional_offsets(now_ms, again);
+        let answer = broker.groups.ask(&request.group_id, decide).await;
+        match answer.map_err(|code| context.to_member(code))? {
+            TransactionalCommit::Done(outcomes) => return Ok(outcomes),
+            TransactionalCommit::AskCoordinator(number) if commit.verified_at.is_none() => {
+                let partition = broker.groups.partition_for(&request.group_id);
+                let partitions = vec![TopicPartition { topic: CONSUMER_OFFSETS_TOPIC.into(), partition }];
+                let id = text::shared(&request.transactional_id);
+                let refused = transactional::verify(broker, id, producer, partitions, supports).await;
+                if let Some((_, code)) = refused.first() {
+                    return Err(*code);
+                }
+                commit.verified_at = Some(number);
+            }
+            TransactionalCommit::AskCoordinator(_) => return Err(ErrorCode::InvalidTxnState),
+        }
+    }
+}
+
+fn asked_topic(topic: TxnOffsetCommitRequestTopic) -> OffsetCommitRequestTopic {
+    let partition = |asked: TxnOffsetCommitRequestPartition| OffsetCommitRequestPartition {
+        partition_index: asked.partition_index,
+        committed_offset: asked.committed_offset,
+        committed_leader_epoch: asked.committed_leader_epoch,
+        committed_metadata: asked.committed_metadata,
+        ..OffsetCommitRequestPartition::default()
+    };
+    OffsetCommitRequestTopic {
+        name: topic.name,
+        topic_id: topic.topic_id,
+        partitions: topic.partitions.into_iter().map(partition).collect(),
+        ..OffsetCommitRequestTopic::default()
+    }
+}
+
+fn answered_topic(topic: OffsetCommitResponseTopic) -> TxnOffsetCommitResponseTopic {
+    let partition = |answered: OffsetCommitResponsePartition| TxnOffsetCommitResponsePartition {
+        partition_index: answered.partition_index,
+        error_code: answered.error_code,
+        ..TxnOffsetCommitResponsePartition::default()
+    };
+    TxnOffsetCommitResponseTopic {
+        name: topic.name,
+        topic_id: topic.topic_id,
+        partitions: topic.partitions.into_iter().map(partition).collect(),
+        ..TxnOffsetCommitResponseTopic::default()
+    }
+}

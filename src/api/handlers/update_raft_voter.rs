@@ -1,0 +1,52 @@
+//! UpdateRaftVoter (82): updates the endpoints and supported `kraft.version` levels of a voter of the metadata
+//! quorum (KIP-853).
+
+use kafka_protocol::messages::update_raft_voter_response::CurrentLeader;
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::outcome::text;
+use crate::api::quorum;
+use klamm_base::error::ErrorCode;
+use klamm_protocol::messages::{UpdateRaftVoterRequest, UpdateRaftVoterResponse};
+use klamm_quorum::message::{Request, Response};
+use klamm_quorum::{ReplicaKey, VersionRange, Voter};
+use klamm_security::acl::Operation;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: UpdateRaftVoterRequest,
+    _version: i16,
+) -> Result<UpdateRaftVoterResponse, Disconnect> {
+    if let Err(code) = context.check_cluster(Operation::ClusterAction) {
+        return Ok(UpdateRaftVoterResponse::default().with_error_code(code.code()));
+    }
+    Ok(match update(context, &request).await {
+        Ok(response) => response,
+        Err(code) => UpdateRaftVoterResponse::default().with_error_code(code.code()),
+    })
+}
+
+async fn update(
+    context: &Context,
+    request: &UpdateRaftVoterRequest,
+) -> Result<UpdateRaftVoterResponse, ErrorCode> {
+    quorum::check_cluster_id(context, request.cluster_id.as_deref())?;
+    let listeners = request.listeners.iter();
+    let range = &request.k_raft_version_feature;
+    let voter = Voter {
+        key: ReplicaKey { id: request.voter_id, directory_id: request.voter_directory_id },
+        endpoints: listeners.map(|one| quorum::endpoint(&one.name, &one.host, one.port)).collect(),
+        kraft_versions: VersionRange { min: range.min_supported_version, max: range.max_supported_version },
+    };
+    let asked = Request::UpdateVoter(request.current_leader_epoch, voter);
+    let Response::UpdateVoter(header) = quorum::ask(context, asked).await?.response else {
+        return Err(ErrorCode::UnknownServerError);
+    };
+    let mut leader = CurrentLeader::default()
+        .with_leader_id(quorum::leader(&header).into())
+        .with_leader_epoch(header.epoch);
+    if let Some((_, endpoint)) = quorum::leader_endpoint(context, &header) {
+        leader = leader.with_host(text(endpoint.host.clone())).with_port(endpoint.port.into());
+    }
+    Ok(UpdateRaftVoterResponse::default().with_error_code(quorum::code(&header)).with_current_leader(leader))
+}

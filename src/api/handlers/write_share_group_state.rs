@@ -1,0 +1,56 @@
+//! WriteShareGroupState (85): updates the state of share partitions for their leaders (KIP-932).
+//!
+//! - Since version 1 it has the number of completed records (KIP-1226).
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::share_state::{ask_each, if_allowed, outcome};
+use klamm_base::error::ApiError;
+use klamm_coordinator::share_state::types::{StateBatch, StateUpdate};
+use klamm_protocol::messages::write_share_group_state::{
+    WriteStateBatch, WriteStatePartition, WriteStatePartitionResult, WriteStateResult,
+};
+use klamm_protocol::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse};
+use klamm_security::acl::Operation;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: WriteShareGroupStateRequest,
+    _version: i16,
+) -> Result<WriteShareGroupStateResponse, Disconnect> {
+    let topics = request.topics.into_iter().map(|topic| (topic.topic_id, topic.partitions)).collect();
+    let partition = |asked: &WriteStatePartition| asked.partition;
+    let shares = &context.broker.share_state;
+    let allowed = &context.check_cluster(Operation::ClusterAction).map_err(ApiError::from);
+    let results = ask_each(&request.group_id, topics, partition, |of, asked| async move {
+        let partition = of.partition;
+        let result = if_allowed(allowed, shares.write(&of, update(asked))).await;
+        let (error_code, error_message) = outcome(&result);
+        WriteStatePartitionResult { partition, error_code, error_message, ..Default::default() }
+    })
+    .await;
+    let results = results.into_iter().map(|(topic_id, partitions)| WriteStateResult {
+        topic_id,
+        partitions,
+        ..Default::default()
+    });
+    Ok(WriteShareGroupStateResponse { results: results.collect(), ..Default::default() })
+}
+
+fn update(asked: WriteStatePartition) -> StateUpdate {
+    StateUpdate {
+        state_epoch: asked.state_epoch,
+        leader_epoch: asked.leader_epoch,
+        start_offset: asked.start_offset,
+        delivery_complete_count: asked.delivery_complete_count,
+        batches: asked.state_batches.iter().map(batch).collect(),
+    }
+}
+
+fn batch(batch: &WriteStateBatch) -> StateBatch {
+    StateBatch {
+        first_offset: batch.first_offset,
+        last_offset: batch.last_offset,
+        delivery_state: batch.delivery_state,
+        delivery_count: batch.delivery_count,
+    }
+}

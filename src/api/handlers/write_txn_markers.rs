@@ -1,0 +1,83 @@
+//! WriteTxnMarkers (27): writes the markers that end transactions. Sent by other brokers, and by admin clients that
+//! abort a hanging transaction.
+//!
+//! - Version 2 has the `transaction.version` with which a transaction was ended (KIP-1228).
+//! - In `__consumer_offsets` the group coordinator writes the marker, which makes the transaction's offsets
+//!   visible.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::text;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::TopicPartition;
+use klamm_log::Marker;
+use klamm_protocol::messages::write_txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
+    WritableTxnMarkerTopicResult,
+};
+use klamm_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use klamm_security::acl::Operation;
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: WriteTxnMarkersRequest,
+    _version: i16,
+) -> Result<WriteTxnMarkersResponse, Disconnect> {
+    let markers = request.markers.into_iter().map(|marker| write(context, marker));
+    Ok(WriteTxnMarkersResponse { markers: join_all(markers).await, ..WriteTxnMarkersResponse::default() })
+}
+
+async fn write(context: &Context, request: WritableTxnMarker) -> WritableTxnMarkerResult {
+    // Administrators abort hanging transactions by this request, too.
+    let may_alter = context.holds_on_cluster(Operation::Alter);
+    let allowed = if may_alter { Ok(()) } else { context.check_cluster(Operation::ClusterAction) };
+    let marker = Marker {
+        producer_id: request.producer_id,
+        producer_epoch: request.producer_epoch,
+        coordinator_epoch: request.coordinator_epoch,
+        is_commit: request.transaction_result,
+        transaction_version: request.transaction_version.into(),
+    };
+    let topics = request.topics.into_iter().map(async |topic| {
+        let name = text::shared(&topic.name);
+        let partitions = topic.partition_indexes.into_iter().map(|index| {
+            let partition = TopicPartition { topic: Arc::clone(&name), partition: index };
+            let begun = allowed.and_then(|()| context.broker.markers.begin(&partition, &marker));
+            async move {
+                let written = match begun {
+                    Ok(writing) => writing.await,
+                    Err(code) => Err(code),
+                };
+                WritableTxnMarkerPartitionResult {
+                    partition_index: index,
+                    error_code: text::wire_error(written.err().map(coordinator_error)),
+                    ..WritableTxnMarkerPartitionResult::default()
+                }
+            }
+        });
+        WritableTxnMarkerTopicResult {
+            partitions: join_all(partitions).await,
+            name: topic.name,
+            ..WritableTxnMarkerTopicResult::default()
+        }
+    });
+    WritableTxnMarkerResult {
+        producer_id: request.producer_id,
+        topics: join_all(topics).await,
+        ..WritableTxnMarkerResult::default()
+    }
+}
+
+/// Replaces codes of a group coordinator, which a transaction coordinator does not expect.
+#[expect(clippy::wildcard_enum_match_arm, reason = "all other codes are unchanged")]
+fn coordinator_error(code: ErrorCode) -> ErrorCode {
+    match code {
+        ErrorCode::CoordinatorNotAvailable
+        | ErrorCode::CoordinatorLoadInProgress
+        | ErrorCode::NotCoordinator => ErrorCode::NotLeaderOrFollower,
+        other => other,
+    }
+}

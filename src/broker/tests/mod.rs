@@ -1,0 +1,9 @@
+//! Tests and their helpers.
+
+mod address;
+pub(crate) mod cluster;
+mod directory;
+mod node;
+mod offset;
+mod replica;
+mod share;

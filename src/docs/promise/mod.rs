@@ -1,0 +1,264 @@
+//! Compatibility of the interfaces that programs, scripts, configurations and dashboards depend on: options, tools,
+//! variables, keys, metrics, paths, the lab's routes, Kafka's APIs and the public Rust API.
+//!
+//! `promise.txt` and `promise-rust.txt` list the released interfaces, one per line. Removing or changing one fails
+//! these tests; adding one is free. A release adds its own lines with `KLAMM_UPDATE_PROMISE=1 cargo test --lib promise`,
+//! which never removes one.
+
+mod lab;
+mod macros;
+mod modules;
+mod rust_api;
+mod tests;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use clap::{Arg, ArgAction, Command};
+
+use crate::cli::{Environment, Options};
+use crate::{admin, api};
+use klamm_base::metrics;
+use klamm_config::broker::BROKER_KEYS;
+use klamm_config::group::{CLIENT_METRICS_KEYS, GROUP_KEYS};
+use klamm_config::key::{ConfigKey, Scope};
+use klamm_config::listener::ListenerKind;
+use klamm_config::security::SECURITY_KEYS;
+use klamm_config::topic::TOPIC_KEYS;
+use klamm_config::unsupported;
+use klamm_tools as tools;
+
+/// Variable that makes the test add the current interfaces to the file.
+const UPDATE: &str = "KLAMM_UPDATE_PROMISE";
+
+/// Environment variables, each with a value that changes the settings.
+const VARIABLES: &[(&str, &str)] = &[
+    ("CLUSTER_ID", "AAAAAAAAAAAAAAAAAAAAAQ"),
+    ("HOME", "/somewhere"),
+    ("KAFKA_CFG_NUM_PARTITIONS", "7"),
+    ("KAFKA_CLUSTER_ID", "AAAAAAAAAAAAAAAAAAAAAQ"),
+    ("KAFKA_CREATE_TOPICS", "a:3:1"),
+    ("KAFKA_KRAFT_CLUSTER_ID", "AAAAAAAAAAAAAAAAAAAAAQ"),
+    ("KAFKA_NUM_PARTITIONS", "7"),
+    ("KLAMM_ADMIN_LISTEN", "127.0.0.1:7"),
+    ("KLAMM_ADVERTISE", "somewhere:7"),
+    ("KLAMM_ALLOW", "alice: all"),
+    ("KLAMM_CONFIG", "/somewhere"),
+    ("KLAMM_DATA_DIR", "/somewhere"),
+    ("KLAMM_EPHEMERAL", "true"),
+    ("KLAMM_JOIN", "127.0.0.1:7"),
+    ("KLAMM_LISTEN", "127.0.0.1:7"),
+    ("KLAMM_LOG_FORMAT", "json"),
+    ("KLAMM_OVERRIDE", "num.partitions=7"),
+    ("KLAMM_SEED_FILE", "/somewhere"),
+    ("KLAMM_TLS", "true"),
+    ("KLAMM_TOPICS", "a:3"),
+    ("KLAMM_USERS", "alice:secret"),
+    ("TOPICS", "a:3"),
+    ("XDG_DATA_HOME", "/somewhere"),
+];
+
+/// Variables that are not part of the settings, with the directories whose code reads them.
+const OTHER_VARIABLES: &[(&str, &[&str])] = &[
+    (SOURCES, &["KLAMM_LAB", "KRB5_CONFIG", "KUBERNETES_SERVICE_HOST", "NOTIFY_SOCKET", "RUST_LOG"]),
+    ("packages/go", FIXTURE_VARIABLES),
+    ("packages/java/src", FIXTURE_VARIABLES),
+    ("packages/node/src", FIXTURE_VARIABLES),
+    ("packages/python/src", FIXTURE_VARIABLES),
+];
+/// Stands for `src` and `crates`.
+const SOURCES: &str = "src";
+const FIXTURE_VARIABLES: &[&str] = &["KLAMM_BIN", "KLAMM_KEEP", "KLAMM_LAB"];
+
+fn root() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Adds the commands with their options, as users write them.
+fn add_command(lines: &mut BTreeSet<String>, before: &str, command: &Command) {
+    let name = format!("{before}{}", command.get_name());
+    lines.insert(format!("command {name}"));
+    for argument in command.get_arguments() {
+        add_option(lines, &name, argument);
+    }
+    for (place, argument) in (1..).zip(command.get_positionals()) {
+        lines.insert(format!("argument {name} {place}"));
+        if !argument.is_required_set() {
+            lines.insert(format!("argument {name} {place} optional"));
+        }
+    }
+    for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
+        add_command(lines, &format!("{name} "), inner);
+    }
+}
+
+fn add_option(lines: &mut BTreeSet<String>, command: &str, argument: &Arg) {
+    let is_list = matches!(argument.get_action(), ArgAction::Append);
+    let takes = if is_list && argument.get_value_delimiter().is_some() {
+        " VALUE,VALUE …"
+    } else if is_list {
+        " VALUE …"
+    } else if matches!(argument.get_action(), ArgAction::Set) {
+        " VALUE"
+    } else {
+        ""
+    };
+    let long = argument.get_long().into_iter().chain(argument.get_all_aliases().unwrap_or_default());
+    let short = argument.get_short().into_iter().chain(argument.get_all_short_aliases().unwrap_or_default());
+    for option in long.map(|long| format!("--{long}")).chain(short.map(|short| format!("-{short}"))) {
+        lines.insert(format!("option {command} {option}{takes}"));
+        if takes.is_empty() {
+            continue;
+        }
+        for value in argument.get_possible_values() {
+            lines.insert(format!("option {command} {option} {}", value.get_name()));
+        }
+    }
+}
+
+fn add_tools(lines: &mut BTreeSet<String>) {
+    for (mut command, synonyms) in tools::commands() {
+        command.build();
+        add_command(lines, "tool ", &command);
+        lines.extend(synonyms.iter().map(|option| format!("option tool {} {option}", command.get_name())));
+    }
+}
+
+/// Adds those of [`VARIABLES`] that have an effect.
+fn add_variables(lines: &mut BTreeSet<String>) {
+    let settings = |extra: Option<(&str, &str)>| {
+        let environment: Environment = [("HOME", "/home/of/a/user")].into_iter().chain(extra).collect();
+        match Options::default().with_environment(&environment) {
+            // The settings for TLS would write certificates.
+            Ok(options) if options.tls => "TLS".to_owned(),
+            // A variable whose value is rejected was read.
+            options => format!("{:?}", options.and_then(|options| options.settings(&environment))),
+        }
+    };
+    let without = settings(None);
+    for (name, value) in VARIABLES {
+        if settings(Some((name, value))) != without {
+            lines.insert(format!("variable {name}"));
+        }
+    }
+}
+
+/// Text of all files in a directory and below it, except for tests and these lists.
+fn code(path: &Path) -> String {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    if name == "docs" || name.contains("tests") || name.ends_with("_test.go") {
+        return String::new();
+    }
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|entry| code(&entry.path())).collect(),
+        Err(_) => fs::read_to_string(path).unwrap_or_default(),
+    }
+}
+
+/// Adds those of [`OTHER_VARIABLES`] that the code names as a string or as a member of Node's `env`.
+fn add_other_variables(lines: &mut BTreeSet<String>) {
+    for (directory, names) in OTHER_VARIABLES {
+        let crates = if *directory == SOURCES { code(&root().join("crates")) } else { String::new() };
+        let code = code(&root().join(directory)) + &crates;
+        for name in *names {
+            let forms = [format!("\"{name}\""), format!("'{name}'"), format!("env.{name}")];
+            if forms.iter().any(|form| code.contains(form)) {
+                lines.insert(format!("variable {name} in {directory}"));
+            }
+        }
+    }
+}
+
+/// Adds the configuration keys and how they can be changed. A key that can be changed for all brokers can be
+/// changed for one.
+fn add_keys(lines: &mut BTreeSet<String>) {
+    let mut add = |of: &str, name: &str, kind: &str, scope: Scope| {
+        lines.insert(format!("key {of} {name} {}", kind.to_lowercase()));
+        let changes: &[Scope] = match scope {
+            Scope::ReadOnly | Scope::Resource => &[],
+            Scope::PerBroker => &[Scope::PerBroker],
+            Scope::ClusterWide => &[Scope::PerBroker, Scope::ClusterWide],
+        };
+        for change in changes {
+            lines.insert(format!("key {of} {name} changed {}", change.name()));
+        }
+    };
+    let tables: [(&str, &[ConfigKey]); 5] = [
+        ("broker", BROKER_KEYS),
+        ("broker", SECURITY_KEYS),
+        ("topic", TOPIC_KEYS),
+        ("group", GROUP_KEYS),
+        ("client-metrics", CLIENT_METRICS_KEYS),
+    ];
+    for (of, table) in tables {
+        for key in table {
+            add(of, key.name, key.kind.name(), key.scope);
+        }
+    }
+    for key in unsupported::without_effect() {
+        add("broker", key.name, key.kind.name(), Scope::ReadOnly);
+    }
+}
+
+fn add_apis(lines: &mut BTreeSet<String>) {
+    for api in api::advertised() {
+        for (listener, name) in [(ListenerKind::Broker, "broker"), (ListenerKind::Controller, "controller")] {
+            if listener.serves(api.listeners) {
+                let (key, api_name) = (api.key, api.name);
+                lines.extend(
+                    (api.min..=api.max).map(|version| format!("api {name} {key:02} {api_name} {version:02}")),
+                );
+            }
+        }
+    }
+}
+
+/// All current interfaces.
+fn surface() -> BTreeSet<String> {
+    let mut lines = BTreeSet::new();
+    let mut command = crate::cli::command();
+    // Adds the global options and --help to the subcommands.
+    command.build();
+    add_command(&mut lines, "", &command);
+    add_tools(&mut lines);
+    add_variables(&mut lines);
+    add_other_variables(&mut lines);
+    lab::add_lab(&mut lines);
+    add_keys(&mut lines);
+    add_apis(&mut lines);
+    for metric in metrics::table::TABLE {
+        for name in std::iter::once(&metric.name).chain(metric.also) {
+            lines.insert(format!("metric {name} {} {{{}}}", metric.kind.name(), metric.labels.join(",")));
+        }
+    }
+    lines.extend(admin::paths().into_iter().map(|path| format!("path {path}")));
+    lines
+}
+
+/// Checks that each line of a file in `src/docs` is in `now` or in `aliases`, or adds `now` to the file.
+fn check(file: &str, now: &BTreeSet<String>, aliases: &BTreeSet<String>) {
+    let file = root().join("src/docs").join(file);
+    let released = fs::read_to_string(&file).expect("the promise can be read");
+    let released: BTreeSet<String> = released.lines().map(str::to_owned).collect();
+    if std::env::var_os(UPDATE).is_some() {
+        let all: Vec<&str> = released.union(now).map(String::as_str).collect();
+        fs::write(file, all.join("\n") + "\n").expect("the promise can be written");
+        return;
+    }
+    let gone = released.difference(now).filter(|line| !aliases.contains(*line));
+    let gone: Vec<&str> = gone.map(String::as_str).collect();
+    assert!(!released.is_empty());
+    assert!(gone.is_empty(), "released, but removed or changed:\n{}", gone.join("\n"));
+}
+
+#[test]
+fn released_interfaces_still_exist() {
+    check("promise.txt", &surface(), &BTreeSet::new());
+}
+
+#[test]
+fn the_released_rust_api_still_exists() {
+    let api = rust_api::rust_api(&root().join("src"));
+    check("promise-rust.txt", &api.lines, &api.aliases);
+}

@@ -1,0 +1,396 @@
+//! Cluster events, triggered directly or by a rule before a matching request.
+
+mod check;
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions as ElectedTopic;
+use kafka_protocol::messages::leave_group_request::MemberIdentity;
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
+    ElectLeadersRequest, GroupId, InitProducerIdRequest, LeaveGroupRequest, ShareGroupHeartbeatRequest,
+    TopicName, TransactionalId,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use super::cluster::VirtualCluster;
+use super::condition::groups::{Group, Kind};
+use super::condition::{existing, transaction_state};
+use crate::faults::Events;
+use crate::faults::rule::{Event, duration};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use klamm_client::cluster::{Cluster, Coordinator};
+use klamm_client::failure::{Failure, check};
+use klamm_client::groups;
+use klamm_metadata::ConfigResource;
+use klamm_protocol::messages::StreamsGroupHeartbeatRequest;
+use klamm_tools::seed::read::Extent;
+
+const TIMEOUT_MS: i32 = 30_000;
+/// Timeout for compacting one replica.
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(20);
+/// Number of attempts to recreate a deleted topic before a client auto-creates it.
+const RECREATE_ATTEMPTS: usize = 50;
+/// Member epoch of a heartbeat that leaves the group.
+const LEAVE_EPOCH: i32 = -1;
+
+fn text(value: &str) -> StrBytes {
+    StrBytes::from_string(value.to_owned())
+}
+
+fn told(failure: Failure) -> String {
+    failure.to_string()
+}
+
+/// Removes a member from a group, with the request that it would send itself.
+async fn leave(cluster: &Cluster, group: &str, kind: Kind, member: &str) -> Result<(), Failure> {
+    let group_id = GroupId(text(group));
+    match kind {
+        Kind::Consumer => {
+            let members = vec![MemberIdentity::default().with_member_id(text(member))];
+            let request = LeaveGroupRequest::default().with_group_id(group_id).with_members(members);
+            let left = cluster.ask_coordinator(Coordinator::Group, group, request, |response| {
+                check(response.error_code, None)?;
+                response.members.iter().try_for_each(|member| check(member.error_code, None))
+            });
+            left.await
+        }
+        Kind::Share => {
+            let request = ShareGroupHeartbeatRequest::default()
+                .with_group_id(group_id)
+                .with_member_id(text(member))
+                .with_member_epoch(LEAVE_EPOCH);
+            cluster
+                .ask_coordinator(Coordinator::Group, group, request, |response| {
+                    check(response.error_code, None)
+                })
+                .await
+        }
+        Kind::Streams => {
+            let request = StreamsGroupHeartbeatRequest {
+                group_id: group.to_owned(),
+                member_id: member.to_owned(),
+                member_epoch: LEAVE_EPOCH,
+                ..Default::default()
+            };
+            cluster
+                .ask_coordinator(Coordinator::Group, group, request, |response| {
+                    check(response.error_code, None)
+                })
+                .await
+        }
+    }
+}
+
+impl Events for Weak<VirtualCluster> {
+    fn run(&self, event: Event) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            let cluster = self.upgrade().ok_or("the cluster is gone")?;
+            cluster.run_event(&event).await
+        })
+    }
+}
+
+impl VirtualCluster {
+    /// Runs an event to completion.
+    ///
+    /// # Errors
+    /// A message that names what the cluster lacks for the event.
+    pub(super) async fn run_event(self: &Arc<Self>, event: &Event) -> Result<(), String> {
+        self.check_event(event).await?;
+        let node = event.number::<i32>("node")?;
+        if matches!(event.name, "compact" | "delete-records") {
+            self.settle().await;
+        }
+        // Connect lazily: node events need no client, and no node may be running.
+        let client = || self.client_of(&event.caller);
+        let done = match event.name {
+            "compact" => self.compact(&*client().await?, event).await,
+            "delete-records" => Self::delete_records(&*client().await?, event).await,
+            "disk-full" => {
+                let time = duration(event.value("for"))?;
+                self.update_disks(node, Some(time)).await?;
+                let cluster = Arc::clone(self);
+                tokio::spawn(async move {
+                    tokio::time::sleep(time).await;
+                    // The cluster may be gone.
+                    let _ = cluster.update_disks(node, None).await;
+                });
+                Ok(())
+            }
+            "expire-member" => {
+                Self::expire_member(&*client().await?, event.value("group"), event.value("client")).await
+            }
+            "fence" => {
+                let client = client().await?;
+                transaction_state(&client, event.value("txn")).await.map_err(told)?;
+                Self::fence(&client, event.value("txn")).await
+            }
+            "forget-offsets" => self.forget_offsets(&*client().await?, event.value("group")).await,
+            "move-coordinator" => {
+                self.move_coordinator(&*client().await?, event.value("group"), event.value("txn")).await
+            }
+            "move-leader" => {
+                Self::move_leader(&*client().await?, event.value("topic"), event.number("partition")?).await
+            }
+            "rebalance" => self.rebalance(&*client().await?, event.value("group")).await,
+            "recreate-topic" => self.recreate(&*client().await?, event.value("topic")).await,
+            "start-node" => self.start_node(node.unwrap_or_default()).await,
+            "stop-node" => self.stop_node(node.unwrap_or_default()).await,
+            other => Err(format!("unknown event {other}")),
+        };
+        self.metadata_applied().await;
+        done
+    }
+
+    /// Offsets of all partitions of a topic, or of one.
+    async fn partitions(client: &Cluster, topic: &str, only: Option<i32>) -> Result<Vec<Extent>, String> {
+        let mut extents = existing(client, topic).await.map_err(told)?;
+        let count = extents.len();
+        extents.retain(|extent| only.is_none_or(|only| only == extent.partition.partition));
+        match only {
+            Some(only) if extents.is_empty() => {
+                Err(format!("topic {topic} has no partition {only}: expected less than {count}"))
+            }
+            _ => Ok(extents),
+        }
+    }
+
+    /// Compacts all replicas up to their end.
+    async fn compact(&self, client: &Cluster, event: &Event) -> Result<(), String> {
+        let topic = event.value("topic");
+        for Extent { partition, stable, end, .. } in
+            Self::partitions(client, topic, event.number("partition")?).await?
+        {
+            let failed = |reason: &str| format!("cannot compact {topic}-{}: {reason}", partition.partition);
+            if stable < end {
+                return Err(failed("it has an open transaction: wait for it to complete"));
+            }
+            for broker in self.running().await {
+                let id = broker.metadata.image().topics.get(topic).map(|topic| topic.id);
+                let Some(log) = id.and_then(|id| broker.logs.get(id, partition.partition)) else { continue };
+                let compacted =
+                    tokio::time::timeout(COMPACTION_TIMEOUT, broker.logs.compact(&log, end)).await;
+                compacted.map_err(|_| failed("timeout"))?.map_err(|reason| failed(&reason))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the records below an offset: all of them in a partition that ends earlier, or with -1.
+    async fn delete_records(client: &Cluster, event: &Event) -> Result<(), String> {
+        let topic = event.value("topic");
+        let before = event.number::<i64>("before")?.filter(|before| *before >= 0);
+        let mut extents = Self::partitions(client, topic, event.number("partition")?).await?;
+        let offset = |extent: &Extent| before.map_or(extent.end, |before| before.min(extent.end));
+        extents.retain(|extent| extent.start < offset(extent));
+        if let Some(before) = before.filter(|_| extents.is_empty()) {
+            return Err(format!("topic {topic} has no records before offset {before}"));
+        }
+        for extent in extents {
+            let leader = client.leader(&extent.partition).await.map_err(told)?;
+            let partition = DeleteRecordsPartition::default()
+                .with_partition_index(extent.partition.partition)
+                .with_offset(offset(&extent));
+            let topic = DeleteRecordsTopic::default()
+                .with_name(TopicName(text(topic)))
+                .with_partitions(vec![partition]);
+            let request =
+                DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
+            let response = client.ask_node(leader, request).await.map_err(told)?;
+            let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+            partitions.try_for_each(|partition| check(partition.error_code, None)).map_err(told)?;
+        }
+        Ok(())
+    }
+
+    /// Removes members of a group, as if their sessions had expired.
+    async fn expire_member(client: &Cluster, group: &str, client_id: &str) -> Result<(), String> {
+        let Group { kind, mut members, .. } = Group::find(client, group).await.map_err(told)?;
+        members.retain(|member| client_id.is_empty() || member.client_id == client_id);
+        if members.is_empty() {
+            let which =
+                if client_id.is_empty() { String::new() } else { format!(" with the client id {client_id}") };
+            return Err(format!("group {group} has no member{which}"));
+        }
+        for member in members {
+            leave(client, group, kind, &member.id).await.map_err(told)?;
+        }
+        Ok(())
+    }
+
+    /// Bumps the epoch of a transactional id to fence its producer.
+    pub(super) async fn fence(client: &Cluster, id: &str) -> Result<(), String> {
+        let request = InitProducerIdRequest::default()
+            .with_transactional_id(Some(TransactionalId(text(id))))
+            .with_transaction_timeout_ms(60_000)
+            .with_producer_id((-1).into())
+            .with_producer_epoch(-1);
+        // Retry while the open transaction is being aborted.
+        for _ in 0..100 {
+            let fenced = client.ask_coordinator(Coordinator::Transaction, id, request.clone(), |response| {
+                check(response.error_code, None)
+            });
+            match fenced.await {
+                Err(failure) if failure.code() == Some(ErrorCode::ConcurrentTransactions) => {
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+                result => return result.map_err(told),
+            }
+        }
+        Err(format!("the transaction of {id} did not complete"))
+    }
+
+    /// Makes a classic group rebalance.
+    async fn rebalance(&self, client: &Cluster, group: &str) -> Result<(), String> {
+        let found = Group::find(client, group).await.map_err(told)?;
+        if found.kind != Kind::Consumer {
+            return Err(format!(
+                "{group} is not a classic group and cannot be forced to rebalance: use expire-member"
+            ));
+        }
+        if found.members.is_empty() {
+            return Err(format!("group {group} has no member"));
+        }
+        let id: Arc<str> = group.into();
+        let mut refusal = None;
+        for broker in self.running().await {
+            let own = Arc::clone(&id);
+            match broker.groups.ask(&id, move |core, now_ms| core.rebalance(now_ms, &own)).await {
+                Ok(()) => return Ok(()),
+                Err(ErrorCode::NotCoordinator) => {}
+                Err(ErrorCode::UnsupportedVersion) => {
+                    return Err(format!(
+                        "{group} uses the consumer protocol, whose members keep their assignments: use expire-member"
+                    ));
+                }
+                Err(code) => refusal = Some(code),
+            }
+        }
+        let refusal = refusal
+            .map_or_else(|| "no coordinator".to_owned(), |code| klamm_base::error::name(code).to_owned());
+        Err(format!("group {group} cannot rebalance: {refusal}"))
+    }
+
+    /// Deletes and recreates a topic, empty and with a new id.
+    async fn recreate(&self, client: &Cluster, name: &str) -> Result<(), String> {
+        let partitions = i32::try_from(Self::partitions(client, name, None).await?.len()).unwrap_or(i32::MAX);
+        let image = self.running().await.first().ok_or("no node is running")?.metadata.image();
+        let replicas = image.topics.get(name).and_then(|topic| Some(topic.partition(0)?.replicas.len()));
+        let configs = image.config(&ConfigResource::topic(name)).cloned();
+        let configs = configs.iter().flat_map(|values| values.iter()).map(|(key, value)| {
+            CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
+        });
+        let topic = DeleteTopicState::default().with_name(Some(TopicName(text(name))));
+        let delete = DeleteTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
+        let topic = CreatableTopic::default()
+            .with_name(TopicName(text(name)))
+            .with_num_partitions(partitions)
+            .with_replication_factor(replicas.and_then(|count| i16::try_from(count).ok()).unwrap_or(-1))
+            .with_configs(configs.collect());
+        let create = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
+        for _ in 0..RECREATE_ATTEMPTS {
+            let deleted = client.ask_controller(delete.clone()).await.map_err(told)?;
+            deleted.responses.iter().try_for_each(|topic| check(topic.error_code, None)).map_err(told)?;
+            let created = client.ask_controller(create.clone()).await.map_err(told)?;
+            match created
+                .topics
+                .iter()
+                .try_for_each(|topic| check(topic.error_code, topic.error_message.as_deref()))
+            {
+                // A client auto-created it in the meantime, with the default partitions and configuration.
+                Err(failure) if failure.code() == Some(ErrorCode::TopicAlreadyExists) => {}
+                result => return result.map_err(told),
+            }
+        }
+        Err(format!("clients keep creating topic {name}: set auto.create.topics.enable=false"))
+    }
+
+    /// Makes another node the coordinator of a group or of a transactional id.
+    async fn move_coordinator(&self, client: &Cluster, group: &str, txn: &str) -> Result<(), String> {
+        let running = self.running().await;
+        let broker = running.first().ok_or("no node is running")?;
+        match (group, txn) {
+            ("", txn) => {
+                client.find_coordinator(Coordinator::Transaction, txn).await.map_err(told)?;
+                let partition = broker.transactions.partition_for(txn);
+                Self::move_leader(client, TRANSACTION_STATE_TOPIC, Some(partition)).await
+            }
+            (group, _) => {
+                // This creates the topic if no group has yet.
+                client.find_coordinator(Coordinator::Group, group).await.map_err(told)?;
+                Self::move_leader(client, CONSUMER_OFFSETS_TOPIC, Some(broker.groups.partition_for(group)))
+                    .await
+            }
+        }
+    }
+
+    /// Deletes the committed offsets of a group, as if they had expired.
+    async fn forget_offsets(&self, client: &Cluster, group: &str) -> Result<(), String> {
+        if groups::committed(client, group).await.map_err(told)?.is_empty() {
+            return Err(format!("group {group} has no committed offsets"));
+        }
+        let id: Arc<str> = group.into();
+        for broker in self.running().await {
+            let own = Arc::clone(&id);
+            match broker.groups.ask(&id, move |core, _| core.forget_offsets(&own)).await {
+                Err(ErrorCode::NotCoordinator) => {}
+                result => return result.map_err(|code| klamm_base::error::name(code).to_owned()),
+            }
+        }
+        Err(format!("group {group} has no coordinator yet"))
+    }
+
+    /// Moves the leadership of partitions to another replica.
+    async fn move_leader(client: &Cluster, name: &str, only: Option<i32>) -> Result<(), String> {
+        Self::partitions(client, name, only).await?;
+        let topics = client.topics(Some(vec![name.to_owned()])).await.map_err(told)?;
+        let partitions = topics.into_iter().flat_map(|topic| topic.partitions);
+        for partition in partitions.filter(|one| only.is_none_or(|only| only == one.partition_index)) {
+            let next = partition.isr_nodes.iter().copied().find(|id| *id != partition.leader_id);
+            let next = next.ok_or_else(|| {
+                format!(
+                    "{name} has no other in-sync replica to become leader: create the cluster with nodes=3"
+                )
+            })?;
+            // The first replica is the preferred leader.
+            let others = partition.replica_nodes.iter().copied().filter(|id| *id != next);
+            let replicas: Vec<_> = std::iter::once(next).chain(others).collect();
+            let index = partition.partition_index;
+            let moved =
+                ReassignablePartition::default().with_partition_index(index).with_replicas(Some(replicas));
+            let moved =
+                ReassignableTopic::default().with_name(TopicName(text(name))).with_partitions(vec![moved]);
+            let request = AlterPartitionReassignmentsRequest::default()
+                .with_topics(vec![moved])
+                .with_timeout_ms(TIMEOUT_MS);
+            let response = client.ask_controller(request).await.map_err(told)?;
+            check(response.error_code, response.error_message.as_deref()).map_err(told)?;
+            for result in response.responses.iter().flat_map(|topic| &topic.partitions) {
+                check(result.error_code, result.error_message.as_deref()).map_err(told)?;
+            }
+            let elected =
+                ElectedTopic::default().with_topic(TopicName(text(name))).with_partitions(vec![index]);
+            let request = ElectLeadersRequest::default()
+                .with_election_type(0)
+                .with_topic_partitions(Some(vec![elected]))
+                .with_timeout_ms(TIMEOUT_MS);
+            let response = client.ask_controller(request).await.map_err(told)?;
+            check(response.error_code, None).map_err(told)?;
+            let results = response.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
+            for result in results.filter(|result| result.error_code != ErrorCode::ElectionNotNeeded.code()) {
+                check(result.error_code, result.error_message.as_deref()).map_err(told)?;
+            }
+        }
+        Ok(())
+    }
+}

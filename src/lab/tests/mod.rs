@@ -1,0 +1,3 @@
+//! Tests and their helpers.
+
+mod streams;
