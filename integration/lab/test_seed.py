@@ -179,7 +179,9 @@ def fill_randomly(kafka: Kafka, chance: random.Random) -> dict[str, tuple[int, i
         # Settings under which the topic would not accept its records again.
         later = ["cleanup.policy=compact", "max.message.bytes=200", "message.timestamp.type=LogAppendTime"]
         later += ["message.timestamp.after.max.ms=0", "message.timestamp.before.max.ms=1000", "compression.type=lz4"]
-        configure(kafka, topic, ",".join(chance.sample(later, chance.randint(1, 3))))
+        # Without the lag, the cleaner would remove records during a slow run.
+        chosen = [f"min.compaction.lag.ms={10**13}", *chance.sample(later, chance.randint(1, 3))]
+        configure(kafka, topic, ",".join(chosen))
         for partition, end in enumerate(ends(kafka, topic)):
             metadata = chance.choice(["", "007", 'a: "b"\n# é'])
             offset = TopicPartition(topic, partition, chance.randint(0, end), metadata=metadata)
