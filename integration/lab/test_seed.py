@@ -395,6 +395,13 @@ def test_simultaneous_seeds_write_each_record_once(kafka: Kafka, tmp_path: Path)
     ]
 
 
+def test_a_seed_fails_if_its_topic_is_created_again(kafka: Kafka, tmp_path: Path) -> None:
+    records = ", ".join(f"{{ value: {letter * 600} }}" for letter in "abc")
+    kafka.fault('Produce skip=1 event="recreate-topic topic=t"')
+    done = seed(kafka, tmp_path, f"topics: {{ t: {{ config: {{ max.message.bytes: 1000 }}, records: [{records}] }} }}")
+    assert done.returncode == 1 and "some are missing" in done.stderr
+
+
 def test_a_seed_is_written_again_after_a_reset(kafka: Kafka, tmp_path: Path) -> None:
     output(kafka, "topics", "--create", "--topic", "t")
     kafka.snapshot()

@@ -16,7 +16,6 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use tokio::time::sleep;
-use uuid::Uuid;
 
 use super::client_config::ClientConfig;
 use super::failure::{Failure, check, refuse};
@@ -432,23 +431,8 @@ impl Cluster {
 
     /// The leader of a partition.
     pub async fn leader(&self, partition: &TopicPartition) -> Result<NodeId, Failure> {
-        Ok(self.leader_and_topic_id(partition).await?.0)
-    }
-
-    pub(crate) async fn leader_and_topic_id(
-        &self,
-        partition: &TopicPartition,
-    ) -> Result<(NodeId, Uuid), Failure> {
         let topics = self.topics(Some(vec![partition.topic.to_string()])).await?;
-        let topic = topics.into_iter().next();
-        let topic_id = topic.as_ref().map(|topic| topic.topic_id).unwrap_or_default();
-        check(topic.as_ref().map_or(0, |topic| topic.error_code), None)?;
-        let mut partitions = topic.into_iter().flat_map(|topic| topic.partitions);
-        match partitions.find(|found| found.partition_index == partition.partition) {
-            Some(found) if found.leader_id.0 >= 0 => Ok((found.leader_id.0, topic_id)),
-            Some(_) => refuse(ErrorCode::LeaderNotAvailable),
-            None => refuse(ErrorCode::UnknownTopicOrPartition),
-        }
+        leader_of(&topics.into_iter().next().unwrap_or_default(), partition.partition)
     }
 
     /// The description of the cluster, with its brokers or, where the tool is connected to controllers, those.
@@ -466,6 +450,16 @@ impl Cluster {
         }
         self.nodes.lock().controller = Some(cluster.controller_id.0).filter(|id| *id >= 0);
         Ok(cluster)
+    }
+}
+
+/// The leader of a partition in the metadata of its topic.
+pub(crate) fn leader_of(topic: &MetadataResponseTopic, partition: i32) -> Result<NodeId, Failure> {
+    check(topic.error_code, None)?;
+    match topic.partitions.iter().find(|found| found.partition_index == partition) {
+        Some(found) if found.leader_id.0 >= 0 => Ok(found.leader_id.0),
+        Some(_) => refuse(ErrorCode::LeaderNotAvailable),
+        None => refuse(ErrorCode::UnknownTopicOrPartition),
     }
 }
 

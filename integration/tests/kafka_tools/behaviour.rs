@@ -152,6 +152,25 @@ fn a_rejected_batch_does_not_duplicate_the_retry_before_it() {
 }
 
 #[test]
+fn a_rejected_retry_does_not_duplicate_the_batches_behind_it() {
+    let rejections: [&[&str]; 2] = [
+        &["Metadata topic=t skip=2 error=TOPIC_AUTHORIZATION_FAILED"],
+        &["Produce skip=1 error=TOPIC_AUTHORIZATION_FAILED", "Produce skip=1 error=NOT_LEADER_OR_FOLLOWER"],
+    ];
+    for rules in rejections {
+        let klamm = Klamm::spawn(&["--lab", "--topic", "t:1"]);
+        fault(&klamm, "Produce skip=1 times=2 after error=REQUEST_TIMED_OUT");
+        for rule in rules {
+            fault(&klamm, rule);
+        }
+        // All three lines are queued before the first response.
+        let line = "console-producer --topic t --batch-size 0 --request-timeout-ms 60000";
+        printed(klamm.bootstrap(), line, "a\nb\nc\n");
+        assert_eq!(stored(klamm.bootstrap(), "t", ""), "a\nb\nc\n", "{rules:?}");
+    }
+}
+
+#[test]
 fn a_producer_without_retries_looks_for_the_leader_after_a_failure() {
     let klamm = Klamm::spawn(&["--topic", "t:1"]);
     let bootstrap = klamm.bootstrap();
@@ -209,6 +228,26 @@ fn the_producer_follows_a_topic_that_is_created_again() {
     feed(&mut producer, "b\nc\n");
     assert!(producer.wait().expect("the producer ends").success());
     assert_eq!(stored(bootstrap, "t", ""), "b\nc\n");
+}
+
+#[test]
+fn the_producer_has_a_deleted_topic_created_and_uses_its_partitions() {
+    for (before, after) in [(3, 1), (1, 3)] {
+        let (topic, default) = (format!("t:{before}"), format!("num.partitions={after}"));
+        let klamm = Klamm::spawn(&["--topic", &topic, "--override", &default]);
+        let bootstrap = klamm.bootstrap();
+        let line = "console-producer --topic t --sync --request-timeout-ms 60000 \
+                    --command-property partitioner.class=RoundRobinPartitioner";
+        let mut producer = spawn(bootstrap, line, Stdio::null());
+        feed(&mut producer, "a\nb\nc\n");
+        until("the first records", PATIENCE, || {
+            (ends(bootstrap, "t").iter().sum::<u32>() == 3).then_some(())
+        });
+        printed(bootstrap, "topics --delete --topic t", "");
+        feed(&mut producer, "d\ne\nf\n");
+        assert!(producer.wait().expect("the producer ends").success());
+        assert_eq!(ends(bootstrap, "t"), vec![before; after]);
+    }
 }
 
 #[test]

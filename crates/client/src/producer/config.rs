@@ -66,6 +66,8 @@ pub struct ProducerConfig {
     pub(super) in_flight_max: usize,
     pub(super) is_idempotent: bool,
     pub(super) partitioner: Partitioner,
+    /// True if the broker may create the topic whenever it is missing.
+    pub creates_topic: bool,
     pub shared: Option<SharedIdentity>,
     pub metrics: Metrics,
 }
@@ -138,6 +140,7 @@ impl ProducerConfig {
             },
             is_idempotent,
             partitioner: partitioner(properties)?,
+            creates_topic: true,
             shared: None,
             metrics: Metrics::default(),
         })

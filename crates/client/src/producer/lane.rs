@@ -13,15 +13,15 @@ use kafka_protocol::messages::{ProduceRequest, TopicName};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::{sleep, sleep_until};
 
-use super::{Delivery, Identity, ProducerConfig, Record, Sent, Topic, identity};
-use crate::cluster::Cluster;
+use super::{Delivery, Identity, ProducerConfig, Record, Sent, Topic, describe, identity};
+use crate::cluster::{Cluster, leader_of};
 use crate::failure::{Failure, check};
 use crate::metrics::Sensor;
 use crate::text;
 use crate::{ClientError, Peer, versions_request};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
-use klamm_base::types::{Offset, TopicPartition};
+use klamm_base::types::Offset;
 use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView, add_sequence};
 use klamm_protocol::compression::Compression;
 
@@ -50,6 +50,8 @@ struct Batch {
     /// Number of its first record, once it was sent.
     sequence: Option<i32>,
     attempts: u32,
+    /// True after a retriable failure: the leader may have this batch, and later ones.
+    may_be_stored: bool,
 }
 
 impl Batch {
@@ -71,6 +73,7 @@ impl Batch {
             began: self.began,
             sequence: self.sequence.map(|sequence| add_sequence(sequence, self.builder.record_count())),
             attempts: 0,
+            may_be_stored: self.may_be_stored,
         })
     }
 }
@@ -199,6 +202,7 @@ impl Lane {
             began: at,
             sequence: None,
             attempts: 0,
+            may_be_stored: false,
         });
         let Record { key, value, headers, timestamp, partition: _ } = record;
         let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
@@ -294,13 +298,14 @@ impl Lane {
         if let Some(leader) = &self.leader {
             return Ok(Arc::clone(leader));
         }
-        let partition = TopicPartition { topic: self.topic.name.as_str().into(), partition: self.partition };
-        let (leader, topic_id) = self.cluster.leader_and_topic_id(&partition).await?;
+        let found = describe(&self.cluster, &self.topic.name, &self.config).await?;
+        let leader = leader_of(&found, self.partition);
         // The topic was deleted and created again.
-        if mem::replace(&mut self.topic.id, topic_id) != topic_id {
+        if mem::replace(&mut self.topic.id, found.topic_id) != found.topic_id {
             self.restart_sequences();
+            *self.topic.recreated.lock() = Some(found);
         }
-        let leader = self.cluster.elected_peer(leader)?;
+        let leader = self.cluster.elected_peer(leader?)?;
         if is_retry {
             // Like Kafka's producer, this spends no retry on a leader that hangs and is about to be replaced.
             self.cluster.call_in(&leader, versions_request(), 0..=0).await?;
@@ -376,9 +381,9 @@ impl Lane {
             batch.attempts = batch.attempts.saturating_sub(1);
         }
         // A new producer id would store twice what the leader has already. So it needs proof that the leader has none
-        // of the waiting batches: the first of them was rejected.
-        self.is_identity_lost |=
-            owns_identity && !is_behind && (is_out_of_sequence || !failure.is_retriable());
+        // of the waiting batches: the first of them is out of sequence, or was rejected and never stored.
+        let is_rejected = failure.code().is_some() && !failure.is_retriable() && !batch.may_be_stored;
+        self.is_identity_lost |= owns_identity && !is_behind && (is_out_of_sequence || is_rejected);
         if !is_out_of_sequence && !failure.is_retriable() {
             return self.deliver(batch, result);
         }
@@ -386,6 +391,7 @@ impl Lane {
         let timeout = self.config.delivery_timeout;
         if batch.began.elapsed() < timeout && batch.attempts <= self.config.retries {
             self.config.metrics.record(Sensor::RetriedRecords, batch.records.len());
+            batch.may_be_stored = true;
             self.failed.push(batch);
             return;
         }

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{InitProducerIdRequest, ProducerId};
+use parking_lot::Mutex;
 use rand::seq::IndexedRandom as _;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::sleep;
@@ -76,6 +77,8 @@ type Identity = (i64, ProducerEpoch);
 struct Topic {
     name: String,
     id: Uuid,
+    /// Metadata with a new id, which a lane has found and the producer has not seen yet.
+    recreated: Arc<Mutex<Option<MetadataResponseTopic>>>,
 }
 
 /// A producer for one topic.
@@ -85,8 +88,9 @@ pub struct Producer {
     topic: Topic,
     identity: Identity,
     deliveries: mpsc::UnboundedSender<Delivery>,
-    /// The queues of all partitions, with and without a leader.
+    /// The queues of all partitions, also of those that only a deleted topic with this name had.
     lanes: BTreeMap<i32, mpsc::UnboundedSender<Message>>,
+    partitions: i32,
     /// The partitions with a leader, or all if none has one.
     available: Vec<i32>,
     metadata_at: Instant,
@@ -107,7 +111,7 @@ impl Producer {
     ) -> Result<(Self, mpsc::UnboundedReceiver<Delivery>), Failure> {
         let start = Instant::now();
         let found = loop {
-            match describe(cluster, topic).await {
+            match describe(cluster, topic, &config).await {
                 Err(failure) if failure.is_retriable() && start.elapsed() < config.max_block => {
                     sleep(TOPIC_BACKOFF).await;
                 }
@@ -117,7 +121,7 @@ impl Producer {
         let (deliveries, outcome) = mpsc::unbounded_channel();
         let mut producer = Self {
             cluster: Arc::clone(cluster),
-            topic: Topic { name: topic.to_owned(), id: found.topic_id },
+            topic: Topic { name: topic.to_owned(), id: found.topic_id, recreated: Arc::default() },
             identity: match &config.shared {
                 Some(shared) => (shared.id, 0),
                 None if config.is_idempotent => identity(cluster).await?,
@@ -125,6 +129,7 @@ impl Producer {
             },
             deliveries,
             lanes: BTreeMap::new(),
+            partitions: 0,
             available: Vec::new(),
             metadata_at: Instant::now(),
             sticky: (0, 0),
@@ -139,6 +144,8 @@ impl Producer {
 
     /// Starts a task for each partition that has none.
     fn learn(&mut self, topic: &MetadataResponseTopic) {
+        self.topic.id = topic.topic_id;
+        self.partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         for partition in topic.partitions.iter().map(|partition| partition.partition_index) {
             self.lanes.entry(partition).or_insert_with(|| {
                 let (queue, messages) = mpsc::unbounded_channel();
@@ -153,7 +160,10 @@ impl Producer {
         self.available = led.map(|partition| partition.partition_index).collect();
         self.available.sort_unstable();
         if self.available.is_empty() {
-            self.available = self.lanes.keys().copied().collect();
+            self.available = (0..self.partitions).collect();
+        }
+        if self.sticky.0 >= self.partitions {
+            self.choose_sticky();
         }
     }
 
@@ -164,9 +174,7 @@ impl Producer {
     fn partition_of(&mut self, record: &Record, bytes: usize) -> i32 {
         match (record.partition, &record.key, self.config.partitioner) {
             (Some(partition), ..) => partition,
-            (None, Some(key), Partitioner::Keyed) => {
-                partition_for_key(key, i32::try_from(self.lanes.len()).unwrap_or(i32::MAX))
-            }
+            (None, Some(key), Partitioner::Keyed) => partition_for_key(key, self.partitions),
             (None, _, Partitioner::RoundRobin) => {
                 let turn = self.turns % self.available.len().max(1);
                 self.turns += 1;
@@ -195,9 +203,13 @@ impl Producer {
             );
             return Err(Failure::Refused { code: ErrorCode::MessageTooLarge, message });
         }
+        let recreated = self.topic.recreated.lock().take();
+        if let Some(found) = recreated {
+            self.learn(&found);
+        }
         if self.metadata_at.elapsed() >= self.config.metadata_max_age {
             // After a failure the known partitions serve until the next refresh.
-            if let Ok(found) = describe(&self.cluster, &self.topic.name).await {
+            if let Ok(found) = describe(&self.cluster, &self.topic.name, &self.config).await {
                 self.learn(&found);
             }
             self.metadata_at = Instant::now();
@@ -227,8 +239,13 @@ impl Producer {
 }
 
 /// The metadata of a topic, which the broker creates if it may.
-async fn describe(cluster: &Cluster, topic: &str) -> Result<MetadataResponseTopic, Failure> {
-    let found = cluster.metadata(Some(vec![topic.to_owned()]), true).await?.topics.into_iter().next();
+async fn describe(
+    cluster: &Cluster,
+    topic: &str,
+    config: &ProducerConfig,
+) -> Result<MetadataResponseTopic, Failure> {
+    let found =
+        cluster.metadata(Some(vec![topic.to_owned()]), config.creates_topic).await?.topics.into_iter().next();
     let found = found.ok_or_else(|| Failure::Failed("the response does not contain the topic".to_owned()))?;
     check(found.error_code, None)?;
     Ok(found)

@@ -231,7 +231,14 @@ impl<'a> TopicPlan<'a> {
                 Err(_) if self.is_loading && self.is_full(cluster).await.unwrap_or(false) => {}
                 result => result?,
             }
-            warnings.extend(self.decide(cluster, source, false).await?.map(|why| skipped(seed.name, why)));
+            let reason = self.decide(cluster, source, false).await?;
+            if reason.is_some() && count > 0 && !self.is_full(cluster).await? {
+                return Err(Failure::Failed(
+                    "its records were changed during the seed, and some are missing: delete the topic"
+                        .to_owned(),
+                ));
+            }
+            warnings.extend(reason.map(|why| skipped(seed.name, why)));
             if self
                 .written
                 .as_ref()

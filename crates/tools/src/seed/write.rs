@@ -106,6 +106,8 @@ impl Writer {
         ];
         let properties = BTreeMap::from(properties.map(|(name, value)| (name.to_owned(), value)));
         let mut config = ProducerConfig::new(&properties)?;
+        // The broker's defaults are not the settings that the records were checked against.
+        config.creates_topic = false;
         config.shared = position.map(|(fingerprint, ends)| SharedIdentity::new(fingerprint, ends));
         let (producer, deliveries) = Producer::open(cluster, topic, config).await?;
         Ok(Self {
