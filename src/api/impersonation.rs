@@ -1,6 +1,6 @@
 //! Server side of [impersonation](klamm_client::impersonation).
 //!
-//! Only a client that may already do everything can impersonate, so it never gains a permission.
+//! Only a super user or a node can impersonate, so a client never gains a permission.
 
 use bytes::Bytes;
 
@@ -13,8 +13,8 @@ use klamm_protocol::messages::ApiVersionsRequest;
 /// Switches the connection to the user that the request names, if it names one. Returns the field to echo.
 ///
 /// # Errors
-/// `CLUSTER_AUTHORIZATION_FAILED` before the login and for all but super users, also in a dry run. `INVALID_REQUEST` for
-/// an invalid field, or a second impersonation.
+/// `CLUSTER_AUTHORIZATION_FAILED` before the login and for all but super users, also in a dry run; without an authorizer,
+/// for all but this node's own principal. `INVALID_REQUEST` for an invalid field, or a second impersonation.
 pub(super) fn begin(context: &Context, request: &ApiVersionsRequest) -> Result<Option<Bytes>, ErrorCode> {
     let Some((_, field)) = request.unknown_tagged_fields.iter().find(|(tag, _)| *tag == u32::from(TAG))
     else {
@@ -23,9 +23,12 @@ pub(super) fn begin(context: &Context, request: &ApiVersionsRequest) -> Result<O
     let (broker, connection) = (&context.broker, &context.connection);
     // ApiVersions is also served before the SASL handshake.
     let is_logged_in = connection.listener.security.mechanisms.is_empty() || connection.mechanism().is_some();
-    let is_super_user =
-        broker.access.as_ref().is_none_or(|access| access.is_super_user(connection.principal()));
-    if !is_logged_in || !is_super_user {
+    let is_trusted = match &broker.access {
+        Some(access) => access.is_super_user(connection.principal()),
+        // The controller may enforce ACLs already, and trusts the principal that this node forwards.
+        None => *connection.principal() == broker.principal,
+    };
+    if !is_logged_in || !is_trusted {
         let (peer, now_ms) = (connection.peer, broker.clock.steady_ms());
         if let Some(more) = broker.logins.failures.count(FailureKind::Request, peer.ip(), now_ms) {
             let principal = connection.principal().as_str();

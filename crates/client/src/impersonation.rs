@@ -58,7 +58,9 @@ pub async fn impersonate(
     let reason = match ErrorCode::try_from_code(response.error_code) {
         None if response.unknown_tagged_fields.get(&i32::from(TAG)) == Some(&field) => return Ok(()),
         None => "it runs Apache Kafka or an older klamm: upgrade it, or use a Kafka client",
-        Some(ErrorCode::ClusterAuthorizationFailed) => "add this node's principal to its super.users",
+        Some(ErrorCode::ClusterAuthorizationFailed) => {
+            "add this node's principal to its super.users; without an authorizer, both nodes need the same principal"
+        }
         Some(code) => klamm_base::error::name(code),
     };
     Err(failed(format!("that broker does not let this node act as {principal}: {reason}")))

@@ -139,6 +139,14 @@ fn the_seed_and_the_lab_reach_three_secured_nodes_with_the_permissions_of_their_
     assert_status(call(&node, None, "POST wait", "topic secret has exactly 0 records"), 204);
 }
 
+fn authenticated(broker: &Klamm, user: &str, password: &str) -> Connection {
+    let mut connection = Connection::open(broker.bootstrap()).expect("a connection");
+    connection.call(1, &SaslHandshakeRequest::default().with_mechanism("PLAIN".into())).expect("a handshake");
+    let login = SaslAuthenticateRequest::default().with_auth_bytes(format!("\0{user}\0{password}").into());
+    assert_eq!(connection.call(1, &login).expect("a login").error_code, 0);
+    connection
+}
+
 /// Asks to act as a user. Returns the error code, and whether the response confirms it.
 fn impersonate(connection: &mut Connection, field: &'static str) -> (i16, bool) {
     const TAG: i32 = 0x6b6c;
@@ -165,16 +173,7 @@ fn only_an_authenticated_super_user_can_impersonate_and_only_once() {
     ];
     let broker = spawn(home.path(), "1", arguments.as_flattened());
     let connect = || Connection::open(broker.bootstrap()).expect("a connection");
-    let log_in = |user: &str| {
-        let mut connection = connect();
-        connection
-            .call(1, &SaslHandshakeRequest::default().with_mechanism("PLAIN".into()))
-            .expect("a handshake");
-        let login =
-            SaslAuthenticateRequest::default().with_auth_bytes(format!("\0{user}\0{user}-secret").into());
-        assert_eq!(connection.call(1, &login).expect("a login").error_code, 0);
-        connection
-    };
+    let log_in = |user: &str| authenticated(&broker, user, &format!("{user}-secret"));
     let topics = |connection: &mut Connection| {
         connection.call(12, &MetadataRequest::default().with_topics(None)).expect("the metadata").topics.len()
     };
@@ -190,4 +189,17 @@ fn only_an_authenticated_super_user_can_impersonate_and_only_once() {
     assert_eq!(topics(&mut root), 1, "the decisions for root must not be reused");
     assert_eq!(impersonate(&mut root, "127.0.0.1 User:root"), refused);
     assert_eq!(topics(&mut root), 1);
+}
+
+/// During a rolling restart that turns ACLs on, the controller would authorize forwarded requests as the claimed user.
+#[test]
+fn without_an_authorizer_only_nodes_can_impersonate() {
+    let home = TempDir::new().expect("a temporary directory");
+    let broker = spawn(home.path(), "1", &["--user", ALICE]);
+    let mut alice = authenticated(&broker, "alice", "alice-secret");
+    assert_eq!(impersonate(&mut alice, "127.0.0.1 User:__klamm_node"), (CLUSTER_AUTHORIZATION_FAILED, false));
+
+    let secret = fs::read_to_string(home.path().join("klamm-tls/node-secret")).expect("the node secret");
+    let mut node = authenticated(&broker, "__klamm_node", secret.trim());
+    assert_eq!(impersonate(&mut node, "127.0.0.1 User:alice"), (0, true));
 }
