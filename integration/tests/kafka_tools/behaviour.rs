@@ -171,6 +171,35 @@ fn a_rejected_retry_does_not_duplicate_the_batches_behind_it() {
 }
 
 #[test]
+fn the_producer_continues_after_batches_that_it_gave_up() {
+    let klamm = Klamm::spawn(&["--lab", "--topic", "t:1"]);
+    fault(&klamm, "Produce skip=1 error=NOT_ENOUGH_REPLICAS");
+    fault(&klamm, "Produce skip=1 error=TOPIC_AUTHORIZATION_FAILED");
+    fault(&klamm, "Produce skip=2 error=TOPIC_AUTHORIZATION_FAILED");
+    let line = "console-producer --topic t --batch-size 0 --request-timeout-ms 60000 \
+                --command-property max.in.flight.requests.per.connection=1";
+    printed(klamm.bootstrap(), line, "a\nlost\nb\nlost\nc\nd\n");
+    assert_eq!(stored(klamm.bootstrap(), "t", ""), "a\nb\nc\nd\n");
+}
+
+/// For a batch before the last five, klamm returns the offset -1, and Kafka an error that leads to a duplicate.
+#[test]
+fn a_retry_stays_among_the_batches_that_the_broker_remembers() {
+    let klamm = Klamm::spawn(&["--lab", "--topic", "t:1"]);
+    fault(&klamm, "Produce skip=1 after error=REQUEST_TIMED_OUT");
+    fault(&klamm, "Produce skip=5 after error=REQUEST_TIMED_OUT");
+    let config = tempfile::NamedTempFile::new().expect("a temporary file");
+    fs::write(&config, "batch.size=0\nretries=9\n").expect("the file can be written");
+    let path = config.path().display();
+    let line = format!("verifiable-producer --topic t --max-messages 12 --command-config {path}");
+    let events = printed(klamm.bootstrap(), &line, "");
+    for offset in 0..12 {
+        let event = format!(r#""value":"{offset}","topic":"t","partition":0,"offset":{offset}}}"#);
+        assert!(events.contains(&event), "{event}: {events}");
+    }
+}
+
+#[test]
 fn a_producer_without_retries_looks_for_the_leader_after_a_failure() {
     let klamm = Klamm::spawn(&["--topic", "t:1"]);
     let bootstrap = klamm.bootstrap();
@@ -220,7 +249,9 @@ fn batches_are_split_to_the_limit_of_the_topic() {
 fn the_producer_follows_a_topic_that_is_created_again() {
     let klamm = Klamm::spawn(&["--topic", "t:1"]);
     let bootstrap = klamm.bootstrap();
-    let mut producer = spawn(bootstrap, "console-producer --topic t --timeout 0", Stdio::null());
+    let line =
+        "console-producer --topic t --timeout 0 --request-timeout-ms 60000 --message-send-max-retries 1";
+    let mut producer = spawn(bootstrap, line, Stdio::null());
     feed(&mut producer, "a\n");
     until("the first record", PATIENCE, || (ends(bootstrap, "t") == [1]).then_some(()));
     printed(bootstrap, "topics --delete --topic t", "");
@@ -228,6 +259,10 @@ fn the_producer_follows_a_topic_that_is_created_again() {
     feed(&mut producer, "b\nc\n");
     assert!(producer.wait().expect("the producer ends").success());
     assert_eq!(stored(bootstrap, "t", ""), "b\nc\n");
+    // A sequence number that is used twice could make the broker drop a record as a duplicate.
+    let producers = printed(bootstrap, "transactions describe-producers --topic t --partition 0", "");
+    let last_sequence = producers.lines().nth(1).and_then(|row| row.split_whitespace().nth(3));
+    assert_eq!(last_sequence, Some("2"), "{producers}");
 }
 
 #[test]

@@ -99,10 +99,13 @@ pub(super) struct Lane {
     identity: Identity,
     /// True after a gap in the sequence numbers: the broker takes the next batches from a new producer id only.
     is_identity_lost: bool,
+    /// True once a batch with a sequence number was given up. Batches that have none yet then get a new producer id.
+    may_have_gap: bool,
     next_sequence: i32,
-    /// True once the leader has a batch of this producer id. Until then it may accept any sequence number, so that a
-    /// second batch could overtake a first one that fails.
-    is_known: bool,
+    /// False while a batch has to be the only one in flight. A leader without a batch of this producer id may accept any
+    /// sequence number, so that a second batch could overtake a first one that fails. And a leader remembers only five
+    /// batches, so that it would no longer recognise a retry after further ones.
+    may_pipeline: bool,
     /// Size of the smallest batch that was split because the broker found it too large.
     refused_bytes: usize,
     leader: Option<Arc<Peer>>,
@@ -132,8 +135,9 @@ impl Lane {
             partition,
             identity,
             is_identity_lost: false,
+            may_have_gap: false,
             next_sequence: config.shared.as_ref().map_or(0, |shared| shared.first_sequence(partition)),
-            is_known: false,
+            may_pipeline: false,
             refused_bytes: usize::MAX,
             leader: None,
             deliveries,
@@ -248,13 +252,17 @@ impl Lane {
                     return;
                 }
             }
-            self.is_identity_lost = false;
             self.restart_sequences();
         }
         while self.has_room()
-            && let Some(is_retry) = self.ready.front().map(|batch| batch.attempts > 0)
+            && let Some(next) = self.ready.front()
         {
-            let leader = self.find_leader(is_retry).await;
+            if self.may_have_gap && next.sequence.is_none() {
+                // Batches in flight may be stored, and need the old producer id for their retries.
+                self.is_identity_lost = self.in_flight.is_empty();
+                return;
+            }
+            let leader = self.find_leader(next.attempts > 0).await;
             let Some(mut batch) = self.ready.pop_front() else { return };
             let leader = match leader {
                 Ok(leader) => leader,
@@ -270,6 +278,7 @@ impl Lane {
                 self.ready.push_front(second);
             }
             batch.attempts += 1;
+            self.may_pipeline &= !batch.may_be_stored;
             // A retry must not move the next number: later batches may have been stored already.
             let sequence = *batch.sequence.get_or_insert_with(|| {
                 let next = add_sequence(self.next_sequence, batch.builder.record_count());
@@ -283,14 +292,20 @@ impl Lane {
         self.identity.0 >= 0
     }
 
+    fn owns_identity(&self) -> bool {
+        self.is_idempotent() && self.config.shared.is_none()
+    }
+
     fn has_room(&self) -> bool {
-        let max = if self.is_idempotent() && !self.is_known { 1 } else { self.config.in_flight_max };
+        let max = if self.is_idempotent() && !self.may_pipeline { 1 } else { self.config.in_flight_max };
         self.in_flight.len() < max
     }
 
     fn restart_sequences(&mut self) {
+        self.is_identity_lost = false;
+        self.may_have_gap = false;
         self.next_sequence = 0;
-        self.is_known = false;
+        self.may_pipeline = false;
         self.ready.iter_mut().for_each(|batch| batch.sequence = None);
     }
 
@@ -300,9 +315,11 @@ impl Lane {
         }
         let found = describe(&self.cluster, &self.topic.name, &self.config).await?;
         let leader = leader_of(&found, self.partition);
-        // The topic was deleted and created again.
+        // The topic was deleted and created again. As in Kafka, the sequence numbers continue: before Produce v13,
+        // requests name the topic, so the new one may have batches already.
         if mem::replace(&mut self.topic.id, found.topic_id) != found.topic_id {
-            self.restart_sequences();
+            self.may_pipeline = false;
+            self.ready.iter_mut().for_each(|batch| batch.attempts = 0);
             *self.topic.recreated.lock() = Some(found);
         }
         let leader = self.cluster.elected_peer(leader?)?;
@@ -356,7 +373,8 @@ impl Lane {
             Err(failure) if failure.code() == Some(ErrorCode::DuplicateSequenceNumber) => Ok(-1),
             result => result,
         };
-        self.is_known |= result.is_ok();
+        // The response to an earlier batch says nothing about a retry that is still in flight.
+        self.may_pipeline |= result.is_ok() && self.in_flight.is_empty();
         let Err(failure) = &result else { return self.deliver(batch, result) };
         let bytes = batch.builder.size_bytes();
         if failure.code() == Some(ErrorCode::MessageTooLarge)
@@ -367,7 +385,7 @@ impl Lane {
             self.failed.extend([batch, second]);
             return;
         }
-        let owns_identity = self.is_idempotent() && self.config.shared.is_none();
+        let owns_identity = self.owns_identity();
         let is_out_of_sequence = owns_identity
             && matches!(
                 failure.code(),
@@ -403,9 +421,10 @@ impl Lane {
         }
     }
 
-    fn deliver(&self, Batch { records, memory, .. }: Batch, result: Result<Offset, Failure>) {
+    fn deliver(&mut self, Batch { records, memory, sequence, .. }: Batch, result: Result<Offset, Failure>) {
         drop(memory);
         if result.is_err() {
+            self.may_have_gap |= sequence.is_some() && self.owns_identity();
             self.config.metrics.record(Sensor::FailedRecords, records.len());
         }
         // The tool may not be interested.
