@@ -94,7 +94,7 @@ def test_lag_includes_a_topic_without_commits_and_no_transaction_marker(kafka: K
     reader = consumer(kafka)
     reader.subscribe(["orders", "refunds"])
     assert read(reader, 1) == ["a"]
-    is_false(kafka, "group billing has no lag", "of orders-0")
+    is_false(kafka, "group billing has no lag", "in orders-0")
     reader.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
     kafka.wait("group billing has no lag")
     kafka.produce("refunds", "b")
@@ -111,7 +111,7 @@ def test_conditions_rules_and_events_see_share_groups(kafka: Kafka) -> None:
         assert time.monotonic() < end
         kafka.produce("orders", "job")
     kafka.wait("group workers has 1 member")
-    is_false(kafka, "group workers has no lag", "of orders-0")
+    is_false(kafka, "group workers has no lag", "in orders-0")
     fault = kafka.fault("ShareFetch topic=orders group=workers always observe")
     other = kafka.fault("ShareFetch topic=refunds always observe")
     offsets = [record.offset() for record in received]

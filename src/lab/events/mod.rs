@@ -108,8 +108,11 @@ impl VirtualCluster {
     pub(super) async fn run_event(self: &Arc<Self>, event: &Event) -> Result<(), String> {
         self.check_event(event).await?;
         let node = event.number::<i32>("node")?;
-        if matches!(event.name, "compact" | "delete-records") {
-            self.settle().await;
+        match event.name {
+            "compact" | "delete-records" => self.settle().await,
+            "disk-full" | "start-node" | "stop-node" => {}
+            // The event may name a topic that was created a moment ago.
+            _ => self.metadata_applied().await,
         }
         // Connect lazily: node events need no client, and no node may be running.
         let client = || self.client_of(&event.caller);

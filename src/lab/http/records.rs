@@ -96,6 +96,7 @@ pub(super) async fn produce(
     let records = records.iter().map(AsRef::as_ref).enumerate().map(parse).collect::<Result<_, _>>()?;
     let client = &client(&cluster, &caller).await?;
     cluster.metadata_applied().await;
+    cluster.metadata_applied().await;
     partitions(client, &topic).await?;
     write::produce(client, &topic, records).await.map_err(failed)?;
     Ok(StatusCode::NO_CONTENT.into_response())
