@@ -182,6 +182,20 @@ fn the_producer_continues_after_batches_that_it_gave_up() {
     assert_eq!(stored(klamm.bootstrap(), "t", ""), "a\nb\nc\nd\n");
 }
 
+#[test]
+fn batches_in_flight_are_stored_after_two_that_were_given_up() {
+    let klamm = Klamm::spawn(&["--lab", "--topic", "t:1"]);
+    fault(&klamm, "Produce skip=1 error=NOT_ENOUGH_REPLICAS");
+    fault(&klamm, "Produce skip=5 error=TOPIC_AUTHORIZATION_FAILED");
+    fault(&klamm, "Produce skip=5 error=TOPIC_AUTHORIZATION_FAILED");
+    let line = "console-producer --topic t --batch-size 0 --request-timeout-ms 60000";
+    printed(klamm.bootstrap(), line, "a\nb\nc\nd\ne\nf\ng\nh\ni\nj\n");
+    // Which two are refused depends on how many requests were in flight.
+    let records = stored(klamm.bootstrap(), "t", "");
+    assert_eq!(records.lines().count(), 8, "{records}");
+    assert!(records.lines().is_sorted_by(|first, second| first < second), "{records}");
+}
+
 /// For a batch before the last five, klamm returns the offset -1, and Kafka an error that leads to a duplicate.
 #[test]
 fn a_retry_stays_among_the_batches_that_the_broker_remembers() {
