@@ -12,7 +12,7 @@ use klamm_base::error::explain::unusable;
 use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};
 
 /// Version of the store's layout. An older klamm cannot read a newer one. Version 2 wrote to blob files directly,
-/// bypassing the WAL; see [`legacy`]. Version 3 has internal keys, which every writer has to maintain.
+/// bypassing the WAL. Version 3 has internal keys, which every writer has to maintain.
 pub const FORMAT: u32 = 3;
 /// The version of `meta.properties` that Kafka writes since KRaft.
 const VERSION: &str = "1";

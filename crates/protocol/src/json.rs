@@ -9,7 +9,7 @@ use super::schema::{FieldSpec, Schema};
 use super::shape::Kind;
 use super::wire::{DecodeError, Field, Form};
 
-/// A value of a [`schema!`](super::schema) struct.
+/// A value of a [`schema!`](mod@crate::schema) struct.
 pub trait Json {
     fn json(&self, form: Form) -> String;
 }

@@ -7,7 +7,7 @@
 //! - [`messages`]: the bodies. Most types are from the crate. klamm has its own for those that the crate
 //!   cannot read in all versions.
 //!
-//! klamm's own messages and log records are declared with [`schema!`](schema): fields, types, versions and
+//! klamm's own messages and log records are declared with [`schema!`](mod@crate::schema): fields, types, versions and
 //! tags. The macro creates the struct, its decoder, its encoder and its shape. [`wire`] encodes the primitive
 //! types.
 //!

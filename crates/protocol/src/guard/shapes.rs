@@ -1,5 +1,5 @@
 //! Shapes of the requests of Kafka 4.4, in all its versions. The messages of
-//! [`schema!`](crate::schema) bring their own.
+//! [`schema!`](mod@crate::schema) bring their own.
 //!
 //! Each entry has the key, the name, the versions, the first flexible version, and the fields in their order:
 //! - `string` and `bytes` (also for record batches), or `nstring` and `nbytes` if any version allows null

@@ -1,7 +1,7 @@
 //! Messages of the supported APIs, with common traits.
 //!
 //! Most types are from the `kafka-protocol` crate. If it lacks a version that Kafka 4.4 supports, klamm
-//! declares the message itself with [`schema!`](crate::schema). If only the number of the last
+//! declares the message itself with [`schema!`](mod@crate::schema). If only the number of the last
 //! version is new, the crate's type is used with the number before it.
 //!
 //! Decode a body only after the [guard](crate::guard) has checked it.
