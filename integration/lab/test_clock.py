@@ -61,6 +61,17 @@ def test_a_week_passes_at_once(kafka: Kafka) -> None:
         kafka.clock.forward("")
 
 
+@pytest.mark.kafka(topics=["orders"])
+def test_a_jump_reports_a_transaction_that_began_in_the_same_millisecond(kafka: Kafka) -> None:
+    kafka.clock.stop()
+    producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "transactional.id": "payments"})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce("orders", "a")
+    assert producer.flush(60) == 0
+    assert kafka.clock.forward("1h") == ["transaction payments aborted"]
+
+
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_a_jump_has_the_same_result_each_time(kafka_lab: Lab, nodes: int) -> None:
     for _ in range(3):

@@ -41,6 +41,10 @@ def ip(arguments: str) -> None:
     subprocess.run(["ip", *arguments.split()], check=True)
 
 
+# A shell starts background jobs with SIGINT ignored. Children would inherit that, and a JVM then ignores Ctrl-C.
+signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
 class Process:
     """A command that runs in the background, as in another terminal."""
 

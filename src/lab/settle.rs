@@ -54,7 +54,7 @@ impl VirtualCluster {
     /// Ids of the transactions in these states.
     pub(super) async fn transactions_in(&self, states: &[&str]) -> Result<BTreeSet<String>, String> {
         let states = states.iter().map(|state| (*state).to_owned()).collect();
-        let filter = TransactionFilter { states, ..TransactionFilter::default() };
+        let filter = TransactionFilter { states, duration_ms: -1, ..TransactionFilter::default() };
         let mut ids = BTreeSet::new();
         for broker in self.running().await {
             let listed = broker.transactions.list(filter.clone()).await;
