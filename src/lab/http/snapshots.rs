@@ -81,11 +81,19 @@ pub(super) async fn save(State(lab): State<Arc<Lab>>, Path(name): Path<String>) 
 
 /// Loads a snapshot from an uploaded file.
 pub(super) async fn load(State(lab): State<Arc<Lab>>, Path(name): Path<String>, body: Body) -> Answer {
-    check_name(&name)?;
-    let reader = SyncIoBridge::new(StreamReader::new(body.into_data_stream().map_err(io::Error::other)));
-    let directory = lab.new_directory();
-    let read = tokio::task::spawn_blocking(move || ClusterSnapshot::read_from(reader, &directory)).await;
-    let snapshot = read.map_err(|error| LabError::Failed(error.to_string()))?.map_err(LabError::Invalid)?;
+    /// Most bytes that are discarded before a refusal.
+    const DISCARDED_MAX: u64 = 64 << 20;
+
+    let mut reader = SyncIoBridge::new(StreamReader::new(body.into_data_stream().map_err(io::Error::other)));
+    let (directory, checked) = (lab.new_directory(), check_name(&name));
+    let read = tokio::task::spawn_blocking(move || {
+        let read = checked.map(|()| ClusterSnapshot::read_from(&mut reader, &directory));
+        // A client that is still sending would see a broken pipe instead of the reason.
+        let _ = io::copy(&mut io::Read::take(reader, DISCARDED_MAX), &mut io::sink());
+        read
+    });
+    let read = read.await.map_err(|error| LabError::Failed(error.to_string()))??;
+    let snapshot = read.map_err(LabError::Invalid)?;
     lab.keep(&name, snapshot)?;
     Ok(answer(StatusCode::CREATED, &json!({"name": name})))
 }
