@@ -1,7 +1,7 @@
 //! Impersonation: a node asks another one to authorize the rest of a connection as one of its users.
 //!
 //! The request is a tagged field of ApiVersions, and the response echoes the field if it was granted. Apache Kafka and
-//! older builds ignore the field, and would go on with the node's own permissions. So without the echo, nothing more is
+//! older builds ignore the field, and would continue with the node's own permissions. So without the echo, nothing more is
 //! sent.
 
 use std::io;

@@ -31,7 +31,7 @@ impl fmt::Debug for LoginModule {
 pub enum JaasError {
     #[error("no login module: expected 'MODULE required option=\"value\";'")]
     NoModule,
-    #[error("invalid control flag {0}: expected 'required' after the module")]
+    #[error("{0} is not a control flag: expected 'required' after the module")]
     ControlFlag(String),
     /// Has the position of the option, from 1.
     #[error(
