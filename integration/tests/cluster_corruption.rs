@@ -17,7 +17,7 @@ const GROUP: &str = "readers";
 const ATTEMPTS: usize = 5;
 
 const UNCLEAN: &str = "unclean shutdown, the latest writes may be missing";
-const CATCHING_UP: &str = "not taking part in elections before catching up";
+const CATCHING_UP: &str = "not participating in elections until caught up";
 const HANDED_OVER: &str = "handed partition over";
 
 /// First write that the damaged node loses.

@@ -254,14 +254,14 @@ fn an_unusable_directory_is_reported_with_a_solution() {
         ("write", "*/MANIFEST-*", Errno::NoSpace, "free space"),
         ("create", "*/MANIFEST-*", Errno::TooManyFiles, "ulimit -n"),
     ];
-    for (number, (calls, paths, error, cure)) in (0..).zip(cases) {
+    for (number, (calls, paths, error, fix)) in (0..).zip(cases) {
         faults.inject(&Fault { calls, paths, error: Some(error), skip: 0, times: None });
         let directory = new_directory(&scratch, number);
         let exit =
             Klamm::spawn_with(&directory, &[], faults.environment()).expect_err("klamm must not start");
         assert_eq!(exit.code, Some(1), "{exit:?}");
         let told = exit.stderr.lines().last().unwrap_or_default().to_owned();
-        assert!(told.contains("cannot be used") && told.contains(cure), "{error:?}: {told}");
+        assert!(told.contains("cannot be used") && told.contains(fix), "{error:?}: {told}");
         opens(&directory, "by an error");
     }
 }

@@ -22,13 +22,13 @@ pub(super) async fn denied(State(shared): State<Arc<Shared>>) -> String {
     for (action, denial) in denials {
         let Denial { count, last_ms, host, client_id, api, by } = &denial;
         let ago = (now_ms - last_ms).max(0) / 1000;
-        let cure = action.cure(by.as_deref());
+        let fix = action.fix(by.as_deref());
         // Text of clients cannot break lines or control the terminal.
         let (action, client_id) = (action.to_string(), client_id.escape_debug());
         let action = action.escape_debug();
         let _ = writeln!(
             text,
-            "{action}: {count} times, last {ago}s ago, {api} from {host}, client.id {client_id}\n  {cure}"
+            "{action}: {count} times, last {ago}s ago, {api} from {host}, client.id {client_id}\n  {fix}"
         );
     }
     text

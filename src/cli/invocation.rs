@@ -144,7 +144,6 @@ fn without_password(error: clap::Error, arguments: &[OsString]) -> clap::Error {
     if !(0..words.len()).any(is_password) {
         return error;
     }
-    let text =
-        "unexpected word after --user: write NAME:PASSWORD as one argument, in quotes if it has spaces";
+    let text = "unexpected word after --user: pass NAME:PASSWORD as one argument, in quotes if it has spaces";
     command().error(ErrorKind::UnknownArgument, text)
 }

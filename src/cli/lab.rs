@@ -145,10 +145,10 @@ impl LabOptions {
         let records_of = |topic: &str| format!("/topics/{}/records", escaped(topic));
         let (method, path, body) = match &self.action {
             Action::Create { name, nodes, set, from } => {
-                let wishes = json!({
+                let body = json!({
                     "keep": true, "name": name, "nodes": nodes, "from": from, "topics": topics, "config": config(set)?,
                 });
-                ("POST", "/clusters".to_owned(), Some(wishes.to_string()))
+                ("POST", "/clusters".to_owned(), Some(body.to_string()))
             }
             Action::List => ("GET", "/clusters".to_owned(), None),
             Action::Delete { name } => ("DELETE", of(name, ""), None),
@@ -177,8 +177,8 @@ impl LabOptions {
                 ("POST", of(cluster, "/snapshots"), Some(json!({"name": name}).to_string()))
             }
             Action::Reset { cluster, snapshot, like_a_restore } => {
-                let wishes = json!({"snapshot": snapshot, "like_a_restore": like_a_restore});
-                ("POST", of(cluster, "/reset"), Some(wishes.to_string()))
+                let body = json!({"snapshot": snapshot, "like_a_restore": like_a_restore});
+                ("POST", of(cluster, "/reset"), Some(body.to_string()))
             }
             Action::Clock { cluster, change } if change.is_empty() => ("GET", of(cluster, "/clock"), None),
             Action::Clock { cluster, change } => {

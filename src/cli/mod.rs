@@ -143,7 +143,7 @@ pub struct Options {
     pub users: Vec<String>,
     /// Permissions of a user; repeatable (variable: KLAMM_ALLOW, separated by semicolons). Once set, everything else is
     /// denied: 'alice: read orders-*, write payments, group app', 'admin: all'
-    #[arg(long, value_name = "USER: RIGHT, RIGHT")]
+    #[arg(long, value_name = "USER: PERMISSIONS")]
     pub allow: Vec<String>,
     /// Kafka server.properties file (variable: KLAMM_CONFIG)
     #[arg(short, long, value_name = "FILE", global = true)]
@@ -292,7 +292,7 @@ pub struct Settings {
     pub log_format: LogFormat,
     /// Cluster id for a new data directory (`CLUSTER_ID` of Kafka's images); `None` for a random one.
     pub cluster_id: Option<String>,
-    /// Warnings to log at the start: keys without effect, and unknown keys.
+    /// Warnings to log at startup: keys without effect, and unknown keys.
     pub warnings: Vec<String>,
 }
 

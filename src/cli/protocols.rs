@@ -116,7 +116,7 @@ pub(super) fn check_replacement(
         if let Some(name) = names.find(|name| protocol_of(name).is_some_and(is_stronger)) {
             return Err(ConfigError(format!(
                 "--listen {item} would replace listener {name} of the configuration by one with less protection: \
-                 write --listen {name}://{address}, or remove {name} from listeners"
+                 use --listen {name}://{address}, or remove {name} from listeners"
             )));
         }
     }

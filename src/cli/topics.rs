@@ -1,4 +1,4 @@
-//! Topics to create at the start: `--topic`, `KLAMM_TOPICS`, `TOPICS`, and `KAFKA_CREATE_TOPICS` of the
+//! Topics to create at startup: `--topic`, `KLAMM_TOPICS`, `TOPICS`, and `KAFKA_CREATE_TOPICS` of the
 //! wurstmeister image.
 
 use std::collections::BTreeMap;

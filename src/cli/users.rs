@@ -15,7 +15,7 @@ const FILE_BYTES_MAX: u64 = 1024 * 1024;
 const FILE_USERS_MAX: usize = 1000;
 /// Limit of a string in Kafka's protocol.
 const NAME_BYTES_MAX: usize = 32_767;
-const QUOTE: &str = "write the line as two JSON strings, \"NAME\":\"PASSWORD\"";
+const QUOTE: &str = "give the line as two JSON strings, \"NAME\":\"PASSWORD\"";
 
 /// User with a password, for `--user`.
 #[derive(Clone, PartialEq, Eq)]
@@ -52,7 +52,7 @@ impl User {
 pub(super) fn from_option(entries: &[String]) -> Result<Vec<User>, ConfigError> {
     let user = |(number, text): (usize, &String)| {
         let parts = text.split_once(':').ok_or_else(|| {
-            "write NAME:PASSWORD. A comma separates the users of KLAMM_USERS; --users-file takes any password"
+            "expected NAME:PASSWORD. A comma separates the users of KLAMM_USERS; --users-file takes any password"
                 .to_owned()
         });
         let user = parts.and_then(|(name, password)| User::new(name.trim(), password));
@@ -114,7 +114,7 @@ fn parse(text: &str) -> Result<Vec<User>, String> {
         users.push(user);
     }
     if users.is_empty() {
-        return Err("no users: write one NAME:PASSWORD per line".to_owned());
+        return Err("no users: expected one NAME:PASSWORD per line".to_owned());
     }
     Ok(users)
 }
@@ -129,7 +129,7 @@ fn quoted_line(line: &str) -> Result<User, String> {
 }
 
 fn plain_line(line: &str) -> Result<User, String> {
-    let (name, password) = line.split_once(':').ok_or("no colon: write NAME:PASSWORD")?;
+    let (name, password) = line.split_once(':').ok_or("no colon: expected NAME:PASSWORD")?;
     let is_invisible = |letter: char| {
         letter.is_control()
             || letter.is_whitespace() && letter != ' '

@@ -71,7 +71,7 @@ pub(super) fn of_variables(variables: &BTreeMap<String, String>) -> Vec<String> 
         }
     };
     let set = variables.iter().filter(|(_, value)| !value.trim().is_empty()).map(|(name, _)| name.as_str());
-    set.filter_map(|name| Some(unused::no_effect(&[name], &format!("write {}", meant(name)?)))).collect()
+    set.filter_map(|name| Some(unused::no_effect(&[name], &format!("use {}", meant(name)?)))).collect()
 }
 
 enum KeyStatus {

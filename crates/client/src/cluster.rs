@@ -158,7 +158,7 @@ impl Cluster {
         let (has_tls, has_login) = (security.tls.is_some(), security.login.is_some());
         let is_closed =
             |failure: &Failure| matches!(failure, Failure::Client(ClientError::Disconnected { .. }));
-        let cure = if is_closed(failure) && !has_login {
+        let fix = if is_closed(failure) && !has_login {
             self.answers_versions(security).await.then_some(())?;
             // A broker that has just started would answer now.
             self.learn_nodes().await.err().filter(is_closed)?;
@@ -172,7 +172,7 @@ impl Cluster {
         } else {
             return None;
         };
-        Some(Failure::Failed(format!("{} {cure}", self.contact().address())))
+        Some(Failure::Failed(format!("{} {fix}", self.contact().address())))
     }
 
     /// True if the server answers ApiVersions, the one request that needs no login, and only as the first one.

@@ -66,9 +66,9 @@ fn read_login(
     let value = |name: &str| values.get(name).map(|value| value.trim());
     let name = value("sasl.mechanism").unwrap_or("GSSAPI");
     let mechanism = Mechanism::from_name(name).ok_or_else(|| {
-        let cure =
+        let fix =
             "set PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI, or use Apache Kafka's tool";
-        ConfigError(format!("sasl.mechanism={name} is not supported by klamm's tools: {cure}"))
+        ConfigError(format!("sasl.mechanism={name} is not supported by klamm's tools: {fix}"))
     })?;
     let options = match mechanism {
         Mechanism::OAuthBearer => "unsecuredLoginStringClaim_sub=\"NAME\"",
@@ -76,7 +76,7 @@ fn read_login(
         Mechanism::Plain | Mechanism::Scram(_) => "username=\"NAME\" password=\"PASSWORD\"",
     };
     let line = || format!("{LOGIN}={} required {options};", mechanism.login_class());
-    let text = value(LOGIN).ok_or_else(|| ConfigError(format!("{LOGIN} is missing: write {}", line())))?;
+    let text = value(LOGIN).ok_or_else(|| ConfigError(format!("{LOGIN} is missing: set {}", line())))?;
     let module = login_module(LOGIN, text, mechanism)?;
     if mechanism == Mechanism::OAuthBearer {
         let settings = OAuthSettings::new(&values, module.options)?;
@@ -89,8 +89,8 @@ fn read_login(
         return TokenSource::new(&settings).map(PeerLogin::Token).map_err(ConfigError);
     }
     if module.options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        let cure = "log in with a password, or use Apache Kafka's tool";
-        return Err(ConfigError(format!("{LOGIN}: klamm's tools take no delegation tokens: {cure}")));
+        let fix = "log in with a password, or use Apache Kafka's tool";
+        return Err(ConfigError(format!("{LOGIN}: klamm's tools take no delegation tokens: {fix}")));
     }
     login(Some(module), mechanism, value("sasl.kerberos.service.name"))
         .map_err(|problem| ConfigError(format!("{LOGIN}: {problem}")))
@@ -179,7 +179,7 @@ mod tests {
             (&[ssl, ("ssl.engine.factory.class", "a.B")], "remove it, or use Apache Kafka's tool"),
             (&[ssl, ("ssl.truststore.location", "/missing.jks")], "cannot read /missing.jks"),
             (&[sasl], "Krb5LoginModule required keyTab="),
-            (&[sasl, plain], "sasl.jaas.config is missing: write sasl.jaas.config="),
+            (&[sasl, plain], "sasl.jaas.config is missing: set sasl.jaas.config="),
             (&[sasl, plain, ("sasl.jaas.config", &nameless)], "PLAIN needs username and password"),
             (&[sasl, plain, ("sasl.jaas.config", "a.B required;")], "klamm runs no Java class a.B"),
             (&[sasl, bearer, ("sasl.jaas.config", login)], "add unsecuredLoginStringClaim_sub="),

@@ -57,7 +57,7 @@ pub fn read_properties(path: &Path) -> Result<(BTreeMap<String, String>, Vec<Str
     let is_misread = !text.is_ascii() && str::from_utf8(&bytes).is_ok_and(|real| real.len() < text.len());
     let misread = values.iter().filter(|(name, value)| is_misread && !(name.is_ascii() && value.is_ascii()));
     let warnings = misread.map(|(name, _)| {
-        format!("{name} is misread: {shown} is UTF-8, but Kafka and klamm read properties as ISO-8859-1; write escapes such as \\u00e4")
+        format!("{name} is misread: {shown} is UTF-8, but Kafka and klamm read properties as ISO-8859-1; use escapes such as \\u00e4")
     });
     let warnings = warnings.collect();
     Ok((values, warnings))

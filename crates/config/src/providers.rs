@@ -1,6 +1,6 @@
 //! Config providers, which replace `${provider:path:key}` in values (KIP-297, KIP-421).
 //!
-//! Kafka's own providers are built in, by their class names. Values are resolved once, at the start.
+//! Kafka's own providers are built in, by their class names. Values are resolved once, at startup.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -362,7 +362,7 @@ impl<'a, C: Persistent> Writer<'a, C> {
             return Ok(Some(Box::pin(async move {
                 let committed = try_join_all(pending.into_iter().map(LogAppend::committed)).await;
                 committed.map_err(|error| {
-                    // A leader change or a shutdown is no failure: clients retry at the next coordinator.
+                    // A leader change or a shutdown is not a failure: clients retry at the next coordinator.
                     if is_resignation(error.code) {
                         klamm_base::debug!(partition = partition.name(), %error, "coordinator append abandoned");
                     } else {

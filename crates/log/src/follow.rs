@@ -105,7 +105,7 @@ fn check_continues(inner: &Inner, batch: &BatchView) -> Result<(), AppendError> 
         return Ok(());
     }
     let message =
-        format!("offsets {first} to {last} do not continue the log, which ends at {}", inner.log_end);
+        format!("offsets {first} to {last} are not contiguous with the log end offset {}", inner.log_end);
     Err(AppendError::with(ErrorCode::OffsetOutOfRange, message))
 }
 

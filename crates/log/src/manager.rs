@@ -179,7 +179,7 @@ impl LogManager {
             let partition = PartitionId(id);
             id = id
                 .checked_add(1)
-                .ok_or_else(|| StorageError::Write("all partition ids are used".to_owned()))?;
+                .ok_or_else(|| StorageError::Write("partition ids are exhausted".to_owned()))?;
             let state = PartitionState::new(now_ms);
             ops.put(&Key::Partition { topic_id, partition: *index }, encode_name(partition, topic));
             ops.put(&Key::PartitionState { partition }, state.encode());
@@ -456,7 +456,7 @@ impl RetentionClock {
         if jump_ms < CLOCK_JUMP_MS {
             return self.wall_ms;
         }
-        klamm_base::warn!(jump_ms, "clock set forward, retention ignores the jump for one interval");
+        klamm_base::warn!(jump_ms, "clock jumped forward, retention ignores the jump for one interval");
         self.wall_ms - jump_ms
     }
 }

@@ -334,7 +334,7 @@ impl Partition {
         if let Origin::Coordinator { leader_epoch } = origin
             && leader_epoch != inner.leader_epoch
         {
-            let message = format!("Partition {} has another leader epoch than {leader_epoch}", self.name);
+            let message = format!("The leader epoch of partition {} is not {leader_epoch}", self.name);
             return Err(AppendError::with(ErrorCode::NotLeaderOrFollower, message));
         }
         if bytes > config.segment_bytes && !origin.is_trusted() {

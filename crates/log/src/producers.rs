@@ -209,7 +209,7 @@ impl Producers {
     /// Kafka accepts or rejects such a batch at once, which can lose or duplicate records. A client has
     /// several batches in flight. The first may fail for a temporary reason that is gone when the second
     /// arrives: this node is not the leader yet, does not know the topic yet, or has too few in-sync
-    /// replicas. Or the leader changes while the first batches are still on their way to the old one.
+    /// replicas. Or the leader changes while the first batches are still in flight to the old one.
     /// - An unknown producer may start with any sequence number. So the second batch would be stored without
     ///   the first, and librdkafka would take that as an acknowledgement of both.
     /// - For a known producer the batch is out of order. librdkafka then continues with a new epoch and

@@ -227,7 +227,7 @@ mod tests {
 
     /// A changed byte may leave a batch valid, so that only what both find can be compared.
     #[test]
-    fn garbled_batches_are_never_taken_for_valid_ones() {
+    fn corrupt_batches_are_never_taken_for_valid_ones() {
         let random = &mut StdRng::seed_from_u64(testing::seed());
         for _ in 0..300 * testing::times() {
             let compression = Compression::ALL[random.random_range(0..Compression::ALL.len())];

@@ -118,7 +118,7 @@ impl Partition {
 
     fn begin_truncation(&self, inner: &mut Inner) -> Result<Producers, StorageError> {
         if inner.is_truncating {
-            return Err(StorageError::Write("the log is being truncated already".to_owned()));
+            return Err(StorageError::Write("the log is already being truncated".to_owned()));
         }
         if let Some(failure) = self.shared.store.failure() {
             return Err(failure);

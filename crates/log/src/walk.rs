@@ -182,7 +182,7 @@ fn walk_source<S: Source>(
         let start = source.position();
         let facts = walk_record(source, length)?;
         if source.position() - start != length {
-            return Err("Invalid record size: the record does not end where its size says");
+            return Err("Invalid record size: the record does not match its declared size");
         }
         visit(index, facts);
     }

@@ -515,7 +515,7 @@ impl Metadata {
         .await?
     }
 
-    /// Goes on from an earlier state of the cluster, whose clients know later facts.
+    /// Resumes from an earlier state of the cluster, whose clients know later facts.
     ///
     /// # Errors
     /// Returns an error if this node is not the active controller, or the records cannot be committed.

@@ -178,12 +178,12 @@ impl fmt::Display for Report {
         let Self { node_id, cluster_id, others, in_sync, behind, empty, lost_writes } = self;
         let others: Vec<String> = others.iter().map(ToString::to_string).collect();
         writeln!(f, "Node {node_id} of cluster {cluster_id}; the other nodes: {}.", others.join(", "))?;
-        writeln!(f, "As a cluster of its own it is the only controller, broker and replica:")?;
+        writeln!(f, "As a single-node cluster it is the only controller, broker and replica:")?;
         writeln!(f, "- {in_sync} partition(s) are complete, as far as this node knows;")?;
         if *lost_writes {
             writeln!(
                 f,
-                "- this node has lost its latest writes to disk damage: prefer a node that has not;"
+                "- this node has lost its latest writes to disk corruption: prefer a node that has not;"
             )?;
         }
         if !behind.is_empty() {
@@ -200,7 +200,7 @@ impl fmt::Display for Report {
         writeln!(
             f,
             "- records, topics and configurations that only the other nodes had are lost.\n\
-             The other nodes must not run, and never start with their present data again."
+             The other nodes must be stopped, and must never restart with their current data."
         )
     }
 }

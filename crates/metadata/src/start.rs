@@ -245,7 +245,11 @@ pub fn activate(
         if let Record::Config(ConfigRecord { name, value, .. }) = record
             && name != MIN_ISR_OF_FILES
         {
-            klamm_base::info!(key = name, value, "configuration value of file stored for the cluster");
+            klamm_base::info!(
+                key = name,
+                value,
+                "stored a value from the configuration file as the cluster default"
+            );
         }
     }
     activation.take(missing)?;

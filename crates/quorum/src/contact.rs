@@ -133,7 +133,7 @@ impl VoterProblems {
 fn log_problem(problem: VoterProblem) {
     match problem {
         VoterProblem::Absent(voter) => {
-            let advice = "it counts for the majority: start it again, or remove it from the voters";
+            let advice = "it counts toward the majority: restart it, or remove it from the voters";
             klamm_base::warn!(voter, advice, "voter is not fetching metadata");
         }
         VoterProblem::NotVoter => {
@@ -152,7 +152,7 @@ fn log_problem(problem: VoterProblem) {
 fn log_catching_up(core: &QuorumCore) {
     let voters = core.awaited_voters();
     let waits_for = match (voters.is_empty(), core.leader()) {
-        (false, _) => format!("a response of the voters {voters:?}"),
+        (false, _) => format!("a response from the voters {voters:?}"),
         (true, Some(leader)) if leader != core.local().id => format!("the metadata log of leader {leader}"),
         (true, _) => "the other voters to elect a leader".to_owned(),
     };
@@ -160,7 +160,7 @@ fn log_catching_up(core: &QuorumCore) {
     klamm_base::warn!(
         waits_for,
         advice,
-        "fsynced writes were lost, not taking part in elections before catching up"
+        "fsynced writes were lost, not participating in elections until caught up"
     );
 }
 

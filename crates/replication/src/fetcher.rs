@@ -364,7 +364,7 @@ impl Fetcher {
                 state.to_check.push(key);
                 let view = PartitionLog(&followed.log);
                 if let Fetched::Error(code) = answer.fetched {
-                    klamm_base::debug!(partition = followed.log.name(), leader = self.leader, %code, "fetch of the partition failed");
+                    klamm_base::debug!(partition = followed.log.name(), leader = self.leader, %code, "partition fetch failed");
                     followed.errors.record(now_ms, describe(code));
                 }
                 match followed.follower.fetched(asked, answer.fetched, &view, now_ms, backoff_ms) {
@@ -542,8 +542,7 @@ impl FollowedPartition {
                 if has_records && pending.is_none() {
                     // The records have an epoch that the metadata here does not contain yet.
                     self.follower.back_off(now_ms, backoff_ms);
-                    self.errors
-                        .record(now_ms, "the records have a leader epoch that this broker does not know");
+                    self.errors.record(now_ms, "the records have an unknown leader epoch");
                 } else if pending.is_none() {
                     self.errors.clear();
                 }

@@ -52,9 +52,17 @@ impl Action {
         Self { principal: principal.clone(), operation, resource_type, resource }
     }
 
-    /// Sentence for the administrator, in the words of `kafka-acls`.
+    /// Former name of [`Self::fix`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `fix`"]
     #[must_use]
     pub fn cure(&self, by: Option<&Acl>) -> String {
+        self.fix(by)
+    }
+
+    /// Advice for the administrator: the ACL that denies the action, or the `kafka-acls` command that allows it.
+    #[must_use]
+    pub fn fix(&self, by: Option<&Acl>) -> String {
         // `kafka-acls` trims its arguments as Java does.
         let is_wildcard = |name: &str| name.trim_matches(|character: char| character <= ' ') == WILDCARD;
         match by {
@@ -224,7 +232,7 @@ mod tests {
         let (action, denial) = &list[0];
         assert_eq!(action.to_string(), "User:alice may not WRITE TOPIC:pay ments");
         assert_eq!(
-            action.cure(denial.by.as_deref()),
+            action.fix(denial.by.as_deref()),
             "kafka-acls --add --allow-principal User:alice --operation WRITE --topic 'pay ments'"
         );
     }
@@ -249,16 +257,16 @@ mod tests {
         let new =
             |name: &str| Action::new(&Principal::user("a"), Operation::Read, (ResourceType::Group, name));
         assert_eq!(*new(&"ä".repeat(1_000)).resource, format!("{}…", "ä".repeat(127)));
-        assert!(new("a\n\x1b[0m'").cure(None).ends_with(r"--group $'a\x0a\x1b[0m\''"));
+        assert!(new("a\n\x1b[0m'").fix(None).ends_with(r"--group $'a\x0a\x1b[0m\''"));
     }
 
     #[test]
     fn a_client_cannot_make_the_command_a_wildcard() {
         let of_star = Action { principal: Principal::user("*"), ..action("orders") };
         for action in [action("*"), action(" *\n"), of_star] {
-            assert!(action.cure(None).starts_with("no command"), "{action}");
+            assert!(action.fix(None).starts_with("no command"), "{action}");
         }
-        assert!(action("orders*").cure(None).ends_with("--topic 'orders*'"));
+        assert!(action("orders*").fix(None).ends_with("--topic 'orders*'"));
     }
 
     #[test]

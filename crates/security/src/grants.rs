@@ -37,10 +37,10 @@ pub struct Right {
     pub resource: String,
 }
 
-/// Reason why a text is no grant.
+/// Reason why a string is not a valid grant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GrantError {
-    #[error("expected USER: RIGHT, RIGHT, for example 'alice: read orders, group app'")]
+    #[error("expected USER: PERMISSION, PERMISSION, for example 'alice: read orders, group app'")]
     NoUser,
     #[error(
         "invalid permission {0}: expected an operation and a topic, for example 'read orders' or 'create cluster'"

@@ -264,7 +264,7 @@ impl Store {
             Some(stored) if properties.is_text(&stored) => Ok(()),
             Some(_) => Err(StorageError::Mismatch {
                 directory: self.shared.directory.clone(),
-                problem: "has a changed meta.properties file: undo the change".to_owned(),
+                problem: "has a modified meta.properties file: undo the change".to_owned(),
             }),
             None => {
                 let directory = self.directory();

@@ -128,10 +128,7 @@ fn last_commit(directory: &Path, db: &DB) -> Result<u64, StorageError> {
 
 fn report(directory: &Path, loss: Loss, commits: u64) {
     if loss == Loss::SystemCrash {
-        klamm_base::warn!(
-            commits,
-            "the operating system stopped before the last writes were fsynced, they are lost"
-        );
+        klamm_base::warn!(commits, "the system crashed before the last writes were fsynced, they are lost");
         return;
     }
     klamm_base::error!(

@@ -157,7 +157,7 @@ impl Snapshot {
             }
             let name = PathBuf::from(String::from_utf8_lossy(&name).into_owned());
             if name.components().any(|part| !matches!(part, Component::Normal(_))) {
-                return Err(damaged("it has a file elsewhere"));
+                return Err(damaged("it has a file outside the store"));
             }
             let bytes = read(reader, VALUE_BYTES_MAX)?.unwrap_or_default();
             copy.count(name.as_os_str().len() + bytes.len())?;
@@ -242,8 +242,8 @@ impl Copy {
     fn count(&mut self, bytes: usize) -> Result<(), StorageError> {
         self.bytes += u64::try_from(bytes).unwrap_or(u64::MAX);
         if self.bytes > self.bytes_max {
-            let (limit, cure) = (self.bytes_max >> 20, "delete unneeded topics");
-            return Err(StorageError::Write(format!("the state has more than {limit} MiB: {cure}")));
+            let (limit, fix) = (self.bytes_max >> 20, "delete unneeded topics");
+            return Err(StorageError::Write(format!("the state has more than {limit} MiB: {fix}")));
         }
         Ok(())
     }

@@ -53,12 +53,12 @@ impl fmt::Display for Health {
                 write!(f, "{failure}; the process must restart")
             }
             (Some(failure), _) => write!(f, "{failure}; retrying until it succeeds"),
-            (None, Some(reason)) => write!(f, "records are refused: {reason}"),
+            (None, Some(reason)) => write!(f, "writes are rejected: {reason}"),
             (None, None) => match &self.damage {
                 Some(damage) => {
                     write!(f, "stored data is damaged, replace the disk or restore a backup: {damage}")
                 }
-                None => f.write_str("the store works"),
+                None => f.write_str("the store is healthy"),
             },
         }
     }

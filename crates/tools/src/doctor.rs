@@ -80,12 +80,12 @@ impl Tool for Doctor {
 #[derive(Debug, PartialEq, Eq)]
 struct Problem {
     fault: String,
-    cure: String,
+    fix: String,
 }
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.\n  {}.", self.fault, self.cure)
+        write!(f, "{}.\n  {}.", self.fault, self.fix)
     }
 }
 
@@ -99,7 +99,7 @@ async fn examine(
         Ok(first) => first,
         Err(obstacle) => {
             let fault = format!("Clients cannot use {address}: {obstacle}");
-            return Ok(vec![Problem { fault, cure: obstacle.cure(&options.security) }]);
+            return Ok(vec![Problem { fault, fix: obstacle.fix(&options.security) }]);
         }
     };
     let brokers = &first.metadata.brokers;
@@ -110,13 +110,13 @@ async fn examine(
             0,
             Problem {
                 fault: "The cluster has no active controller".to_owned(),
-                cure: "Start the controllers that are down: more than half of them have to run".to_owned(),
+                fix: "Start the controllers that are down: more than half of them have to run".to_owned(),
             },
         );
     } else if brokers.is_empty() {
         problems.push(Problem {
             fault: "No broker serves clients yet".to_owned(),
-            cure: "Wait until one has started, or look at its log".to_owned(),
+            fix: "Wait until one has started, or look at its log".to_owned(),
         });
     }
     problems.extend(partition_problems(&first.metadata.topics));
@@ -179,7 +179,7 @@ impl Visit {
         let protocol = SecurityProtocol::of(security.tls.is_some(), security.login.is_some()).name();
         Some(Problem {
             fault: format!("Broker {id} sends clients to {address}, but {obstacle}"),
-            cure: format!(
+            fix: format!(
                 "{start} klamm with --advertise {right}, or Apache Kafka with advertised.listeners={protocol}://{right} \
                  (KAFKA_ADVERTISED_LISTENERS in its image)"
             ),
@@ -268,7 +268,7 @@ impl Obstacle {
     }
 
     /// Change that lets clients use the first address.
-    fn cure(&self, security: &PeerSecurity) -> String {
+    fn fix(&self, security: &PeerSecurity) -> String {
         match self {
             Self::UnknownHost => {
                 "Use another name or the IP address: only containers know the names of containers".to_owned()
@@ -332,13 +332,13 @@ fn partition_problems(topics: &[MetadataResponseTopic]) -> Vec<Problem> {
     if !leaderless.is_empty() {
         problems.push(Problem {
             fault: format!("Partitions have no leader: {}", shortened(&leaderless)),
-            cure: format!("Start the brokers with their replicas again: {}", join(owners, ", ")),
+            fix: format!("Start the brokers with their replicas again: {}", join(owners, ", ")),
         });
     }
     if !lagging.is_empty() {
         problems.push(Problem {
             fault: format!("Partitions are under-replicated: {}", shortened(&lagging)),
-            cure: format!("Start these brokers, or wait until they have caught up: {}", join(late, ", ")),
+            fix: format!("Start these brokers, or wait until they have caught up: {}", join(late, ", ")),
         });
     }
     problems

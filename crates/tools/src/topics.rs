@@ -324,7 +324,7 @@ async fn describe(cluster: &Cluster, options: &Options, output: Output<'_>) -> R
     }
     let configs = configurations(cluster, &names).await?;
     let reassignments = reassignments(cluster).await?;
-    let living: BTreeSet<NodeId> = cluster.node_ids().into_iter().collect();
+    let running: BTreeSet<NodeId> = cluster.node_ids().into_iter().collect();
     for mut topic in partitions(cluster, &names, options.partition_size_limit_per_response).await? {
         topic.configs = configs.get(&topic.name).cloned().unwrap_or_default();
         let moving = |partition: i32| reassignments.get(&(topic.name.clone(), partition));
@@ -346,7 +346,7 @@ async fn describe(cluster: &Cluster, options: &Options, output: Output<'_>) -> R
             let moving = moving(partition.partition_index);
             let shown = !filtered
                 || options.under_replicated_partitions && replicas(partition, moving) > in_sync
-                || options.unavailable_partitions && (leader < 0 || !living.contains(&leader))
+                || options.unavailable_partitions && (leader < 0 || !running.contains(&leader))
                 || options.under_min_isr_partitions && (leader < 0 || in_sync < min_in_sync)
                 || options.at_min_isr_partitions && in_sync == min_in_sync;
             if shown {

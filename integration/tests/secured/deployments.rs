@@ -153,7 +153,7 @@ fn client_certificates_under_a_wrong_prefix_stop_the_start() {
     );
     let error =
         deployment.start(&[("KLAMM_OVERRIDE", &format!("{overrides}required"))]).expect_err("no broker");
-    assert!(error.contains("no certificate: write listener.name.plaintext.ssl.client.auth"), "{error}");
+    assert!(error.contains("no certificate: use listener.name.plaintext.ssl.client.auth"), "{error}");
     let broker = deployment.start(&[("KLAMM_OVERRIDE", &format!("{overrides}none"))]).expect("a broker");
     assert!(broker.stderr().contains("listener.name.PLAINTEXT.ssl.client.auth has no effect"));
 }

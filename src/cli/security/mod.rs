@@ -304,8 +304,8 @@ pub async fn denied(address: &str, authority: Option<&Path>) -> Result<String, C
     let host = address.rsplit('@').next().unwrap_or_default();
     text.map_err(|error| {
         let is_unknown = authority.is_none() && error.to_string().contains("UnknownIssuer");
-        let cure = if is_unknown { ": pass the CA that signed it with --ca FILE" } else { "" };
-        ConfigError(format!("cannot query {host}: {error}{cure}"))
+        let fix = if is_unknown { ": pass the CA that signed it with --ca FILE" } else { "" };
+        ConfigError(format!("cannot query {host}: {error}{fix}"))
     })
 }
 

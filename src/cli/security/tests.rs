@@ -95,7 +95,7 @@ fn an_address_without_a_protocol_does_not_replace_a_secured_listener() {
     let secured = "listeners=SASL_SSL://:1";
     for line in ["--listen :2", "--listen HOST://:2", "--listen :2 --tls", "--listen :2 --user a:b"] {
         let error = Home::new().settings(line, &[secured]).unwrap_err();
-        assert!(error.contains("less protection: write --listen SASL_SSL://:2"), "{line}: {error}");
+        assert!(error.contains("less protection: use --listen SASL_SSL://:2"), "{line}: {error}");
     }
     let mapped = [
         "listeners=IN://:1,OUT://:3",
@@ -187,7 +187,7 @@ fn misspelt_variables_are_named() {
         ("KLAMM_SSL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH"),
         ("KLAMM_LISTENERS", "KAFKA_LISTENERS"),
     ] {
-        assert_eq!(warnings(name), format!("{name} has no effect: write {meant}"));
+        assert_eq!(warnings(name), format!("{name} has no effect: use {meant}"));
     }
     for name in ["KLAMM_BIN", "KLAMM_ALLOW", "KLAMM_SECRETS_DIR", "KLAMM_SERVICE_HOST", "KLAMM_PORT"] {
         assert_eq!(warnings(name), "", "{name}");

@@ -165,9 +165,9 @@ enum Setting {
     Flag(bool),
 }
 
-fn plan(lab: &Lab, wishes: &NewCluster) -> Result<Plan, Refusal> {
-    let from = wishes.from.as_ref().map(|name| lab.find_snapshot(name)).transpose()?;
-    let nodes = match wishes.nodes {
+fn plan(lab: &Lab, request: &NewCluster) -> Result<Plan, Refusal> {
+    let from = request.from.as_ref().map(|name| lab.find_snapshot(name)).transpose()?;
+    let nodes = match request.nodes {
         Some(_) if from.is_some() => {
             return Err(invalid("the snapshot determines the number of nodes: omit nodes"));
         }
@@ -175,8 +175,8 @@ fn plan(lab: &Lab, wishes: &NewCluster) -> Result<Plan, Refusal> {
         Some(nodes) => nodes,
     };
     let mut topics = Vec::new();
-    for wish in wishes.topics.iter().flatten() {
-        let seed = topic(wish).map_err(|error| invalid(error.to_string().replace("--topic ", "topic ")))?;
+    for spec in request.topics.iter().flatten() {
+        let seed = topic(spec).map_err(|error| invalid(error.to_string().replace("--topic ", "topic ")))?;
         topics.push(NewTopic {
             partitions: seed.partitions,
             configs: seed.configs.into_iter().map(|(key, value)| (key, Some(value))).collect(),
@@ -184,7 +184,7 @@ fn plan(lab: &Lab, wishes: &NewCluster) -> Result<Plan, Refusal> {
         });
     }
     let mut config = from.as_ref().map(|snapshot| snapshot.config.clone()).unwrap_or_default();
-    for (key, value) in wishes.config.iter().flatten() {
+    for (key, value) in request.config.iter().flatten() {
         let text = match value {
             Setting::Text(text) => text.clone(),
             Setting::Number(number) => number.to_string(),
@@ -192,16 +192,16 @@ fn plan(lab: &Lab, wishes: &NewCluster) -> Result<Plan, Refusal> {
         };
         config.insert(key.clone(), text);
     }
-    let seed = wishes.seed.unwrap_or_default();
+    let seed = request.seed.unwrap_or_default();
     Ok(Plan { nodes, config, topics, seed, from })
 }
 
 async fn create(State(lab): State<Arc<Lab>>, Extension(lease): Extension<Lease>, bytes: Bytes) -> Answer {
-    let wishes: NewCluster = body::object(&bytes)?;
-    let plan = plan(&lab, &wishes)?;
-    let cluster = lab.create(wishes.name, plan).await?;
+    let request: NewCluster = body::object(&bytes)?;
+    let plan = plan(&lab, &request)?;
+    let cluster = lab.create(request.name, plan).await?;
     cluster.metadata_applied().await;
-    if wishes.keep != Some(true) {
+    if request.keep != Some(true) {
         lab.delete_with(&lease, &cluster.name);
     }
     Ok(answer(StatusCode::CREATED, &described(&cluster)))
@@ -441,7 +441,7 @@ mod tests {
     #[test]
     fn wrong_wishes_are_explained() {
         let lab = Lab::new(crate::logging::LogLevels::default()).expect("a lab");
-        for (wishes, expected) in [
+        for (request, expected) in [
             (json!({"node": 3}), "unknown field `node`"),
             (json!({"nodes": "three"}), "nodes: invalid type"),
             (json!({"topics": "orders:3"}), "topics: invalid type"),
@@ -453,8 +453,8 @@ mod tests {
             (json!({"topics": ["a b"]}), "a topic name consists of letters"),
             (json!({"from": "base"}), "unknown snapshot base: create one first"),
         ] {
-            let planned = body::object(&wishes.to_string().into()).and_then(|wishes| plan(&lab, &wishes));
-            let Err(Refusal(status, reason)) = planned else { panic!("{wishes} is wrong") };
+            let planned = body::object(&request.to_string().into()).and_then(|request| plan(&lab, &request));
+            let Err(Refusal(status, reason)) = planned else { panic!("{request} is wrong") };
             assert!(status.is_client_error() && reason.contains(expected), "{reason}");
         }
     }

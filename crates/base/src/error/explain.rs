@@ -14,7 +14,7 @@ const AT_PATH: &str = " at path ";
 
 /// Builds an error that names the path, the cause and the remedy.
 pub fn unusable(path: &Path, error: &io::Error) -> StorageError {
-    let cure = match errno(error) {
+    let fix = match errno(error) {
         Some(Errno::ACCESS | Errno::PERM) => format!(
             "{}; change the owner to the user that runs klamm (chown -R), or run klamm as the owner",
             ownership(path)
@@ -36,7 +36,7 @@ pub fn unusable(path: &Path, error: &io::Error) -> StorageError {
     };
     let text = error.to_string();
     let text = text.split(AT_PATH).next().unwrap_or_default().to_owned();
-    StorageError::Unusable { path: path.to_owned(), error: text, cure }
+    StorageError::Unusable { path: path.to_owned(), error: text, cure: fix }
 }
 
 /// Returns the error number. Errors of temporary files are wrapped and have it in their text only.
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn each_error_names_its_remedy() {
-        for (words, cure) in [
+        for (words, fix) in [
             ("Permission denied", "chown"),
             ("Read-only file system", "read-write"),
             ("No space left on device", "free space"),
@@ -129,7 +129,7 @@ mod tests {
             let text = format!("IO error: While open a file for lock: /no/such/LOCK: {words}");
             let told = file_error(&text).map(|error| error.to_string()).unwrap_or_default();
             assert!(told.starts_with(&format!("/no/such/LOCK cannot be used ({words}")), "{told}");
-            assert!(told.contains(cure), "{told}");
+            assert!(told.contains(fix), "{told}");
         }
         assert!(file_error("Corruption: block checksum mismatch: stored = 1, computed = 2").is_none());
         assert!(file_error("").is_none());

@@ -214,7 +214,7 @@ impl Consumer {
                     Event::Assigned(positions) => self.start_fetcher(positions),
                     Event::Revoked(stopped) => {
                         self.stop_fetcher();
-                        // The member goes on without the answer where it has given up.
+                        // The member continues without the response if it has given up.
                         let _ = stopped.send(());
                     }
                     Event::Failed(failure) => return Err(failure),

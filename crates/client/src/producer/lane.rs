@@ -114,7 +114,7 @@ pub(super) struct Lane {
     /// Full batches that were not sent yet, or have to be sent again.
     ready: VecDeque<Batch>,
     in_flight: FuturesOrdered<BoxFuture<'static, Answered>>,
-    /// Batches that failed and are sent again when all requests on their way are answered.
+    /// Batches that failed and are sent again when all requests in flight have completed.
     failed: Vec<Batch>,
     flushes: Vec<oneshot::Sender<()>>,
 }
@@ -227,7 +227,7 @@ impl Lane {
         self.ready.extend(self.open.take());
     }
 
-    /// Sends batches while there is room for requests. Failed ones go first, when nothing else is on its way.
+    /// Sends batches while there is room for requests. Failed ones go first, when nothing else is in flight.
     async fn send_ready(&mut self) {
         let is_recovering = !self.failed.is_empty() || self.is_identity_lost;
         if (is_recovering || self.leader.is_none()) && !self.in_flight.is_empty() {

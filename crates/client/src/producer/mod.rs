@@ -1,6 +1,6 @@
 //! Producer of the tools: writes records to one topic, in batches, idempotently, and again where a leader has changed.
 //!
-//! Each partition has a task with a queue ([`lane`]). It fills batches, keeps up to five requests on their way and sends
+//! Each partition has a task with a queue ([`lane`]). It fills batches, keeps up to five requests in flight and sends
 //! failed batches again in the same order, so that the broker recognises those that it has.
 
 mod config;

@@ -341,7 +341,7 @@ pub fn is_security(name: &str) -> bool {
     })
 }
 
-/// True for the security keys that a running node applies. All others are read at the start.
+/// True for the security keys that a running node applies. All others are read at startup.
 pub fn is_dynamic_tls(name: &str) -> bool {
     STORE_KEYS.iter().chain(&TLS_POLICY_KEYS).any(|key| *key == in_listener(name))
 }

@@ -40,7 +40,7 @@ const UNSUPPORTED: [(&str, &str); 12] = [
         "javax.net.ssl.keyStore",
         "set ssl.keystore.location and ssl.keystore.password, as for Kafka's listeners",
     ),
-    ("java.security.krb5.", "write realm and KDC into the file of -Djava.security.krb5.conf"),
+    ("java.security.krb5.", "set the realm and KDC in the file named by -Djava.security.krb5.conf"),
     ("jdk.tls.", "set ssl.enabled.protocols and ssl.cipher.suites"),
     ("https.protocols", NO_JVM),
     ("com.sun.net.ssl.", NO_JVM),
@@ -233,7 +233,7 @@ fn unused_parts(sections: &Sections, used: &BTreeSet<(&str, &str)>) -> Vec<Strin
                 problems.push(format!("{class} in {name} has no effect: klamm cannot run Java classes"));
             } else if !used.contains(&(name.as_str(), class.as_str())) {
                 problems.push(format!(
-                    "{class} in {name} admits nobody: its mechanism is not in sasl.enabled.mechanisms, or has a \
+                    "{class} in {name} accepts no client: its mechanism is not in sasl.enabled.mechanisms, or has a \
                      sasl.jaas.config"
                 ));
             }

@@ -111,7 +111,7 @@ fn parts_of_the_file_without_effect_are_named() {
         (
             TWO_LISTENERS,
             format!("KafkaServer {{ {users} {SCRAM}; }};"),
-            "ScramLoginModule in KafkaServer admits nobody",
+            "ScramLoginModule in KafkaServer accepts no client",
         ),
     ] {
         let warnings = draft(lines, &jaas).expect("valid settings").warnings.join("\n");

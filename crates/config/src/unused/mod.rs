@@ -192,13 +192,13 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Advises to write a key, with its variable where that is hard to guess.
-fn write(name: &str) -> String {
+/// Suggests a key, with its variable where that is hard to guess.
+fn suggest(name: &str) -> String {
     if !name.contains(['_', '-']) {
-        return format!("write {name}");
+        return format!("use {name}");
     }
     let variable = name.replace('_', "__").replace('-', "___").replace('.', "_").to_uppercase();
-    format!("write {name} (as a variable: KAFKA_{variable})")
+    format!("use {name} (as a variable: KAFKA_{variable})")
 }
 
 /// Returns the reason why a key has no effect.
@@ -218,12 +218,12 @@ fn reason(draft: &Draft, name: &str, value: &str, target: &Target<'_>) -> Option
         if let Some(example) = target.scope(draft).iter().find_map(first) {
             return Some(format!(
                 "a broker needs listener and mechanism in the key: for example, {}",
-                write(&example)
+                suggest(&example)
             ));
         }
     }
     if target.name() != name {
-        return Some(write(&target.name()));
+        return Some(suggest(&target.name()));
     }
     let declared = declared(key);
     if declared.is_some_and(|declared| declared.default == Some(value)) && target.channel.is_none()

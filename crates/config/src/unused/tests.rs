@@ -31,7 +31,7 @@ fn a_mechanism_between_nodes_that_their_listener_lacks_is_named() {
 
 #[test]
 fn keys_without_effect_are_named_with_the_fix() {
-    let jaas = "write listener.name.sasl_plaintext.plain.sasl.jaas.config (as a variable: \
+    let jaas = "use listener.name.sasl_plaintext.plain.sasl.jaas.config (as a variable: \
                 KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG)";
     for (base, name, expected) in [
         (LISTENERS, "listener.name.sasl.plaintext.plain.sasl.jaas.config", jaas),
@@ -52,12 +52,12 @@ fn keys_without_effect_are_named_with_the_fix() {
         (
             LISTENERS,
             "listener.name.BOTH.ssl.keystore.location",
-            "write listener.name.both.ssl.keystore.location",
+            "use listener.name.both.ssl.keystore.location",
         ),
-        (LISTENERS, "listener.both.ssl.key.pasword", "write listener.name.both.ssl.key.password"),
-        (LISTENERS, "listener.name.both.plain.ssl.key.password", "write listener.name.both.ssl.key.password"),
-        (LISTENERS, "listener.name.OPEN.max.connections", "write listener.name.open.max.connections"),
-        (LISTENERS, "listener.name.both.super.users", "write super.users"),
+        (LISTENERS, "listener.both.ssl.key.pasword", "use listener.name.both.ssl.key.password"),
+        (LISTENERS, "listener.name.both.plain.ssl.key.password", "use listener.name.both.ssl.key.password"),
+        (LISTENERS, "listener.name.OPEN.max.connections", "use listener.name.open.max.connections"),
+        (LISTENERS, "listener.name.both.super.users", "use super.users"),
         (LISTENERS, "listener.name.other.ssl.keystore.location", "are open, m_tls, sasl_plaintext, both"),
         (
             LISTENERS,
@@ -70,8 +70,8 @@ fn keys_without_effect_are_named_with_the_fix() {
             "listener M_TLS is SSL; see listener.security.protocol.map",
         ),
         (LISTENERS, "listener.name.both.ssl.provider", unsupported::reason::TLS),
-        (LISTENERS, "ssl.trustore.location", "write ssl.truststore.location"),
-        (LISTENERS, "sasl.enabled.mechanism", "write sasl.enabled.mechanisms"),
+        (LISTENERS, "ssl.trustore.location", "use ssl.truststore.location"),
+        (LISTENERS, "sasl.enabled.mechanism", "use sasl.enabled.mechanisms"),
         (LISTENERS, "sasl.kerberos.service.name", "GSSAPI is not in sasl.enabled.mechanisms"),
         (LISTENERS, "sasl.oauthbearer.expected.issuer", "OAUTHBEARER is not in sasl.enabled.mechanisms"),
         (LISTENERS, "sasl.mechanism.inter.broker.protocol", "no such connections to a SASL listener"),

@@ -103,10 +103,11 @@ impl GroupCore {
     /// ListGroups.
     pub fn list(&self, filter: &GroupFilter) -> Vec<ListedGroup> {
         let wanted = |filter: &[String], name: &str| {
-            let is_name = |wish: &str| wish.eq_ignore_ascii_case(name);
+            let is_name = |wanted: &str| wanted.eq_ignore_ascii_case(name);
             // Kafka uses another name for this state here (`StreamsGroupState.toLowerCaseString`).
-            let is_not_ready = |wish: &str| name == "NotReady" && wish.eq_ignore_ascii_case("not_ready");
-            filter.is_empty() || filter.iter().map(|wish| wish.trim()).any(|w| is_name(w) || is_not_ready(w))
+            let is_not_ready = |wanted: &str| name == "NotReady" && wanted.eq_ignore_ascii_case("not_ready");
+            filter.is_empty()
+                || filter.iter().map(|wanted| wanted.trim()).any(|w| is_name(w) || is_not_ready(w))
         };
         let groups = self.groups.values().map(Group::listed);
         groups.filter(|g| wanted(&filter.states, g.state) && wanted(&filter.types, g.group_type)).collect()

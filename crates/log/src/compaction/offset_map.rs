@@ -10,7 +10,7 @@ use klamm_base::types::Offset;
 
 /// Size of an entry.
 pub(super) const ENTRY_BYTES: usize = size_of::<Slot>();
-/// Number of tables. Each grows by itself, so that growing does not need a second copy of the whole map.
+/// Number of tables. Each grows independently, so that growing does not need a second copy of the whole map.
 const TABLES: usize = 64;
 /// Initial number of slots of a table.
 const FIRST_SLOTS: usize = 8;

@@ -62,7 +62,7 @@ fn check_host(host: &str, metadata_version: i16) -> Result<(), ApiError> {
     }
     if !is_network(host) {
         return invalid(format!(
-            "Invalid CIDR notation '{host}': write an address and its leading bits, as in 10.0.0.0/8"
+            "Invalid CIDR notation '{host}': expected an address and a prefix length, as in 10.0.0.0/8"
         ));
     }
     Ok(())

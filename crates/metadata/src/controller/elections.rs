@@ -34,11 +34,10 @@ fn elect_one(
 ) -> Result<PartitionChangeRecord, ApiError> {
     let Context { image, settings, .. } = context;
     let unknown = |text: String| ApiError::with(ErrorCode::UnknownTopicOrPartition, text);
-    let topic =
-        image.topics.get(topic).ok_or_else(|| unknown(format!("There is no topic named {topic}.")))?;
+    let topic = image.topics.get(topic).ok_or_else(|| unknown(format!("No such topic as {topic}")))?;
     let partition = topic
         .partition(number)
-        .ok_or_else(|| unknown(format!("There is no partition {}-{number}.", topic.name)))?;
+        .ok_or_else(|| unknown(format!("No such partition as {}-{number}", topic.name)))?;
     let (needed, election, unavailable) = match kind {
         ElectionType::Preferred => {
             (!has_preferred_leader(partition), Election::Preferred, ErrorCode::PreferredLeaderNotAvailable)

@@ -116,7 +116,7 @@ pub fn assign_directories(
     placed: &[ReplicaDirectory],
 ) -> Decision<Result<Results<()>, ApiError>> {
     if context.image.metadata_version().unwrap_or_default() < DIRECTORIES {
-        let text = "the metadata.version is too old for directories of replicas";
+        let text = "the metadata.version is too old for directory assignment";
         return Decision::reply(Err(ApiError::with(ErrorCode::UnsupportedVersion, text)));
     }
     let broker = match brokers::check_epoch(context, broker_id, broker_epoch) {

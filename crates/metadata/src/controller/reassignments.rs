@@ -38,10 +38,10 @@ fn alter_one(
     let Reassignment { topic, partition: number, replicas } = reassignment;
     let unknown = |text: String| ApiError::with(ErrorCode::UnknownTopicOrPartition, text);
     let topic =
-        image.topics.get(topic).ok_or_else(|| unknown(format!("There is no topic named {topic}.")))?;
+        image.topics.get(topic).ok_or_else(|| unknown(format!("Unable to find a topic named {topic}.")))?;
     let partition = topic
         .partition(*number)
-        .ok_or_else(|| unknown(format!("There is no partition {}-{number}.", topic.name)))?;
+        .ok_or_else(|| unknown(format!("Unable to find partition {}:{number}.", topic.name)))?;
     let rules = Rules::of(image, settings, topic);
     let target = match replicas {
         Some(replicas) => {

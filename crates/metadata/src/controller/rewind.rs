@@ -1,7 +1,7 @@
-//! Goes on from an earlier state of a cluster whose clients live on.
+//! Resumes from an earlier state of a cluster whose clients keep running.
 //!
 //! Clients ignore leader epochs below those that they know, and some give up a topic that comes back with another id. With higher epochs,
-//! consumers ask where the log ends now, and go on there.
+//! consumers ask where the log ends now, and continue there.
 
 use std::collections::BTreeMap;
 

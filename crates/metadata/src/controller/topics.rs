@@ -88,7 +88,7 @@ fn create_one(
     }
     if let Some(other) = context.image.topics.look_alike(&topic.name) {
         let text = format!(
-            "Topic '{}' collides with existing topic '{other}' in metric names, as '.' and '_' are equal there.",
+            "Topic '{}' collides with existing topic '{other}' in metric names, where '.' and '_' are equivalent.",
             topic.name
         );
         return Err(ApiError::with(ErrorCode::InvalidTopicException, text));
@@ -165,12 +165,12 @@ fn automatic(
 ) -> Result<Vec<Vec<NodeId>>, ApiError> {
     let config = &context.settings.config;
     if replication_factor < -1 || replication_factor == 0 {
-        let text = "The replication factor has to be larger than 0, or -1 for the default.";
+        let text = "Replication factor must be larger than 0, or -1 to use the default value.";
         return Err(ApiError::with(ErrorCode::InvalidReplicationFactor, text));
     }
     let partitions = if partitions == -1 { config.num_partitions } else { partitions };
     let (Ok(partitions), true) = (usize::try_from(partitions), partitions > 0) else {
-        let text = "The number of partitions has to be larger than 0, or -1 for the default.";
+        let text = "Number of partitions must be larger than 0, or -1 to use the default value.";
         return Err(ApiError::with(ErrorCode::InvalidPartitions, text));
     };
     let replicas = if replication_factor == -1 {
@@ -188,8 +188,7 @@ fn automatic(
 /// Validates a manual assignment.
 fn manual(image: &Image, topic: &NewTopic) -> Result<Vec<Vec<NodeId>>, ApiError> {
     if topic.replication_factor != -1 || topic.partitions != -1 {
-        let text =
-            "With a manual assignment the replication factor and the number of partitions have to be -1.";
+        let text = "With a manual assignment the replication factor and the number of partitions must be -1.";
         return Err(ApiError::with(ErrorCode::InvalidRequest, text));
     }
     let mut by_number = BTreeMap::new();
@@ -201,7 +200,7 @@ fn manual(image: &Image, topic: &NewTopic) -> Result<Vec<Vec<NodeId>>, ApiError>
         check_replicas(image, *number, replicas, (number != &topic.assignments[0].0).then_some(expected))?;
     }
     if !by_number.keys().copied().eq(0..i32::try_from(by_number.len()).unwrap_or(i32::MAX)) {
-        return Err(bad_assignment("The partitions have to be numbered from 0 without a gap.".to_owned()));
+        return Err(bad_assignment("Partitions must be a consecutive 0-based integer sequence.".to_owned()));
     }
     Ok(by_number.into_values().collect())
 }
@@ -343,7 +342,7 @@ fn create_partitions_of(
     let assignments = match &topic.assignments {
         Some(chosen) if chosen.len() != additional => {
             let text = format!(
-                "The assignment has to contain {additional} new partition(s), but contains {}.",
+                "The assignment must contain {additional} new partition(s), but contains {}.",
                 chosen.len()
             );
             return Err(bad_assignment(text));

@@ -31,7 +31,7 @@ pub use topics::{NO_LEADER, PartitionImage, TopicImage, Topics};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImageError {
     /// A topic with this name or id exists already.
-    #[error("topic {name} ({id}) exists already")]
+    #[error("topic {name} ({id}) already exists")]
     TopicTwice {
         /// Name of the topic.
         name: String,

@@ -10,7 +10,7 @@ use super::role::{Replica, Role};
 use super::{QuorumCore, Random};
 use klamm_base::types::Offset;
 
-/// Deadline that never expires by itself.
+/// Deadline that never expires on its own.
 pub const NEVER_MS: i64 = 1_000_000;
 
 /// Converts a deadline for a clock that is reset to 0.

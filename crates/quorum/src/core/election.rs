@@ -28,7 +28,7 @@ impl QuorumCore {
     pub(super) fn become_unattached(&mut self, epoch: LeaderEpoch, leader: Option<NodeId>) {
         let voted = if epoch == self.epoch { self.voted() } else { None };
         let election_at_ms = self.is_voter().then(|| match &self.role {
-            // The election timeout goes on, so that a series of new epochs cannot delay an election for ever.
+            // The election timeout keeps running, so that a series of new epochs cannot delay an election forever.
             Role::Candidate(role) => role.election_at_ms,
             Role::Unattached(Unattached { election_at_ms: Some(at_ms), .. }) => *at_ms,
             Role::Prospective(role) if !role.tally.is_lost() => role.election_at_ms,

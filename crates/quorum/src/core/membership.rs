@@ -100,7 +100,7 @@ impl QuorumCore {
         }
         let voters = self.changeable_voters("adding")?;
         if voters.0.contains_key(&voter.key.id) {
-            let text = format!("node {} is a voter already", voter.key.id);
+            let text = format!("node {} is already a voter", voter.key.id);
             return refused(ErrorCode::DuplicateVoter, text);
         }
         let Some(to) = self.destination(voter.key.id, &voter.endpoints) else {
@@ -206,7 +206,7 @@ impl QuorumCore {
         }
         let voters = self.changeable_voters("removing")?;
         let Some(left) = voters.without(key) else {
-            let text = format!("node {} with this directory id is not a voter, or the only one", key.id);
+            let text = format!("node {} with this directory id is not a voter, or is the only voter", key.id);
             return refused(ErrorCode::VoterNotFound, text);
         };
         let offset = self.append(NewRecords::Control(vec![ControlRecord::Voters(left)]));

@@ -177,7 +177,7 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// State at the start.
+    /// State at startup.
     pub fn unknown() -> Self {
         Self { epoch: 0, leader: None, endpoints: Vec::new(), role: RoleName::Unattached, epoch_start: -1 }
     }

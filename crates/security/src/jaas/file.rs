@@ -36,7 +36,7 @@ pub fn parse(text: &str, properties: Properties<'_>) -> Result<Sections, SyntaxE
 
 fn next(tokens: &mut Tokens<'_>) -> Result<Option<Token>, &'static str> {
     match tokens.next() {
-        Ok(Some(Token::Symbol('#'))) => Err("# does not begin a comment: write //, or quote the value"),
+        Ok(Some(Token::Symbol('#'))) => Err("# does not begin a comment: use //, or quote the value"),
         Ok(token) => Ok(token),
         Err(_) => Err("unterminated quote"),
     }

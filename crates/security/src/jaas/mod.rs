@@ -34,9 +34,7 @@ pub enum JaasError {
     #[error("{0} is not a control flag: expected 'required' after the module")]
     ControlFlag(String),
     /// Has the position of the option, from 1.
-    #[error(
-        "option number {0} or the one before is malformed: write each as name=\"value\", with the quotes"
-    )]
+    #[error("option number {0} or the one before is malformed: expected name=\"value\", with the quotes")]
     NoValue(String),
     #[error("unterminated quote")]
     OpenQuote,

@@ -20,7 +20,7 @@ use super::name::{Name, UserNames};
 use super::{SKEW_MS, Session, keytab, usage};
 
 /// Type of the checksum in which a client says what it wants (RFC 4121, section 4.1.1).
-pub(super) const WISHES: i64 = 0x8003;
+pub(super) const GSS_CHECKSUM: i64 = 0x8003;
 /// Flag that requests mutual authentication.
 pub(super) const MUTUAL: u32 = 2;
 
@@ -148,13 +148,16 @@ pub fn request(message: &[u8]) -> Option<ApReqInner> {
 
 fn wants_proof(request: &ApReqInner, authenticator: &AuthenticatorInner) -> bool {
     const MUTUAL_REQUIRED: usize = 2;
-    let wishes =
-        authenticator.cksum.0.as_ref().filter(|wishes| number(&wishes.0.cksumtype.0) == Some(WISHES));
+    let checksum = authenticator
+        .cksum
+        .0
+        .as_ref()
+        .filter(|checksum| number(&checksum.0.cksumtype.0) == Some(GSS_CHECKSUM));
     // Length, channel bindings, and then the flags.
-    let wishes = wishes.and_then(|wishes| wishes.0.checksum.0.0.get(20..)?.first_chunk().copied());
-    wishes.map_or_else(
+    let checksum = checksum.and_then(|checksum| checksum.0.checksum.0.0.get(20..)?.first_chunk().copied());
+    checksum.map_or_else(
         || is_set(&request.ap_options.0, MUTUAL_REQUIRED),
-        |wishes| u32::from_le_bytes(wishes) & MUTUAL != 0,
+        |checksum| u32::from_le_bytes(checksum) & MUTUAL != 0,
     )
 }
 

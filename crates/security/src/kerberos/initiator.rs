@@ -11,7 +11,7 @@ use picky_krb::messages::{
     KdcReqBody, KrbError, TgsRep, TgsReq,
 };
 
-use super::acceptor::{MUTUAL, WISHES, framed};
+use super::acceptor::{GSS_CHECKSUM, MUTUAL, framed};
 use super::encoding::{
     decrypted, encoded_key, encrypted, flags, integer, key, name, number, principal, text, time, time_ms,
 };
@@ -244,10 +244,10 @@ impl Shown {
         let own_key = Key::random(ticket.key.encryption);
         let sequence = i64::from(rand::random::<u32>() >> 2);
         // No channel bindings.
-        let wishes = [&16_u32.to_le_bytes()[..], &[0; 16], &(MUTUAL | INTEGRITY).to_le_bytes()].concat();
+        let checksum = [&16_u32.to_le_bytes()[..], &[0; 16], &(MUTUAL | INTEGRITY).to_le_bytes()].concat();
         let own = Some((&own_key, sequence));
         let shown = ticket
-            .shown(usage::AUTHENTICATOR, checksum_of(WISHES, wishes), own, &[MUTUAL_REQUIRED], now_ms)
+            .shown(usage::AUTHENTICATOR, checksum_of(GSS_CHECKSUM, checksum), own, &[MUTUAL_REQUIRED], now_ms)
             .and_then(|request| framed(AP_REQ_TOKEN_ID, request));
         Ok((Self { own_key, sequence, ticket }, shown.ok_or(UNWRITABLE)?))
     }

@@ -47,7 +47,7 @@ impl Exchange {
         Ok((self, offer))
     }
 
-    /// Takes a further message. Returns the exchange if it goes on.
+    /// Takes a further message. Returns the exchange if it continues.
     ///
     /// # Errors
     /// A client that does not have the key of its ticket, or wants protection.

@@ -28,12 +28,12 @@ impl InitialCredential {
     /// A sentence that says what is missing or wrong.
     pub fn parse(argument: &str, random_salt: [u8; 16]) -> Result<Self, String> {
         let (name, options) =
-            argument.trim().split_once('=').ok_or("write MECHANISM=[name=USER,password=PASSWORD]")?;
+            argument.trim().split_once('=').ok_or("expected MECHANISM=[name=USER,password=PASSWORD]")?;
         let Some(Mechanism::Scram(hash)) = Mechanism::from_name(name) else {
             return Err(format!("unknown mechanism {name}: expected SCRAM-SHA-256 or SCRAM-SHA-512"));
         };
         let options = options.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-        let options = options.ok_or("write the options in brackets: [name=USER,password=PASSWORD]")?;
+        let options = options.ok_or("expected the options in brackets: [name=USER,password=PASSWORD]")?;
         let (mut user, mut password, mut salted, mut salt, mut iterations) = (None, None, None, None, None);
         for option in options.split(',') {
             let (key, value) =

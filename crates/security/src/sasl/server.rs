@@ -96,7 +96,7 @@ impl Authentication {
     }
 }
 
-/// True where a session that was authenticated as `before` may go on as `now` (KIP-368).
+/// True where a session that was authenticated as `before` may continue as `now` (KIP-368).
 #[must_use]
 pub fn may_change(before: &Login, now: &Login) -> bool {
     before.principal == now.principal

@@ -92,11 +92,11 @@ fn certificate(section: &pem::Section<'_>) -> Option<Vec<u8>> {
 fn read_pem(text: &str, password: Option<&str>) -> Result<Contents, StoreError> {
     let mut contents = Contents::default();
     let mut key = None;
-    let cure =
+    let fix =
         "the encryption of the private key is not supported: convert it with openssl pkcs8 -topk8 -v2 aes256";
     for section in pem::sections(text).ok_or(StoreError::Damaged)? {
         if section.is_encrypted {
-            return Err(StoreError::Unsupported(cure.to_owned()));
+            return Err(StoreError::Unsupported(fix.to_owned()));
         }
         contents.certificates.extend(certificate(&section));
         match section.label {
@@ -104,7 +104,7 @@ fn read_pem(text: &str, password: Option<&str>) -> Result<Contents, StoreError> 
             "ENCRYPTED PRIVATE KEY" => {
                 let password = password.ok_or(StoreError::Password)?;
                 let info = EncryptedPrivateKeyInfoRef::try_from(&*section.der)
-                    .map_err(|_| StoreError::Unsupported(cure.to_owned()))?;
+                    .map_err(|_| StoreError::Unsupported(fix.to_owned()))?;
                 let decrypted = info.decrypt(password).map_err(|_| StoreError::Password)?;
                 key = Some(decrypted.as_bytes().to_vec());
             }

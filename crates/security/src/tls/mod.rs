@@ -80,7 +80,7 @@ fn rejected(reason: &'static str) -> CertificateError {
 #[must_use]
 #[expect(clippy::wildcard_enum_match_arm, reason = "most errors explain themselves")]
 pub fn explain(error: &Error) -> String {
-    let cure = match error {
+    let fix = match error {
         Error::InvalidMessage(_) => "the client does not speak TLS",
         Error::NoCertificatesPresented => "the client sent no certificate, which ssl.client.auth requires",
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
@@ -97,5 +97,5 @@ pub fn explain(error: &Error) -> String {
         Error::PeerIncompatible(_) => "no common version or cipher suite: TLS 1.2 and 1.3 are served",
         _ => return error.to_string(),
     };
-    format!("{cure} ({error})")
+    format!("{fix} ({error})")
 }

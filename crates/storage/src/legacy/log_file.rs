@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_garbled_file_ends_where_it_is_garbled() {
+    fn a_corrupt_file_ends_at_the_corruption() {
         let random = &mut StdRng::seed_from_u64(testing::seed());
         for _ in 0..200 * testing::times() {
             let records: Vec<Vec<u8>> = (1..9).map(|at| vec![at; random.random_range(0..150_000)]).collect();

@@ -102,7 +102,7 @@ pub fn recover(directory: &Path, properties: &MetaProperties) -> Result<(), Stor
     batch.delete(internal_key::UPGRADE_COPIED);
     batch.delete(internal_key::UPGRADE_REPLAYED);
     rocks.write(batch, Durability::Process)?;
-    klamm_base::info!(folder = %done.display(), "recovered; the old files in this folder are no longer used");
+    klamm_base::info!(folder = %done.display(), "recovered; the old files in this directory are no longer used");
     Ok(())
 }
 

@@ -134,7 +134,7 @@ fn acls(node: Node<'_>, acls: &mut Vec<AclParts>) -> Result<(), String> {
     for line in
         node.items().ok_or_else(|| node.at("acls must be a list of strings such as 'alice: read orders'"))?
     {
-        let text = line.typed().ok_or_else(|| line.at("an ACL needs quotes: write 'alice: read orders'"))?;
+        let text = line.typed().ok_or_else(|| line.at("an ACL needs quotes, as in 'alice: read orders'"))?;
         if acls.len() + text.matches(',').count() >= ENTRIES_MAX {
             return Err(line.at(format!("more than {ENTRIES_MAX} ACLs")));
         }
@@ -265,7 +265,10 @@ fn with_metadata(node: Node<'_>) -> Result<(Position, &str), String> {
             _ => return Err(unknown(value, key, "offset, metadata")),
         }
     }
-    Ok((offset.ok_or_else(|| node.at("the offset is missing: write { offset: 10, metadata: … }"))?, metadata))
+    Ok((
+        offset.ok_or_else(|| node.at("the offset is missing: expected { offset: 10, metadata: … }"))?,
+        metadata,
+    ))
 }
 
 fn position(node: Node<'_>) -> Result<Position, String> {

@@ -11,7 +11,7 @@ use klamm_base::types::TimestampMs;
 /// Parses a record. Relative times count from `now_ms`.
 pub(super) fn record(node: Node<'_>, now_ms: TimestampMs) -> Result<Record, String> {
     if !node.is_map() {
-        return Err(node.at("a record must be a map: write { value: … }"));
+        return Err(node.at("a record must be a map, as in { value: … }"));
     }
     let mut json = String::new();
     object(node, &mut json, |name, field, json| match (name, field.integer()) {
@@ -38,14 +38,14 @@ fn is_json(text: &str) -> bool {
 fn key_or_value(node: Node<'_>, json: &mut String) -> Result<(), String> {
     if let Some(typed) = node.typed().filter(|_| is_ambiguous(node)) {
         let other = if is_json(typed) { format!(", or {{json: {typed}}}") } else { String::new() };
-        return Err(node.at(format!("{typed} may be a string or a number: write \"{typed}\"{other}")));
+        return Err(node.at(format!("{typed} may be a string or a number: use \"{typed}\"{other}")));
     }
     if node.is_map()
         && let [("base64", encoded)] = node.entries("a value")?[..]
         && is_ambiguous(encoded)
     {
         let typed = encoded.typed().unwrap_or_default();
-        return Err(encoded.at(format!("{typed} may be base64 or a number: write \"{typed}\"")));
+        return Err(encoded.at(format!("{typed} may be base64 or a number: use \"{typed}\"")));
     }
     value(node, json)
 }
@@ -105,7 +105,7 @@ fn number(node: Node<'_>, json: &mut String) -> Result<(), String> {
     };
     if !is_json(&padded) {
         return Err(node.at(format!(
-            "{typed} is not a JSON number: write \"{typed}\" for a string, or a decimal number without + and leading zeros"
+            "{typed} is not a JSON number: use \"{typed}\" for a string, or a decimal number without + and leading zeros"
         )));
     }
     json.push_str(&padded);

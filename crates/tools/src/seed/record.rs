@@ -112,7 +112,7 @@ impl Record {
             return Err(unknown(field));
         }
         if value.and(payload).or(time.and(ts)).is_some() {
-            return Err("payload and ts are kcat's names for value and time: write each only once".to_owned());
+            return Err("payload and ts are kcat's names for value and time: set each only once".to_owned());
         }
         let partition = partition.map(|raw| {
             parse(raw)
@@ -154,7 +154,7 @@ fn bytes(raw: &RawValue) -> Result<Option<Bytes>, String> {
     }
     if json.starts_with('"') {
         let text: String =
-            parse(raw).ok_or("a string has an unpaired surrogate: write bytes as {\"base64\": …}")?;
+            parse(raw).ok_or("a string has an unpaired surrogate: give bytes as {\"base64\": …}")?;
         return Ok(Some(text.into()));
     }
     Ok(Some(match parse(raw) {

@@ -104,9 +104,7 @@ pub(super) async fn describe_all(
                 .ok_or_else(|| {
                     refused(
                         topic,
-                        &Failure::Failed(
-                            "the broker does not report its default: write partitions".to_owned(),
-                        ),
+                        &Failure::Failed("the broker does not report its default: set partitions".to_owned()),
                     )
                 })?,
             replication_factor: usize::try_from(result.replication_factor).unwrap_or(0),

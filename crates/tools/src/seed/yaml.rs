@@ -294,7 +294,7 @@ impl<'a> Node<'a> {
             return Ok(Vec::new());
         }
         if !self.is_map() {
-            return Err(self.at(format!("{name} must be a map: write NAME: …")));
+            return Err(self.at(format!("{name} must be a map, as in NAME: …")));
         }
         let too_many = || self.at(format!("{name} has more than {ENTRIES_MAX} entries"));
         let (mut own, mut names, mut children) = (Vec::new(), HashSet::new(), self.children());
@@ -319,7 +319,7 @@ impl<'a> Node<'a> {
             for source in value.items().map_or_else(|| vec![value], Iterator::collect) {
                 if !source.is_map() {
                     return Err(
-                        source.at("<< merges a map or a list of maps: write \"<<\" for a key of that name")
+                        source.at("<< merges a map or a list of maps: use \"<<\" for a key of that name")
                     );
                 }
                 entries.extend(source.entries(name)?.into_iter().filter(|(key, _)| names.insert(*key)));

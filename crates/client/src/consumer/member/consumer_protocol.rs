@@ -58,7 +58,7 @@ impl Member {
             if let Some(assignment) = response.assignment
                 && self.accept(assignment).await?
             {
-                // The coordinator waits for the confirmation before it goes on.
+                // The coordinator waits for the confirmation before it continues.
                 continue;
             }
             self.commit_until(next).await;
