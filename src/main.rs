@@ -19,10 +19,8 @@ use klamm_metadata::recover::Recovery;
 use klamm_quorum::export::export_directory;
 use klamm_storage::Store;
 
-/// Also used by RocksDB. A small request costs a fifth less CPU than with the C library's allocator.
-#[cfg(target_os = "linux")]
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+// Also used by RocksDB. A small request costs a fifth less CPU than with the C library's allocator.
+klamm_base::linux_allocator!(mimalloc::MiMalloc);
 
 /// Number of tasks that a busy worker runs between polls for I/O events. One `epoll_wait` call returns up to 1,024
 /// events, so with tokio's default of 61 the run queue would grow: of a thousand busy connections, some would wait much

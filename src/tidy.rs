@@ -54,6 +54,12 @@ fn product_sources() -> Vec<PathBuf> {
     [sources(&root().join("src")), sources(&root().join("crates"))].concat()
 }
 
+/// True for a file that only tests compile.
+fn is_test(path: &Path) -> bool {
+    let inside = path.strip_prefix(root()).expect("a file of this workspace");
+    inside.iter().any(|part| ["tests", "tests.rs", "testing.rs"].iter().any(|name| part == *name))
+}
+
 /// Crate, or top-level module of `src`, that a file belongs to.
 fn module_of(path: &Path) -> String {
     let inside = path.strip_prefix(root()).expect("a file of this workspace");
@@ -296,9 +302,7 @@ fn rocksdb_and_sockets_are_used_only_by_their_modules() {
     let mut broken = Vec::new();
     for path in product_sources() {
         let module = module_of(&path);
-        let is_test =
-            path.iter().any(|part| ["tests", "tests.rs", "testing.rs"].iter().any(|name| part == *name));
-        if is_test || ["docs", "tidy", "main"].contains(&module.as_str()) {
+        if is_test(&path) || ["docs", "tidy", "main"].contains(&module.as_str()) {
             continue;
         }
         let source = fs::read_to_string(&path).expect("a source can be read");
@@ -310,4 +314,41 @@ fn rocksdb_and_sockets_are_used_only_by_their_modules() {
         }
     }
     assert!(broken.is_empty(), "RocksDB or sockets in the wrong module:\n{}", broken.join("\n"));
+}
+
+/// There, each use has a fallback for other systems, which is tested on Linux too.
+#[test]
+fn only_the_platform_module_depends_on_the_operating_system() {
+    let forbidden = [
+        "std::os",
+        "os::unix",
+        "signal::unix",
+        "libc::",
+        "rustix",
+        "signal_hook",
+        "target_os",
+        "target_family",
+        "target_vendor",
+        "(unix)",
+        "(windows)",
+        "/proc/",
+        "/proc\"",
+        "/sys/",
+        "/dev/shm",
+    ];
+    let mut broken = Vec::new();
+    for path in product_sources() {
+        let inside = path.strip_prefix(root()).expect("a file of this workspace");
+        let exempt = ["crates/base/src/platform", "src/docs", "src/tidy.rs"];
+        if is_test(&path) || exempt.iter().any(|exempt| inside.starts_with(exempt)) {
+            continue;
+        }
+        let source = fs::read_to_string(&path).expect("a source can be read");
+        for (number, line) in product_lines(&source) {
+            for word in forbidden.iter().filter(|word| line.contains(**word)) {
+                broken.push(format!("{}:{number}: {word}", inside.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "move this to klamm_base::platform:\n{}", broken.join("\n"));
 }

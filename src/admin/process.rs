@@ -1,12 +1,12 @@
 //! Metrics of the process: memory, files, threads, disks, and the load of its worker threads.
 
-use std::fs;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use klamm_base::metrics::{Sheet, table};
+use klamm_base::platform::IoCounters;
 
 /// Idle time of the worker threads.
 #[derive(Clone, Copy)]
@@ -76,8 +76,7 @@ pub(super) fn put_process(sheet: &Sheet, idle: Idle) {
     if let Some(bytes) = process.resident_memory_bytes {
         sheet.put_f64(&table::JVM_MEMORY_USED, &["heap"], bytes as f64);
     }
-    // Linux has this file, other systems do not.
-    let io = fs::read_to_string("/proc/self/io").unwrap_or_default();
+    let io = IoCounters::read();
     for (metric, name) in [
         (&table::DISK_READ_BYTES, "read_bytes"),
         (&table::DISK_WRITE_BYTES, "write_bytes"),
@@ -87,14 +86,8 @@ pub(super) fn put_process(sheet: &Sheet, idle: Idle) {
         (&table::DISK_SYSCW, "syscw"),
         (&table::DISK_CANCELLED_WRITE_BYTES, "cancelled_write_bytes"),
     ] {
-        if let Some(number) = io_number(&io, name) {
+        if let Some(number) = io.get(name) {
             sheet.put(metric, &[], number);
         }
     }
-}
-
-/// Value with this name in the text of `/proc/self/io`.
-fn io_number(io: &str, name: &str) -> Option<i64> {
-    let line = io.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))?;
-    line.parse().ok()
 }

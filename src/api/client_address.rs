@@ -8,14 +8,10 @@
 //! A machine that runs containers without a virtual machine reaches them directly, whether ports are published or
 //! not, and is no exception.
 
-use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// DNS servers of containers in virtual machines: Docker Desktop, Lima (Colima, Rancher Desktop), and `podman
-/// machine`.
-const VIRTUAL_MACHINE_DNS_SERVERS: &[&str] = &["192.168.65.", "192.168.5.3", "192.168.127.1"];
+use klamm_base::platform::{Container, Network};
 
 /// Clients that can reach this process by its own addresses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,24 +25,6 @@ enum Reach {
     HostWithinWindows,
     /// Only other containers.
     OtherContainers,
-}
-
-/// Network of a container.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Network {
-    first: u32,
-    mask: u32,
-}
-
-impl Network {
-    fn has(self, address: Ipv4Addr) -> bool {
-        u32::from(address) & self.mask == self.first
-    }
-
-    /// Address that engines assign to the bridge, from which the host connects.
-    fn bridge(self) -> Ipv4Addr {
-        Ipv4Addr::from(self.first | 1)
-    }
 }
 
 /// Network environment of this process.
@@ -71,27 +49,15 @@ impl ContainerNetwork {
     /// Detects the environment. Outside of containers, and in Kubernetes, all clients can use the address by which
     /// they connected.
     pub(crate) fn read() -> Self {
-        let is_marked = ["/.dockerenv", "/run/.containerenv"].iter().any(|mark| Path::new(mark).exists());
-        if !is_marked || std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+        if std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
             return Self::default();
         }
-        Self::of_container(|path| fs::read_to_string(path).unwrap_or_default())
+        Container::detect().map(Self::of_container).unwrap_or_default()
     }
 
-    fn of_container(read: impl Fn(&str) -> String) -> Self {
-        let (names, kernel) = (read("/etc/resolv.conf"), read("/proc/sys/kernel/osrelease"));
-        let is_in_machine = VIRTUAL_MACHINE_DNS_SERVERS.iter().any(|server| names.contains(server));
-        let is_apart =
-            is_in_machine || kernel.contains("linuxkit") || is_rootless(&read("/proc/self/uid_map"));
-        let (networks, gateway) = routes(&read("/proc/net/route"), |interface| {
-            let number = |file: &str| read(&format!("/sys/class/net/{interface}/{file}"));
-            number("iflink").trim() != number("ifindex").trim()
-        });
-        if networks.is_empty() {
-            return Self::default();
-        }
-        let reach = match kernel.contains("WSL") {
-            _ if is_apart => Reach::OtherContainers,
+    fn of_container(Container { is_isolated, is_in_wsl, networks, gateway }: Container) -> Self {
+        let reach = match is_in_wsl {
+            _ if is_isolated => Reach::OtherContainers,
             true => Reach::HostWithinWindows,
             false => Reach::Host,
         };
@@ -136,64 +102,15 @@ impl ContainerNetwork {
     }
 }
 
-/// True if root in the container is an unprivileged user on the host.
-fn is_rootless(uid_map: &str) -> bool {
-    let root: Vec<&str> = uid_map.lines().next().unwrap_or_default().split_whitespace().collect();
-    matches!(root[..], ["0", outside, "1"] if outside != "0")
-}
-
-/// Reads networks and gateway from `/proc/net/route`, which has addresses in the processor's byte order. Interfaces
-/// that are not part of a pair belong to the host: their addresses are valid there too.
-fn routes(table: &str, is_paired: impl Fn(&str) -> bool) -> (Vec<Network>, Option<Ipv4Addr>) {
-    let number =
-        |word: &str| u32::from_str_radix(word, 16).ok().map(|raw| u32::from_be_bytes(raw.to_ne_bytes()));
-    let (mut networks, mut default) = (Vec::new(), None);
-    for line in table.lines() {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let [interface, first, gateway, _, _, _, _, mask, ..] = words[..] else { continue };
-        let (Some(first), Some(gateway), Some(mask)) = (number(first), number(gateway), number(mask)) else {
-            continue;
-        };
-        if !is_paired(interface) {
-            continue;
-        }
-        match (gateway, mask) {
-            (0, 0) => {}
-            (0, mask) => networks.push(Network { first, mask }),
-            (gateway, 0) => default = Some(Ipv4Addr::from(gateway)),
-            _ => {}
-        }
-    }
-    (networks, default)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Routes of a container with the address 172.18.0.2 in the network 172.18.0.0/16.
-    const ROUTES: &str = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
-        eth0\t00000000\t010012AC\t0003\t0\t0\t0\t00000000\t0\t0\t0\n\
-        eth0\t000012AC\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0\n";
-    const ROOT: &str = "         0          0 4294967295\n";
-
-    fn container(names: &str, kernel: &str, uid_map: &str) -> ContainerNetwork {
-        container_by(names, kernel, uid_map, "15\n")
-    }
-
-    fn container_by(names: &str, kernel: &str, uid_map: &str, link: &str) -> ContainerNetwork {
-        ContainerNetwork::of_container(|path| {
-            let text = match path {
-                "/etc/resolv.conf" => names,
-                "/proc/sys/kernel/osrelease" => kernel,
-                "/proc/self/uid_map" => uid_map,
-                "/proc/net/route" => ROUTES,
-                "/sys/class/net/eth0/ifindex" => "2\n",
-                "/sys/class/net/eth0/iflink" => link,
-                other => panic!("{other} is not known"),
-            };
-            text.to_owned()
-        })
+    /// Container with the address 172.18.0.2 in the network 172.18.0.0/16.
+    fn container(is_isolated: bool, is_in_wsl: bool) -> ContainerNetwork {
+        let networks = vec![Network { first: 0xAC12_0000, mask: 0xFFFF_0000 }];
+        let gateway = Some(Ipv4Addr::new(172, 18, 0, 1));
+        ContainerNetwork::of_container(Container { is_isolated, is_in_wsl, networks, gateway })
     }
 
     fn address_for(container_network: &ContainerNetwork, peer: &str) -> String {
@@ -205,23 +122,14 @@ mod tests {
     }
 
     #[test]
-    #[cfg(target_endian = "little")]
     fn clients_without_a_route_to_the_container_get_localhost() {
-        let desktop = "nameserver 127.0.0.11\n# ExtServers: [host(192.168.65.7)]\n";
-        let of_engine = "nameserver 127.0.0.11\n# ExtServers: [10.0.0.1]\n";
-        let rootless = "         0       1000          1\n         1     100000      65536\n";
-        let (debian, windows) = ("6.1.0-41-amd64", "6.6.87.2-microsoft-standard-WSL2");
         let (own, localhost) = ("172.18.0.2", "localhost");
         // Clients from the bridge, from another container, and from another network.
         for (container, expected) in [
-            (container(desktop, "6.10.14-linuxkit", ROOT), [localhost, own, localhost]),
-            (container(desktop, windows, ROOT), [localhost, own, localhost]),
-            (container("nameserver 192.168.5.3\n", debian, ROOT), [localhost, own, localhost]),
-            (container(of_engine, debian, rootless), [localhost, own, localhost]),
-            (container(of_engine, debian, ROOT), [own, own, own]),
-            (container(of_engine, windows, ROOT), [own, own, own]),
-            // In the host's own network.
-            (container_by(of_engine, debian, rootless, "2\n"), [own, own, own]),
+            (container(true, false), [localhost, own, localhost]),
+            (container(true, true), [localhost, own, localhost]),
+            (container(false, false), [own, own, own]),
+            (container(false, true), [own, own, own]),
             (ContainerNetwork::default(), [own, own, own]),
         ] {
             let found = ["172.18.0.1", "172.18.0.3", "192.0.2.7"].map(|peer| address_for(&container, peer));
@@ -231,7 +139,7 @@ mod tests {
 
     #[test]
     fn clients_in_the_container_get_the_address_that_they_used() {
-        let container = container("nameserver 192.168.65.7\n", "6.10.14-linuxkit", ROOT);
+        let container = container(true, false);
         let local: SocketAddr = "127.0.0.1:9092".parse().expect("an address");
         assert_eq!(container.client_address(local, local), ("127.0.0.1".to_owned(), 9_092));
     }

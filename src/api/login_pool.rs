@@ -87,7 +87,8 @@ impl LoginPool {
 
 impl Shared {
     fn work(&self) {
-        lower_priority();
+        // Request threads go first.
+        klamm_base::platform::lower_thread_priority();
         let mut state = self.state.lock();
         loop {
             match state.0.pop(Instant::now()) {
@@ -111,12 +112,6 @@ impl Shared {
             }
         }
     }
-}
-
-/// Lets request threads go first, without starving logins on a busy broker. Only Linux has a priority for each thread.
-fn lower_priority() {
-    #[cfg(target_os = "linux")]
-    let _ = rustix::process::nice(5);
 }
 
 /// Function that a hash calls between its steps. Whatever the priorities, Linux may wake a request thread on the core of

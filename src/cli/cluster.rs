@@ -15,7 +15,7 @@ use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableT
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, BufReader};
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -24,6 +24,7 @@ use super::topics::{self, SeedTopic};
 use super::{ClusterOptions, Environment, Invocation, LogFormat, Options, Settings, secrets, users};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
+use klamm_base::platform;
 use klamm_base::process::temporary::Temporary;
 use klamm_base::process::{output, private, shell};
 use klamm_client::security::PeerSecurity;
@@ -320,7 +321,8 @@ impl Nodes {
         let (sender, events) = mpsc::channel(node_commands.len() * 2);
         let mut nodes = Self { events, stopping: CancellationToken::new(), tasks: JoinSet::new() };
         for plan in node_commands {
-            let mut child = Command::new(&program)
+            // Ctrl-C is for this process, which then stops the nodes.
+            let mut child = platform::command_in_own_group(&program)
                 .args(&plan.arguments)
                 .arg("--end-with-stdin")
                 .env_remove(USERS_VARIABLE)
@@ -328,8 +330,6 @@ impl Nodes {
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .stderr(Stdio::piped())
-                // Ctrl-C is for this process, which then stops the nodes.
-                .process_group(0)
                 .kill_on_drop(true)
                 .spawn()?;
             let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
@@ -395,10 +395,8 @@ async fn supervise(child: &mut Child, stopping: &CancellationToken) -> io::Resul
     if let Some(status) = stopping.run_until_cancelled(child.wait()).await {
         return status;
     }
-    let pid = child.id().and_then(|pid| i32::try_from(pid).ok()).and_then(rustix::process::Pid::from_raw);
-    if let Some(pid) = pid {
-        // It may have exited meanwhile.
-        let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
+    if let Some(pid) = child.id() {
+        platform::terminate(pid);
     }
     match tokio::time::timeout(STOP_TIMEOUT, child.wait()).await {
         Ok(status) => status,

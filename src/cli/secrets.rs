@@ -10,7 +10,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 
 use super::Environment;
 use super::invocation::SECRETS_DIR;
-use klamm_base::process::network::local_addresses;
+use klamm_base::platform::{host_name, local_addresses};
 use klamm_base::process::private;
 use klamm_base::types::SECRETS_DIRECTORY;
 use klamm_config::key::ConfigError;
@@ -144,7 +144,7 @@ impl Secrets {
 fn names_of(hosts: &[String]) -> Vec<String> {
     let mut names: Vec<String> = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).into();
     names.extend(hosts.iter().filter(|host| !["", "0.0.0.0", "::"].contains(&host.as_str())).cloned());
-    names.extend(fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned()));
+    names.extend(host_name());
     names.extend(local_addresses().iter().map(ToString::to_string));
     names.sort();
     names.dedup();

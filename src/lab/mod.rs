@@ -73,8 +73,8 @@ impl Lab {
     /// If the temporary directory cannot be created.
     pub fn new(levels: LogLevels) -> io::Result<Arc<Self>> {
         // Prefer tmpfs, because other programs may keep the disk busy.
-        let directory =
-            Temporary::create(Path::new("/dev/shm")).or_else(|_| Temporary::create(&std::env::temp_dir()))?;
+        let directory = Temporary::create(Path::new(klamm_base::platform::MEMORY_DIRECTORY))
+            .or_else(|_| Temporary::create(&std::env::temp_dir()))?;
         Ok(Arc::new(Self {
             clusters: Mutex::default(),
             snapshots: Mutex::default(),

@@ -304,7 +304,8 @@ mod tests {
         modules.extend(crates.flatten().map(|entry| entry.file_name().to_string_lossy().replace('-', "_")));
         // These log nothing.
         modules.retain(|module| {
-            !["assignor", "base", "embedded", "records", "released", "sim"].contains(&module.as_str())
+            !["assignor", "base", "embedded", "platform", "records", "released", "sim"]
+                .contains(&module.as_str())
         });
         assert_eq!(BTreeSet::from(MODULES.map(str::to_owned)), modules);
     }

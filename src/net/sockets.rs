@@ -8,6 +8,8 @@ use std::time::Duration;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 
+use klamm_base::platform;
+
 /// Pause after an accept error that another attempt would meet again, such as no file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// Number of free ports of the first address that are tried on the other addresses of the same host.
@@ -157,8 +159,6 @@ fn bind_address(address: SocketAddr, options: SocketOptions) -> io::Result<TcpLi
     if address.is_ipv6() {
         socket.set_only_v6(!address.ip().is_unspecified())?;
     }
-    // A restarted broker takes its port back while old connections linger.
-    socket.set_reuse_address(true)?;
     // Accepted connections inherit the following options. Keepalive detects clients that vanished, as in Kafka.
     socket.set_keepalive(true)?;
     if let Ok(bytes) = usize::try_from(options.receive_buffer_bytes) {
@@ -168,7 +168,7 @@ fn bind_address(address: SocketAddr, options: SocketOptions) -> io::Result<TcpLi
         socket.set_send_buffer_size(bytes)?;
     }
     socket.set_nonblocking(true)?;
-    socket.bind(&address.into())?;
+    platform::bind_listener(&socket, address)?;
     socket.listen(options.backlog)?;
     TcpListener::from_std(socket.into())
 }

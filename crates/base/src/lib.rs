@@ -4,6 +4,7 @@ pub mod clock;
 pub mod error;
 pub mod log;
 pub mod metrics;
+pub mod platform;
 pub mod process;
 #[cfg(any(test, feature = "test-util"))]
 pub mod testing;

@@ -11,7 +11,7 @@ use super::follow::LeadershipStart;
 use super::handle::MetadataOptions;
 use super::image::{Endpoint, Image};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
-use klamm_base::process::boot_id;
+use klamm_base::platform::boot_id;
 use klamm_base::types::Offset;
 use klamm_config::cluster::{Controllers, InitialController};
 use klamm_config::dynamic::MIN_ISR_OF_FILES;
@@ -39,10 +39,11 @@ const CLEAN: &[u8] = b"clean";
 
 /// Identifies the run of the operating system in which the store was written last, with the broker epoch of that time.
 /// Within one run, no write is lost, however processes end. After a clean shutdown, none is lost in a restart of the
-/// operating system either.
+/// operating system either. On a system without a boot id each process counts as a run, so only a clean shutdown proves
+/// that nothing was lost.
 #[derive(Clone, Debug)]
 pub(crate) struct BootState {
-    id: Option<Bytes>,
+    id: Bytes,
     /// Broker epoch of the last registration, if no write was lost since then.
     kept_epoch: Option<i64>,
 }
@@ -50,15 +51,15 @@ pub(crate) struct BootState {
 impl BootState {
     /// Reads the state that the last process left.
     pub async fn open(store: &Store) -> Result<Self, StorageError> {
-        let id = boot_id().map(Bytes::from);
+        let id = Bytes::from(boot_id());
         let stored = stored_state(store)?;
         let is_clean = stored.as_ref().is_some_and(|(stored_id, _)| stored_id == CLEAN);
-        let is_same_run = stored.as_ref().is_some_and(|(stored_id, _)| Some(stored_id) == id.as_ref());
+        let is_same_run = stored.as_ref().is_some_and(|(stored_id, _)| *stored_id == id);
         let kept_epoch = stored.filter(|_| is_clean || is_same_run).map(|(_, epoch)| epoch);
         let state = Self { id, kept_epoch };
         if let Some(epoch) = kept_epoch.filter(|_| is_clean) {
             // From here on, a power loss loses records again.
-            write_state(store, state.id.as_deref().unwrap_or_default(), epoch, Durability::Disk).await?;
+            write_state(store, &state.id, epoch, Durability::Disk).await?;
         }
         Ok(state)
     }
@@ -76,8 +77,7 @@ impl BootState {
     /// Stores this run with the present registration. By then the controller knows if records of the previous run were
     /// lost.
     pub async fn remember(&self, store: &Store, broker_epoch: i64) -> Result<(), StorageError> {
-        let Some(id) = &self.id else { return Ok(()) };
-        write_state(store, id, broker_epoch, Durability::Process).await
+        write_state(store, &self.id, broker_epoch, Durability::Process).await
     }
 
     /// Stores that all records are on disk. Has to be the last write before the store is closed. `broker_epoch` is that
@@ -85,7 +85,7 @@ impl BootState {
     pub async fn close(&self, store: &Store, broker_epoch: Option<i64>) -> Result<(), StorageError> {
         // Without this state, the controller does not know yet that records were lost.
         match stored_state(store)? {
-            Some((id, epoch)) if Some(&id) == self.id.as_ref() => {
+            Some((id, epoch)) if id == self.id => {
                 write_state(store, CLEAN, broker_epoch.unwrap_or(epoch), Durability::Disk).await
             }
             Some(_) | None => Ok(()),

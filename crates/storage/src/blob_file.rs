@@ -5,8 +5,9 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+
+use klamm_base::platform::FileExt as _;
 
 const FILE_HEADER_BYTES: u64 = 30;
 /// Key length, value length, expiration, a checksum of these, and a checksum of key and value.

@@ -9,7 +9,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -24,6 +23,7 @@ use super::key::{Key, KeyPrefix};
 use super::location::Location;
 use super::rocks::Rocks;
 use super::{internal_key, options};
+use klamm_base::platform::FileExt as _;
 use klamm_base::types::{Offset, PartitionId};
 
 /// Number of cached entries, of about 100 bytes each. A full cache is cleared.

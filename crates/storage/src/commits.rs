@@ -10,12 +10,11 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use rocksdb::MergeOperands;
 
-use klamm_base::process::boot_id;
+use klamm_base::platform::{FileExt as _, boot_id};
 
 const FILE: &str = "last-commit";
 
@@ -54,14 +53,14 @@ pub(crate) struct Acknowledged {
     pub written: u64,
     /// Number of the last fsynced commit.
     pub(crate) synced: u64,
-    /// Checksum of the operating system's boot id; 0 if it has none.
+    /// Checksum of the boot id; 0 if it is unknown.
     pub boot: u32,
 }
 
 impl Acknowledged {
     /// State of a database that was just opened, which fsyncs what it recovers.
     pub(crate) fn recovered(commit: u64) -> Self {
-        Self { written: commit, synced: commit, boot: boot_id().map_or(0, |id| crc32c::crc32c(&id)) }
+        Self { written: commit, synced: commit, boot: crc32c::crc32c(&boot_id()) }
     }
 
     fn encode(self) -> [u8; 24] {

@@ -17,6 +17,7 @@ use super::reclaim_plan::{Room, level_0_bytes};
 use super::status::Status;
 use super::writer::Writer;
 use klamm_base::error::StorageError;
+use klamm_base::platform;
 
 /// The reserve is 1/20 of the file system, and at most 256 MiB. On a disk it is at least what rewriting one blob file
 /// needs, up to a quarter of the file system.
@@ -211,9 +212,7 @@ impl DiskSpace {
 
     /// Returns the free bytes and the size of the file system.
     fn file_system(&self) -> Option<(u64, u64)> {
-        let found = rustix::fs::statvfs(&self.directory).ok()?;
-        let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
-        Some((bytes(found.f_bavail), bytes(found.f_blocks)))
+        platform::volume(&self.directory).ok().map(|volume| (volume.free_bytes, volume.total_bytes))
     }
 
     /// Waits until the next check; returns false when the store closes.

@@ -3,11 +3,11 @@
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::fd::AsFd;
-use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
+
+use klamm_base::platform::{self, AsFd, FileExt as _, read_cached};
 
 /// Immutable byte range of a file.
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub struct FilePart {
 
 impl FilePart {
     /// False on platforms that cannot tell whether data is in the page cache.
-    pub(crate) const CAN_PEEK: bool = cfg!(target_os = "linux");
+    pub(crate) const CAN_PEEK: bool = platform::CAN_READ_CACHED;
 
     /// Creates a part. The range must lie within the file.
     pub fn new(file: Arc<File>, start: u64, length: usize) -> Self {
@@ -40,12 +40,8 @@ impl FilePart {
 
     /// Loads the bytes into the page cache without copying them. Blocks until the last byte is cached.
     pub(crate) fn prefetch(&self) -> bool {
-        #[cfg(target_os = "linux")]
-        {
-            let length = std::num::NonZeroU64::new(self.length as u64);
-            // Only a hint: without it, sendfile reads the rest.
-            let _ = rustix::fs::fadvise(&self.file, self.start, length, rustix::fs::Advice::WillNeed);
-        }
+        // Only a hint: without it, sendfile reads the rest.
+        platform::read_ahead(&self.file, self.start, self.length);
         self.file.read_exact_at(&mut [0], self.start + self.length as u64 - 1).is_ok()
     }
 
@@ -93,30 +89,9 @@ impl FilePart {
     /// # Errors
     /// `Unsupported` or `InvalidInput` if sendfile does not support this file.
     pub fn send_to(&self, socket: impl AsFd) -> io::Result<usize> {
-        match send(&self.file, self.start, self.length, socket)? {
+        match platform::send_file(&self.file, self.start, self.length, socket)? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             sent => Ok(sent),
         }
     }
-}
-
-#[cfg(target_os = "linux")]
-fn read_cached(file: &File, start: u64, buffer: &mut [u8]) -> io::Result<usize> {
-    let buffers = &mut [io::IoSliceMut::new(buffer)];
-    Ok(rustix::io::preadv2(file, buffers, start, rustix::io::ReadWriteFlags::NOWAIT)?)
-}
-
-#[cfg(target_os = "linux")]
-fn send(file: &File, mut start: u64, length: usize, socket: impl AsFd) -> io::Result<usize> {
-    Ok(rustix::fs::sendfile(socket, file, Some(&mut start), length)?)
-}
-
-#[cfg(not(target_os = "linux"))]
-fn read_cached(_file: &File, _start: u64, _buffer: &mut [u8]) -> io::Result<usize> {
-    Err(io::ErrorKind::WouldBlock.into())
-}
-
-#[cfg(not(target_os = "linux"))]
-fn send(_file: &File, _start: u64, _length: usize, _socket: impl AsFd) -> io::Result<usize> {
-    Err(io::ErrorKind::Unsupported.into())
 }

@@ -19,8 +19,6 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rustix::fs::{FallocateFlags, fallocate};
-use rustix::io::Errno;
 
 use super::batch::Batch;
 use super::database::Database;
@@ -30,6 +28,7 @@ use super::writer::Writer;
 use super::{Durability, options};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::{background_error, errno, errno_in};
+use klamm_base::platform::{self, Errno};
 use klamm_config::meta_properties::store_path;
 
 /// Interval between recovery attempts.
@@ -229,11 +228,7 @@ fn try_disk(directory: &Path, bytes: u64) -> io::Result<()> {
     let mut file = tempfile::tempfile_in(directory)?;
     let files: io::Result<Vec<File>> = (0..FILES).map(|_| file.try_clone()).collect();
     drop(files?);
-    match fallocate(&file, FallocateFlags::empty(), 0, bytes) {
-        // Some file systems do not support preallocation.
-        Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS) => {}
-        Err(error) => return Err(error.into()),
-    }
+    platform::allocate(&file, bytes)?;
     file.write_all(&[0; 4096])?;
     file.sync_all()
 }

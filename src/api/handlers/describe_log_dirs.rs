@@ -73,7 +73,7 @@ fn described(partition: &Partition) -> DescribeLogDirsPartition {
 
 /// Returns the total and the free space of the volume in bytes; -1 if the operating system does not report it.
 fn volume(directory: &Path) -> (i64, i64) {
-    let Ok(volume) = rustix::fs::statvfs(directory) else { return (-1, -1) };
-    let bytes = |blocks: u64| i64::try_from(blocks.saturating_mul(volume.f_frsize)).unwrap_or(i64::MAX);
-    (bytes(volume.f_blocks), bytes(volume.f_bavail))
+    let Ok(volume) = klamm_base::platform::volume(directory) else { return (-1, -1) };
+    let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
+    (signed(volume.total_bytes), signed(volume.free_bytes))
 }

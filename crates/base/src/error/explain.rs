@@ -2,12 +2,10 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use rustix::io::Errno;
-
 use crate::error::StorageError;
+use crate::platform::{self, Errno};
 
 /// Separator before the path in the error text of a temporary file.
 const AT_PATH: &str = " at path ";
@@ -51,11 +49,11 @@ pub fn errno(error: &io::Error) -> Option<Errno> {
 /// Describes the owner of a path and the user of this process. Uses the nearest parent where the path is not
 /// visible.
 fn ownership(path: &Path) -> String {
-    let user = rustix::process::geteuid().as_raw();
+    let user = platform::user_id();
     let seen = path.ancestors().find_map(|path| Some((path, fs::metadata(path).ok()?)));
     match seen {
         Some((seen, metadata)) => {
-            let (owner, mode) = (metadata.uid(), metadata.mode() & 0o7777);
+            let (owner, mode) = (platform::owner(&metadata), platform::mode(&metadata));
             format!(
                 "{} belongs to user {owner} with mode {mode:o}, and klamm runs as user {user}",
                 seen.display()

@@ -3,7 +3,7 @@
 //! A store that cannot open a file stops writing, so connections must never take the descriptors that it needs.
 //! Each user of descriptors has its share of the limit, and the shares add up to the limit.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use crate::platform::OpenFilesLimit;
 
 /// Upper bound of the store's share: more would not make it faster.
 const STORE_MAX: u64 = 512;
@@ -30,7 +30,7 @@ pub struct Descriptors {
 impl Descriptors {
     /// Returns the shares of the current limit.
     pub fn now() -> Self {
-        Self::of(getrlimit(Resource::Nofile).current.unwrap_or(UNLIMITED))
+        Self::of(OpenFilesLimit::get().current.unwrap_or(UNLIMITED))
     }
 
     /// Gives a quarter to the store and an eighth to everything else, up to their upper bounds, and the rest to
@@ -53,10 +53,10 @@ impl Descriptors {
 /// Raises the limit of open files as far as this process may, as the JVM does. Login shells and systemd begin with
 /// 1024, which is for programs that use `select`.
 pub fn raise_limit() {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let OpenFilesLimit { current, maximum } = OpenFilesLimit::get();
     let raised = [maximum, Some(UNLIMITED)].into_iter().any(|limit| {
         let is_more = limit.is_none_or(|limit| current.is_some_and(|current| limit > current));
-        is_more && setrlimit(Resource::Nofile, Rlimit { current: limit, maximum }).is_ok()
+        is_more && OpenFilesLimit { current: limit, maximum }.set().is_ok()
     });
     crate::debug!(?current, ?maximum, raised, "limit of open files");
 }

@@ -9,9 +9,8 @@
 use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 
-use signal_hook::low_level::exit;
-
 use super::{output, temporary};
+use crate::platform::exit;
 
 /// Exit code where klamm did not start, or a command failed.
 pub const FAILED: i32 = 1;

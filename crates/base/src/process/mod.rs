@@ -18,8 +18,3 @@ pub mod private;
 pub mod shell;
 pub mod signals;
 pub mod temporary;
-
-/// Id of this boot of the operating system; `None` if it is unknown. The page cache survives as long as it is the same.
-pub fn boot_id() -> Option<Vec<u8>> {
-    std::fs::read("/proc/sys/kernel/random/boot_id").ok().map(|id| id.trim_ascii().to_vec())
-}

@@ -1,9 +1,10 @@
 //! Directories and files that only their owner can read: data holds records, credentials and dynamic passwords.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
+
+use crate::platform;
 
 pub(crate) const DIRECTORY_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
@@ -14,12 +15,12 @@ pub fn create_directory(path: &Path) -> io::Result<()> {
     if let Some(parent) = path.parent() {
         fs::create_dir_all(parent)?;
     }
-    DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)
+    platform::directory_builder(DIRECTORY_MODE).recursive(true).create(path)
 }
 
 /// Creates a private file, or truncates one that exists.
 pub fn create_file(path: &Path) -> io::Result<File> {
-    File::options().write(true).create(true).truncate(true).mode(FILE_MODE).open(path)
+    platform::file_options(FILE_MODE).write(true).create(true).truncate(true).open(path)
 }
 
 /// Replaces a file by a private one, atomically and durably. Callers must not write one path concurrently.

@@ -6,12 +6,10 @@ use std::io;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
-use signal_hook::iterator::Signals;
-use signal_hook::low_level::signal_name;
 use tokio_util::sync::CancellationToken;
 
 use super::end::end;
+use crate::platform::stop_signals;
 
 /// Signals within this time are one request to stop: `timeout` sends its signal to the process and to its group,
 /// and Ctrl-C reaches a process directly and through its parent.
@@ -27,24 +25,24 @@ const ENDED_BY_SIGNAL: i32 = 128;
 /// # Errors
 /// Errors of the operating system.
 pub fn stop_requests() -> io::Result<CancellationToken> {
-    let mut signals = Signals::new(stop_signals())?;
+    let signals = stop_signals()?;
     let stopping = CancellationToken::new();
     let asked = stopping.clone();
     let listen = move || {
         let mut first = None;
-        for signal in signals.forever() {
-            let name = signal_name(signal).unwrap_or("a signal");
+        for signal in signals {
+            let (name, code) = (signal.name(), ENDED_BY_SIGNAL + signal.number());
             match first {
                 None => {
                     crate::info!("{name} received, stopping");
                     first = Some(Instant::now());
                     asked.cancel();
-                    end_after(STOP_MAX, ENDED_BY_SIGNAL + signal);
+                    end_after(STOP_MAX, code);
                 }
                 // A closing terminal sends SIGHUP several times.
-                Some(first) if signal != SIGHUP && first.elapsed() > ONE_REQUEST => {
+                Some(first) if !signal.is_hangup() && first.elapsed() > ONE_REQUEST => {
                     crate::warn!("{name} received again, exiting");
-                    end(ENDED_BY_SIGNAL + signal);
+                    end(code);
                 }
                 Some(_) => {}
             }
@@ -64,31 +62,6 @@ fn end_after(time: Duration, code: i32) {
     let _ = thread::Builder::new().name("klamm-stop".to_owned()).spawn(wait);
 }
 
-/// Signals that stop the process. `nohup` makes a process ignore SIGHUP; that is kept, as the JVM keeps it.
-fn stop_signals() -> Vec<i32> {
-    let mut stop_signals = vec![SIGTERM, SIGINT, SIGQUIT];
-    if ignored().is_some_and(|mask| !contains(mask, SIGHUP)) {
-        stop_signals.push(SIGHUP);
-    }
-    stop_signals
-}
-
-fn contains(mask: u64, signal: i32) -> bool {
-    mask >> (signal - 1) & 1 == 1
-}
-
-/// Mask of the signals that this process was started to ignore. `None` where the kernel does not report it: then the
-/// handling of such signals is left alone.
-fn ignored() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    ignored_in(&status)
-}
-
-fn ignored_in(status: &str) -> Option<u64> {
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
-    u64::from_str_radix(mask.trim(), 16).ok()
-}
-
 /// Exits when standard input ends, that is, together with the program that holds the other side, however that
 /// program ends.
 ///
@@ -102,21 +75,4 @@ pub fn exit_on_stdin_eof() -> io::Result<()> {
         end(super::end::STDIN_CLOSED);
     };
     thread::Builder::new().name("klamm-input".to_owned()).spawn(wait).map(drop)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reads_ignored_signals_from_the_mask() {
-        let status =
-            "Name:\tklamm\nSigBlk:\t0000000000000000\nSigIgn:\t0000000000001001\nSigCgt:\t0000000000000000\n";
-        let mask = ignored_in(status);
-        assert_eq!(mask, Some(0x1001));
-        assert!(mask.is_some_and(|mask| contains(mask, SIGHUP)
-            && !contains(mask, SIGQUIT)
-            && !contains(mask, SIGTERM)));
-        assert_eq!(ignored_in("Name:\tklamm\n"), None);
-    }
 }

@@ -7,12 +7,13 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io;
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+
+use crate::platform;
 
 const PREFIX: &str = "klamm-ephemeral-";
 /// Attempts to make a directory. Another process may remove it before its lock is held.
@@ -42,7 +43,7 @@ impl Temporary {
         let _ =
             thread::Builder::new().name("klamm-sweep".to_owned()).spawn(move || remove_abandoned(&abandoned));
         for _ in 0..ATTEMPTS {
-            let private = fs::Permissions::from_mode(super::private::DIRECTORY_MODE);
+            let private = platform::permissions(super::private::DIRECTORY_MODE);
             let path =
                 tempfile::Builder::new().prefix(PREFIX).permissions(private).tempdir_in(parent)?.keep();
             if let Some(lock) = lock(&path, true) {
@@ -97,15 +98,15 @@ fn lock(path: &Path, is_new: bool) -> Option<File> {
     }
     // Another process may have removed it before it was locked.
     let (held, named) = (directory.metadata().ok()?, fs::symlink_metadata(path).ok()?);
-    (held.ino() == named.ino() && held.dev() == named.dev()).then_some(directory)
+    platform::is_same_file(&held, &named).then_some(directory)
 }
 
 /// Removes the directories that ended processes of this user left in `parent`.
 fn remove_abandoned(parent: &Path) {
-    let user = rustix::process::geteuid().as_raw();
+    let user = platform::user_id();
     for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
         let is_ours = entry.file_name().to_str().is_some_and(|name| name.starts_with(PREFIX))
-            && entry.metadata().is_ok_and(|found| found.is_dir() && found.uid() == user);
+            && entry.metadata().is_ok_and(|found| found.is_dir() && platform::owner(&found) == user);
         if is_ours && let Some(_lock) = lock(&entry.path(), false) {
             crate::info!(directory = %entry.path().display(), "removing temporary directory of an exited process");
             remove(&entry.path());
@@ -140,7 +141,7 @@ mod tests {
             assert!(kept.exists(), "{}", kept.display());
         }
         let path = used.path().to_owned();
-        assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o700);
+        assert_eq!(platform::mode(&fs::metadata(&path).unwrap()) & 0o777, 0o700);
         drop(used);
         assert!(!path.exists());
     }

@@ -1,8 +1,7 @@
 //! Certificates for development: a CA that is created once, and server certificates that it signs.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use rcgen::{
@@ -11,6 +10,8 @@ use rcgen::{
 };
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
+
+use klamm_base::platform;
 
 /// Years for which the certificates are valid.
 const YEARS: i32 = 10;
@@ -139,7 +140,7 @@ fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let mut file = OpenOptions::new().mode(mode).write(true).create_new(true).open(&beside)?;
+    let mut file = platform::file_options(mode).write(true).create_new(true).open(&beside)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     fs::rename(beside, path)

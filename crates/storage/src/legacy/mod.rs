@@ -33,7 +33,7 @@ use super::rocks::Rocks;
 use super::{Durability, blob_file, internal_key, options};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
-use klamm_base::process::boot_id;
+use klamm_base::platform::{boot_id, volume};
 use klamm_config::meta_properties::{MetaProperties, store_path};
 use manifest::Manifest;
 use wal::{End, Wal};
@@ -129,8 +129,7 @@ fn bytes_to_recover(store: &Path) -> io::Result<Option<u64>> {
 
 /// Refuses to begin a recovery that cannot finish, while the earlier klamm can still open the directory.
 fn check_space(directory: &Path, needed: u64) -> Result<(), StorageError> {
-    let found = rustix::fs::statvfs(directory).map_err(|error| unusable(directory, &error.into()))?;
-    let free = found.f_bavail.saturating_mul(found.f_frsize);
+    let free = volume(directory).map_err(|error| unusable(directory, &error))?.free_bytes;
     if free >= needed {
         return Ok(());
     }
@@ -250,7 +249,7 @@ fn replay(directory: &Path, folder: &Path, rocks: &Rocks) -> Result<(), StorageE
         }
     };
     let stored = rocks.get(&Key::BootId.encode())?;
-    let is_same_boot = stored.zip(boot_id()).is_some_and(|(stored, id)| stored.starts_with(&id));
+    let is_same_boot = stored.is_some_and(|stored| stored.starts_with(&boot_id()));
     if let End::Corrupt(cause) = &end {
         klamm_base::error!(
             cause,

@@ -33,7 +33,7 @@ fn killed() -> tempfile::TempDir {
         min_blob_size=4096;enable_blob_direct_write=true;allow_concurrent_memtable_write=false;compression=kNoCompression";
     let db = DB::open(&Options::default().get_options_from_string(options).unwrap(), running.path()).unwrap();
     db.put(Key::MetaProperties.encode(), properties).unwrap();
-    db.put(Key::BootId.encode(), boot_id().unwrap_or_default()).unwrap();
+    db.put(Key::BootId.encode(), boot_id()).unwrap();
     for number in 0..EXTENTS {
         db.put(key(number).encode(), value(number)).unwrap();
         if number == 1 {

@@ -4,7 +4,6 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use super::encoding::{number, string};
@@ -12,6 +11,7 @@ use super::log_file::LogReader;
 use super::{invalid, numbered};
 use crate::batch::Batch;
 use crate::blob_file::{self, RECORD_HEADER_BYTES};
+use klamm_base::platform::FileExt as _;
 
 /// Extensions of the copies with which format 2's recovery replaces all WAL files.
 pub(super) const COPIES: [&str; 2] = ["adopted", "complete"];

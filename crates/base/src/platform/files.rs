@@ -1,0 +1,79 @@
+//! Owners and modes of files, locks, and space on file systems.
+
+use std::fs::{DirBuilder, File, Metadata, OpenOptions, Permissions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::path::Path;
+
+use rustix::fs::{FallocateFlags, FlockOperation, fallocate};
+use rustix::io::Errno;
+
+/// Directory whose files are in memory. Not every system has it.
+pub const MEMORY_DIRECTORY: &str = "/dev/shm";
+
+/// Space of a file system.
+#[derive(Clone, Copy, Debug)]
+pub struct Volume {
+    pub total_bytes: u64,
+    /// Bytes that an unprivileged user can still write.
+    pub free_bytes: u64,
+}
+
+/// Returns the space of the file system that has this path.
+pub fn volume(path: &Path) -> io::Result<Volume> {
+    let found = rustix::fs::statvfs(path)?;
+    let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
+    Ok(Volume { total_bytes: bytes(found.f_blocks), free_bytes: bytes(found.f_bavail) })
+}
+
+/// Allocates the first bytes of a file, if its file system supports preallocation.
+pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
+    match fallocate(file, FallocateFlags::empty(), 0, bytes) {
+        // `NOTSUP` is another number than `OPNOTSUPP` on macOS only.
+        Err(error) if ![Errno::OPNOTSUPP, Errno::NOTSUP, Errno::NOSYS].contains(&error) => Err(error.into()),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+/// Takes a shared POSIX record lock, the kind of Java's `FileLock`, on a file that is open for reading, until it is
+/// closed. Returns false if another process holds an exclusive one.
+pub fn try_record_lock_shared(file: &File) -> io::Result<bool> {
+    match rustix::fs::fcntl_lock(file, FlockOperation::NonBlockingLockShared) {
+        Ok(()) => Ok(true),
+        Err(Errno::AGAIN | Errno::ACCESS) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Options with which a new file gets this mode, less the umask.
+pub fn file_options(mode: u32) -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.mode(mode);
+    options
+}
+
+/// Builder with which new directories get this mode, less the umask.
+pub(crate) fn directory_builder(mode: u32) -> DirBuilder {
+    let mut builder = DirBuilder::new();
+    builder.mode(mode);
+    builder
+}
+
+pub(crate) fn permissions(mode: u32) -> Permissions {
+    Permissions::from_mode(mode)
+}
+
+/// Permission bits of a file, as `chmod` takes them.
+pub fn mode(metadata: &Metadata) -> u32 {
+    metadata.mode() & 0o7777
+}
+
+/// Id of the user who owns a file.
+pub fn owner(metadata: &Metadata) -> u32 {
+    metadata.uid()
+}
+
+/// True if both describe one file, by whatever names.
+pub fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
+    one.ino() == other.ino() && one.dev() == other.dev()
+}
