@@ -65,9 +65,8 @@ async fn create_named(
     creator: Creator,
 ) -> BTreeMap<String, ApiError> {
     let (config, image) = (broker.metadata.broker_config(), broker.metadata.image());
-    // Fenced brokers count too: replicas stay on a broker during maintenance.
-    let usable = image.brokers.values().filter(|broker| broker.takes_replicas()).count();
-    let topics: Vec<NewTopic> = names.iter().map(|name| topic(&config, usable, name)).collect();
+    // Brokers that are fenced, stopping or cordoned count too: the topic would keep its fewer replicas for good.
+    let topics: Vec<NewTopic> = names.iter().map(|name| topic(&config, image.brokers.len(), name)).collect();
     let address = creator.client.as_ref().map_or(Ipv4Addr::UNSPECIFIED.into(), |client| client.address);
     let created = create_by(broker, topics, creator).await;
     let mut failed = BTreeMap::new();
@@ -168,9 +167,9 @@ fn creatable(topic: &NewTopic) -> CreatableTopic {
 
 /// Settings for a topic that is created on first use: the broker's defaults or, for a coordinator topic, the
 /// settings that the coordinator needs (`AutoTopicCreationManager`).
-pub(crate) fn topic(config: &BrokerConfig, usable: usize, name: &str) -> NewTopic {
+pub(crate) fn topic(config: &BrokerConfig, brokers: usize, name: &str) -> NewTopic {
     let as_wished = |key: &str| config.layers.get(key).is_some();
-    let spread = usable.clamp(1, DEFAULT_REPLICAS);
+    let spread = brokers.clamp(1, DEFAULT_REPLICAS);
     let replicas = |key: &str, configured: i16| {
         if as_wished(key) { configured } else { i16::try_from(spread).unwrap_or(configured) }
     };

@@ -427,12 +427,19 @@ async fn a_cordoned_broker_gets_no_new_partitions() {
     configure(&[("cordoned.log.dirs", "*")]).await;
     eventually("the broker is cordoned", is_cordoned).await;
     assert_eq!(create().await, Err(ErrorCode::InvalidReplicaAssignment));
+    let offsets = klamm_base::types::CONSUMER_OFFSETS_TOPIC;
+    let failed = crate::api::auto_create::create(&cluster.nodes[&1].broker.handles, vec![offsets]).await;
+    assert_eq!(failed.get(offsets).map(|error| error.code), Some(ErrorCode::InvalidReplicationFactor));
     cluster.stop(3).await;
     cluster.start(3).await;
     eventually("the broker is cordoned after a restart", is_cordoned).await;
     configure(&[]).await;
     eventually("the broker is no longer cordoned", || !is_cordoned()).await;
     assert_eq!(create().await, Ok(()));
+    assert!(
+        crate::api::auto_create::create(&cluster.nodes[&1].broker.handles, vec![offsets]).await.is_empty()
+    );
+    assert_eq!(metadata.image().topics.get(offsets).unwrap().partition(0).unwrap().replicas.len(), 3);
     drop(metadata);
     cluster.stop_all().await;
 }

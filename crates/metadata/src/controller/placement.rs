@@ -31,7 +31,7 @@ pub fn place(
     }
     if replicas > racks.total {
         return Err(format!(
-            "the replication factor {replicas} cannot be reached with {} usable broker(s).",
+            "the replication factor {replicas} cannot be reached with {} usable broker(s): add brokers, or uncordon their directories.",
             racks.total
         ));
     }
