@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import socket
+import struct
 from contextlib import closing
 
 import pytest
@@ -52,6 +54,21 @@ def test_all_nodes_stop_and_start_one_after_the_other(kafka_lab: Lab) -> None:
             for node in (1, 2, 3):
                 kafka.do(f"{event} node={node}")
         assert_serves(kafka, "a")
+
+
+@pytest.mark.parametrize("action", ["event='stop-node node=1'", "hold=forever", "after hang"])
+def test_a_stopping_node_does_not_wait_for_a_request_that_a_rule_pauses(kafka: Kafka, action: str) -> None:
+    rule = kafka.fault(f"ListGroups client=paused {action}")
+    with socket.create_connection(("127.0.0.1", int(kafka.bootstrap_servers.split(":")[1])), 60) as connection:
+        request = struct.pack(">hhih", 16, 0, 1, 6) + b"paused"
+        connection.sendall(struct.pack(">i", len(request)) + request)
+        rule.hits(at_least=1)
+        if "stop-node" not in action:
+            kafka.do("stop-node node=1")
+        assert connection.recv(1) == b""
+    kafka.do("start-node node=1")
+    # The journal has only requests that ended by themselves, not at the timeout of the shutdown.
+    assert [request["api"] for request in kafka.requests(client="paused")] == ["ListGroups"]
 
 
 @pytest.mark.parametrize("event", ["stop-node", "start-node", "disk-full for=1s"])

@@ -407,10 +407,8 @@ impl VirtualCluster {
         if !node.is_started() {
             return Err(format!("node {id} is not running"));
         }
-        let broker = node.take_broker().await;
-        // Release the lock: shutdown waits for in-flight requests, whose events may need it.
-        drop(nodes);
-        if let Some(broker) = broker {
+        // The lock is held until the end, so that a start or a reset does not find the store still open.
+        if let Some(broker) = node.take_broker().await {
             broker.shutdown().await;
         }
         Ok(())

@@ -151,14 +151,22 @@ async fn act(
     if let Action::Error(code) = decision.action {
         return refuse(request, context, &Fails { code: code.code(), decision, names }).await;
     }
-    let pause = pause(faults, decision);
+    let (pause, stopping) = (pause(faults, decision), context.broker.stopping.clone());
+    // A shutdown waits for requests, and the event may be waiting for that shutdown.
+    let pause = async move {
+        tokio::select! {
+            biased;
+            () = pause => Ok(()),
+            () = stopping.cancelled() => Err(Disconnect::Injected),
+        }
+    };
     let disconnects = matches!(decision.action, Action::Cut | Action::Hang);
     let mut response = if decision.rule.after {
         let response = request.serve(context)?.await?;
-        pause.await;
+        pause.await?;
         response
     } else {
-        pause.await;
+        pause.await?;
         if disconnects { None } else { request.serve(context)?.await? }
     };
     if disconnects {
