@@ -58,7 +58,7 @@ impl Environment {
     }
 
     /// Reads a boolean in its usual spellings.
-    fn flag(&self, name: &str) -> Result<bool, ConfigError> {
+    pub(super) fn flag(&self, name: &str) -> Result<bool, ConfigError> {
         let Some(text) = self.text(name)? else { return Ok(false) };
         match text.trim().to_ascii_lowercase().as_str() {
             "1" | "true" | "yes" | "y" | "on" | "t" => Ok(true),
@@ -71,6 +71,18 @@ impl Environment {
     pub(super) fn texts(&self) -> BTreeMap<String, String> {
         let text = |(name, value): (&String, &OsString)| Some((name.clone(), value.to_str()?.to_owned()));
         self.0.iter().filter_map(text).collect()
+    }
+
+    /// All variables, with replacement characters in values that are not UTF-8.
+    pub(super) fn lossy_texts(&self) -> BTreeMap<String, String> {
+        self.0.iter().map(|(name, value)| (name.clone(), value.to_string_lossy().into_owned())).collect()
+    }
+
+    /// Returns a copy without these variables.
+    pub(super) fn without(&self, names: &[&str]) -> Self {
+        let mut variables = self.0.clone();
+        variables.retain(|name, _| !names.contains(&name.as_str()));
+        Self(variables)
     }
 
     /// Directory for the data of the user's programs.

@@ -27,6 +27,8 @@ mod logins;
 mod protocols;
 mod secrets;
 mod security;
+mod service;
+mod shared;
 mod topics;
 mod users;
 mod warnings;
@@ -306,6 +308,7 @@ impl Options {
             Some(path) => file::read_properties(path)?,
             None => Default::default(),
         };
+        let environment = &self.own_environment(environment, &values, &mut warnings)?;
         values.extend(listener::with_derived(environment.keys()?, &values));
         let overrides = self.overrides(environment)?;
         values.extend(overrides.clone());
@@ -331,6 +334,7 @@ impl Options {
         let data_dir = self.data_dir(&values, environment, &mut warnings)?;
         warnings.extend(cordon::remove_partial(&mut values, &data_dir, self.data_dir.is_some()));
         if !self.ephemeral {
+            warnings.extend(service::check_data_dir(&data_dir, environment)?);
             values.insert("log.dirs".to_owned(), data_dir.display().to_string());
         }
         let mut draft = Draft::new(values, &environment.texts(), self.has_users(environment))?;

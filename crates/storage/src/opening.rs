@@ -34,7 +34,9 @@ pub(crate) fn in_memory(directory: &Path, memory: &Memory, compacts: bool) -> Re
 
 pub(crate) fn on_disk(directory: &Path, change: impl FnOnce(&mut Options)) -> Result<Opened, StorageError> {
     if !options::HAS_FAST_CHECKSUMS {
-        klamm_base::warn!("built without SSE4.2 and PCLMUL, checksums are slow");
+        klamm_base::warn!(
+            "built without CRC32C instructions, checksums are slow: build with RUSTFLAGS=-Ctarget-cpu=native"
+        );
     }
     let path = store_path(directory);
     let failed = |error| open_error(directory, &error);

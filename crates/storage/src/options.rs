@@ -37,8 +37,11 @@ const MANIFEST_BYTES: usize = 1 << 20;
 
 /// True when compiled for processors with CRC32C instructions. RocksDB decides at compile time, and every
 /// written byte is checksummed. `.cargo/config.toml` sets the flags.
-pub(crate) const HAS_FAST_CHECKSUMS: bool =
-    !cfg!(target_arch = "x86_64") || (cfg!(target_feature = "sse4.2") && cfg!(target_feature = "pclmulqdq"));
+pub(crate) const HAS_FAST_CHECKSUMS: bool = cfg!(any(
+    all(target_feature = "sse4.2", target_feature = "pclmulqdq"),
+    all(target_feature = "crc", target_feature = "aes"),
+    not(any(target_arch = "x86_64", target_arch = "aarch64"))
+));
 
 /// Number of blob files that the index may keep open. RocksDB has the rest of the store's share.
 pub(crate) fn index_descriptors() -> usize {

@@ -1,6 +1,6 @@
 //! Everything that depends on the operating system. `src/tidy.rs` keeps such code out of all other modules.
 //!
-//! [`files`], [`process`], [`signals`], [`machine`] and [`container`] serve every POSIX system. Where they read `/proc`,
+//! [`files`], [`process`], [`signals`], [`machine`], [`mount`] and [`container`] serve every POSIX system. Where they read `/proc`,
 //! they also work without it. `linux` has the system calls that only Linux offers, and `portable` has the same items
 //! for other systems. The tests of `portable` run on Linux too.
 
@@ -9,6 +9,7 @@ mod files;
 #[cfg(target_os = "linux")]
 mod linux;
 mod machine;
+mod mount;
 #[cfg(any(test, not(target_os = "linux")))]
 mod portable;
 mod process;
@@ -31,6 +32,7 @@ pub use files::{
 };
 pub(crate) use files::{directory_builder, permissions};
 pub use machine::{boot_id, host_name, local_addresses};
+pub use mount::Mount;
 pub use process::{IoCounters, command_in_own_group, user_id};
 pub(crate) use process::{OpenFilesLimit, exit, send_datagram};
 pub(crate) use signals::stop_signals;
