@@ -89,6 +89,8 @@ lint: setup rocksdb ## Check formatting, clippy, documentation and links; warnin
 	@scripts/links.sh
 	cargo fmt --all -- --check
 	cargo clippy --workspace --all-targets --locked -- -D warnings
+	@# --all-targets turns on the crates' test-util features. This is the code that a release build compiles.
+	cargo check --workspace --locked
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --document-private-items --locked
 
 .PHONY: lint-scripts
@@ -139,6 +141,7 @@ sim properties: export CARGO_PROFILE_RELEASE_LTO := off
 sim properties: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS := 16
 .PHONY: sim
 sim: setup rocksdb ## Simulate clusters with SEEDS=2000 seeds, every schedule of small quorums, and mutants. WORLD=quorum SEED=7 repeats one with a trace
+	$(if $(SEED),$(if $(filter quorum replication,$(WORLD)),,$(error SEED needs WORLD=quorum or WORLD=replication)))
 	KLAMM_SIM_SEEDS=$(SEEDS) $(if $(SEED),KLAMM_SIM_SEED=$(SEED)) \
 	  cargo test --release --locked -p klamm-sim $(if $(SEED),tests::$(WORLD)_survives) -- --nocapture --test-threads 1
 
@@ -208,9 +211,10 @@ bench-lab: build ## Measure what clusters of the lab cost, with their snapshots,
 setup-bench:
 	@scripts/setup-bench.sh
 
+# cargo also builds the binary for a benchmark, with the crates' test-util features. It must not replace target/release/klamm.
 .PHONY: bench-micro
 bench-micro: setup rocksdb ## Micro-benchmarks of the steps of a request (criterion). FILTER="produce" selects by name
-	cargo bench --locked -p klamm --bench request -- $(FILTER)
+	cargo bench --locked --target-dir $(TARGET_DIR)/micro -p klamm --bench request -- $(FILTER)
 
 .PHONY: flame
 flame: setup rocksdb ## Profile klamm with perf under WORKLOAD=produce, consume, requests or latency; writes target/flame
@@ -241,7 +245,7 @@ test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python,
 	strip -o $(TARGET_DIR)/klamm-stripped $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)
 	$(MAKE) test-packages PACKAGES="python node java" KLAMM_BIN=$(TARGET_DIR)/klamm-stripped
 
-dist/klamm: Cargo.toml Cargo.lock packages/binary/nss.c scripts/package-binary.sh $(shell find src crates -name '*.rs') | setup rocksdb
+dist/klamm: Cargo.toml Cargo.lock packages/binary/nss.c scripts/package-binary.sh $(shell find src crates -type f) | setup rocksdb
 	scripts/package-binary.sh $(TARGET_DIR)
 
 .PHONY: setup
