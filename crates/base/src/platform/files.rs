@@ -26,11 +26,6 @@ pub fn volume(path: &Path) -> io::Result<Volume> {
     Ok(Volume { total_bytes: bytes(found.f_blocks), free_bytes: bytes(found.f_bavail) })
 }
 
-/// Mounts of this process in the format of `proc_pid_mountinfo(5)`. Only Linux has it.
-pub fn mount_table() -> Option<String> {
-    std::fs::read("/proc/self/mountinfo").ok().map(|table| String::from_utf8_lossy(&table).into_owned())
-}
-
 /// Allocates the first bytes of a file, if its file system supports preallocation.
 pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     match fallocate(file, FallocateFlags::empty(), 0, bytes) {
