@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -17,6 +18,16 @@ pub fn user_id() -> u32 {
 /// Exits without running exit handlers.
 pub(crate) fn exit(code: i32) -> ! {
     signal_hook::low_level::exit(code)
+}
+
+/// Replaces this process by a command. Returns only if that fails.
+pub fn replace_process(command: &mut std::process::Command) -> io::Error {
+    command.exec()
+}
+
+/// True if the permissions of a file or directory keep this user from writing to it.
+pub fn is_write_denied(path: &Path) -> bool {
+    rustix::fs::access(path, rustix::fs::Access::WRITE_OK) == Err(rustix::io::Errno::ACCESS)
 }
 
 /// Command whose process gets no signals from the terminal, such as that of Ctrl-C.
