@@ -128,7 +128,7 @@ pub(super) struct Home {
 /// Reserves a port by binding a socket that never listens. On Linux the node can still listen on that port, and the
 /// kernel does not assign it to another socket while the node is stopped.
 fn reserve_port() -> Option<(u16, Arc<TcpSocket>)> {
-    let socket = TcpSocket::new_v4().ok().filter(|_| cfg!(target_os = "linux"))?;
+    let socket = TcpSocket::new_v4().ok().filter(|_| klamm_base::platform::CAN_RESERVE_PORTS)?;
     socket.set_reuseaddr(true).ok()?;
     socket.bind((Ipv4Addr::LOCALHOST, 0).into()).ok()?;
     Some((socket.local_addr().ok()?.port(), Arc::new(socket)))
