@@ -18,6 +18,7 @@ use klamm_metadata::command::NewTopic;
 use klamm_metadata::recover::Recovery;
 use klamm_quorum::export::export_directory;
 use klamm_storage::Store;
+use tokio_util::sync::CancellationToken;
 
 // Also used by RocksDB. A small request costs a fifth less CPU than with the C library's allocator.
 klamm_base::linux_allocator!(mimalloc::MiMalloc);
@@ -26,6 +27,9 @@ klamm_base::linux_allocator!(mimalloc::MiMalloc);
 /// events, so with tokio's default of 61 the run queue would grow: of a thousand busy connections, some would wait much
 /// longer than others.
 const TASKS_PER_POLL: u32 = 1024;
+
+const AFTER_IMPORT: &str = "Start klamm with Kafka's server.properties: its settings, such as retention and the \
+                            authorizer, are not in the directories.";
 
 fn main() {
     let arguments: Vec<_> = std::env::args_os().collect();
@@ -44,13 +48,25 @@ fn main() {
 }
 
 fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
-    let Invocation { options, environment, warnings, .. } = invocation;
+    let Invocation { options, environment, warnings, import, .. } = invocation;
     let options = options.with_environment(&environment)?;
-    let settings = options.settings(&environment)?;
+    let (mut settings, directories) = options.settings_and_directories(&environment)?;
     let levels = start_logging(settings.log_format, environment.text("RUST_LOG")?);
     exit_on_panic();
     for warning in warnings {
         tracing::warn!("{warning}");
+    }
+    if let Some(given) = import {
+        descriptors::raise_limit();
+        let imported = directories.import(&given, &settings, &signals::stop_requests()?)?;
+        output::stdout().say(&format!("{imported}\n{AFTER_IMPORT}"));
+        return Ok(());
+    }
+    if matches!(
+        options.command,
+        Some(Command::ExportMetadata { .. } | Command::Format(_) | Command::Recover { .. })
+    ) {
+        directories.prepare(&mut settings, &environment, &CancellationToken::new())?;
     }
     match &options.command {
         Some(Command::ExportMetadata { to }) => export_metadata(&settings, to),
@@ -75,12 +91,19 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
             if options.end_with_stdin {
                 signals::exit_on_stdin_eof()?;
             }
+            let stopping = signals::stop_requests()?;
+            descriptors::raise_limit();
+            if !directories.prepare(&mut settings, &environment, &stopping)? {
+                tracing::info!("stopped");
+                return Ok(());
+            }
+            settings.adopt_imported_quorum()?;
             let extras = Extras {
                 clients: settings.clients.clone(),
                 seed: settings.seed.clone(),
                 has_lab: settings.lab,
             };
-            block_on(run(broker_settings(settings, levels), extras))
+            block_on(run(broker_settings(settings, levels), extras, stopping))
         }
     }
 }
@@ -217,11 +240,9 @@ struct Extras {
 }
 
 /// Serves until shutdown is requested.
-async fn run(settings: Settings, extras: Extras) -> Result<(), Box<dyn Error>> {
+async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) -> Result<(), Box<dyn Error>> {
     let Extras { clients, seed, has_lab } = extras;
     let listeners = settings.listeners.clone();
-    let stopping = signals::stop_requests()?;
-    descriptors::raise_limit();
     let (mut extension, clock) = (Extension::default(), Clock::system());
     let lab = if has_lab {
         let (lab, faults) = (Lab::new(settings.levels.clone())?, Arc::new(Faults::new(0)));

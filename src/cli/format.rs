@@ -99,7 +99,7 @@ impl Settings {
     }
 
     /// Address of this node's controller, if the configuration has it.
-    fn own_controller(&self) -> VoterAddress {
+    pub(super) fn own_controller(&self) -> VoterAddress {
         let own = self.listeners.iter().find(|listener| listener.kind.serves_controller());
         let (host, port) = own.map_or_else(Default::default, |listener| {
             listener.advertised.clone().unwrap_or_else(|| (listener.host.clone(), listener.port))

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgMatches, CommandFactory as _, FromArgMatches as _, value_parser};
 
-use super::{Command, Environment, Options};
+use super::{Command, Environment, Options, import};
 
 pub(super) const USERS_FILE: &str = "KLAMM_USERS_FILE";
 pub(super) const SECRETS_DIR: &str = "KLAMM_SECRETS_DIR";
@@ -24,6 +24,8 @@ pub struct Invocation {
     pub environment: Environment,
     /// Warnings about the arguments and variables.
     pub warnings: Vec<String>,
+    /// Arguments of `klamm import`, for which the options have no command.
+    pub import: Option<Vec<PathBuf>>,
 }
 
 /// Definition of the command line.
@@ -32,6 +34,7 @@ pub(crate) fn command() -> clap::Command {
         Arg::new(variable).long(long).value_parser(value_parser!(PathBuf))
     };
     let command = Options::command()
+        .subcommand(import::command())
         .arg(
             path(USERS_FILE, "users-file")
                 .value_name("FILE")
@@ -65,7 +68,7 @@ impl Invocation {
             options.users.extend(list("users"));
             options.allow.extend(list("allow"));
         }
-        if options.command.is_some() {
+        if matches.subcommand().is_some() {
             keep_values_before_subcommand(&mut options, arguments);
         }
         let mut variables: Vec<(OsString, OsString)> = variables.into_iter().collect();
@@ -88,7 +91,7 @@ impl Invocation {
         if options.command.is_none() {
             warnings.extend(super::warnings::of_variables(&environment.texts()));
         }
-        Ok(Self { options, environment, warnings })
+        Ok(Self { options, environment, warnings, import: import::arguments(&matches) })
     }
 }
 
@@ -108,8 +111,7 @@ fn keep_values_before_subcommand(options: &mut Options, arguments: &[OsString]) 
 fn warnings(options: &Options, matches: &ArgMatches) -> Vec<String> {
     let mut warnings = Vec::new();
     let unused: &[&str] = match options.command {
-        None => &[],
-        Some(Command::Cluster(_)) => &["listen", "advertise", "join", "admin_listen", "seed", "lab"],
+        None | Some(Command::Cluster(_)) => &["listen", "advertise", "join", "admin_listen", "seed", "lab"],
         Some(_) => &SECURITY,
     };
     if let Some(subcommand) = matches.subcommand_name() {

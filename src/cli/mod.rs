@@ -21,6 +21,7 @@ mod cluster;
 mod cordon;
 mod environment;
 mod format;
+mod import;
 mod invocation;
 mod lab;
 mod logins;
@@ -37,6 +38,7 @@ pub use clients::ClientSettings;
 pub use cluster::ClusterError;
 pub use environment::Environment;
 pub use format::Formatting;
+pub use import::KafkaDirectories;
 pub use invocation::Invocation;
 #[cfg(test)]
 pub(crate) use invocation::command;
@@ -74,6 +76,8 @@ Examples:
   klamm dump DIR --bootstrap-server kafka1:9092
                                              topics, records and offsets as files, which
                                              klamm seed writes to another cluster
+  klamm import /var/lib/kafka/data --data-dir DIR
+                                             take over the data of a stopped Kafka node
   klamm recover --data-dir DIR               continue with one node after the majority of
                                              the controllers is permanently lost
 
@@ -304,6 +308,17 @@ impl Options {
     /// # Errors
     /// A sentence that says what to change.
     pub fn settings(&self, environment: &Environment) -> Result<Settings, ConfigError> {
+        Ok(self.settings_and_directories(environment)?.0)
+    }
+
+    /// Returns the settings, and the directories in which an import looks for Kafka's data.
+    ///
+    /// # Errors
+    /// As [`Self::settings`].
+    pub fn settings_and_directories(
+        &self,
+        environment: &Environment,
+    ) -> Result<(Settings, KafkaDirectories), ConfigError> {
         let (mut values, mut warnings) = match &self.config {
             Some(path) => file::read_properties(path)?,
             None => Default::default(),
@@ -331,6 +346,7 @@ impl Options {
         let raised = self.protect_listeners(&mut values, environment)?;
         warnings::refuse(&values)?;
         warnings.extend(warnings::collect(&values));
+        let directories = KafkaDirectories::of(&values);
         let data_dir = self.data_dir(&values, environment, &mut warnings)?;
         warnings.extend(cordon::remove_partial(&mut values, &data_dir, self.data_dir.is_some()));
         if !self.ephemeral {
@@ -353,7 +369,7 @@ impl Options {
         let admin_listen = admin_listen.map_err(|error| ConfigError(format!("--admin-listen: {error}")))?;
         let listeners = listener::listeners(&broker)?;
         security::check_inter_broker(&broker, &listeners)?;
-        Ok(Settings {
+        let settings = Settings {
             controllers: broker.controllers(&listeners),
             seed: self.seed.clone().or(environment.text("KLAMM_SEED_FILE")?.map(PathBuf::from)),
             listeners,
@@ -369,7 +385,8 @@ impl Options {
             log_format: self.log_format.unwrap_or_default(),
             cluster_id: environment.first(&["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"])?,
             warnings,
-        })
+        };
+        Ok((settings, directories))
     }
 
     /// Applies `--join`: sets the bootstrap servers, and makes this node a voter if it is a controller.

@@ -26,7 +26,7 @@ const DEFAULT_FILTER: &str = "warn,klamm=info";
 const ROOT: &str = "root";
 
 /// Modules of klamm, each of which is a logger.
-const MODULES: [&str; 28] = [
+const MODULES: [&str; 29] = [
     "admin",
     "api",
     "broker",
@@ -38,6 +38,7 @@ const MODULES: [&str; 28] = [
     "error",
     "faults",
     "http_client",
+    "import",
     "lab",
     "log",
     "logging",

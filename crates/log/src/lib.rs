@@ -15,6 +15,7 @@
 //! - `transactions` tracks the start of open transactions, which is the end of the log for `read_committed`
 //!   consumers, and the index of aborted transactions. `verification` ensures that no transaction begins
 //!   without the knowledge of its coordinator.
+//! - [`LogImport`] fills a log from Apache Kafka's files.
 //! - `compaction` keeps the newest record of each key in compacted topics.
 //! - [`batch`](klamm_protocol::batch) encodes and decodes record batches, and [`compression`](klamm_protocol::compression) their records.
 
@@ -23,6 +24,7 @@ mod compaction;
 mod dating;
 mod epochs;
 mod follow;
+mod import;
 mod in_place;
 mod leadership;
 mod manager;
@@ -50,6 +52,7 @@ mod watch;
 
 pub use compaction::{CleanerMetrics, CleanerSettings};
 pub use follow::LeaderResponse;
+pub use import::{LogHistory, LogImport};
 pub use klamm_storage::{FilePart, GroupCommit, Ops};
 pub use leadership::{
     ANY_BROKER_EPOCH, BrokerStatus, Brokers, FollowerFetch, IsrAccepted, IsrMember, IsrOutcome, IsrProposal,

@@ -157,6 +157,11 @@ impl Transactions {
         self.ongoing.insert(first_offset, producer_id);
     }
 
+    /// Removes all open transactions. Call [`Self::begin`] afterwards for those that stay open.
+    pub(crate) fn clear_ongoing(&mut self) {
+        self.ongoing.clear();
+    }
+
     /// Ends a transaction. Returns the last stable offset for the time when the marker is stored.
     pub fn end(&mut self, first_offset: Offset, marker: Offset) -> Offset {
         self.ongoing.remove(&first_offset);

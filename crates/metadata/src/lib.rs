@@ -8,6 +8,7 @@
 //! - `follow`: task of every node that applies the committed log and publishes images;
 //! - `active`: task of the active controller;
 //! - [`recover`]: restart of a single node as a cluster of its own;
+//! - [`imported`]: state that a node takes over from Apache Kafka's directories;
 //! - `publisher`: applies images to the logs of this broker;
 //! - [`Metadata`]: interface for the rest of the broker.
 
@@ -17,6 +18,7 @@ pub mod controller;
 mod follow;
 mod handle;
 pub mod image;
+pub mod imported;
 pub(crate) mod loader;
 mod publisher;
 pub mod recover;

@@ -35,7 +35,7 @@ pub struct Node {
 }
 
 /// Value that replaces the id of the run after a clean shutdown.
-const CLEAN: &[u8] = b"clean";
+pub(crate) const CLEAN: &[u8] = b"clean";
 
 /// Identifies the run of the operating system in which the store was written last, with the broker epoch of that time.
 /// Within one run, no write is lost, however processes end. After a clean shutdown, none is lost in a restart of the
@@ -107,8 +107,12 @@ async fn write_state(
     durability: Durability,
 ) -> Result<(), StorageError> {
     let mut ops = Ops::new();
-    ops.put(&Key::BootId, [id, format!(" {epoch}").as_bytes()].concat());
+    put_state(&mut ops, id, epoch);
     store.commit(ops, durability).await
+}
+
+pub(crate) fn put_state(ops: &mut Ops, id: &[u8], epoch: i64) {
+    ops.put(&Key::BootId, [id, format!(" {epoch}").as_bytes()].concat());
 }
 
 /// Configuration of the metadata log: unlimited retention, and a sync after every append.

@@ -20,6 +20,7 @@ pub mod header;
 pub mod json;
 pub mod messages;
 pub mod pattern;
+pub mod producer_snapshot;
 pub mod schema;
 pub mod shape;
 pub mod varint;

@@ -1,9 +1,10 @@
 //! Reports the directory of each replica to the controller (`AssignmentsManager`, KIP-858).
 //!
 //! A replica can lead only while its broker has the directory that the metadata contains for it. klamm has one
-//! directory, and reports a change in two cases:
+//! directory, and reports a change in three cases:
 //!
 //! - The broker has a new disk: until the new directory is reported, it cannot lead its former partitions.
+//! - The broker was imported from Apache Kafka, which had several directories.
 //! - The store refuses records, as its disk is full. Replicas that other brokers can replace are reported as
 //!   [`LOST`], like replicas in a failed directory: they leave the ISR and lose their leadership at once. Partitions
 //!   without another replica in the ISR stay readable here. When there is space again, all replicas are reported with
@@ -99,6 +100,8 @@ pub(crate) struct Directories {
 #[derive(Default)]
 struct State {
     image: Image,
+    /// Directories of Apache Kafka whose replicas were imported into the store.
+    imported: Vec<Uuid>,
     /// Topics to check.
     topics: BTreeSet<Uuid>,
     /// Topics with replicas that are reported later; they are checked with every image.
@@ -122,7 +125,7 @@ impl State {
 
     /// Checks topics until one request is full.
     fn next(&mut self, local: LocalDisk) -> Vec<ReplicaReport> {
-        let Self { image, topics, waiting, accepted } = self;
+        let Self { image, imported, topics, waiting, accepted } = self;
         let mut reports = Vec::new();
         if image.metadata_version() < Some(DIRECTORIES) {
             topics.clear();
@@ -138,7 +141,16 @@ impl State {
                 let key = TopicIdPartition { topic_id, partition: number };
                 let partition_epoch = partition.partition_epoch;
                 let accepted_before = accepted.get(&key).copied();
-                match local.check(image, partition) {
+                let is_imported =
+                    || partition.directory(local.node_id).is_some_and(|id| imported.contains(&id));
+                let check = match local.check(image, partition) {
+                    // The replica is not empty, although it is in another directory now.
+                    DirectoryCheck::Defer if is_imported() => DirectoryCheck::Report(local.directory),
+                    check @ (DirectoryCheck::Correct | DirectoryCheck::Report(_) | DirectoryCheck::Defer) => {
+                        check
+                    }
+                };
+                match check {
                     DirectoryCheck::Correct => {
                         accepted.remove(&key);
                     }
@@ -158,9 +170,14 @@ impl State {
 }
 
 impl Directories {
-    pub fn new(directory: Uuid) -> Self {
+    pub fn new(directory: Uuid, imported: Vec<Uuid>) -> Self {
         let is_complete = watch::Sender::new(true);
-        Self { directory, state: Mutex::default(), changed: Notify::new(), is_complete }
+        Self {
+            directory,
+            state: Mutex::new(State { imported, ..State::default() }),
+            changed: Notify::new(),
+            is_complete,
+        }
     }
 
     /// Takes a new image, in which these topics have changed.
@@ -316,7 +333,10 @@ mod tests {
     #![expect(clippy::unwrap_used, reason = "a test")]
 
     use super::*;
-    use klamm_records::metadata_record::{PartitionRecord, Record, RegisterBrokerRecord, TopicRecord};
+    use klamm_records::features::METADATA_VERSION;
+    use klamm_records::metadata_record::{
+        FeatureLevelRecord, PartitionRecord, Record, RegisterBrokerRecord, TopicRecord,
+    };
 
     const TOPIC: Uuid = Uuid::from_u128(9_000);
     const GONE: Uuid = Uuid::from_u128(7_777);
@@ -369,6 +389,21 @@ mod tests {
         assert_eq!(local.check(&waiting, &caught_up), here, "it has every committed record");
         assert_eq!(verdict(true, &leaderless(at(LOST))), here, "the disk was only full");
         assert_eq!(verdict(true, &leaderless([GONE; 3])), here, "no replica has records");
+    }
+
+    #[test]
+    fn a_replica_from_an_imported_directory_is_reported_while_it_has_no_leader() {
+        let reported = |imported: Vec<Uuid>| {
+            let mut image = image(&[1, 2], NO_LEADER, &[3], [disk(1), disk(2), GONE]);
+            let (name, feature_level) = (METADATA_VERSION.to_owned(), DIRECTORIES);
+            image.apply(&FeatureLevelRecord { name, feature_level, ..Default::default() }.into()).unwrap();
+            let mut state = State { image, imported, ..State::default() };
+            state.check_all();
+            let reports = state.next(LocalDisk { node_id: 3, directory: disk(3), accepts_records: true });
+            reports.iter().map(|report| report.directory).collect::<Vec<_>>()
+        };
+        assert_eq!(reported(vec![disk(3), GONE]), [disk(3)]);
+        assert!(reported(vec![disk(3)]).is_empty());
     }
 
     #[test]

@@ -105,7 +105,8 @@ impl ReplicaManager {
             count: usize::try_from(config.replication_quota_window_num).unwrap_or(1),
             length_ms: i64::from(config.replication_quota_window_size_seconds) * 1_000,
         };
-        let directories = Directories::new(logs.store().properties().directory_id);
+        let imported = klamm_metadata::imported::directories(logs.store());
+        let directories = Directories::new(logs.store().properties().directory_id, imported);
         let environment = Environment {
             security,
             fetched: ReplicationQuota::new(windows),

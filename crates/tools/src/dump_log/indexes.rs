@@ -12,13 +12,11 @@ use crate::Output;
 use crate::options::unreadable;
 use klamm_base::types::{Offset, TimestampMs};
 use klamm_client::failure::Failure;
+use klamm_protocol::producer_snapshot::{self, ProducerEntry};
 
 const OFFSET_ENTRY_BYTES: usize = 8;
 const TIME_ENTRY_BYTES: usize = 12;
 const TRANSACTION_ENTRY_BYTES: usize = 34;
-const PRODUCER_ENTRY_BYTES: usize = 46;
-/// Version, checksum and number of entries of a snapshot.
-const PRODUCER_HEADER_BYTES: usize = 10;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mode {
@@ -31,10 +29,10 @@ fn corrupt(file: &Path, reason: &str) -> Failure {
     Failure::Failed(format!("{} is corrupt: {reason}", file.display()))
 }
 
-/// The contents of a file: a header, then entries of one size.
-fn read(file: &Path, header_bytes: usize, entry_bytes: usize) -> Result<Vec<u8>, Failure> {
+/// The contents of a file: entries of one size.
+fn read(file: &Path, entry_bytes: usize) -> Result<Vec<u8>, Failure> {
     let bytes = fs::read(file).map_err(|error| unreadable(file, &error))?;
-    if bytes.len().checked_sub(header_bytes).is_none_or(|entries| !entries.is_multiple_of(entry_bytes)) {
+    if !bytes.len().is_multiple_of(entry_bytes) {
         return Err(corrupt(
             file,
             &format!("its {} bytes are not whole entries of {entry_bytes}", bytes.len()),
@@ -70,7 +68,7 @@ fn report_sanity(file: &Path, is_sane: bool, output: Output<'_>) -> Result<(), F
 }
 
 pub(super) fn offsets(file: &Path, mode: Mode, output: Output<'_>) -> Result<(), Failure> {
-    let (base, bytes) = (base_offset(file)?, read(file, 0, OFFSET_ENTRY_BYTES)?);
+    let (base, bytes) = (base_offset(file)?, read(file, OFFSET_ENTRY_BYTES)?);
     let entries =
         used(bytes.chunks_exact(OFFSET_ENTRY_BYTES).map(|mut entry| (entry.get_i32(), entry.get_u32())));
     let Some((last, _)) = entries.last() else {
@@ -99,7 +97,7 @@ pub(super) fn offsets(file: &Path, mode: Mode, output: Output<'_>) -> Result<(),
 }
 
 pub(super) fn times(file: &Path, mode: Mode, output: Output<'_>) -> Result<(), Failure> {
-    let (base, bytes) = (base_offset(file)?, read(file, 0, TIME_ENTRY_BYTES)?);
+    let (base, bytes) = (base_offset(file)?, read(file, TIME_ENTRY_BYTES)?);
     let entries = used(bytes.chunks_exact(TIME_ENTRY_BYTES).map(|mut entry| {
         let time_ms = entry.get_i64();
         (entry.get_i32(), time_ms)
@@ -139,7 +137,7 @@ pub(super) fn times(file: &Path, mode: Mode, output: Output<'_>) -> Result<(), F
 }
 
 pub(super) fn transactions(file: &Path, output: Output<'_>) -> Result<(), Failure> {
-    for mut entry in read(file, 0, TRANSACTION_ENTRY_BYTES)?.chunks_exact(TRANSACTION_ENTRY_BYTES) {
+    for mut entry in read(file, TRANSACTION_ENTRY_BYTES)?.chunks_exact(TRANSACTION_ENTRY_BYTES) {
         let (version, producer) = (entry.get_i16(), entry.get_i64());
         let (first, last, stable) = (entry.get_i64(), entry.get_i64(), entry.get_i64());
         writeln!(
@@ -151,17 +149,17 @@ pub(super) fn transactions(file: &Path, output: Output<'_>) -> Result<(), Failur
 }
 
 pub(super) fn producers(file: &Path, output: Output<'_>) -> Result<(), Failure> {
-    let bytes = read(file, PRODUCER_HEADER_BYTES, PRODUCER_ENTRY_BYTES)?;
-    let mut rest = bytes.as_slice();
-    let (version, crc) = (rest.get_i16(), rest.get_u32());
-    if version != 1 || crc != crc32c::crc32c(rest) {
-        return Err(corrupt(file, "its version is unknown, or its checksum does not match"));
-    }
-    for mut entry in bytes[PRODUCER_HEADER_BYTES..].chunks_exact(PRODUCER_ENTRY_BYTES) {
-        let (id, epoch, sequence, offset) =
-            (entry.get_i64(), entry.get_i16(), entry.get_i32(), entry.get_i64());
-        let (delta, time_ms, coordinator_epoch) = (entry.get_i32(), entry.get_i64(), entry.get_i32());
-        let transaction = optional(Some(entry.get_i64()).filter(|offset| *offset >= 0));
+    let bytes = fs::read(file).map_err(|error| unreadable(file, &error))?;
+    for entry in producer_snapshot::decode(&bytes).map_err(|reason| corrupt(file, &reason))? {
+        let ProducerEntry {
+            producer_id: id,
+            producer_epoch: epoch,
+            coordinator_epoch,
+            timestamp: time_ms,
+            ..
+        } = entry;
+        let (sequence, offset, delta) = (entry.last_sequence, entry.last_offset, entry.offset_delta);
+        let transaction = optional(entry.transaction_start);
         write!(
             output,
             "producerId: {id} producerEpoch: {epoch} coordinatorEpoch: {coordinator_epoch} currentTxnFirstOffset: {transaction} \

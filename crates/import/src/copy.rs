@@ -1,0 +1,215 @@
+//! Copies the logs into the store.
+//!
+//! Logs are created in a fixed order, each when the one before is complete, and the store keeps writes in order. So
+//! after a kill the store itself tells where to continue.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::error::{At as _, ImportError, check};
+use crate::log_files::LogFile;
+use crate::metadata::Metadata;
+use crate::plan::{LogPlan, Plan};
+use crate::scan::{Expected, Item, TornTail, scan};
+use crate::segment::is_preallocated;
+use crate::source::{Source, metadata_end};
+use crate::target::{Origin, Target};
+use crate::{Interrupt, megabytes};
+use klamm_base::clock::Clock;
+use klamm_base::error::StorageError;
+use klamm_base::{info, platform, warn};
+use klamm_config::TopicConfig;
+use klamm_log::{LogHistory, LogImport, LogManager, LogSettings};
+use klamm_metadata::imported;
+use klamm_quorum::SnapshotFiles;
+use klamm_storage::{Durability, Key, Ops, Purpose, Store};
+
+/// Size of a write, which bounds the memory. Tests use every batch boundary as a kill point.
+const WRITE_BYTES: usize = if cfg!(test) { 1 } else { 2 << 20 };
+const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+
+struct Copier<'a> {
+    logs: Arc<LogManager>,
+    config: Arc<TopicConfig>,
+    interrupt: Interrupt<'a>,
+    total_bytes: u64,
+    /// Size of the logs that are complete.
+    done_bytes: u64,
+    reported: Instant,
+    warnings: Vec<String>,
+}
+
+/// Copies what is not in the store yet. Returns the size of all logs, and the warnings.
+pub(crate) fn run(
+    source: &Source,
+    plan: &Plan,
+    target: &Target,
+    interrupt: Interrupt<'_>,
+) -> Result<(u64, Vec<String>), ImportError> {
+    let origin = Origin {
+        fingerprint: source.fingerprint(),
+        metadata_end: metadata_end(&source.metadata),
+        static_quorum: plan.metadata.static_quorum,
+    };
+    let sizes: Vec<u64> = plan.logs().map(estimated_size).collect::<Result<_, _>>()?;
+    let store = target.open_store(source, &origin, interrupt)?;
+    let mut copier = Copier {
+        logs: LogManager::open(store.clone(), Clock::system(), LogSettings::default())?,
+        config: Arc::default(),
+        interrupt,
+        total_bytes: sizes.iter().sum(),
+        done_bytes: 0,
+        reported: Instant::now(),
+        warnings: Vec::new(),
+    };
+    plan.warnings.iter().for_each(|warning| copier.warn(warning.clone()));
+    let copied = copier.copy_all(plan, &sizes).and_then(|()| copy_node_state(source, &plan.metadata, &store));
+    let closed = store.close();
+    copied?;
+    closed?;
+    Ok((copier.logs.all().iter().map(|log| log.size_bytes()).sum(), copier.warnings))
+}
+
+/// Size of a log's files. A preallocated segment counts as empty, as most of it may be.
+fn estimated_size(log: &LogPlan) -> Result<u64, ImportError> {
+    let segments = log.files.segments_from(log.expected.from);
+    let unused = match segments.last() {
+        Some(last) if !log.expected.is_clean && is_preallocated(last)? => last.bytes,
+        Some(_) | None => 0,
+    };
+    Ok(segments.iter().map(|segment| segment.bytes).sum::<u64>() - unused)
+}
+
+impl Copier<'_> {
+    fn copy_all(&mut self, plan: &Plan, sizes: &[u64]) -> Result<(), ImportError> {
+        let existing: Vec<_> = plan.logs().map_while(|log| self.logs.get(log.topic_id, log.name.1)).collect();
+        let complete = existing.len().saturating_sub(1);
+        self.done_bytes = sizes[..complete].iter().sum();
+        let begun = existing.last().map_or(0, |log| log.size_bytes());
+        let (needed, free) = self.space(begun)?;
+        if needed > free {
+            return Err(self.no_space(needed, free));
+        }
+        let (partitions, size) = (plan.partitions.len(), megabytes(self.total_bytes));
+        let verb = if existing.is_empty() { "importing" } else { "continuing the import of" };
+        info!("{verb} {partitions} partition(s) of Apache Kafka, {size}");
+        for (log, size) in plan.logs().zip(sizes).skip(complete) {
+            self.copy(log)?;
+            self.done_bytes += size;
+        }
+        Ok(())
+    }
+
+    fn copy(&mut self, plan: &LogPlan) -> Result<(), ImportError> {
+        let LogPlan { name: (topic, number), files, expected, .. } = plan;
+        let history = LogHistory {
+            log_start: expected.from,
+            high_watermark: plan.high_watermark,
+            epochs: files.epochs()?,
+            producers: files.producers(expected.from)?,
+        };
+        let partition = self.logs.create(topic, plan.topic_id, *number, Arc::clone(&self.config))?;
+        let mut log = LogImport::begin(Arc::clone(&partition), history);
+        self.step(partition.name(), partition.size_bytes())?;
+        let (mut end, mut gap) = (log.log_end(), None);
+        // Rereads the last batch, as a torn tail may follow it in its segment.
+        let torn = scan(files, Expected { from: expected.from.max(end - 1), ..*expected }, |item| {
+            let start = match &item {
+                Item::Segment(segment) => segment.offset,
+                Item::Batch(batch) => batch.base_offset(),
+            };
+            if start > end {
+                gap.get_or_insert((end, start - 1));
+            }
+            match item {
+                Item::Segment(LogFile { offset, modified_ms, .. }) => log.roll(*offset, *modified_ms),
+                Item::Batch(batch) if batch.last_offset() < end => {}
+                Item::Batch(batch) => {
+                    end = batch.last_offset() + 1;
+                    log.append(batch);
+                }
+            }
+            if log.queued_bytes() >= WRITE_BYTES {
+                log.write()?;
+                self.step(partition.name(), partition.size_bytes())?;
+            }
+            Ok(())
+        })?;
+        log.finish()?;
+        if let Some((first, last)) = gap.filter(|_| !plan.may_have_gaps) {
+            self.warn(format!(
+                "{} lacks offsets {first} to {last}: unless the topic was compacted, a segment file is lost",
+                files.directory.display()
+            ));
+        }
+        if let Some(TornTail { segment, position, problem, offset, later_bytes }) = torn {
+            self.warn(format!(
+                "{} has {problem} at position {position}, which Kafka had not fsynced: as in Kafka's recovery, the log \
+                 ends at offset {offset}, without the last {} bytes",
+                segment.path.display(),
+                segment.bytes - position + later_bytes
+            ));
+        }
+        self.step(partition.name(), partition.size_bytes())
+    }
+
+    /// Follows every write. `log_bytes` of the current log are copied.
+    fn step(&mut self, partition: &str, log_bytes: u64) -> Result<(), ImportError> {
+        check(self.interrupt)?;
+        if self.logs.store().refusal(Purpose::Records).is_some() {
+            if let Some(failure) = self.logs.store().failure() {
+                return Err(failure.into());
+            }
+            let (needed, free) = self.space(log_bytes)?;
+            return Err(self.no_space(needed, free));
+        }
+        if self.reported.elapsed() >= PROGRESS_INTERVAL {
+            self.reported = Instant::now();
+            let done = (self.done_bytes + log_bytes).min(self.total_bytes);
+            let percent = done * 100 / self.total_bytes.max(1);
+            info!(partition, "imported {percent} %: {} of {}", megabytes(done), megabytes(self.total_bytes));
+        }
+        Ok(())
+    }
+
+    /// Returns the bytes that are left to copy, and those that are free.
+    fn space(&self, log_bytes: u64) -> Result<(u64, u64), ImportError> {
+        let directory = self.logs.store().directory();
+        let free = platform::volume(directory).at(directory)?.free_bytes;
+        Ok((self.total_bytes.saturating_sub(self.done_bytes + log_bytes), free))
+    }
+
+    fn no_space(&self, needed: u64, free: u64) -> ImportError {
+        let directory = self.logs.store().directory();
+        ImportError::NoSpace { directory: directory.parent().unwrap_or(directory).to_owned(), needed, free }
+    }
+
+    fn warn(&mut self, warning: String) {
+        warn!("{warning}");
+        self.warnings.push(warning);
+    }
+}
+
+/// Copies everything but the logs, and fsyncs the store.
+fn copy_node_state(source: &Source, metadata: &Metadata, store: &Store) -> Result<(), ImportError> {
+    if let Some(id) = metadata.snapshot {
+        let (files, mut position) = (SnapshotFiles::of(store.directory()), 0);
+        while let Some((_, bytes)) = metadata.snapshots.read_chunk(id, position, SNAPSHOT_CHUNK_BYTES)?
+            && !bytes.is_empty()
+        {
+            files.write_bytes(id, position, &bytes)?;
+            position += bytes.len() as u64;
+        }
+        let changed = || StorageError::Read("the metadata snapshot changed during the import".to_owned());
+        files.finish(id)?.ok_or_else(changed)?;
+    }
+    let directories: Vec<_> = source.directories.iter().filter_map(|directory| directory.id).collect();
+    imported::save_directories(store, &directories)?;
+    let mut ops = Ops::new();
+    ops.put(&Key::QuorumState, metadata.election.to_json());
+    if let Some(broker_epoch) = source.clean_epoch() {
+        imported::mark_clean_shutdown(&mut ops, broker_epoch);
+    }
+    Ok(store.commit_blocking(ops, Durability::Disk)?)
+}

@@ -1,0 +1,177 @@
+//! Kafka's metadata log: its newest snapshot, the records after it, and the election state.
+
+use std::path::Path;
+
+use crate::error::{ImportError, RESTORE_OR_RECOVER, damaged, refused};
+use crate::log_files::LogFiles;
+use crate::plan::{LogPlan, epoch_max};
+use crate::scan::{Expected, Item, scan};
+use crate::segment::has_batch_after;
+use crate::source::Source;
+use crate::target::StaticQuorum;
+use crate::text;
+use klamm_base::error::StorageError;
+use klamm_base::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, NodeId, Offset};
+use klamm_metadata::Image;
+use klamm_metadata::imported::{Loader, load_snapshot};
+use klamm_protocol::batch::BatchView;
+use klamm_quorum::control::ControlRecord;
+use klamm_quorum::{ElectionState, SnapshotFiles, SnapshotId};
+use klamm_records::features::{self, METADATA_VERSION};
+
+const RESTORE: &str = "restore the metadata log from a backup or another node";
+
+pub(crate) struct Metadata {
+    /// State at the end of the log, whose last records may not be committed.
+    pub image: Image,
+    pub snapshots: SnapshotFiles,
+    pub snapshot: Option<SnapshotId>,
+    pub log: LogPlan,
+    pub election: ElectionState,
+    /// `None` if the log names the voters.
+    pub static_quorum: Option<StaticQuorum>,
+}
+
+/// State while the log is replayed.
+struct Replay {
+    loader: Loader,
+    next_offset: Offset,
+    epoch: LeaderEpoch,
+    is_dynamic: bool,
+    voters: Vec<NodeId>,
+}
+
+impl Metadata {
+    pub fn read(source: &Source) -> Result<Self, ImportError> {
+        let mut files = source.metadata.clone();
+        let fix = "restore it from a backup, or delete it while all controllers are stopped";
+        let state = text::read(&files.directory.join("quorum-state"), text::quorum_state, fix)?;
+        let (election, voters) = state.unwrap_or_default();
+        let snapshots = SnapshotFiles::of(files.directory.parent().unwrap_or(Path::new("")));
+        let snapshot = snapshots.list()?.pop();
+        let mut replay =
+            Replay { loader: Loader::new(), next_offset: 0, epoch: 0, is_dynamic: false, voters };
+        if let Some(id) = snapshot {
+            replay.load(&snapshots, id).map_err(|error| {
+                let StorageError::Damaged(problem) = error else { return error.into() };
+                let path = format!("{:020}-{:010}.checkpoint", id.end_offset, id.epoch);
+                damaged(&files.directory.join(path), problem, RESTORE)
+            })?;
+        }
+        let expected = Expected {
+            from: replay.next_offset,
+            recovery_point: 0,
+            is_clean: source.clean_epoch().is_some(),
+            epoch_max: epoch_max(&files, Some(election.epoch).filter(|epoch| *epoch > 0))?,
+        };
+        if last_epoch(&files, expected)?.is_some_and(|last| last < replay.epoch) {
+            // Kafka ended after it had fetched the snapshot, and before it deleted the log that the snapshot replaces.
+            files.segments.clear();
+        }
+        scan(&files, expected, |item| {
+            let replayed = match item {
+                Item::Segment(segment) if segment.offset > replay.next_offset => Err(replay.missing()),
+                Item::Segment(_) => Ok(()),
+                Item::Batch(batch) => replay.apply(&batch),
+            };
+            replayed.map_err(|problem| damaged(&files.directory, problem, RESTORE))
+        })?;
+        let image = replay.loader.image().clone();
+        check_features(&image, &files.directory)?;
+        let is_alone = replay.voters == [source.node_id];
+        let static_quorum = if is_alone { StaticQuorum::ThisNode } else { StaticQuorum::WithOtherNodes };
+        let log = LogPlan {
+            name: (CLUSTER_METADATA_TOPIC.to_owned(), 0),
+            topic_id: CLUSTER_METADATA_TOPIC_ID,
+            files,
+            expected,
+            // The quorum determines it.
+            high_watermark: 0,
+            may_have_gaps: false,
+        };
+        let static_quorum = Some(static_quorum).filter(|_| !replay.is_dynamic);
+        Ok(Self { image, snapshots, snapshot, log, election, static_quorum })
+    }
+}
+
+/// Returns the epoch of the last batch after the snapshot.
+///
+/// This log has no recovery point. But voters fsync every append, so only the last batch can be torn, and to truncate
+/// it anywhere else would silently drop topics and ACLs.
+fn last_epoch(files: &LogFiles, expected: Expected) -> Result<Option<LeaderEpoch>, ImportError> {
+    let mut last = None;
+    let torn = scan(files, expected, |item| {
+        if let Item::Batch(batch) = item {
+            last = Some(batch.leader_epoch());
+        }
+        Ok(())
+    })?;
+    if let Some(torn) = torn
+        && (torn.later_bytes > 0 || has_batch_after(torn.segment, torn.position)?)
+    {
+        let problem = format!("{} at position {}, before valid batches", torn.problem, torn.position);
+        return Err(damaged(&torn.segment.path, problem, RESTORE_OR_RECOVER));
+    }
+    Ok(last)
+}
+
+impl Replay {
+    fn load(&mut self, snapshots: &SnapshotFiles, id: SnapshotId) -> Result<(), StorageError> {
+        let contents = snapshots.open(id)?.contents()?;
+        let contents = contents.ok_or_else(|| StorageError::Damaged("it is incomplete".to_owned()))?;
+        self.loader = Loader::from(load_snapshot(snapshots.open(id)?)?);
+        (self.next_offset, self.epoch, self.is_dynamic) =
+            (id.end_offset, id.epoch, contents.voters.is_some());
+        Ok(())
+    }
+
+    fn missing(&self) -> String {
+        format!("neither a segment nor a snapshot has offset {}", self.next_offset)
+    }
+
+    fn apply(&mut self, batch: &BatchView) -> Result<(), String> {
+        if batch.base_offset() != self.next_offset {
+            return Err(self.missing());
+        }
+        if batch.leader_epoch() < self.epoch {
+            return Err(format!("the leader epoch decreases at offset {}", self.next_offset));
+        }
+        (self.next_offset, self.epoch) = (batch.last_offset() + 1, batch.leader_epoch());
+        for record in batch.records().map_err(|error| error.to_string())? {
+            let record = record.map_err(|error| error.to_string())?;
+            let value = record.value.unwrap_or_default();
+            if !batch.is_control() {
+                let replayed = self.loader.replay(record.offset, self.epoch, value);
+                replayed.map_err(|error| format!("{error}; a newer Kafka than 4.4 may have written it"))?;
+                continue;
+            }
+            let control = ControlRecord::decode(&record.key.unwrap_or_default(), value);
+            let control = control.map_err(|error| error.to_string())?;
+            self.is_dynamic |= matches!(control, Some(ControlRecord::Voters(_)));
+            if let Some(ControlRecord::LeaderChange { voters, .. }) = control {
+                self.voters = voters;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn check_features(image: &Image, directory: &Path) -> Result<(), ImportError> {
+    let directory = directory.display();
+    if image.metadata_version().is_none() {
+        return Err(refused(format!(
+            "{directory} has no {METADATA_VERSION}, so Kafka has never served from it or is older than 3.3: start \
+             klamm on an empty directory, or upgrade Kafka first"
+        )));
+    }
+    let supported = features::supported();
+    for (name, level) in image.features().filter(|(_, level)| *level != 0) {
+        let fix = match supported.iter().find(|range| &*range.name == name) {
+            Some(range) if range.contains(level) => continue,
+            Some(range) if level < range.min => "raise it with kafka-features.sh upgrade",
+            Some(_) | None => "use a newer klamm",
+        };
+        return Err(refused(format!("{directory} has {name} {level}, which klamm does not support: {fix}")));
+    }
+    Ok(())
+}

@@ -1,0 +1,166 @@
+//! Checks of the data directory before a broker opens it, and the import that `KLAMM_IMPORT` requests.
+
+use std::path::{Path, PathBuf};
+
+use crate::error::{ImportError, refused};
+use crate::log_files::LogFiles;
+use crate::source::{METADATA_LOG, metadata_end, read_owner, zookeeper_mode};
+use crate::target::{BESIDE_KAFKA, COPIED, Origin, StaticQuorum, UNFINISHED, exists, ran_again};
+use crate::text::Owner;
+use crate::{Interrupt, import};
+use klamm_base::{info, warn};
+use klamm_config::meta_properties::{self, FILE};
+use klamm_quorum::offline::OfflineLog;
+
+/// Variable that requests an import.
+pub const VARIABLE: &str = "KLAMM_IMPORT";
+
+/// Value of [`VARIABLE`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    Nothing,
+    /// The configured directories, if they hold Kafka's data.
+    Configured,
+    From(Vec<PathBuf>),
+}
+
+/// Returns those of the data directory and the configured ones that hold a `meta.properties` of Kafka.
+///
+/// # Errors
+/// When such a file cannot be read.
+pub fn kafka_directories(data: &Path, configured: &[PathBuf]) -> Result<Vec<PathBuf>, ImportError> {
+    let mut found = Vec::new();
+    for directory in configured.iter().map(PathBuf::as_path).chain([data]) {
+        if holds_kafka(directory)? {
+            found.push(directory.to_owned());
+        }
+    }
+    Ok(found)
+}
+
+fn holds_kafka(directory: &Path) -> Result<bool, ImportError> {
+    let text = meta_properties::read_properties(directory)?;
+    let has_store = exists(&meta_properties::store_path(directory))?;
+    // A file with syntax that only Java's parser knows is Kafka's too.
+    let is_kafkas = text.is_some_and(|text| meta_properties::value(&text, "klamm.format").is_none())
+        || matches!(read_owner(directory), Ok(Some(Owner::KRaft { .. } | Owner::ZooKeeperMode)));
+    Ok(is_kafkas && !has_store)
+}
+
+/// Imports if that is requested and not done, and returns the directory with klamm's files: `data` or a subdirectory.
+/// `configured` are the directories that Kafka would use with the same configuration.
+///
+/// # Errors
+/// Those of [`import`]; also when `data` holds Kafka's data or an unfinished import, and no import is requested.
+pub fn prepare(
+    data: &Path,
+    configured: &[PathBuf],
+    request: &Request,
+    interrupt: Interrupt<'_>,
+) -> Result<PathBuf, ImportError> {
+    if data.ends_with(UNFINISHED) || data.ends_with(COPIED) {
+        return Err(unfinished(data.parent().unwrap_or(data)));
+    }
+    // Errors about an unusable directory name it, and not one of the paths below.
+    meta_properties::read_properties(data)?;
+    let beside = data.join(BESIDE_KAFKA);
+    let directory = if exists(&beside.join(FILE))? { beside } else { data.to_owned() };
+    if exists(&directory.join(FILE))?
+        && let Some(origin) = Origin::read(&directory)?
+    {
+        let mut candidates = [&[data.to_owned()], configured].concat();
+        if let Request::From(directories) = request {
+            candidates.extend_from_slice(directories);
+        }
+        check_kafka_unchanged(&origin, &directory, &candidates)?;
+        return Ok(directory);
+    }
+    let sources = match request {
+        Request::From(directories) => directories.clone(),
+        Request::Configured if directory == data => kafka_directories(data, configured)?,
+        Request::Configured | Request::Nothing => Vec::new(),
+    };
+    if !sources.is_empty() {
+        let imported = import(&sources, data, interrupt)?;
+        info!("{imported}");
+        return Ok(imported.directory);
+    }
+    check_usable(&directory)?;
+    if *request == Request::Configured && !exists(&directory.join(FILE))? {
+        warn!(data = %data.display(), "{VARIABLE} is set, but there is no data of Apache Kafka: starting empty");
+    }
+    Ok(directory)
+}
+
+fn unfinished(data: &Path) -> ImportError {
+    refused(format!(
+        "the data directory {} holds an unfinished import: run klamm import again or set {VARIABLE} to continue it, \
+         or choose another directory",
+        data.display()
+    ))
+}
+
+fn check_usable(data: &Path) -> Result<(), ImportError> {
+    for directory in [data.to_owned(), data.join(BESIDE_KAFKA)] {
+        if exists(&directory.join(UNFINISHED))?
+            || exists(&directory.join(COPIED))? && !exists(&directory.join(FILE))?
+        {
+            return Err(unfinished(data));
+        }
+    }
+    if !holds_kafka(data)? {
+        return Ok(());
+    }
+    if matches!(read_owner(data), Ok(Some(Owner::ZooKeeperMode))) {
+        return Err(zookeeper_mode(data));
+    }
+    Err(refused(format!(
+        "the data directory {} holds {FILE} of Apache Kafka or another broker: set {VARIABLE}=true to import Kafka's \
+         data, which leaves its files unchanged, or choose an empty or missing directory",
+        data.display()
+    )))
+}
+
+/// Detects that Kafka ran after the import. Where both use one directory, its clients took it for the same broker, and
+/// would silently lose records. Elsewhere the old node may run for good reasons.
+fn check_kafka_unchanged(
+    origin: &Origin,
+    directory: &Path,
+    candidates: &[PathBuf],
+) -> Result<(), ImportError> {
+    let has_changed = |kafka: &&PathBuf| {
+        let end = LogFiles::list(&kafka.join(METADATA_LOG)).ok().as_ref().and_then(metadata_end);
+        end.is_some() && end != origin.metadata_end
+    };
+    let Some(kafka) = candidates.iter().find(has_changed) else { return Ok(()) };
+    let problem = ran_again(kafka, directory);
+    if directory.ends_with(BESIDE_KAFKA) {
+        return Err(refused(format!(
+            "{problem}: delete the latter to import again and lose what klamm has stored, or delete Kafka's files to \
+             keep klamm's data"
+        )));
+    }
+    warn!("{problem}");
+    Ok(())
+}
+
+/// Checks an imported directory for a start whose configuration names no controllers, with which a node takes itself
+/// for the only one. Returns true if it is the only voter of a static quorum.
+///
+/// # Errors
+/// When the cluster has a static quorum with other nodes.
+pub fn is_only_static_voter(directory: &Path) -> Result<bool, ImportError> {
+    match Origin::read(directory)?.and_then(|origin| origin.static_quorum) {
+        None => Ok(false),
+        Some(StaticQuorum::ThisNode) => Ok(true),
+        // The log names the voters after `klamm recover`, or an upgrade of `kraft.version`.
+        Some(StaticQuorum::WithOtherNodes) if OfflineLog::open(directory)?.begin()?.1.voters().is_some() => {
+            Ok(false)
+        }
+        Some(StaticQuorum::WithOtherNodes) => Err(refused(format!(
+            "the data directory {} was imported from a cluster with other controllers: set controller.quorum.voters \
+             as it was for Apache Kafka",
+            directory.display()
+        ))),
+    }
+}

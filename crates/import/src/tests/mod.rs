@@ -1,0 +1,8 @@
+//! Imports of small directories that the tests write.
+
+mod damage;
+mod kafka;
+mod kills;
+mod logs;
+mod node;
+mod parsers;

@@ -1,0 +1,125 @@
+//! `klamm import`, and `KLAMM_IMPORT` for the commands that open the data directory.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::path::PathBuf;
+
+use clap::{Arg, ArgMatches, value_parser};
+use tokio_util::sync::CancellationToken;
+
+use super::{Environment, Settings};
+use klamm_config::cluster::Controllers;
+use klamm_import::startup::{self, Request, VARIABLE};
+use klamm_import::{ImportError, Imported};
+
+pub(super) const COMMAND: &str = "import";
+const DIRECTORIES: &str = "directories";
+
+/// Definition of the subcommand. It is no variant of [`super::Command`], which Rust programs may match exhaustively.
+pub(super) fn command() -> clap::Command {
+    let about = "Copy a stopped Apache Kafka node into the data directory";
+    let details = "Imports records, committed offsets, transactions, configurations, ACLs and users from the \
+        directories of a KRaft node, which keeps its cluster id and node id. Kafka's files are not changed: if they \
+        are in the data directory, klamm's go into a subdirectory. Run an interrupted import again to continue it. \
+        With KLAMM_IMPORT=true or KLAMM_IMPORT=DIR,DIR the broker imports before its first start.";
+    let directories =
+        Arg::new(DIRECTORIES).value_name("DIR").num_args(1..).value_parser(value_parser!(PathBuf));
+    let help = "All of the node's log.dirs, and its metadata.log.dir [default: those of the configuration]";
+    let command = clap::Command::new(COMMAND).about(about).long_about(format!("{about}\n\n{details}"));
+    command.arg(directories.value_delimiter(',').help(help))
+}
+
+/// Arguments of `klamm import`; `None` for another command.
+pub(super) fn arguments(matches: &ArgMatches) -> Option<Vec<PathBuf>> {
+    let given = matches.subcommand_matches(COMMAND)?.get_many::<PathBuf>(DIRECTORIES);
+    Some(given.into_iter().flatten().cloned().collect())
+}
+
+/// Directories that Apache Kafka would use with a configuration. [`Settings`] have only the first one.
+#[derive(Clone, Debug)]
+pub struct KafkaDirectories(Vec<PathBuf>);
+
+fn paths(list: &str) -> impl Iterator<Item = PathBuf> {
+    list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(PathBuf::from)
+}
+
+impl KafkaDirectories {
+    pub(super) fn of(values: &BTreeMap<String, String>) -> Self {
+        let logs =
+            ["log.dirs", "log.dir"].iter().filter_map(|key| values.get(*key)).find(|list| !list.is_empty());
+        Self(logs.into_iter().chain(values.get("metadata.log.dir")).flat_map(|list| paths(list)).collect())
+    }
+
+    /// Runs `klamm import` with these arguments.
+    ///
+    /// # Errors
+    /// A sentence with the cause and the fix.
+    pub fn import(
+        &self,
+        given: &[PathBuf],
+        settings: &Settings,
+        stopping: &CancellationToken,
+    ) -> Result<Imported, Box<dyn Error>> {
+        if settings.ephemeral {
+            return Err("klamm import needs a data directory: replace --ephemeral by --data-dir".into());
+        }
+        let directories = match given {
+            [] => startup::kafka_directories(&settings.data_dir, &self.0)?,
+            given => given.to_owned(),
+        };
+        if directories.is_empty() {
+            return Err(
+                "no configured directory holds data of Apache Kafka: name them, as in klamm import DIR"
+                    .into(),
+            );
+        }
+        Ok(klamm_import::import(&directories, &settings.data_dir, &mut || stopping.is_cancelled())?)
+    }
+
+    /// Imports if `KLAMM_IMPORT` requests it, and sets the data directory to the one with klamm's files. Returns false
+    /// if a stop was requested meanwhile.
+    ///
+    /// # Errors
+    /// The import failed, or the directory needs one.
+    pub fn prepare(
+        &self,
+        settings: &mut Settings,
+        environment: &Environment,
+        stopping: &CancellationToken,
+    ) -> Result<bool, Box<dyn Error>> {
+        let request = match environment.flag(VARIABLE) {
+            Ok(false) => Request::Nothing,
+            Ok(true) => Request::Configured,
+            Err(_) => Request::From(paths(environment.text(VARIABLE)?.unwrap_or_default()).collect()),
+        };
+        if request == Request::From(Vec::new()) {
+            return Err(
+                format!("{VARIABLE} names no directory: set it to true, or to Kafka's directories").into()
+            );
+        }
+        if settings.ephemeral && request != Request::Nothing {
+            return Err(format!("{VARIABLE} needs a data directory: remove it, or --ephemeral").into());
+        }
+        if !settings.ephemeral {
+            match startup::prepare(&settings.data_dir, &self.0, &request, &mut || stopping.is_cancelled()) {
+                Err(ImportError::Stopped) => return Ok(false),
+                prepared => settings.data_dir = prepared?,
+            }
+        }
+        Ok(true)
+    }
+}
+
+impl Settings {
+    /// Lets the only voter of an imported static quorum start without `controller.quorum.voters`.
+    ///
+    /// # Errors
+    /// The key is missing, and the quorum has other voters.
+    pub fn adopt_imported_quorum(&mut self) -> Result<(), ImportError> {
+        let is_alone = self.controllers == Controllers::ThisNode && !self.ephemeral;
+        if is_alone && startup::is_only_static_voter(&self.data_dir)? {
+            self.controllers = Controllers::Fixed(vec![self.own_controller()]);
+        }
+        Ok(())
+    }
+}
