@@ -74,11 +74,6 @@ impl<'a> Users<'a> {
     }
 }
 
-fn is_password(credential: &Credential, hash: Hash, password: &str) -> bool {
-    let salted = hash.salt_in_steps(password, &credential.salt, credential.iterations, &mut yielder());
-    credential.matches_salted(hash, &salted)
-}
-
 impl Credentials for Users<'_> {
     fn has_password(&self, user: &str, password: &str) -> bool {
         let stored = match self.listener.passwords.get(user) {
@@ -87,11 +82,12 @@ impl Credentials for Users<'_> {
             None => HASHES.into_iter().find_map(|hash| Some((self.scram(user, hash)?, hash))),
         };
         if let Some((credential, hash)) = stored {
-            return self.expensive(user, || is_password(&credential, hash, password)) == Some(true);
+            return self.expensive(user, || credential.is_of_in_steps(hash, password, &mut yielder()))
+                == Some(true);
         }
         // All refusals cost a hash, so that their time does not show which users exist.
         if let Some((model, hash)) = HASHES.into_iter().find_map(|hash| Some((self.model(hash)?, hash))) {
-            self.expensive(user, || black_box(is_password(&model, hash, password)));
+            self.expensive(user, || black_box(model.is_of_in_steps(hash, password, &mut yielder())));
         }
         false
     }

@@ -120,12 +120,14 @@ impl Credential {
     /// True if this is the password, for PLAIN. Costs some milliseconds.
     #[must_use]
     pub fn is_of(&self, hash: Hash, password: &str) -> bool {
-        self.matches_salted(hash, &hash.salt(password, &self.salt, self.iterations))
+        self.is_of_in_steps(hash, password, &mut || {})
     }
 
-    /// True if this is the password, hashed with the credential's salt and iterations.
-    pub fn matches_salted(&self, hash: Hash, salted_password: &[u8]) -> bool {
-        let other = Self::from_salted(hash, salted_password, Vec::new(), self.iterations);
+    /// Same as [`Self::is_of`], but calls `between` as [`Hash::salt_in_steps`] does.
+    #[must_use]
+    pub fn is_of_in_steps(&self, hash: Hash, password: &str, between: &mut dyn FnMut()) -> bool {
+        let salted = hash.salt_in_steps(password, &self.salt, self.iterations, between);
+        let other = Self::from_salted(hash, &salted, Vec::new(), self.iterations);
         are_equal(&self.stored_key, &other.stored_key)
     }
 }
