@@ -404,7 +404,29 @@ impl<T: FieldType> FieldType for Option<T> {
     }
 }
 
-/// Parses and checks the value of one key. Used by the code that `config_keys!` generates.
+/// Reads the keys of a table in order, and keeps the first error. Used by the code that `config_keys!` generates.
+pub(crate) struct Fields<'a> {
+    keys: std::slice::Iter<'a, ConfigKey>,
+    values: &'a BTreeMap<String, String>,
+    error: Option<ConfigError>,
+}
+
+impl<'a> Fields<'a> {
+    pub(crate) fn new(table: &'a [ConfigKey], values: &'a BTreeMap<String, String>) -> Self {
+        Self { keys: table.iter(), values, error: None }
+    }
+
+    #[inline(never)]
+    pub(crate) fn read<T: FieldType>(&mut self) -> Option<T> {
+        read_field(self.keys.next()?, self.values).map_err(|error| self.error.get_or_insert(error)).ok()
+    }
+
+    pub(crate) fn into_error(self) -> ConfigError {
+        self.error.unwrap_or_else(|| ConfigError("the key table is shorter than its struct".to_owned()))
+    }
+}
+
+/// Parses and checks the value of one key.
 pub(crate) fn read_field<T: FieldType>(
     key: &ConfigKey,
     values: &BTreeMap<String, String>,
@@ -482,14 +504,12 @@ macro_rules! config_keys {
                 values: &std::collections::BTreeMap<String, String>,
                 layers: std::sync::Arc<$crate::Layers>,
             ) -> Result<Self, $crate::key::ConfigError> {
-                let mut keys = $table.iter();
-                let mut next = || keys.next().ok_or_else(|| {
-                    $crate::key::ConfigError("the key table is shorter than its struct".to_owned())
-                });
-                Ok(Self {
-                    $($field: $crate::key::read_field(next()?, values)?,)*
-                    layers,
-                })
+                // One exit for all errors. With a `?` per field, each exit drops the earlier fields, and code size is quadratic.
+                let mut fields = $crate::key::Fields::new($table, values);
+                match ($(fields.read(),)*) {
+                    ($(Some($field),)*) => Ok(Self { $($field,)* layers }),
+                    _ => Err(fields.into_error()),
+                }
             }
         }
     };
