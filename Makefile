@@ -51,7 +51,7 @@ run: build ## Build and serve Kafka on 127.0.0.1:9092; installs what the build n
 	@exec $(TARGET_DIR)/release/klamm $(ARGS)
 
 .PHONY: build
-build: setup rocksdb ## The release binary: target/release/klamm
+build: setup rocksdb ## An optimized binary that compiles quickly: target/release/klamm
 	@scripts/dependencies.sh restore $(TARGET_DIR) || echo "Cannot copy the compiled dependencies, see above. They are compiled instead." >&2
 	cargo build --release --locked
 	@scripts/dependencies.sh save $(TARGET_DIR) || echo "Cannot save the compiled dependencies, see above. Other clones compile them again." >&2
@@ -136,20 +136,20 @@ fuzz: setup ## Fuzz the decoding of requests until stopped, with nightly Rust. F
 SEEDS ?= 2000
 SEED ?=
 WORLD ?=
-# Optimized, but without the slow link-time optimization of releases.
-sim properties: export CARGO_PROFILE_RELEASE_LTO := off
-sim properties: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS := 16
+# Optimized, but without the slow link-time optimization.
+sim properties: export CARGO_PROFILE_DIST_LTO := off
+sim properties: export CARGO_PROFILE_DIST_CODEGEN_UNITS := 16
 .PHONY: sim
 sim: setup rocksdb ## Simulate clusters with SEEDS=2000 seeds, every schedule of small quorums, and mutants. WORLD=quorum SEED=7 repeats one with a trace
 	$(if $(SEED),$(if $(filter quorum replication,$(WORLD)),,$(error SEED needs WORLD=quorum or WORLD=replication)))
 	KLAMM_SIM_SEEDS=$(SEEDS) $(if $(SEED),KLAMM_SIM_SEED=$(SEED)) \
-	  cargo test --release --locked -p klamm-sim $(if $(SEED),tests::$(WORLD)_survives) -- --nocapture --test-threads 1
+	  cargo test --profile dist --locked -p klamm-sim $(if $(SEED),tests::$(WORLD)_survives) -- --nocapture --test-threads 1
 
 # Property tests choose their cases by a seed, which is fixed in `make test`.
 TIMES ?= 100
 .PHONY: properties
 properties: setup rocksdb ## Property tests with a new seed and TIMES=100 times as many cases. SEED=7 repeats a run
-	KLAMM_PROPERTY_TIMES=$(TIMES) $(if $(SEED),KLAMM_SEED=$(SEED)) cargo test --release --locked --workspace --exclude klamm-sim --lib
+	KLAMM_PROPERTY_TIMES=$(TIMES) $(if $(SEED),KLAMM_SEED=$(SEED)) cargo test --profile dist --locked --workspace --exclude klamm-sim --lib
 
 .PHONY: torture-kill
 torture-kill: test-build ## Kill a broker under load KILLS=2000 times and check every acknowledged record
@@ -183,20 +183,20 @@ frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Conne
 # Partial and quick runs do not replace the committed report.
 BENCH_REPORT := $(if $(ONLY)$(QUICK),$(TARGET_DIR)/bench/benchmarks.md,docs/benchmarks.md)
 .PHONY: bench
-bench: build setup-bench ## Compare klamm with Apache Kafka; writes docs/benchmarks.md. QUICK=1, FULL=1, ONLY=produce-12,start
+bench: dist/klamm setup-bench ## Compare klamm with Apache Kafka; writes docs/benchmarks.md. QUICK=1, FULL=1, ONLY=produce-12,start
 	mkdir -p $(TARGET_DIR)/bench
-	ulimit -n "$$(ulimit -Hn)"; KLAMM_BIN=$(TARGET_DIR)/release/klamm cargo run --release --locked -p bench -- compare \
+	ulimit -n "$$(ulimit -Hn)"; KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench -- compare \
 	  --scratch $(TARGET_DIR)/bench --report $(BENCH_REPORT) $(if $(QUICK),--quick) $(if $(FULL),--full) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-recovery
-bench-recovery: build setup-bench ## Measure how long clusters of klamm and of Apache Kafka take to recover; writes docs/recovery.md
-	KLAMM_BIN=$(TARGET_DIR)/release/klamm cargo run --release --locked -p bench -- recovery --report docs/recovery.md --rounds $(or $(ROUNDS),3)
+bench-recovery: dist/klamm setup-bench ## Measure how long clusters of klamm and of Apache Kafka take to recover; writes docs/recovery.md
+	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench -- recovery --report docs/recovery.md --rounds $(or $(ROUNDS),3)
 
 # Sizes of the store in megabytes. A run with other sizes does not replace the committed report.
 SIZES ?=
 .PHONY: bench-storage
-bench-storage: build ## Measure write amplification and how disk space is reclaimed; writes docs/storage-benchmarks.md. SIZES=100,500 in MB
-	KLAMM_BIN=$(TARGET_DIR)/release/klamm cargo run --release --locked -p bench -- storage --scratch $(TARGET_DIR)/bench \
+bench-storage: dist/klamm ## Measure write amplification and how disk space is reclaimed; writes docs/storage-benchmarks.md. SIZES=100,500 in MB
+	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench -- storage --scratch $(TARGET_DIR)/bench \
 	  $(if $(SIZES),--sizes $(SIZES) --report $(TARGET_DIR)/bench/storage-benchmarks.md,--report docs/storage-benchmarks.md)
 
 .PHONY: lab-repeat
@@ -204,22 +204,22 @@ lab-repeat: $(if $(KLAMM_BIN),,test-build) ## Run the lab's Python and Go tests 
 	KLAMM_BIN=$(abspath $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)) integration/lab/repeat $(TIMES) $(or $(JOBS),4) $(ARGS)
 
 .PHONY: bench-lab
-bench-lab: build ## Measure what clusters of the lab cost, with their snapshots, clocks and seeds
-	KLAMM_BIN=$(TARGET_DIR)/release/klamm integration/lab/bench
+bench-lab: dist/klamm ## Measure what clusters of the lab cost, with their snapshots, clocks and seeds
+	KLAMM_BIN=$(CURDIR)/dist/klamm integration/lab/bench
 
 .PHONY: setup-bench
 setup-bench:
 	@scripts/setup-bench.sh
 
-# cargo also builds the binary for a benchmark, with the crates' test-util features. It must not replace target/release/klamm.
+# cargo also builds the binary for a benchmark, with the crates' test-util features. It must not replace target/dist/klamm.
 .PHONY: bench-micro
 bench-micro: setup rocksdb ## Micro-benchmarks of the steps of a request (criterion). FILTER="produce" selects by name
-	cargo bench --locked --target-dir $(TARGET_DIR)/micro -p klamm --bench request -- $(FILTER)
+	cargo bench --profile dist --locked --target-dir $(TARGET_DIR)/micro -p klamm --bench request -- $(FILTER)
 
 .PHONY: flame
 flame: setup rocksdb ## Profile klamm with perf under WORKLOAD=produce, consume, requests or latency; writes target/flame
 	cargo build --profile profiling --locked
-	cargo build --release --locked -p bench
+	cargo build --profile dist --locked -p bench
 	FLAME_TARGET=$(TARGET_DIR) scripts/flame.sh $(WORKLOAD) $(SECONDS_OF_LOAD)
 
 # The programs and packages that users install. A package carries dist/klamm, or the program that KLAMM_BIN names.
@@ -245,7 +245,12 @@ test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python,
 	strip -o $(TARGET_DIR)/klamm-stripped $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)
 	$(MAKE) test-packages PACKAGES="python node java" KLAMM_BIN=$(TARGET_DIR)/klamm-stripped
 
-dist/klamm: Cargo.toml Cargo.lock packages/binary/nss.c scripts/package-binary.sh $(shell find src crates -type f) | setup rocksdb
+# Makes dist/klamm out of date when TARGET changes.
+TARGET_STAMP := $(TARGET_DIR)/dist-for-$(or $(TARGET),host)
+$(TARGET_STAMP):
+	@mkdir -p $(TARGET_DIR) && rm -f $(TARGET_DIR)/dist-for-* && touch $@
+
+dist/klamm: $(TARGET_STAMP) Cargo.toml Cargo.lock packages/binary/nss.c scripts/package-binary.sh $(shell find src crates -type f) | setup rocksdb
 	scripts/package-binary.sh $(TARGET_DIR)
 
 .PHONY: setup

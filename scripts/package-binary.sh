@@ -1,37 +1,51 @@
 #!/usr/bin/env bash
-# package-binary.sh TARGET_DIR   Builds dist/klamm, the program that every package carries. On Linux it is linked statically and runs on
-# every distribution. `make dist/klamm` calls this after the build's own preparations.
+# package-binary.sh TARGET_DIR   Builds dist/klamm, the program that every package carries, for TARGET. On Linux it is linked statically and
+# runs on every distribution. `make dist/klamm` calls this after the build's own preparations.
 set -euo pipefail
-cd "$(dirname "$0")/.."
-. scripts/apt.sh
+. "$(dirname "$0")/package-common.sh"
 
-target="$1"
-dependencies() { scripts/dependencies.sh "$1" "$target" || echo "package-binary.sh: going on without the cache of dependencies." >&2; }
+output="$1/dist"
+# Prefix of the C toolchain's commands.
+tools=""
+cc=cc cxx="${CXX:-c++}"
+build=(cargo rustc --profile dist --locked --bin klamm)
 
-link=()
-if [ "$(uname -s)" = Linux ]; then
-  work="$(mktemp -d)"
-  trap 'rm -rf "$work"' EXIT
-  archive="$(c++ -print-file-name=libstdc++.a)"
-  [ -f "$archive" ] || fail "libstdc++.a is missing: install the static C++ library (Debian: libstdc++-12-dev, Fedora: libstdc++-static)."
-  # In a directory of its own, or the linker prefers the shared library beside it.
-  mkdir "$work/static"
-  ln -s "$archive" "$work/static/libstdc++.a"
-  cc -O2 -fPIC -c packages/binary/nss.c -o "$work/nss.o"
-  # C++'s `new` and `delete` are in mimalloc, too. Both use mimalloc's memory, so it does not matter which the linker takes.
-  link=(-C target-feature=+crt-static -L "native=$work/static" -C "link-arg=$work/nss.o" -C link-arg=-Wl,-z,muldefs)
+if [ "$TARGET" != "$HOST_TARGET" ]; then
+  [[ "$TARGET $HOST_TARGET" != *darwin* ]] || fail "cross-compiling works between Linux targets only: build for $TARGET on such a machine."
+  tools="$TARGET_ARCH-linux-gnu-"
+  cc="${tools}gcc" cxx="${tools}g++"
+  need "$cxx" "g++-${TARGET_ARCH/_/-}-linux-gnu"
+  [ -d "$(rustc --print target-libdir --target "$TARGET")" ] || rustup target add "$TARGET"
+  ROCKSDB_LIB_DIR="$(CXX="$cxx" AR="${tools}ar" NM="${tools}nm" scripts/rocksdb.sh "$TARGET")"
+  export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 BINDGEN_EXTRA_CLANG_ARGS="--sysroot=/usr/${tools%-}"
+  build+=(--target "$TARGET" --config "target.$TARGET.linker='$cc'")
+  output="$1/$TARGET/dist"
 fi
 
-dependencies restore
-# Full optimisation across crates makes the program 8 % smaller; only the last crate is compiled for it.
-cargo rustc --release --locked --bin klamm -- -C lto=fat -C codegen-units=1 "${link[@]}"
-dependencies save
+if [ "$(uname -s)" = Linux ]; then
+  archive="$("$cxx" -print-file-name=libstdc++.a)"
+  [ -f "$archive" ] || fail "libstdc++.a is missing: install the static C++ library (Debian: libstdc++-12-dev, Fedora: libstdc++-static)."
+  # In a directory of its own, or the linker prefers the shared library beside it. The path is fixed, because cargo links again when an
+  # argument changes.
+  static="$output/static"
+  mkdir -p "$static"
+  ln -sf "$archive" "$static/libstdc++.a"
+  nss="$static/nss-$(cksum <packages/binary/nss.c | cut -d ' ' -f 1).o"
+  "$cc" -O2 -fPIC -c packages/binary/nss.c -o "$nss"
+  build+=(-- -C target-feature=+crt-static -L "native=$static" -C "link-arg=$nss")
+  # C++'s `new` and `delete` are in mimalloc, too. Both use mimalloc's memory, so it does not matter which the linker takes.
+  build+=(-C "link-arg=-Wl,-z,muldefs")
+  # GNU ld searches each archive once, and rustc lists libstdc++ after the libraries that it needs.
+  build+=(-C "link-arg=-Wl,-Bstatic,--start-group,-lstdc++,-lm,-lgcc,-lgcc_eh,-lc,--end-group")
+fi
+
+"${build[@]}"
 
 mkdir -p dist
 # The program with its symbols stays in the target directory, for stack traces.
-strip -o dist/klamm.new "$target/release/klamm"
+"${tools}strip" -o dist/klamm.new "$output/klamm"
 if [ "$(uname -s)" = Linux ] && readelf --dynamic dist/klamm.new | grep NEEDED; then
   fail "dist/klamm.new needs the libraries above: it was not linked statically."
 fi
 mv -f dist/klamm.new dist/klamm
-echo "dist/klamm: $(wc -c <dist/klamm) bytes, $(dist/klamm --version)"
+echo "dist/klamm: $(wc -c <dist/klamm) bytes, $(on_target dist/klamm --version)"
