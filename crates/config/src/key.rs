@@ -506,7 +506,7 @@ macro_rules! config_keys {
             ) -> Result<Self, $crate::key::ConfigError> {
                 // One exit for all errors. With a `?` per field, each exit drops the earlier fields, and code size is quadratic.
                 let mut fields = $crate::key::Fields::new($table, values);
-                match ($(fields.read(),)*) {
+                match ($(fields.read::<$type>(),)*) {
                     ($(Some($field),)*) => Ok(Self { $($field,)* layers }),
                     _ => Err(fields.into_error()),
                 }
