@@ -1,6 +1,6 @@
 apiVersion: v2
 name: klamm
-description: A Kafka-compatible broker, as one node or a cluster of three
+description: A Kafka-compatible broker, as one node or a cluster
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -1,5 +1,15 @@
-# Number of nodes, each broker and controller. It cannot be changed later: the voters of the quorum are fixed.
+# For the `condition` of a dependency. If false, the chart renders nothing.
+enabled: true
+# Name of the StatefulSet and the Services, in place of the release's; may be a template. It cannot be changed later.
+fullnameOverride: ""
+
+# Number of brokers: one, or at least three. It can be increased later.
 replicas: 1
+# Number of nodes, from the first, that are also controllers: 1, 3 or 5. It cannot be changed later, as the voters of
+# the quorum are fixed. 0 means 1 for a single node, and otherwise 3.
+controllers: 0
+# Confirms that these nodes, which a lower `replicas` removes, no longer hold partitions.
+removedNodes: []
 
 image:
   repository: klamm
@@ -8,8 +18,8 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Broker configuration: the keys of Apache Kafka's server.properties. It is stored in a ConfigMap, so pass secrets
-# through extraEnv or extraVolumes. `advertised.listeners` may contain $(POD) and $(NAMESPACE).
+# Broker configuration: the keys of Apache Kafka's server.properties. It is stored in a ConfigMap, or in a Secret if a
+# key is about a credential. `advertised.listeners` may contain $(POD) and $(NAMESPACE).
 config: {}
 
 # Name of the listener on port 9092. Defaults to its security protocol.
@@ -39,6 +49,22 @@ authorizer:
   # Rules in the syntax of --allow, such as "app: read orders-*, group app".
   allow: []
 
+# Access from outside the cluster, on port 9094 of each node, with the security of port 9092.
+external:
+  enabled: false
+  # Each node gets a Service of this type, LoadBalancer or NodePort, and another one serves as bootstrap address.
+  type: LoadBalancer
+  # Host that clients use for a node, in which $(NODE) is its number. With NodePort it defaults to the machine's address.
+  host: ""
+  # With NodePort: the port of the bootstrap Service. Node 0 has the next one, and so on.
+  nodePort: 30094
+  # For the Services. In the values, $(NODE) is the node's number, or `bootstrap`.
+  annotations: {}
+  # With LoadBalancer: the networks that may connect, such as 203.0.113.0/24.
+  sourceRanges: []
+  # Permits external access without both TLS and authentication.
+  allowInsecure: false
+
 # Restricts incoming connections: only the nodes reach the controller port. The lists have the peers of a NetworkPolicy.
 networkPolicy:
   enabled: false
@@ -53,6 +79,9 @@ extraEnv: []
 extraEnvFrom: []
 extraVolumes: []
 extraVolumeMounts: []
+podLabels: {}
+podAnnotations: {}
+priorityClassName: ""
 
 storage:
   size: 10Gi

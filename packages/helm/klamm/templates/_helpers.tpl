@@ -1,6 +1,40 @@
+{{/*
+Every template begins with this: it is empty if the chart is disabled. It also adds the defaults that
+`helm upgrade --reuse-values` leaves out, as that option takes the defaults of the installed chart.
+*/}}
+{{- define "klamm.enabled" -}}
+{{- $defaults := dict
+  "tls" (dict "secretName" "" "keystoreKey" "tls-combined.pem" "caKey" "ca.crt" "clientAuth" "none")
+  "users" (dict "secretName" "")
+  "authorizer" dict
+  "networkPolicy" (dict "clients" (list (dict "podSelector" dict)))
+  "external" (dict "type" "LoadBalancer" "nodePort" 30094)
+  "serviceMonitor" (dict "tlsConfig" dict)
+  "config" dict
+}}
+{{- range $name, $keys := $defaults }}
+{{- $section := get $.Values $name | default dict }}
+{{- range $key, $value := $keys }}
+{{- if not (hasKey $section $key) }}{{ $_ := set $section $key $value }}{{ end }}
+{{- end }}
+{{- $_ := set $.Values $name $section }}
+{{- end }}
+{{- if ne (toString .Values.enabled) "false" }}true{{ end }}
+{{- end }}
+
+{{/* Name of the StatefulSet, and so of the volumes. */}}
+{{- define "klamm.name" -}}
+{{- tpl (.Values.fullnameOverride | default "") . | default .Release.Name }}
+{{- end }}
+
+{{/* Number of nodes that vote in the quorum. */}}
+{{- define "klamm.controllers" -}}
+{{- int .Values.controllers | default (min 3 (int .Values.replicas)) }}
+{{- end }}
+
 {{- define "klamm.selector" -}}
 app.kubernetes.io/name: klamm
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ include "klamm.name" . }}
 {{- end }}
 
 {{- define "klamm.labels" -}}
@@ -28,4 +62,9 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 {{- end }}
 {{- $name }}
+{{- end }}
+
+{{/* Not empty if `config` has a key whose value may be a credential. */}}
+{{- define "klamm.configIsSecret" -}}
+{{- regexFind "password|passphrase|secret|jaas|credentials|keystore\\.key" (keys .Values.config | sortAlpha | join " " | lower) }}
 {{- end }}

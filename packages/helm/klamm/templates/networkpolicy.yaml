@@ -1,8 +1,8 @@
-{{- if .Values.networkPolicy.enabled }}
+{{- if and (include "klamm.enabled" .) .Values.networkPolicy.enabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "klamm.name" . }}
   labels:
     {{- include "klamm.labels" . | nindent 4 }}
 spec:
@@ -24,5 +24,10 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
     {{- end }}
+    {{- end }}
+    {{- if .Values.external.enabled }}
+    # Load balancers and node ports replace the client's address, so peers cannot be told apart here.
+    - ports:
+        - port: external
     {{- end }}
 {{- end }}

@@ -1,12 +1,12 @@
-{{- if gt (int .Values.replicas) 1 }}
+{{- if and (include "klamm.enabled" .) (gt (int .Values.replicas) 1) }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "klamm.name" . }}
   labels:
     {{- include "klamm.labels" . | nindent 4 }}
 spec:
-  # The quorum needs the other two.
+  # A partition needs two of its three replicas, and the quorum a majority.
   maxUnavailable: 1
   selector:
     matchLabels:

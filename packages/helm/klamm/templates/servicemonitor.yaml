@@ -1,8 +1,8 @@
-{{- if .Values.serviceMonitor.enabled }}
+{{- if and (include "klamm.enabled" .) .Values.serviceMonitor.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "klamm.name" . }}
   labels:
     {{- include "klamm.labels" . | nindent 4 }}
 spec:
@@ -23,7 +23,7 @@ spec:
       {{- $tls := deepCopy .Values.serviceMonitor.tlsConfig }}
       {{- with .Values.tls.secretName }}
       {{- /* Prometheus connects to the addresses of the pods, which no certificate has. */}}
-      {{- $tls = merge $tls (dict "serverName" (printf "%s.%s.svc" $.Release.Name $.Release.Namespace)) }}
+      {{- $tls = merge $tls (dict "serverName" (printf "%s.%s.svc" (include "klamm.name" $) $.Release.Namespace)) }}
       {{- if not (or $tls.ca $tls.caFile) }}
       {{- $_ := set $tls "ca" (dict "secret" (dict "name" . "key" $.Values.tls.caKey)) }}
       {{- end }}

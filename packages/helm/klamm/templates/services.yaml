@@ -1,8 +1,9 @@
+{{- if include "klamm.enabled" . }}
 # Bootstrap address of clients.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "klamm.name" . }}
   labels:
     {{- include "klamm.labels" . | nindent 4 }}
 spec:
@@ -18,7 +19,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-nodes
+  name: {{ include "klamm.name" . }}-nodes
   labels:
     {{- include "klamm.labels" . | nindent 4 }}
 spec:
@@ -31,3 +32,4 @@ spec:
       port: 9092
     - name: controller
       port: 9093
+{{- end }}

@@ -1,12 +1,14 @@
+{{- if include "klamm.enabled" . }}
+{{- include "klamm.checks" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "klamm.name" . }}
   labels:
     {{- include "klamm.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
-  serviceName: {{ .Release.Name }}-nodes
+  serviceName: {{ include "klamm.name" . }}-nodes
   # The controllers wait for each other, so the nodes must start together.
   podManagementPolicy: Parallel
   selector:
@@ -15,11 +17,17 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "klamm.selector" . | nindent 8 }}
+        {{- merge (include "klamm.selector" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         # Another configuration restarts the nodes, one after the other.
-        checksum/config: {{ include (print $.Template.BasePath "/configmap.yaml") . | sha256sum }}
+        checksum/config: {{ include "klamm.files" . | sha256sum }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
     spec:
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
       # The variables of a service called `kafka` would be read as configuration.
       enableServiceLinks: false
       # A node hands its leaderships over before it stops.
@@ -42,7 +50,11 @@ spec:
         - name: klamm
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [klamm]
+          command:
+            - /bin/sh
+            - -c
+            - |
+              {{- .Files.Get "files/start.sh" | trim | nindent 14 }}
           env:
             - name: POD
               valueFrom:
@@ -56,8 +68,24 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            - name: CONTROLLERS
+              value: {{ include "klamm.controllers" . | quote }}
+            {{- if .Values.external.enabled }}
+            - name: NODE
+              value: $(KAFKA_NODE_ID)
+            - name: HOST_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.hostIP
+            - name: EXTERNAL_HOST
+              value: {{ .Values.external.host | default "$(HOST_IP)" | quote }}
+            {{- if eq .Values.external.type "NodePort" }}
+            - name: EXTERNAL_NODE_PORT
+              value: {{ int .Values.external.nodePort | quote }}
+            {{- end }}
+            {{- end }}
             - name: KAFKA_ADVERTISED_LISTENERS
-              {{- $own := printf "%s://$(POD).%s-nodes.$(NAMESPACE).svc:9092" (include "klamm.listener" .) .Release.Name }}
+              {{- $own := printf "%s://$(POD).%s-nodes.$(NAMESPACE).svc:9092" (include "klamm.listener" .) (include "klamm.name" .) }}
               value: {{ get .Values.config "advertised.listeners" | default $own | quote }}
             - name: KLAMM_CONFIG
               value: /etc/klamm/server.properties
@@ -87,6 +115,10 @@ spec:
               containerPort: 9093
             - name: admin
               containerPort: 9404
+            {{- if .Values.external.enabled }}
+            - name: external
+              containerPort: 9094
+            {{- end }}
           readinessProbe:
             httpGet:
               path: /readyz
@@ -110,6 +142,8 @@ spec:
               mountPath: /var/lib/kafka/data
             - name: config
               mountPath: /etc/klamm
+            - name: quorum
+              mountPath: /etc/klamm-quorum
             {{- range $kind := list "tls" "users" }}
             {{- if (get $.Values $kind).secretName }}
             - name: {{ $kind }}
@@ -122,8 +156,17 @@ spec:
             {{- end }}
       volumes:
         - name: config
+          {{- if include "klamm.configIsSecret" . }}
+          secret:
+            secretName: {{ include "klamm.name" . }}-config
+            defaultMode: 288
+          {{- else }}
           configMap:
-            name: {{ .Release.Name }}
+            name: {{ include "klamm.name" . }}
+          {{- end }}
+        - name: quorum
+          configMap:
+            name: {{ include "klamm.name" . }}-quorum
         {{- range $kind := list "tls" "users" }}
         {{- with (get $.Values $kind).secretName }}
         - name: {{ $kind }}
@@ -163,3 +206,4 @@ spec:
         resources:
           requests:
             storage: {{ .Values.storage.size }}
+{{- end }}

@@ -1,0 +1,211 @@
+"""What the chart renders, and which values it refuses."""
+
+import base64
+import json
+import re
+import shutil
+
+import pytest
+import yaml
+from common import CHART, SECURED, Failed, render
+
+TLS = {"tls": {"secretName": "t"}}
+USERS = {"users": {"secretName": "u"}}
+MUTUAL = {"tls": {"secretName": "t", "clientAuth": "required"}}
+BALANCED = {"external": {"enabled": True, "host": "kafka-$(NODE).example.com"}}
+NODE_PORTS = {"external": {"enabled": True, "type": "NodePort", "allowInsecure": True}}
+# The defaults of the first release, which `helm upgrade --reuse-values` uses in place of today's.
+FIRST_VALUES = {
+    "replicas": 1,
+    "image": {"repository": "klamm", "tag": "", "pullPolicy": "IfNotPresent"},
+    "config": {},
+    "storage": {"size": "10Gi", "className": ""},
+    "serviceMonitor": {"enabled": False, "interval": "30s"},
+    "resources": {"requests": {"cpu": "100m", "memory": "256Mi"}},
+    "nodeSelector": {},
+    "tolerations": [],
+    "affinity": {},
+}
+
+
+def properties(objects, file="server.properties"):
+    return dict(line.split("=", 1) for line in objects["ConfigMap/kafka"]["data"][file].splitlines())
+
+
+def pod(objects):
+    return objects["StatefulSet/kafka"]["spec"]["template"]
+
+
+def test_names_and_immutable_fields_are_those_of_the_first_release():
+    objects = render({"replicas": 3})
+    assert {"ConfigMap/kafka", "Service/kafka", "Service/kafka-nodes", "PodDisruptionBudget/kafka"} <= set(objects)
+    spec = objects["StatefulSet/kafka"]["spec"]
+    del spec["template"]
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}
+    assert spec == {
+        "replicas": 3,
+        "serviceName": "kafka-nodes",
+        "podManagementPolicy": "Parallel",
+        "selector": {"matchLabels": {"app.kubernetes.io/name": "klamm", "app.kubernetes.io/instance": "kafka"}},
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}],
+    }
+    config = properties(objects)
+    assert config["controller.quorum.voters"] == ",".join(f"{n}@kafka-{n}.kafka-nodes:9093" for n in range(3))
+    assert config["log.dirs"] == "/var/lib/kafka/data/klamm"
+
+
+@pytest.mark.parametrize("values", [{}, SECURED | BALANCED, NODE_PORTS], ids=["plain", "secured", "node-ports"])
+def test_the_defaults_of_the_first_release_render_the_same(tmp_path, values):
+    chart = shutil.copytree(CHART, tmp_path / "klamm")
+    (chart / "values.yaml").write_text(json.dumps(FIRST_VALUES))
+    assert render(values, chart) == render(values)
+
+
+def test_further_nodes_are_brokers_and_restart_nobody():
+    three, five = (render(SECURED | BALANCED | {"replicas": count}) for count in (3, 5))
+    assert pod(three) == pod(five)
+    assert three["ConfigMap/kafka"] == five["ConfigMap/kafka"]
+    assert properties(five, "broker.properties") == properties(five) | {
+        "process.roles": "broker",
+        "listeners": "SASL_SSL://:9092,EXTERNAL://:9094",
+    }
+
+
+def test_another_configuration_restarts_the_nodes():
+    assert pod(render({})) != pod(render({"config": {"num.partitions": 2}}))
+
+
+@pytest.mark.parametrize(
+    "key",
+    [
+        "ssl.keystore.password",
+        "ssl.keystore.key",
+        "listener.name.a.plain.sasl.jaas.config",
+        "delegation.token.secret.key",
+        "sasl.oauthbearer.assertion.private.key.passphrase",
+    ],
+)
+def test_credentials_go_into_a_secret(key):
+    objects = render({"config": {key: "swordfish"}})
+    assert "swordfish" not in json.dumps(objects)
+    assert "ConfigMap/kafka" not in objects
+    assert (
+        f"{key}=swordfish\n" in base64.b64decode(objects["Secret/kafka-config"]["data"]["server.properties"]).decode()
+    )
+    assert pod(objects)["spec"]["volumes"][0]["secret"]["secretName"] == "kafka-config"
+
+
+def test_values_keep_their_form():
+    config = {"a": 10_000_000_000, "b": False, "c": "one\ntwo=2\n", "d": "one \\\n  two", "e": 0.5}
+    text = render({"config": config})["ConfigMap/kafka"]["data"]["server.properties"]
+    assert text.startswith("a=10000000000\nb=false\nc=one\\ntwo=2\n")
+    assert "\nd=one \\\n  two\ne=0.5\n" in text
+
+
+def test_additions_reach_the_pod():
+    additions = {
+        "imagePullSecrets": [{"name": "registry"}],
+        "extraEnv": [{"name": "A", "value": "1"}],
+        "extraEnvFrom": [{"secretRef": {"name": "more"}}],
+        "extraVolumes": [{"name": "keytab", "secret": {"secretName": "keytab"}}],
+        "extraVolumeMounts": [{"name": "keytab", "mountPath": "/keytab"}],
+        "podLabels": {"team": "data", "app.kubernetes.io/name": "other"},
+        "podAnnotations": {"note": "1"},
+        "priorityClassName": "high",
+    }
+    template = pod(render(additions))
+    spec, (container,) = template["spec"], template["spec"]["containers"]
+    assert (spec["imagePullSecrets"], spec["priorityClassName"]) == (additions["imagePullSecrets"], "high")
+    assert (container["env"][-1:], container["envFrom"]) == (additions["extraEnv"], additions["extraEnvFrom"])
+    assert spec["volumes"][-1:] == additions["extraVolumes"]
+    assert container["volumeMounts"][-1:] == additions["extraVolumeMounts"]
+    assert template["metadata"]["labels"] == pod(render({}))["metadata"]["labels"] | {"team": "data"}
+    assert template["metadata"]["annotations"]["note"] == "1"
+
+
+def test_the_secured_example_secures_every_port():
+    objects = render(SECURED | BALANCED)
+    protocols = properties(objects)["listener.security.protocol.map"]
+    assert protocols == "SASL_SSL:SASL_SSL,CONTROLLER:SASL_SSL,EXTERNAL:SASL_SSL"
+    assert objects["ServiceMonitor/kafka"]["spec"]["endpoints"][0]["scheme"] == "https"
+    assert objects["NetworkPolicy/kafka"]["spec"]["ingress"] == [
+        {"from": [{"podSelector": objects["StatefulSet/kafka"]["spec"]["selector"]}]},
+        {"ports": [{"port": "admin"}], "from": SECURED["networkPolicy"]["admin"]},
+        {"ports": [{"port": "kafka"}], "from": [{"podSelector": {}}]},
+        {"ports": [{"port": "external"}]},
+    ]
+
+
+@pytest.mark.parametrize(
+    ("values", "listener"),
+    [(MUTUAL, "ssl"), (TLS | USERS | {"config": {"ssl.client.auth": "required"}}, "sasl_ssl")],
+)
+def test_client_certificates_are_required_on_both_listeners(values, listener):
+    config = properties(render(values | BALANCED))
+    assert [config[f"listener.name.{name}.ssl.client.auth"] for name in (listener, "external")] == ["required"] * 2
+
+
+def test_each_node_has_an_external_service():
+    more = {"annotations": {"dns": "kafka-$(NODE).example.com"}, "sourceRanges": ["203.0.113.0/24"]}
+    objects = render(SECURED | {"external": BALANCED["external"] | more})
+    for node in ("bootstrap", 0, 1, 2):
+        service = objects[f"Service/kafka-external-{node}"]
+        selected = service["spec"]["selector"].get("statefulset.kubernetes.io/pod-name")
+        assert selected == (None if node == "bootstrap" else f"kafka-{node}")
+        assert service["metadata"]["annotations"] == {"dns": f"kafka-{node}.example.com"}
+        assert service["spec"]["loadBalancerSourceRanges"] == more["sourceRanges"]
+
+
+def test_as_a_dependency(tmp_path):
+    shutil.copytree(CHART, tmp_path / "charts/klamm")
+    dependencies = [{"name": "klamm", "version": "*", "alias": name, "condition": f"{name}.enabled"} for name in "ab"]
+    parent = {"apiVersion": "v2", "name": "app", "version": "1.0.0", "dependencies": dependencies}
+    (tmp_path / "Chart.yaml").write_text(yaml.safe_dump(parent))
+    named = {name: SECURED | BALANCED | {"fullnameOverride": f"{{{{ .Release.Name }}}}-{name}"} for name in "ab"}
+    objects = render(named | {"global": {"of": "the parent"}}, tmp_path)
+    for key, one in objects.items():
+        name = re.findall(r"/(kafka-[ab])\b", key)[0]
+        assert set(re.findall(r'"app.kubernetes.io/instance": "(.*?)"', json.dumps(one))) == {name}
+    assert "0@kafka-b-0.kafka-b-nodes.space.svc:9093" in objects["ConfigMap/kafka-b"]["data"]["server.properties"]
+    # Without a name of its own, it keeps that of the first release.
+    assert set(render({"a": {"enabled": False}}, tmp_path)) == set(render({}))
+
+
+def test_disabled_renders_nothing():
+    assert render(SECURED | BALANCED | {"enabled": False}) == {}
+
+
+def external(**values):
+    return {"external": {"enabled": True, "allowInsecure": True} | values}
+
+
+REFUSED = [
+    ({"replicas": 2}, "replicas"),
+    ({"replica": 3}, "replica"),
+    ({"replicas": 3, "controllers": 5}, "at least that many"),
+    ({"replicas": 4, "removedNodes": [3]}, "delete it from removedNodes"),
+    ({"tls": {"clientAuth": "required"}}, "needs tls.secretName"),
+    ({"authorizer": {"enabled": True}}, "needs users.secretName"),
+    ({"authorizer": {"allow": ["a: all"]}}, "need authorizer.enabled"),
+    ({"tls": {"secretName": "t", "clientAuth": "requested"}, "config": {"ssl.client.auth": "required"}}, "differ"),
+    (MUTUAL | {"config": {"listener.name.ssl.ssl.client.auth": "none"}}, "differ"),
+    (USERS | {"authorizer": {"enabled": True}, "config": {"authorizer.class.name": ""}}, "must not be empty"),
+    (USERS | {"serviceMonitor": {"enabled": True}}, "serviceMonitor.basicAuth"),
+    (TLS | {"config": {"listener.security.protocol.map": "SSL:SSL,CONTROLLER:PLAINTEXT"}}, "listener CONTROLLER"),
+    (BALANCED, "allowInsecure"),
+    (BALANCED | TLS, "allowInsecure"),
+    (BALANCED | USERS, "allowInsecure"),
+    (BALANCED | MUTUAL | {"config": {"listener.name.external.ssl.client.auth": "none"}}, "allowInsecure"),
+    (external(), "needs external.host"),
+    (external(host="a,b"), "host"),
+    (external(host="kafka.example.com") | {"replicas": 3}, "must contain"),
+    (external(type="NodePort", sourceRanges=["10.0.0.0/8"]), "needs external.type=LoadBalancer"),
+    (NODE_PORTS | {"listenerName": "external"}, "adds the listener EXTERNAL"),
+    (NODE_PORTS | {"config": {"listeners": "A://:9092,B://:9094,CONTROLLER://:9093"}}, "adds the listener EXTERNAL"),
+]
+
+
+@pytest.mark.parametrize(("values", "message"), REFUSED, ids=[json.dumps(values) for values, _ in REFUSED])
+def test_refused(values, message):
+    with pytest.raises(Failed, match=message):
+        render(values)

@@ -1,0 +1,69 @@
+{{/* Refuses values that would lose data. `lookup` finds nothing in `helm template`. */}}
+{{- define "klamm.checks" -}}
+{{- $name := include "klamm.name" . }}
+{{- $namespace := .Release.Namespace }}
+{{- $replicas := int .Values.replicas }}
+{{- $controllers := include "klamm.controllers" . | int }}
+{{- if gt $controllers $replicas }}
+{{- fail (printf "controllers=%d needs at least that many replicas" $controllers) }}
+{{- end }}
+{{- $removed := list }}
+{{- range .Values.removedNodes }}
+{{- if lt (int .) $replicas }}
+{{- fail (printf "node %d is one of the %d replicas: delete it from removedNodes" (int .) $replicas) }}
+{{- end }}
+{{- $removed = append $removed (int .) }}
+{{- end }}
+
+{{- range (lookup "apps/v1" "StatefulSet" $namespace "").items }}
+{{- $ours := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name }}
+{{- $chart := dig "metadata" "labels" "helm.sh/chart" "" . }}
+{{- if and $ours (regexMatch (printf `^%s-\d+\.\d+\.\d+` $.Chart.Name) $chart) (ne .metadata.name $name) }}
+{{- fail (printf "the release has its data in the volumes of %s, and %s would start empty: set fullnameOverride=%s" .metadata.name $name .metadata.name) }}
+{{- end }}
+{{- end }}
+
+{{- /* Volumes outlive `helm uninstall`, so they count if there is no StatefulSet. */}}
+{{- $nodes := 0 }}
+{{- $voters := 0 }}
+{{- with lookup "apps/v1" "StatefulSet" $namespace $name }}
+{{- $nodes = int .spec.replicas }}
+{{- else }}
+{{- range (lookup "v1" "PersistentVolumeClaim" $namespace "").items }}
+{{- if regexMatch (printf `^data-%s-\d+$` (regexQuoteMeta $name)) .metadata.name }}
+{{- $nodes = splitList "-" .metadata.name | last | atoi | add1 | max $nodes | int }}
+{{- end }}
+{{- end }}
+{{- if eq $nodes 1 }}{{ $voters = 1 }}{{ end }}
+{{- end }}
+
+{{- $properties := lookup "v1" "ConfigMap" $namespace $name | dig "data" "server.properties" "" }}
+{{- $properties = $properties | default (lookup "v1" "Secret" $namespace (printf "%s-config" $name) | dig "data" "server.properties" "" | b64dec) }}
+{{- $config := include "klamm.config" . | fromJson }}
+{{- with regexFind `(?m)^log\.dirs=.*$` $properties | trimPrefix "log.dirs=" }}
+{{- if ne . (get $config "log.dirs") }}
+{{- fail (printf "the nodes have their data in %s, and would start empty with another log.dirs in config" .) }}
+{{- end }}
+{{- end }}
+
+{{- /* A failed upgrade can leave other voters in the configuration, but not in the immutable ConfigMap. */}}
+{{- with lookup "v1" "ConfigMap" $namespace (printf "%s-quorum" $name) }}
+{{- $voters = trim .data.controllers | atoi }}
+{{- else }}
+{{- if not (hasKey .Values.config "controller.quorum.voters") }}
+{{- with regexFind `(?m)^controller\.quorum\.voters=.*$` $properties }}{{ $voters = splitList "," . | len }}{{ end }}
+{{- end }}
+{{- end }}
+{{- if and $voters (lt $replicas $voters) }}
+{{- fail (printf "the first %d nodes are the controllers and cannot be removed: set replicas to at least %d" $voters $voters) }}
+{{- end }}
+{{- if and $voters (ne $voters $controllers) }}
+{{- fail (printf "the cluster was installed with controllers=%d, and %d voters could lose its metadata: set controllers=%d, which makes further nodes brokers" $voters $controllers $voters) }}
+{{- end }}
+
+{{- range untilStep $replicas $nodes 1 }}
+{{- if not (has . $removed) }}
+{{- fail (printf "replicas=%d would remove node %d, which may hold the only replica of a partition: reassign its partitions, then add it to removedNodes" $replicas .) }}
+{{- end }}
+{{- end }}
+{{- end }}
