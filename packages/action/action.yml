@@ -5,10 +5,13 @@ branding:
   color: blue
 inputs:
   version:
-    description: Release of klamm, such as 0.1.0
-    default: latest
+    description: Release of klamm, such as 0.1.0, or latest. Defaults to the action's own version, and on a branch to latest
+    default: ""
+  sha256:
+    description: Checksum that the downloaded program must have. Defaults to the one in the release's SHA256SUMS
+    default: ""
   port:
-    description: Port for clients on localhost
+    description: Port for clients on localhost, or 0 for a free one
     default: "9092"
   topics:
     description: "Topics to create, separated by commas: orders, orders:3, orders:3:compact"
@@ -20,6 +23,9 @@ outputs:
   bootstrap-servers:
     description: Address for Kafka clients
     value: ${{ steps.start.outputs.bootstrap-servers }}
+  log:
+    description: Path of the broker's log
+    value: ${{ steps.start.outputs.log }}
 runs:
   using: composite
   steps:
@@ -29,6 +35,8 @@ runs:
       env:
         PROGRAM: ${{ inputs.program }}
         VERSION: ${{ inputs.version }}
+        SHA256: ${{ inputs.sha256 }}
+        ACTION_REF: ${{ github.action_ref }}
         PORT: ${{ inputs.port }}
         KLAMM_TOPICS: ${{ inputs.topics }}
         REPOSITORY: ${{ github.server_url }}/${{ github.action_repository }}
