@@ -245,6 +245,23 @@ test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python,
 	strip -o $(TARGET_DIR)/klamm-stripped $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)
 	$(MAKE) test-packages PACKAGES="python node java" KLAMM_BIN=$(TARGET_DIR)/klamm-stripped
 
+.PHONY: test-release
+test-release: $(if $(KLAMM_BIN),,test-build) ## Test the GitHub action, and the publishing steps of a release against stand-ins
+	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/release/run test_action.py test_release.py
+
+AARCH64_PACKAGES = $(filter-out helm,$(PACKAGES))
+.PHONY: test-aarch64
+test-aarch64: $(if $(PEER),,build) ## Cross-build the packages for ARM and run their program under qemu, in turns with this machine's program or PEER
+	$(MAKE) packages TARGET=aarch64-unknown-linux-gnu PACKAGES="$(AARCH64_PACKAGES)"
+	PEER=$(abspath $(or $(PEER),$(TARGET_DIR)/release/klamm)) scripts/test-aarch64.sh $(AARCH64_PACKAGES)
+
+.PHONY: image-multiarch
+image-multiarch: ## One image for x86-64 and ARM: dist/klamm-image-multiarch.tar
+	set -e; dist="$${KLAMM_DIST:-dist}"; for processor in aarch64 x86_64; do \
+	  $(MAKE) packages PACKAGES=image TARGET=$$processor-unknown-linux-gnu; \
+	  cp "$$dist/klamm-image.tar" "$$dist/klamm-image-linux-$$processor.tar"; \
+	done; python3 -B scripts/multiarch-image.py "$$dist/klamm-image-multiarch.tar" "$$dist"/klamm-image-linux-*.tar
+
 # Makes dist/klamm out of date when TARGET changes.
 TARGET_STAMP := $(TARGET_DIR)/dist-for-$(or $(TARGET),host)
 $(TARGET_STAMP):

@@ -1,11 +1,14 @@
-# Builds every package for a tag such as v0.1.0 and publishes them with a GitHub release.
+# Publishes a release for a tag such as v0.1.0. Started by hand on a branch, it only builds and tests. scripts/release.sh does the work.
 name: Release
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch:
 
 permissions:
   contents: read
+
+concurrency: ${{ github.workflow }}-${{ github.ref }}
 
 jobs:
   build:
@@ -13,32 +16,54 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { runner: ubuntu-24.04, platform: linux-x86_64, packages: python debian image }
-          - { runner: ubuntu-24.04-arm, platform: linux-aarch64, packages: python debian image }
-          - { runner: macos-15, platform: macos-aarch64, packages: python }
-          - { runner: macos-15-intel, platform: macos-x86_64, packages: python }
+          # The scripts use the packages of Debian 12.
+          - { target: x86_64-unknown-linux-gnu, runner: ubuntu-24.04, container: "rust:1.95-bookworm" }
+          - { target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04, container: "rust:1.95-bookworm" }
+          - { target: aarch64-apple-darwin, runner: macos-15, container: "" }
+          - { target: x86_64-apple-darwin, runner: macos-15-intel, container: "" }
     runs-on: ${{ matrix.runner }}
+    container: ${{ matrix.container }}
     timeout-minutes: 120
     env:
+      TARGET: ${{ matrix.target }}
       # The oldest release that klamm runs on.
       MACOSX_DEPLOYMENT_TARGET: "11.0"
     steps:
       - uses: actions/checkout@v4
-      - run: test "v$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml | head -n 1)" = "$GITHUB_REF_NAME"
-      - run: make packages PACKAGES="${{ matrix.packages }}"
-      - run: make test-packages PACKAGES=python
-      - run: |
-          mv dist/klamm "dist/klamm-${{ matrix.platform }}"
-          if [ -f dist/klamm-image.tar ]; then mv dist/klamm-image.tar "dist/klamm-image-${{ matrix.platform }}.tar"; fi
+        with:
+          persist-credentials: false
+          # A test installs the Python package from a clone of this checkout.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory '*'
+      - run: scripts/release.sh build
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.platform }}
-          path: dist/
+          name: ${{ matrix.target }}
+          path: dist/release/
           if-no-files-found: error
+          overwrite: true
+
+  # qemu has the memory order of its host, so the cross-built program also runs on a real processor. This blocks nothing.
+  arm:
+    needs: build
+    if: ${{ !cancelled() }}
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: aarch64-unknown-linux-gnu
+      - run: chmod +x klamm-linux-aarch64 && scripts/smoke.sh ./klamm-linux-aarch64
 
   publish:
     needs: build
+    # Also if a platform failed. Repeating its job repeats this one, which adds the missing files.
+    if: ${{ !cancelled() && github.ref_type == 'tag' }}
     runs-on: ubuntu-24.04
+    timeout-minutes: 30
     permissions:
       contents: write
       packages: write
@@ -48,23 +73,9 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
-          path: dist
+          path: dist/release
           merge-multiple: true
-      # Artifacts lose the mode of their files.
-      - run: chmod +x dist/klamm-{linux,macos}-{x86_64,aarch64}
-      - run: make packages PACKAGES="node java helm" KLAMM_BIN=dist/klamm-linux-x86_64
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes dist/*
-      - name: Push the image for both architectures
-        run: |
-          image="ghcr.io/${GITHUB_REPOSITORY,,}"
-          version="${GITHUB_REF_NAME#v}"
-          echo "$GH_TOKEN" | docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
-          for platform in x86_64 aarch64; do
-            docker load --input "dist/klamm-image-linux-$platform.tar"
-            docker tag "klamm:$version" "$image:$version-$platform"
-            docker push "$image:$version-$platform"
-          done
-          # Modules of Testcontainers read from the tag 8.0.0 which version of cp-kafka the image is compatible with.
-          for tag in "$version" latest 8.0.0; do
-            docker buildx imagetools create --tag "$image:$tag" "$image:$version-x86_64" "$image:$version-aarch64"
-          done
+      - run: scripts/release.sh files
+      - run: scripts/release.sh go
+      - run: echo "$GH_TOKEN" | docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
+      - run: scripts/release.sh image
