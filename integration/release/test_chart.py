@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 import yaml
-from common import CHART, SECURED, Failed, render
+from common import CHART, SECURED, Failed, helm, render
 
 TLS = {"tls": {"secretName": "t"}}
 USERS = {"users": {"secretName": "u"}}
@@ -100,6 +100,7 @@ def test_values_keep_their_form():
     text = render({"config": config})["ConfigMap/kafka"]["data"]["server.properties"]
     assert text.startswith("a=10000000000\nb=false\nc=one\\ntwo=2\n")
     assert "\nd=one \\\n  two\ne=0.5\n" in text
+    assert f"a={2**63 - 1}\n" in helm("template", "kafka", CHART, "--set", f"config.a={2**63 - 1}", values={})
 
 
 def test_additions_reach_the_pod():

@@ -88,6 +88,10 @@
 {{- if .Values.external.enabled }}
 {{- include "klamm.addExternal" (dict "config" $config "listener" $listener "values" .Values) }}
 {{- end }}
+{{- /* fromJson would round a large integer. */}}
+{{- range $key, $value := $config }}
+{{- $_ := set $config $key (kindIs "string" $value | ternary $value (toJson $value)) }}
+{{- end }}
 {{- toJson $config }}
 {{- end }}
 
@@ -118,8 +122,7 @@
 {{/* Formats a dict as Java properties. A line break is part of the value, unless a backslash continues the line. */}}
 {{- define "klamm.properties" -}}
 {{- range $key, $value := . }}
-{{- $text := kindIs "string" $value | ternary $value (toJson $value) | trimSuffix "\n" }}
-{{- printf "%s=%s\n" $key ($text | replace "\\\n" "\x00" | replace "\n" "\\n" | replace "\x00" "\\\n") }}
+{{- printf "%s=%s\n" $key (trimSuffix "\n" $value | replace "\\\n" "\x00" | replace "\n" "\\n" | replace "\x00" "\\\n") }}
 {{- end }}
 {{- end }}
 
