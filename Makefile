@@ -121,6 +121,12 @@ fmt: ## Format the code
 check: setup rocksdb ## Check that everything compiles
 	cargo check --workspace --all-targets --locked
 
+# Steps of scripts/check-platforms.sh; all by default.
+STEPS ?=
+.PHONY: check-platforms
+check-platforms: setup ## On Linux: clippy for macOS and Linux on ARM, and link for macOS. STEPS="macos linux link"
+	@scripts/check-platforms.sh $(TARGET_DIR) $(STEPS)
+
 .PHONY: docs
 docs: setup rocksdb ## Update the generated tables of the manual
 	KLAMM_UPDATE_DOCS=1 $(CARGO_TEST) --lib docs_
@@ -224,7 +230,8 @@ flame: setup rocksdb ## Profile klamm with perf under WORKLOAD=produce, consume,
 
 # The programs and packages that users install. A package carries dist/klamm, or the program that KLAMM_BIN names.
 ALL_PACKAGES := python node java debian image helm
-PACKAGES ?= $(ALL_PACKAGES)
+# The Debian package and the image need a Linux program and Debian's tools.
+PACKAGES ?= $(filter-out $(if $(filter Darwin,$(shell uname -s)),debian image),$(ALL_PACKAGES))
 package = @set -e; for package in $(PACKAGES); do scripts/package-$$package.sh $(1); done
 
 .PHONY: packages

@@ -1,4 +1,4 @@
-# Runs .ci/run and the advisory check for pull requests and the main branch.
+# Runs .ci/run, the checks for other platforms and the advisory check for pull requests and the main branch.
 name: CI
 on:
   pull_request:
@@ -44,6 +44,17 @@ jobs:
         with:
           init-shell: none
       - run: .ci/run
+
+  platforms:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: make check-platforms
 
   advisories:
     runs-on: ubuntu-24.04
