@@ -4,6 +4,11 @@ use std::fs::{self, File};
 use std::os::fd::AsRawFd as _;
 use std::path::Path;
 
+/// Mounts of this process in the format of `proc_pid_mountinfo(5)`; `None` without `/proc`.
+pub fn mount_table() -> Option<String> {
+    fs::read("/proc/self/mountinfo").ok().map(|table| String::from_utf8_lossy(&table).into_owned())
+}
+
 /// Mount that holds a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mount {
@@ -19,7 +24,7 @@ impl Mount {
         let opened = File::open(absolute.ancestors().find(|path| path.is_dir())?).ok()?;
         let about = fs::read_to_string(format!("/proc/self/fdinfo/{}", opened.as_raw_fd())).ok()?;
         let id = about.lines().find_map(|line| line.strip_prefix("mnt_id:"))?;
-        Self::in_table(&String::from_utf8_lossy(&fs::read("/proc/self/mountinfo").ok()?), id.trim())
+        Self::in_table(&mount_table()?, id.trim())
     }
 
     fn in_table(table: &str, wanted: &str) -> Option<Self> {
