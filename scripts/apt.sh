@@ -27,6 +27,8 @@ install_packages() { # DEBIAN PACKAGE...
       fail "apt could not install: $*. See above; install them yourself, then make again."
   elif command -v apt-get >/dev/null; then
     fail "some packages are missing: run 'sudo apt-get install $*', then make again."
+  elif [ "$(uname -s)" = Darwin ]; then
+    fail "what Debian calls '$*' is missing: install it with Homebrew (https://brew.sh; Node.js is node, Go is go, a JDK is openjdk), then make again."
   else
     fail "what Debian calls '$*' is missing: install it with this system's package manager (Fedora: g++ is gcc-c++, libclang-dev is clang-devel; Arch: gcc, clang), then make again."
   fi

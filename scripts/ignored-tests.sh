@@ -9,8 +9,8 @@ EXPECTED=.ci/ignored-tests.txt
 # pytest and unittest, Go, JUnit, node:test.
 SKIPS='pytest\.(mark\.)?(skip|xfail|importorskip)|unittest\.(skip|SkipTest)|\.skipTest\('
 SKIPS+='|\.Skip(f|Now)?\('
-SKIPS+='|@(Disabled|Enabled(If|On|For))|\bassume(True|False|That)\(|\bAssumptions\b'
-SKIPS+='|\b(t|it|test|describe|suite)\.(skip|todo)\(|\{ *(skip|todo):'
+SKIPS+='|@(Disabled|Enabled(If|On|For))|(^|[^[:alnum:]_])(assume(True|False|That)\(|Assumptions([^[:alnum:]_]|$))'
+SKIPS+='|(^|[^[:alnum:]_])(t|it|test|describe|suite)\.(skip|todo)\(|\{ *(skip|todo):'
 
 # Prints `TEST_BINARY TEST` for each ignored test.
 ignored_rust_tests() {

@@ -8,6 +8,8 @@ cd "$(dirname "$0")/.."
 
 EXCLUSIONS=.ci/lint-exclusions.txt
 TESTS='^(integration|protocol-tests)/|/test/'
+# Scripts that need Debian's tools or perf.
+LINUX_ONLY='^scripts/(package-debian|package-image|flame)\.sh$'
 CACHE="${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}/lint"
 WORK="$(mktemp -d)"
 trap 'rm -rf "$WORK"' EXIT
@@ -140,6 +142,13 @@ check_cc() {
   cc -Wall -Wextra -Werror -fsyntax-only "$@"
 }
 
+# macOS has bash 3.2 and BSD tools, which lack these builtins, expansions, options and commands.
+check_bash3() {
+  local newer='\b(mapfile|readarray|coproc)\b|(declare|local) -[a-zA-Z]*[Agn]\b|\$\{[A-Za-z_0-9]+(,|\^|@[A-Za-z]\})|exec \{| \|& |&>>|wait -n'
+  local gnu='\binstall( -[a-zA-Z]+( [0-9]+)?)* -D|\bsed -i|\bgrep -[a-zA-Z]*P|\bstat (-c|--format)|\bdate -d|\bnproc\b[^=]'
+  ! grep -HnE "$newer|$gnu" "$@" | grep -vE '^[^:]+:[0-9]+: *(#|local (newer|gnu)=)' || fail "the lines above do not work on macOS."
+}
+
 # actionlint also runs shellcheck on the steps.
 check_actionlint() {
   need shellcheck shellcheck
@@ -150,8 +159,11 @@ check_actionlint() {
 failed=()
 # check TOOL: checks the files on standard input, and continues after a failure so that one run shows the findings of all tools
 check() {
-  local tool="$1" files status
-  mapfile -t files < <(grep -vxFf <(sed -n "s/^$tool  *//p" "$EXCLUSIONS"))
+  local tool="$1" files=() file status excluded
+  excluded="$(sed -n "s/^$tool  *//p" "$EXCLUSIONS")"
+  while IFS= read -r file; do
+    [[ $'\n'"$excluded"$'\n' == *$'\n'"$file"$'\n'* ]] || files+=("$file")
+  done
   [ "${#files[@]}" -gt 0 ] || return 0
   echo "$tool: ${#files[@]} files"
   # `set -e` would have no effect in a condition.
@@ -171,6 +183,7 @@ python_files() { named '\.pyi?$' && run_by 'python3?'; }
 node_files() { named '\.[cm]?[jt]s$'; }
 
 check shellcheck < <(named '\.(ba)?sh$' && run_by '(ba|da)?sh')
+check bash3 < <(named '^scripts/.*\.sh$' | grep -vE "$LINUX_ONLY")
 check ruff < <(python_files)
 check mypy < <(python_files | not_tests)
 check eslint < <(node_files)

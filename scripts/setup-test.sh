@@ -5,6 +5,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/apt.sh
 
+[ "$(uname -s)" = Linux ] ||
+  fail "the integration tests need Linux (/proc, namespaces, preloaded libraries, Debian's packages). Run 'make quick' for the unit and protocol tests, or 'make test' in a Linux container: see docs/platforms.md."
+
 missing=""
 command -v kcat >/dev/null || missing="$missing kcat"
 command -v javac >/dev/null || missing="$missing default-jdk-headless"
