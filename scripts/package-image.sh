@@ -1,41 +1,68 @@
 #!/usr/bin/env bash
 # package-image.sh build|lint|test   The container image as a tar file, made without a container engine; see package-common.sh.
-# Two layers: a shell with the usual tools (Debian's static busybox and bash), and klamm.
+# Two layers: a shell with the usual tools (Debian's static busybox and bash) and CA certificates; and klamm.
 . "$(dirname "$0")/package-common.sh"
 
 build() {
-  need dpkg-deb dpkg
-  local base="$WORK/base" root="$WORK/root" package tool path
-  mkdir -p "$base"/{bin,sbin,usr/bin,usr/sbin,etc,root} "$WORK/debian"
-  (cd "$WORK/debian" && apt-get -qq -o APT::Sandbox::User=root download busybox-static bash-static) ||
-    fail "apt cannot fetch busybox-static and bash-static: run 'apt-get update', then make again."
-  for package in "$WORK"/debian/*.deb; do dpkg-deb --extract "$package" "$WORK/debian"; done
-  cp "$WORK/debian/bin/busybox" "$base/bin/busybox"
-  cp "$WORK/debian/bin/bash-static" "$base/bin/bash"
-  for package in busybox bash; do
-    install -D -m 644 "$WORK/debian/usr/share/doc/$package-static/copyright" "$base/usr/share/doc/$package/copyright"
-  done
-  "$base/bin/busybox" --list-full | while read -r path; do
-    [ -e "$base/$path" ] || ln -s /bin/busybox "$base/$path"
-  done
-  install -d -m 1777 "$base/tmp"
-  printf 'root:x:0:0:root:/root:/bin/bash\nappuser:x:1000:0::/opt/kafka:/bin/bash\n' >"$base/etc/passwd"
-  printf 'root:x:0:\n' >"$base/etc/group"
+  [[ "$PLATFORM" = linux-* ]] || fail "an image needs a Linux program: set TARGET to $TARGET_ARCH-unknown-linux-gnu."
+  umask 022
+  build_base "$WORK/base"
+  build_root "$WORK/root"
+  python3 packages/image/build.py "$DIST/klamm-image.tar" "klamm:$VERSION" "$DEBIAN_ARCH" "$WORK/base" "$WORK/root"
+  echo "$DIST/klamm-image.tar"
+}
 
+build_base() {
+  local base="$1" debs="$WORK/debian" package path
+  mkdir -p "$base"/{usr/{bin,sbin},usr/share/doc/{busybox,bash,ca-certificates},etc/ssl/certs,root,tmp}
+  chmod 1777 "$base/tmp"
+  ln -s usr/bin "$base/bin"
+  ln -s usr/sbin "$base/sbin"
+  extract_debs "$debs" busybox-static bash-static
+  # Packages since Debian 13 and Ubuntu 24.04 have their programs in /usr/bin.
+  cp "$(find "$debs" -type f -path '*/bin/busybox')" "$base/usr/bin/busybox"
+  cp "$(find "$debs" -type f -path '*/bin/bash-static')" "$base/usr/bin/bash"
+  for package in busybox bash; do cp "$debs/usr/share/doc/$package-static/copyright" "$base/usr/share/doc/$package"; done
+  # busybox's shell prefers its own `nc` and `timeout` to those on the PATH, and has no /dev/tcp.
+  ln -s bash "$base/usr/bin/sh"
+  on_target "$base/usr/bin/busybox" --list-full | while read -r path; do
+    [ -e "$base/$path" ] || [ -L "$base/$path" ] || ln -s /usr/bin/busybox "$base/$path"
+  done
+  printf '%s\n' root:x:0:0:root:/root:/bin/bash appuser:x:1000:0::/opt/kafka:/bin/bash redpanda:x:101:101::/var/lib/redpanda:/bin/bash \
+    >"$base/etc/passwd"
+  printf '%s\n' root:x:0: appuser:x:1000: redpanda:x:101: >"$base/etc/group"
+  # Mozilla's only: this machine's bundle may have private CAs too.
+  need /usr/sbin/update-ca-certificates ca-certificates
+  LC_ALL=C awk 1 /usr/share/ca-certificates/mozilla/*.crt >"$base/etc/ssl/certs/ca-certificates.crt"
+  [ ! -e /usr/share/doc/ca-certificates/copyright ] || cp /usr/share/doc/ca-certificates/copyright "$base/usr/share/doc/ca-certificates"
+}
+
+build_root() {
+  local root="$1" path command tool
   cp -r packages/image/root "$root"
+  mkdir -p "$root"/{usr/share/doc/klamm,opt/kafka/bin,etc/kafka/secrets,etc/redpanda,mnt/shared/config,var/lib/kafka/data}
   install -m 755 "$PROGRAM" "$root/usr/bin/klamm"
-  install -D -m 644 LICENSE "$root/usr/share/doc/klamm/copyright"
-  mkdir -p "$root"/{opt/kafka/{bin,config},etc/kafka/secrets,mnt/shared/config,var/lib/kafka/data}
+  cp LICENSE "$root/usr/share/doc/klamm/copyright"
+  write_notices "$root/usr/share/doc/klamm/THIRD-PARTY-NOTICES"
   ln -s data "$root/var/lib/kafka/klamm"
-  for tool in $("$PROGRAM" tools | sed -n 's/^  \([a-z0-9-]*\) .*/\1/p'); do
-    # packages/image/root has its own kafka-storage.
+  grep '^/' packages/image/commands | while read -r path command; do
+    mkdir -p "$(dirname "$root$path")"
+    echo '#!/bin/bash' >"$root$path"
+    [ "$command" = - ] || echo "exec /usr/bin/klamm container $command \"\$@\"" >>"$root$path"
+    chmod 755 "$root$path"
+  done
+  for tool in $(on_target "$PROGRAM" tools | sed -n 's/^  \([a-z0-9-]*\) .*/\1/p'); do
     [ -e "$root/usr/bin/kafka-$tool" ] || ln -s klamm "$root/usr/bin/kafka-$tool"
   done
-  # The names in apache/kafka end with .sh, those in cp-kafka do not.
-  for path in "$root"/usr/bin/kafka-*; do ln -s "/usr/bin/${path##*/}" "$root/opt/kafka/bin/${path##*/}.sh"; done
-  chmod -R go+rX "$base" "$root"
-  python3 packages/image/build.py dist/klamm-image.tar "klamm:$VERSION" "$base" "$root"
-  echo "dist/klamm-image.tar"
+  # The names in cp-kafka have no .sh, those in the other images do.
+  for path in "$root"/usr/bin/{kafka,zookeeper}-*; do ln -s "/usr/bin/${path##*/}" "$root/opt/kafka/bin/${path##*/}.sh"; done
+  ln -s /opt/kafka/bin "$root/opt/bitnami/kafka/bin"
+  mkdir -p "$root"/{etc/kafka,opt/bitnami/kafka/config}/kraft
+  for path in opt/kafka/config etc/kafka {etc/kafka,opt/bitnami/kafka/config}/kraft; do
+    cp "$root/opt/kafka/config/kraft/server.properties" "$root/$path"
+  done
+  cp "$root"/opt/bitnami/kafka/config/{producer,consumer}.properties
+  chmod -R go+rX "$root"
 }
 
 test_package() {
@@ -45,9 +72,10 @@ test_package() {
   service=""
   clean_up() {
     podman rm --force --time 0 "$container" >/dev/null 2>&1 || true
+    podman volume rm --force "$container" >/dev/null 2>&1 || true
     [ -z "$service" ] || kill "$service"
   }
-  podman load --quiet --input dist/klamm-image.tar
+  podman load --quiet --input "$DIST/klamm-image.tar"
   port="$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')"
   podman run --detach --no-healthcheck --name "$container" --publish "127.0.0.1:$port:$port" "klamm:$VERSION" \
     --listen "0.0.0.0:$port" --advertise "localhost:$port" >/dev/null
@@ -55,6 +83,7 @@ test_package() {
   produce_and_consume "localhost:$port"
   podman exec "$container" /opt/kafka/bin/kafka-topics.sh --bootstrap-server "localhost:$port" --list
   test_secrets
+  test_dialects
   test_modules
 }
 
@@ -70,6 +99,26 @@ test_secrets() {
   done
   [ "${authorities[0]}" = "${authorities[1]}" ] || fail "a new container has another CA"
   podman exec "$container" test ! -e /var/lib/kafka/klamm-tls || fail "a CA is outside the volume"
+}
+
+# The start commands, volumes, users and health checks of other images. crates/container tests their variables.
+test_dialects() {
+  local check
+  podman rm --force --time 0 "$container" >/dev/null
+  for check in 'kafka-topics.sh --bootstrap-server localhost:9092 --create --topic kept' \
+    '/opt/bitnami/kafka/bin/kafka-topics.sh --bootstrap-server localhost:9092 --describe --topic kept'; do
+    podman run --detach --no-healthcheck --name "$container" --user 1001:1001 --volume "$container:/bitnami/kafka" \
+      --env KAFKA_CFG_LISTENERS=PLAINTEXT://:9092 --entrypoint /entrypoint.sh "klamm:$VERSION" /run.sh >/dev/null
+    wait_for_start
+    podman exec "$container" sh -c "$check"
+    podman rm --force --volumes --time 0 "$container" >/dev/null
+  done
+  podman run --detach --no-healthcheck --name "$container" "klamm:$VERSION" redpanda start '--kafka-addr a://0.0.0.0:19092' >/dev/null
+  wait_for_start
+  for check in 'rpk cluster health --exit-when-healthy' 'rpk topic create orders' 'curl -f localhost:9644/v1/status/ready' \
+    'timeout 9 sh -c "nc -z localhost 19092"' 'cub kafka-ready -b localhost:19092 1 9' 'test -s /etc/ssl/certs/ca-certificates.crt'; do
+    podman exec "$container" sh -c "$check" || fail "failed in the container: $check"
+  done
 }
 
 # Starts the image with the modules of Testcontainers, which take podman for Docker.
@@ -106,15 +155,19 @@ test_modules() {
 
 # module NAME COMMAND…: the command prints an address, serves there, and ends with its input
 module() {
-  local address input process
+  local address process
   echo "$1:"
   shift
-  coproc MODULE { "$@" 2>"$WORK/log"; }
-  input="${MODULE[1]}" process="$MODULE_PID"
-  read -r address <&"${MODULE[0]}" || fail "$(tail -n 5 "$WORK/log")"
+  rm -f "$WORK"/{input,output}
+  mkfifo "$WORK"/{input,output}
+  "$@" <"$WORK/input" >"$WORK/output" 2>"$WORK/log" &
+  process=$!
+  exec 7>"$WORK/input" 8<"$WORK/output"
+  read -r address <&8 || fail "$(tail -n 5 "$WORK/log")"
   produce_and_consume "${address#PLAINTEXT://}"
-  exec {input}>&-
+  exec 7>&-
   wait "$process"
+  exec 8<&-
 }
 
 wait_for_start() {

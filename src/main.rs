@@ -14,6 +14,7 @@ use klamm_base::clock::{Clock, StoryClock};
 use klamm_base::process::end::{FAILED, STORE_BROKEN, end, exit_on_panic};
 use klamm_base::process::{descriptors, notify, output, signals};
 use klamm_config::meta_properties::{MetaProperties, StoreOptions};
+use klamm_container::Handover;
 use klamm_metadata::command::NewTopic;
 use klamm_metadata::recover::Recovery;
 use klamm_quorum::export::export_directory;
@@ -33,7 +34,7 @@ const AFTER_IMPORT: &str = "Start klamm with Kafka's server.properties: its sett
 
 fn main() {
     let arguments: Vec<_> = std::env::args_os().collect();
-    if let Some(code) = klamm_tools::run(&arguments) {
+    if let Some(code) = klamm_container::run(&arguments).or_else(|| klamm_tools::run(&arguments)) {
         end(code);
     }
     let invocation = Invocation::parse(&arguments, std::env::vars_os()).unwrap_or_else(|error| error.exit());
@@ -53,7 +54,8 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
     let (mut settings, directories) = options.settings_and_directories(&environment)?;
     let levels = start_logging(settings.log_format, environment.text("RUST_LOG")?);
     exit_on_panic();
-    for warning in warnings {
+    let container = Handover::read();
+    for warning in container.warnings.iter().chain(&warnings) {
         tracing::warn!("{warning}");
     }
     if let Some(given) = import {
@@ -102,6 +104,7 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
                 clients: settings.clients.clone(),
                 seed: settings.seed.clone(),
                 has_lab: settings.lab,
+                container,
             };
             block_on(run(broker_settings(settings, levels), extras, stopping))
         }
@@ -237,11 +240,12 @@ struct Extras {
     /// Seed file to load into the broker.
     seed: Option<PathBuf>,
     has_lab: bool,
+    container: Handover,
 }
 
 /// Serves until shutdown is requested.
 async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) -> Result<(), Box<dyn Error>> {
-    let Extras { clients, seed, has_lab } = extras;
+    let Extras { clients, seed, has_lab, container } = extras;
     let listeners = settings.listeners.clone();
     let (mut extension, clock) = (Extension::default(), Clock::system());
     let lab = if has_lab {
@@ -281,6 +285,9 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
             if let Some(clients) = clients {
                 output::stdout()
                     .say(&clients.text(&ClientSettings::address(&listeners, broker.kafka_addr())));
+            }
+            if let Err(warning) = container.announce(&broker.ready_line()).await {
+                tracing::warn!("{warning}");
             }
             notify::notify(notify::READY);
             tokio::select! {

@@ -1,5 +1,5 @@
 //! A broker without configured addresses in a container, which the host reaches only through a published port, as with
-//! Docker Desktop. Bridge, network namespaces and proxy are real.
+//! Docker Desktop. Bridge, network namespaces and proxy are real. Also the image's commands, which use fixed ports.
 
 use std::fs;
 use std::io;
@@ -28,12 +28,12 @@ mount --bind "$names" "$real" && exec "$@""#;
 struct Broker(Child);
 
 impl Broker {
-    fn start(container: &Namespace, directory: &Path) -> Self {
+    fn start(container: &Namespace, directory: &Path, arguments: &[&str]) -> Self {
         let names = directory.join("names");
         fs::write(&names, NAMES).expect("the directory is ours");
         let mut command = container.command(Path::new("unshare"));
         command.args(["--mount", "sh", "-euc", IN_CONTAINER, "sh"]).arg(names).arg(binary());
-        command.args(["--listen", &format!("0.0.0.0:{PORT}"), "--topic", "orders", "--data-dir"]);
+        command.args(arguments).args(["--topic", "orders", "--data-dir"]);
         command.arg(directory.join("data")).stdin(Stdio::null()).stdout(Stdio::null());
         Self(command.spawn().expect("klamm starts"))
     }
@@ -77,10 +77,22 @@ fn host_and_neighbour_are_each_told_an_address_that_they_reach() {
     if !run_isolated("host_and_neighbour_are_each_told_an_address_that_they_reach") {
         return;
     }
+    serves_host_and_neighbour(&["--listen", &format!("0.0.0.0:{PORT}")]);
+}
+
+#[test]
+fn the_image_serves_host_and_neighbour_without_any_variable() {
+    if !run_isolated("the_image_serves_host_and_neighbour_without_any_variable") {
+        return;
+    }
+    serves_host_and_neighbour(&["container", "entrypoint"]);
+}
+
+fn serves_host_and_neighbour(arguments: &[&str]) {
     let network = Network::create();
     let (container, neighbour) = (network.join(1), network.join(2));
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let _broker = Broker::start(&container, directory.path());
+    let _broker = Broker::start(&container, directory.path(), arguments);
     publish(container.address.clone());
 
     let host = || Command::new("kcat");
@@ -98,4 +110,65 @@ fn host_and_neighbour_are_each_told_an_address_that_they_reach() {
     let read =
         kcat(by_neighbour(), &format!("-C -e -q -b {own} -t orders")).expect("the neighbour can consume");
     assert_eq!(read, "by the published port\n");
+}
+
+/// Runs a command of the image, and returns its exit code and all output.
+fn in_image(line: &str, input: &Path) -> (Option<i32>, String) {
+    let mut command = Command::new(binary());
+    command.arg("container").args(line.split(' ')).stdin(fs::File::open(input).expect("a file"));
+    let output = command.env_clear().env("PATH", "/usr/bin:/bin").output().expect("klamm runs");
+    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
+#[test]
+fn health_checks_and_init_containers_work_with_redpandas_start_command() {
+    if !run_isolated("health_checks_and_init_containers_work_with_redpandas_start_command") {
+        return;
+    }
+    let _network = Network::create();
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let input = directory.path().join("input");
+    fs::write(&input, "record\n").expect("the directory is ours");
+    let check = |line: &str, code: i32, text: &str| {
+        let (found, output) = in_image(line, &input);
+        assert!(found == Some(code) && output.contains(text), "{line}: {found:?} {output}");
+    };
+    check("rpk cluster health", 1, "unable to request cluster health");
+    check("nc -z localhost 19092", 1, "");
+    check("curl -sS localhost:9644", 7, "curl: (7)");
+    check("ub kafka-ready -b localhost:19092 1 0", 1, "not ready");
+
+    let mut command = Command::new(binary());
+    command.args(["container", "entrypoint", "redpanda start", "--kafka-addr a://0.0.0.0:19092", "--smp 1"]);
+    command.env_clear().env("XDG_DATA_HOME", directory.path()).stdout(Stdio::null());
+    let _broker = Broker(command.spawn().expect("klamm starts"));
+    check("ub http-ready http://localhost:9644/v1/status/ready 120", 0, "");
+    for (line, code, text) in [
+        ("rpk cluster health", 0, "Healthy:                          true"),
+        ("nc -vz localhost 19092", 0, "succeeded"),
+        ("wait-for-port 19092", 0, ""),
+        ("ub kafka-ready -b localhost:19092 1 120", 0, ""),
+        ("ub kafka-ready -b localhost:19092 2 0", 1, "not ready"),
+        ("curl -f localhost:9644/v1/status/ready", 0, r#"{"status":"ready"}"#),
+        ("curl -fs -o /dev/null -w %{http_code} -X POST -d x localhost:9644/v1/other", 22, "404"),
+        ("curl --upload-file x localhost:9644", 2, "--upload-file"),
+        ("rpk topic create a.b axb -p 2 -c retention.ms=5000000", 0, "a.b    OK"),
+        ("rpk topic create a.b", 1, "TOPIC_ALREADY_EXISTS"),
+        ("rpk topic create a.b --if-not-exists", 0, ""),
+        ("rpk topic produce axb -p 1 -k key", 0, "Produced to partition 1 at offset 0"),
+        ("rpk topic alter-config axb --set cleanup.policy=compact,delete", 0, ""),
+        ("rpk topic describe axb", 0, "cleanup.policy=compact,delete"),
+        ("rpk topic add-partitions axb -n 1", 0, ""),
+        ("rpk topic delete a.b", 0, ""),
+        ("rpk cluster info -X brokers=localhost:19092", 0, "REPLICAS\naxb   3           1\n"),
+        ("rpk cluster config set auto_create_topics_enabled true", 0, "already"),
+        ("rpk cluster config set auto_create_topics_enabled false", 1, "only at startup"),
+        ("rpk cluster config set enable_sasl true", 1, "only at startup"),
+        ("rpk cluster config set log_retention_ms -1", 0, ""),
+        ("timeout 0.1 sleep 600", 124, ""),
+        ("timeout 600 false", 1, ""),
+        ("entrypoint no-such-program", 127, "the image has no no-such-program"),
+    ] {
+        check(line, code, text);
+    }
 }

@@ -1,4 +1,4 @@
-"""Writes a container image as a tar file in the format of `docker save`: build.py OUTPUT NAME:VERSION DIRECTORY…
+"""Writes a container image as a tar file in the format of `docker save`: build.py OUTPUT NAME:VERSION ARCHITECTURE DIRECTORY…
 
 Each directory becomes a layer. docker, podman, skopeo, containerd and kind read the file.
 """
@@ -9,7 +9,6 @@ import gzip
 import hashlib
 import io
 import json
-import platform
 import sys
 import tarfile
 from pathlib import Path
@@ -17,14 +16,31 @@ from typing import Any
 
 USER = 1000
 # Directories that Kafka's images let their user change; scripts of test tools rely on it.
-WRITABLE = ("etc/kafka", "etc/confluent", "opt/kafka", "var/lib/kafka", "mnt/shared")
-ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "arm64": "arm64"}
+WRITABLE = ("etc/kafka", "etc/confluent", "etc/redpanda", "opt/kafka", "opt/bitnami", "var/lib/kafka", "mnt/shared")
+# Mount points of data volumes, and directories that `log.dirs` often names. A new volume gets the mode of the directory,
+# and the replaced images run as the users 0, 101, 1000 and 1001.
+FOR_ANY_USER = (
+    "bitnami",
+    "bitnami/kafka",
+    "bitnami/kafka/data",
+    "data",
+    "kafka",
+    "opt/kafka/data",
+    "tmp/kafka-logs",
+    "tmp/kraft-combined-logs",
+    "var/lib/kafka",
+    "var/lib/kafka/data",
+    "var/lib/redpanda",
+    "var/lib/redpanda/data",
+    "var/log/kafka",
+)
 SECOND = 1_000_000_000
 # No ports are exposed: Testcontainers for Node.js with podman waits until each of them is published.
 CONFIG: dict[str, Any] = {
     "User": str(USER),
     "Env": [
-        "PATH=/usr/bin:/bin:/usr/sbin:/sbin:/opt/kafka/bin",
+        "PATH=/usr/local/sbin:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin:/opt/kafka/bin",
+        "KAFKA_HOME=/opt/kafka",
         "KLAMM_ADMIN_LISTEN=0.0.0.0:9404",
         # klamm keeps its data in the directory `klamm` of this one, which is a link to `data`.
         "XDG_DATA_HOME=/var/lib/kafka",
@@ -34,7 +50,7 @@ CONFIG: dict[str, Any] = {
     "WorkingDir": "/opt/kafka",
     "Volumes": {"/var/lib/kafka/data": {}},
     "Healthcheck": {
-        "Test": ["CMD", "wget", "-q", "-O", "/dev/null", "http://127.0.0.1:9404/readyz"],
+        "Test": ["CMD", "wget", "-q", "-Y", "off", "-O", "/dev/null", "http://127.0.0.1:9404/readyz"],
         "Interval": 5 * SECOND,
         "Timeout": 5 * SECOND,
         "StartPeriod": 60 * SECOND,
@@ -56,6 +72,8 @@ def layer(root: Path) -> bytes:
                 entry.uid = USER
                 # OpenShift runs containers as a random user of the group root.
                 entry.mode |= (entry.mode & 0o700) >> 3
+            if name in FOR_ANY_USER:
+                entry.uid, entry.mode = USER, 0o777
             entry.mtime = 0
             if entry.isfile():
                 with path.open("rb") as content:
@@ -65,10 +83,12 @@ def layer(root: Path) -> bytes:
     return output.getvalue()
 
 
-def main(output: str, name: str, *directories: str) -> None:
+def main(output: str, name: str, architecture: str, *directories: str) -> None:
+    for path in FOR_ANY_USER:
+        Path(directories[0], path).mkdir(parents=True, exist_ok=True)
     layers = [layer(Path(directory)) for directory in directories]
     config = {
-        "architecture": ARCHITECTURES[platform.machine()],
+        "architecture": architecture,
         "os": "linux",
         "config": CONFIG,
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(tar).hexdigest()}" for tar in layers]},

@@ -6,7 +6,8 @@
 //! the port. Other containers connect from their own addresses, and get the address of the container.
 //!
 //! A machine that runs containers without a virtual machine reaches them directly, whether ports are published or
-//! not, and is no exception.
+//! not, and is no exception. But the image's default port is for the host on every engine, also one that is not
+//! recognized: there only other containers get another address than `localhost`.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,6 +34,8 @@ pub(crate) struct ContainerNetwork {
     reach: Reach,
     networks: Vec<Network>,
     gateway: Option<Ipv4Addr>,
+    /// Port that the image expects to be published under the same number.
+    published_port: Option<u16>,
     /// True after the log has recommended the option for clients whose address cannot be determined.
     is_logged: AtomicBool,
 }
@@ -52,7 +55,8 @@ impl ContainerNetwork {
         if std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
             return Self::default();
         }
-        Container::detect().map(Self::of_container).unwrap_or_default()
+        let published_port = std::env::var("KLAMM_PUBLISHED_PORT").ok().and_then(|port| port.parse().ok());
+        Self { published_port, ..Container::detect().map(Self::of_container).unwrap_or_default() }
     }
 
     fn of_container(Container { is_isolated, is_in_wsl, networks, gateway }: Container) -> Self {
@@ -61,7 +65,7 @@ impl ContainerNetwork {
             true => Reach::HostWithinWindows,
             false => Reach::Host,
         };
-        Self { reach, networks, gateway, is_logged: AtomicBool::new(false) }
+        Self { reach, networks, gateway, ..Self::default() }
     }
 
     fn origin(&self, local: IpAddr, peer: IpAddr) -> Origin {
@@ -81,6 +85,12 @@ impl ContainerNetwork {
     pub(crate) fn client_address(&self, local: SocketAddr, peer: SocketAddr) -> (String, u16) {
         let (address, port) = (local.ip().to_canonical(), local.port());
         let origin = self.origin(address, peer.ip().to_canonical());
+        // Rootless engines forward published ports from the container's own address.
+        let is_neighbor =
+            origin == Origin::OtherContainer && address.is_ipv4() && peer.ip().to_canonical() != address;
+        if self.published_port == Some(port) && !is_neighbor {
+            return ("localhost".to_owned(), port);
+        }
         let (host, option) = match (self.reach, origin) {
             (Reach::All, _) | (_, Origin::OtherContainer) | (Reach::Host, Origin::Bridge) => {
                 return (address.to_string(), port);
@@ -133,6 +143,21 @@ mod tests {
             (ContainerNetwork::default(), [own, own, own]),
         ] {
             let found = ["172.18.0.1", "172.18.0.3", "192.0.2.7"].map(|peer| address_for(&container, peer));
+            assert_eq!(found, expected, "{container:?}");
+        }
+    }
+
+    #[test]
+    fn on_the_published_port_of_the_image_only_other_containers_get_its_address() {
+        let (own, localhost) = ("172.18.0.2", "localhost");
+        for (container, expected) in [
+            (container(false, false), [localhost, localhost, own, localhost]),
+            (container(false, true), [localhost, localhost, own, localhost]),
+            (ContainerNetwork::default(), [localhost; 4]),
+        ] {
+            let container = ContainerNetwork { published_port: Some(9_092), ..container };
+            let found =
+                ["172.18.0.1", own, "172.18.0.3", "192.0.2.7"].map(|peer| address_for(&container, peer));
             assert_eq!(found, expected, "{container:?}");
         }
     }

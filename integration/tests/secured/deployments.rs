@@ -1,7 +1,6 @@
 //! Security settings as deployments of Apache Kafka pass them: JAAS files, and the variables of container images.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -106,41 +105,6 @@ fn users_of_bitnamis_variables_authenticate_with_plain_and_scram() {
         !["no effect", "unknown key", "-secret", "-password"].iter().any(|text| log.contains(text)),
         "{log}"
     );
-}
-
-#[test]
-fn the_image_opens_no_listeners_in_place_of_secured_ones() {
-    let deployment = Deployment::new();
-    let directory = deployment.scratch.path();
-    let stub = deployment.write("klamm", "#!/bin/sh\necho \"listen=$KLAMM_LISTEN\"\n");
-    fs::set_permissions(stub, fs::Permissions::from_mode(0o755)).expect("an executable file");
-    let run = |arguments: &[&str]| {
-        let output =
-            Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../packages/image/root/etc/kafka/docker/run"))
-                .args(arguments)
-                .env_clear()
-                .env("PATH", format!("{}:/usr/bin:/bin", directory.display()))
-                .env("KAFKA_MOUNTED_CONF_DIR", directory)
-                .output()
-                .expect("the start script runs");
-        (
-            output.status.success(),
-            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
-        )
-    };
-    assert!(run(&["--override", "early.start.listeners=HOST"]).1.starts_with("listen=HOST://"));
-    let own = (true, "listen=\n".to_owned());
-    assert_eq!(run(&["--override", "listeners=SSL://:1"]), own);
-    assert_eq!(run(&["--override=listeners=SSL://:1"]), own);
-    assert_eq!(run(&["KLAMM_OVERRIDE=node.id=1; listeners=SSL://:1"]), own);
-
-    deployment.write("server.properties", "num.partitions=3\n#ssl.client.auth=required\n");
-    assert!(matches!(run(&[]), (true, text) if text.contains("is not read")));
-    let file = deployment.write("server.properties", "\tlisteners=SSL://:1\nssl.client.auth=required\n");
-    assert!(
-        matches!(run(&[]), (false, text) if text.contains("set KLAMM_CONFIG") && !text.contains("listen="))
-    );
-    assert_eq!(run(&[&format!("KLAMM_CONFIG={}", file.display())]), own);
 }
 
 #[test]

@@ -1,0 +1,189 @@
+//! `rpk cluster`.
+
+use std::io::{self, Write as _};
+use std::time::Duration;
+
+use kafka_protocol::messages::DescribeConfigsRequest;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use serde_json::Value;
+
+use super::connection::{Connection, TIMEOUT};
+use super::{block_on, pair, print_table, topic};
+use crate::commands::http;
+use crate::plan::{Translation, translate_property};
+use crate::status;
+use klamm_client::failure::{Failure, check};
+use klamm_client::text;
+use klamm_config::listener::host_port;
+
+/// rpk's exit code for a cluster that is not healthy.
+const UNHEALTHY: i32 = 10;
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+/// `ConfigResource.Type.BROKER`.
+const BROKER_RESOURCE: i8 = 4;
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Action {
+    /// Report whether the node is ready
+    Health {
+        /// Print each change
+        #[arg(short, long)]
+        watch: bool,
+        /// Wait until it is ready
+        #[arg(short, long)]
+        exit_when_healthy: bool,
+    },
+    /// Print brokers and topics
+    #[command(aliases = ["metadata", "status"])]
+    Info,
+    /// Read and set the properties that have a Kafka key
+    #[command(subcommand)]
+    Config(Config),
+}
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Config {
+    Get {
+        name: String,
+    },
+    Set {
+        name: String,
+        #[arg(allow_negative_numbers = true)]
+        value: Option<String>,
+        /// klamm never asks
+        #[arg(long = "no-confirm")]
+        _no_confirm: bool,
+    },
+}
+
+impl Action {
+    pub fn run(self, connection: Connection) -> Result<(), Failure> {
+        match self {
+            Self::Health { watch, exit_when_healthy } => {
+                block_on(health(&connection, watch, exit_when_healthy))
+            }
+            Self::Info => block_on(info(&connection)),
+            Self::Config(Config::Get { name }) => {
+                let Translation::Key(key) = translate_property(&name, "") else {
+                    return Err(Failure::Failed(format!("klamm has no property {name}")));
+                };
+                let (value, _) = block_on(current(&connection.or_bootstrap_user(), key))?;
+                Ok(writeln!(io::stdout(), "{value}")?)
+            }
+            Self::Config(Config::Set { name, value, .. }) => {
+                let (name, value) = value
+                    .map_or_else(|| pair(&name), |value| Ok((name.clone(), value)))
+                    .map_err(Failure::Failed)?;
+                set(&connection.or_bootstrap_user(), &name, &value)
+            }
+        }
+    }
+}
+
+/// Returns the reasons why the node is not healthy.
+async fn reasons(connection: &Connection, client: &reqwest::Client) -> Result<Vec<String>, Failure> {
+    let (host, port, is_named) = connection.admin();
+    let address = host_port(&host, port);
+    let failed = |error: &reqwest::Error| {
+        Failure::Failed(format!("unable to request cluster health from {address}: {}", http::cause(error)))
+    };
+    match async { client.get(format!("http://{address}{}", status::HEALTH)).send().await?.text().await }.await
+    {
+        Ok(text) => {
+            let overview: Value = serde_json::from_str(&text).unwrap_or_default();
+            let listed =
+                overview["unhealthy_reasons"].as_array().into_iter().flatten().filter_map(Value::as_str);
+            let mut reasons: Vec<String> = listed.map(str::to_owned).collect();
+            if overview["is_healthy"] != true && reasons.is_empty() {
+                reasons.push("invalid response".to_owned());
+            }
+            Ok(reasons)
+        }
+        // A broker that was not started as Redpanda has only klamm's own HTTP port.
+        Err(error) if !is_named => {
+            let own = status::why_not_ready(client, &format!("http://{}", host_port(&host, 9404))).await;
+            own.map(Vec::from_iter).map_err(|_| failed(&error))
+        }
+        Err(error) => Err(failed(&error)),
+    }
+}
+
+async fn health(connection: &Connection, watches: bool, exits_when_healthy: bool) -> Result<(), Failure> {
+    let (client, waits) = (http::direct(TIMEOUT)?, watches || exits_when_healthy);
+    let mut last = None;
+    loop {
+        let reasons = match reasons(connection, &client).await {
+            Err(failure) if waits => vec![failure.to_string()],
+            reasons => reasons?,
+        };
+        let is_healthy = reasons.is_empty();
+        if last.as_ref() != Some(&reasons) {
+            writeln!(
+                io::stdout(),
+                "CLUSTER HEALTH OVERVIEW\n=======================\nHealthy:                          {is_healthy}\n\
+                 Unhealthy reasons:                [{}]",
+                reasons.join(", ")
+            )?;
+        }
+        if !waits || exits_when_healthy && is_healthy {
+            return if is_healthy { Ok(()) } else { Err(Failure::Reported(UNHEALTHY)) };
+        }
+        last = Some(reasons);
+        tokio::time::sleep(WATCH_INTERVAL).await;
+    }
+}
+
+async fn info(connection: &Connection) -> Result<(), Failure> {
+    let mut metadata = connection.open().await?.metadata(None, false).await?;
+    let id = metadata.cluster_id.as_deref().unwrap_or_default();
+    writeln!(io::stdout(), "CLUSTER\n=======\n{id}\n\nBROKERS\n=======")?;
+    metadata.brokers.sort_by_key(|broker| broker.node_id.0);
+    let rows = metadata.brokers.iter().map(|broker| {
+        let mark = if broker.node_id == metadata.controller_id { "*" } else { "" };
+        vec![format!("{}{mark}", broker.node_id.0), broker.host.to_string(), broker.port.to_string()]
+    });
+    print_table(&["ID", "HOST", "PORT"], &rows.collect::<Vec<_>>())?;
+    if metadata.topics.iter().any(|topic| !topic.is_internal) {
+        writeln!(io::stdout(), "\nTOPICS\n======")?;
+        topic::print_list(metadata.topics, false)?;
+    }
+    Ok(())
+}
+
+/// Returns the value of a broker key, and whether it is fixed at startup.
+async fn current(connection: &Connection, key: &str) -> Result<(String, bool), Failure> {
+    let cluster = connection.open().await?;
+    let node = cluster.node_ids().first().copied().unwrap_or_default();
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(BROKER_RESOURCE)
+        .with_resource_name(text(&node.to_string()))
+        .with_configuration_keys(Some(vec![text(key)]));
+    let response =
+        cluster.ask_node(node, DescribeConfigsRequest::default().with_resources(vec![resource])).await?;
+    let result = response.results.into_iter().next().unwrap_or_default();
+    check(result.error_code, result.error_message.as_deref())?;
+    let config = result.configs.into_iter().next().unwrap_or_default();
+    Ok((config.value.as_deref().unwrap_or("null").to_owned(), config.read_only))
+}
+
+fn set(connection: &Connection, name: &str, value: &str) -> Result<(), Failure> {
+    let at_startup = || {
+        Failure::Failed(format!(
+            "klamm reads {name} only at startup: add --set redpanda.{name}={value} to redpanda start"
+        ))
+    };
+    match translate_property(name, value) {
+        Translation::Idle => {
+            Ok(writeln!(io::stderr(), "Warning: {name} has no effect: klamm has no such setting")?)
+        }
+        Translation::Security => Err(at_startup()),
+        Translation::Key(key) => match block_on(current(connection, key))? {
+            (current, _) if current == value => Ok(writeln!(io::stdout(), "{name} is already {value}")?),
+            (_, true) => Err(at_startup()),
+            (_, false) => {
+                let config = format!("{key}=[{value}]");
+                connection.tool("configs", &["--alter", "--broker-defaults", "--add-config", &config])
+            }
+        },
+    }
+}

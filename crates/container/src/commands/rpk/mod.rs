@@ -1,0 +1,155 @@
+//! Redpanda's `rpk`: the start command, and the commands that health checks and init containers call.
+//!
+//! Commands whose output scripts read print it as rpk does. The others run one of Kafka's tools.
+
+mod cluster;
+mod connection;
+mod security;
+mod topic;
+
+use std::fs;
+use std::io::{self, Write as _};
+
+use super::{block_on, parse};
+use crate::launch;
+use crate::plan::{SETTINGS_FILE, Start};
+use connection::Connection;
+use klamm_client::failure::Failure;
+
+/// Words with which the command of a Redpanda container begins.
+pub(crate) const FIRST_WORDS: [&str; 8] =
+    ["redpanda", "start", "cluster", "topic", "group", "acl", "security", "version"];
+
+/// Part of Redpanda's rpk. For other tasks, use Kafka's tools: klamm tools lists them
+#[derive(Debug, clap::Parser)]
+#[command(name = "rpk", version)]
+struct Options {
+    #[command(flatten)]
+    connection: Connection,
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// Health, brokers and properties
+    #[command(subcommand)]
+    Cluster(cluster::Action),
+    /// Create, list, change and delete topics
+    #[command(subcommand)]
+    Topic(topic::Action),
+    /// List, describe and delete consumer groups
+    #[command(subcommand, alias = "g")]
+    Group(Group),
+    /// Users and ACLs
+    #[command(subcommand, alias = "acl")]
+    Security(security::Action),
+    /// Start the broker, or set its properties
+    #[command(subcommand)]
+    Redpanda(Node),
+    /// Print klamm's version
+    Version,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Group {
+    #[command(alias = "ls")]
+    List,
+    Describe {
+        group: String,
+    },
+    Delete {
+        group: String,
+    },
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Node {
+    #[command(subcommand)]
+    Config(NodeConfig),
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum NodeConfig {
+    /// Set a property for the next start
+    Set { path: String, value: Option<String> },
+}
+
+pub(crate) fn run(words: Vec<String>) -> Result<(), Failure> {
+    let skipped = usize::from(words.first().is_some_and(|first| first == "redpanda"));
+    if words.get(skipped).is_some_and(|word| word == "start") {
+        return launch::start(Start::Redpanda, words.into_iter().skip(skipped + 1).collect());
+    }
+    let Options { connection, action } = parse(&words)?;
+    match action {
+        Action::Cluster(action) => action.run(connection),
+        Action::Topic(action) => action.run(&connection),
+        Action::Security(action) => action.run(connection),
+        Action::Group(action) => {
+            let arguments = match &action {
+                Group::List => vec!["--list"],
+                Group::Describe { group } => vec!["--describe", "--group", group],
+                Group::Delete { group } => vec!["--delete", "--group", group],
+            };
+            connection.tool("consumer-groups", &arguments)
+        }
+        Action::Redpanda(Node::Config(NodeConfig::Set { path, value })) => {
+            let line = value.map_or(path.clone(), |value| format!("{path}={value}")).replace('\n', " ");
+            let file = fs::File::options().create(true).append(true).open(SETTINGS_FILE);
+            let written = file.and_then(|mut file| writeln!(file, "{line}"));
+            written.map_err(|error| Failure::Failed(format!("cannot write {SETTINGS_FILE}: {error}")))
+        }
+        Action::Version => Ok(writeln!(io::stdout(), "rpk of klamm {}", env!("CARGO_PKG_VERSION"))?),
+    }
+}
+
+/// Prints rows in columns that two spaces separate.
+fn print_table(headers: &[&str], rows: &[Vec<String>]) -> io::Result<()> {
+    let headers: Vec<String> = headers.iter().map(|header| (*header).to_owned()).collect();
+    let all = || [&headers].into_iter().chain(rows);
+    let width = |column: usize| all().map(|row| row[column].chars().count()).max().unwrap_or(0).max(4);
+    let widths: Vec<usize> = (0..headers.len()).map(width).collect();
+    for row in all() {
+        let cells: Vec<String> =
+            row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
+        writeln!(io::stdout(), "{}", cells.join("  ").trim_end())?;
+    }
+    Ok(())
+}
+
+/// Splits `KEY=VALUE`, or `KEY:VALUE` of older versions.
+fn pair(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once(['=', ':']).ok_or("expected KEY=VALUE")?;
+    Ok((key.trim().to_owned(), value.trim().to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+
+    #[test]
+    fn parses_the_lines_of_health_checks_and_init_containers() {
+        for line in [
+            "cluster health --exit-when-healthy -w -X admin.hosts=node:9644",
+            "cluster health --api-urls node:9644",
+            "cluster info --brokers=node:9092",
+            "-X brokers=node -X user=a -X pass=b cluster status",
+            "cluster config set auto_create_topics_enabled false",
+            "topic create a b -p 3 -r 1 -c cleanup.policy=compact --topic-config retention.ms:1 --if-not-exists",
+            "topic create a --partitions -1 --replicas -1",
+            "topic alter-config a --set retention.ms=-1",
+            "topic produce a -k key -H trace:1",
+            "acl user create bob -p secret --mechanism scram-sha-512",
+            "security user create bob --password secret",
+            "acl create --allow-principal bob --operation read,describe --topic a",
+            "security acl create --allow-principal User:bob --operation all --cluster",
+            "redpanda config set redpanda.node_id 2",
+        ] {
+            let parsed = Options::try_parse_from(["rpk"].into_iter().chain(line.split(' ')));
+            assert!(parsed.is_ok(), "{line}: {parsed:?}");
+        }
+        assert!(Options::try_parse_from(["rpk", "topic", "create", "a", "--compact"]).is_err());
+    }
+}

@@ -1,0 +1,45 @@
+//! Work that a start command leaves to the broker, whose process replaces its own.
+
+use serde::{Deserialize, Serialize};
+
+use crate::status;
+use klamm_base::process::output;
+
+/// Variable that carries a [`Handover`] as JSON.
+pub(crate) const VARIABLE: &str = "KLAMM_CONTAINER_HANDOVER";
+
+/// Empty unless a start command of the image started this process.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Handover {
+    /// Warnings about the configuration, for the log.
+    pub warnings: Vec<String>,
+    /// Node id for the lines that Kafka logs when it is ready.
+    pub(crate) node_id: Option<String>,
+    pub(crate) redpanda: Option<status::Settings>,
+}
+
+impl Handover {
+    pub fn read() -> Self {
+        std::env::var(VARIABLE).ok().and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
+    }
+
+    /// Tells programs that wait for another image that the broker is ready. `ready_line` is klamm's own.
+    ///
+    /// # Errors
+    /// Redpanda's health endpoints cannot be served. The broker works without them.
+    pub async fn announce(self, ready_line: &str) -> Result<(), String> {
+        let Some(id) = self.node_id else { return Ok(()) };
+        output::stdout().say(&format!(
+            "Creating new log file\n\
+             Transitioning from RECOVERY to RUNNING\n\
+             [KafkaServer id={id}] started (kafka.server.KafkaServer)\n\
+             Kafka Server started\n\
+             Checking need to trigger auto leader balancing"
+        ));
+        let Some(settings) = self.redpanda else { return Ok(()) };
+        let admin = ready_line.split(' ').find_map(|field| field.strip_prefix("admin=")).unwrap_or_default();
+        let started = status::start(settings, admin).await;
+        output::stderr().say("Started Kafka API server\nSuccessfully started Redpanda!");
+        started
+    }
+}

@@ -1,0 +1,39 @@
+//! Executes a plan.
+
+use std::process::Command;
+
+use crate::commands::replace_with;
+use crate::plan::{self, Plan, Start, Values};
+use crate::system::{self, System};
+use crate::{commands, handover};
+use klamm_client::failure::Failure;
+
+/// Replaces this process by klamm with the translated configuration.
+pub(crate) fn start(start: Start, mut arguments: Vec<String>) -> Result<(), Failure> {
+    let is_daemon = start == Start::File && arguments.first().is_some_and(|first| first == "-daemon");
+    if is_daemon {
+        arguments.remove(0);
+    }
+    let inherited = system::variables();
+    let plan = plan::make(start, arguments, inherited.clone(), &System)?;
+    if let Some(arguments) = &plan.format {
+        commands::exit_code(klamm(&plan, &inherited)?.args(arguments).status()?.code())?;
+    }
+    let mut command = klamm(&plan, &inherited)?;
+    command.args(&plan.arguments);
+    if start != Start::Format {
+        let text =
+            serde_json::to_string(&plan.handover).map_err(|error| Failure::Failed(error.to_string()))?;
+        command.env(handover::VARIABLE, text);
+    }
+    if is_daemon { Ok(command.spawn().map(drop)?) } else { Err(replace_with(&mut command)) }
+}
+
+fn klamm(plan: &Plan, inherited: &Values) -> Result<Command, Failure> {
+    let mut command = Command::new(std::env::current_exe()?);
+    for name in inherited.keys().filter(|name| !plan.variables.contains_key(*name)) {
+        command.env_remove(name);
+    }
+    command.envs(&plan.variables);
+    Ok(command)
+}

@@ -1,0 +1,326 @@
+//! Listeners of a configuration that names none, or only some. In a container they listen on all interfaces.
+
+use std::fmt;
+
+use super::dialects::ALLOW_PLAINTEXT;
+use super::setup::{Setup, Source, is_true, items};
+use klamm_config::ConfigError;
+use klamm_config::listener::{SecurityProtocol, host_port, parse_host_port, protocol_map};
+
+pub(super) const LISTENERS: &str = "listeners";
+pub(super) const ADVERTISED: &str = "advertised.listeners";
+pub(super) const MAP: &str = "listener.security.protocol.map";
+pub(super) const INTER_BROKER: &str = "inter.broker.listener.name";
+pub(super) const VOTERS: &str = "controller.quorum.voters";
+pub(super) const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
+pub(super) const CONTROLLER_NAMES: &str = "controller.listener.names";
+pub(super) const KAFKA_PORT: u16 = 9092;
+const ADMIN_PORT: u16 = 9404;
+
+/// Entry of [`LISTENERS`] or [`ADVERTISED`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Endpoint {
+    pub name: String,
+    pub host: String,
+    pub port: u16,
+}
+
+impl Endpoint {
+    pub fn new(name: &str, host: &str, port: u16) -> Self {
+        Self { name: name.to_ascii_uppercase(), host: host.to_owned(), port }
+    }
+
+    pub fn is_loopback(&self) -> bool {
+        self.host == "localhost"
+            || self.host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
+    }
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}://{}", self.name, host_port(&self.host, self.port))
+    }
+}
+
+/// Returns the entries of a key. `None` if it is not set or not valid, which klamm reports.
+pub(super) fn endpoints(setup: &Setup<'_>, key: &str) -> Option<Vec<Endpoint>> {
+    let endpoint = |item: &str| {
+        let (name, address) = item.split_once("://")?;
+        let (host, port) = parse_host_port(address).ok()?;
+        Some(Endpoint::new(name, &host, port))
+    };
+    items(&setup.key(key)?).map(endpoint).collect()
+}
+
+pub(super) fn set_endpoints(setup: &mut Setup<'_>, key: &str, endpoints: &[Endpoint]) {
+    setup.set(key, &endpoints.iter().map(Endpoint::to_string).collect::<Vec<_>>().join(","));
+}
+
+pub(super) fn protocol(setup: &Setup<'_>, name: &str) -> SecurityProtocol {
+    let mapped = setup.key(MAP).and_then(|map| protocol_map(&map).ok()?.remove(name));
+    mapped.or_else(|| SecurityProtocol::named(name)).unwrap_or(SecurityProtocol::Plaintext)
+}
+
+fn controller_name(setup: &Setup<'_>) -> String {
+    let names = setup.key(CONTROLLER_NAMES).unwrap_or_default();
+    items(&names).next().unwrap_or("CONTROLLER").to_ascii_uppercase()
+}
+
+/// Listeners for clients and other brokers.
+pub(super) fn for_clients(setup: &Setup<'_>) -> Vec<Endpoint> {
+    let (mut all, controller) = (endpoints(setup, LISTENERS).unwrap_or_default(), controller_name(setup));
+    all.retain(|endpoint| endpoint.name != controller);
+    all
+}
+
+pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
+    for key in [LISTENERS, ADVERTISED] {
+        // Testcontainers for .NET ends the list with a comma, and Compose files leave empty variables.
+        match setup.key(key) {
+            Some(list) if list.ends_with(',') => setup.set(key, list.trim_end_matches(',')),
+            Some(_) => {}
+            None => drop(setup.remove_variables(key)),
+        }
+    }
+    share_admin_port(setup);
+    if setup.option("--listen", "KLAMM_LISTEN").is_some() {
+        return Ok(());
+    }
+    let former = Former::take(setup)?;
+    if setup.key(LISTENERS).is_none() {
+        derive(setup, &former);
+    } else {
+        if setup.key(ADVERTISED).is_none() {
+            advertise_former(setup, &former);
+        }
+        if let Some(port) = former.port.filter(|port| for_clients(setup).iter().all(|one| one.port != *port))
+        {
+            setup.warn_unused(&[format!("port={port}")], "listeners is set");
+        }
+    }
+    complete_advertised(setup);
+    check(setup)
+}
+
+/// Gives up the image's HTTP port if another broker has it, as with `network_mode: host`.
+fn share_admin_port(setup: &mut Setup<'_>) {
+    let (name, default) = ("KLAMM_ADMIN_LISTEN", format!("0.0.0.0:{ADMIN_PORT}"));
+    if setup.option("--admin-listen", name) == Some(default) && setup.host.is_port_taken(ADMIN_PORT) {
+        setup.set_variable(name, "0.0.0.0:0");
+        setup.warnings.push(format!(
+            "port {ADMIN_PORT} is in use, so metrics and health are on a free port, and the image's health check \
+             does not see this node: set {name} and a health check for its /readyz"
+        ));
+    }
+}
+
+/// Keys for the only listener, which Kafka removed in 3.0.
+struct Former {
+    host: Option<String>,
+    port: Option<u16>,
+    advertised_host: Option<String>,
+    advertised_port: Option<u16>,
+}
+
+impl Former {
+    fn take(setup: &mut Setup<'_>) -> Result<Self, ConfigError> {
+        let advertised = ["advertised.host.name", "advertised.port"];
+        if setup.key(ADVERTISED).is_some() {
+            let set: Vec<&str> = advertised.into_iter().filter(|key| setup.take(key).is_some()).collect();
+            setup.warn_unused(&set, "advertised.listeners is set");
+        }
+        let has_listeners = setup.key(LISTENERS).is_some() || setup.key(ADVERTISED).is_some();
+        let mut port = |key: &str| match setup.take(key).map(|text| text.parse().map_err(|_| text)) {
+            // Next to listeners, KAFKA_PORT is often a variable of the application.
+            Some(Err(text)) if !has_listeners => Err(ConfigError::value(key, text, "expected a port")),
+            parsed => Ok(parsed.and_then(Result::ok)),
+        };
+        Ok(Self {
+            port: port("port")?,
+            advertised_port: port("advertised.port")?,
+            host: setup.take("host.name"),
+            advertised_host: setup.take("advertised.host.name"),
+        })
+    }
+
+    /// Address for the clients of a listener on `port`, if a key asks for one.
+    fn advertised(&self, setup: &Setup<'_>, name: &str, port: u16) -> Option<Endpoint> {
+        if self.advertised_host.is_none() && self.advertised_port.is_none() {
+            return None;
+        }
+        let host =
+            self.advertised_host.clone().or_else(|| self.host.clone()).unwrap_or_else(|| setup.host.name());
+        Some(Endpoint::new(name, &host, self.advertised_port.unwrap_or(port)))
+    }
+}
+
+fn advertise_former(setup: &mut Setup<'_>, former: &Former) {
+    let all = for_clients(setup);
+    let Some(open) = all.iter().find(|endpoint| endpoint.name == "PLAINTEXT").or(all.first()) else { return };
+    if let Some(endpoint) = former.advertised(setup, &open.name, open.port) {
+        set_endpoints(setup, ADVERTISED, &[endpoint]);
+    }
+}
+
+/// Opens listeners for a configuration without any.
+fn derive(setup: &mut Setup<'_>, former: &Former) {
+    let controller = controller_listener(setup);
+    let mut open = if !setup.has_role("broker") {
+        Vec::new()
+    } else if let Some((_, source)) = setup.find(ADVERTISED) {
+        let Some(advertised) = endpoints(setup, ADVERTISED) else { return };
+        of_advertised(setup, advertised, source, former)
+    } else if controller.is_none()
+        && former.host.is_none()
+        && former.port.is_none()
+        && names_no_listener(setup)
+    {
+        return open_defaults(setup, former);
+    } else {
+        let host = former.host.as_deref().unwrap_or_default();
+        vec![Endpoint::new("PLAINTEXT", host, former.port.unwrap_or(KAFKA_PORT))]
+    };
+    let is_new = |new: &Endpoint| open.iter().all(|one| one.name != new.name && one.port != new.port);
+    if let Some(controller) = controller.filter(is_new) {
+        // A forgotten entry must not open the controller of a secured cluster: klamm asks for it then.
+        let is_plain = open.iter().all(|one| protocol(setup, &one.name) == SecurityProtocol::Plaintext);
+        let lacks = |map: &String| protocol_map(map).is_ok_and(|map| !map.contains_key(&controller.name));
+        if let Some(map) = setup.key(MAP).filter(|map| is_plain && lacks(map)) {
+            setup.set(MAP, &format!("{map},{}:PLAINTEXT", controller.name));
+        }
+        open.push(controller);
+    }
+    if !open.is_empty() {
+        set_endpoints(setup, LISTENERS, &open);
+        if setup.key(ADVERTISED).is_none() {
+            advertise_former(setup, former);
+        }
+    }
+}
+
+/// True if no key names a listener other than those of [`open_defaults`].
+fn names_no_listener(setup: &Setup<'_>) -> bool {
+    let is_default = |value: String| value.to_ascii_uppercase().contains("CONTAINERS");
+    setup.key(MAP).is_none_or(is_default)
+        && setup.key(INTER_BROKER).is_none_or(|name| name.eq_ignore_ascii_case("HOST") || is_default(name))
+        && setup.option("--advertise", "KLAMM_ADVERTISE").is_none_or(|list| !list.contains("PLAINTEXT://"))
+}
+
+/// Listeners for clients on the host, which come through the published port, and for other containers.
+fn open_defaults(setup: &mut Setup<'_>, former: &Former) {
+    setup.set_variable("KLAMM_LISTEN", format!("HOST://:{KAFKA_PORT},CONTAINERS://:29092"));
+    if setup.option("--advertise", "KLAMM_ADVERTISE").is_some() {
+        return;
+    }
+    let containers = Endpoint::new("CONTAINERS", &setup.host.name(), 29092);
+    let Some(host) = former.advertised(setup, "HOST", KAFKA_PORT) else {
+        setup.set_variable("KLAMM_ADVERTISE", containers.to_string());
+        setup.set_variable("KLAMM_PUBLISHED_PORT", KAFKA_PORT.to_string());
+        return;
+    };
+    setup.set_variable("KLAMM_ADVERTISE", format!("{host},{containers}"));
+    if former.advertised_port.is_none() && setup.host.exists("/var/run/docker.sock") {
+        setup.warnings.push(format!(
+            "klamm does not ask Docker for the published port: publish {KAFKA_PORT}:{KAFKA_PORT}, or set KAFKA_ADVERTISED_PORT"
+        ));
+    }
+}
+
+/// Listeners behind advertised addresses.
+fn of_advertised(
+    setup: &mut Setup<'_>,
+    mut advertised: Vec<Endpoint>,
+    source: Source,
+    former: &Former,
+) -> Vec<Endpoint> {
+    // Only the images of Apache and Confluent derive the port, and only from their variable.
+    if let [only] = &advertised[..]
+        && only.name == "PLAINTEXT"
+        && source != Source::Variable
+    {
+        return vec![Endpoint::new(&only.name, "", former.port.unwrap_or(KAFKA_PORT))];
+    }
+    let mut open: Vec<_> = advertised.iter().map(|one| Endpoint::new(&one.name, "", one.port)).collect();
+    // Only confluent-local starts without these keys. Its PLAINTEXT_HOST is on port 9092, whichever port is published.
+    let is_local = ["process.roles", "zookeeper.connect", MAP].iter().all(|key| setup.key(key).is_none());
+    let published = advertised.iter().find(|one| one.name == "PLAINTEXT_HOST").cloned();
+    if let Some(published) = published.filter(|_| is_local && open.iter().all(|one| one.port != KAFKA_PORT)) {
+        let name = format!("{}_{KAFKA_PORT}", published.name);
+        open.push(Endpoint::new(&name, "", KAFKA_PORT));
+        advertised.push(Endpoint { name, ..published });
+        set_endpoints(setup, ADVERTISED, &advertised);
+    }
+    open
+}
+
+/// Listener at which the other keys expect this node's controller.
+fn controller_listener(setup: &Setup<'_>) -> Option<Endpoint> {
+    let (voters, own) = (setup.key(VOTERS).unwrap_or_default(), format!("{}@", setup.node_id()));
+    let address = items(&voters).find_map(|voter| voter.strip_prefix(&own)).map(str::to_owned);
+    let is_named = setup.key(CONTROLLER_NAMES).is_some() || !setup.has_role("broker");
+    let server = || items(&setup.key(BOOTSTRAP).unwrap_or_default()).next().map(str::to_owned);
+    let port = match address.or_else(|| server().filter(|_| is_named)) {
+        Some(address) => parse_host_port(&address).ok()?.1,
+        None if is_named => 9093,
+        None => return None,
+    };
+    // Without a name, the listener between brokers may serve the controller.
+    let is_needed = setup.has_role("controller") && (is_named || ![KAFKA_PORT, 29092].contains(&port));
+    is_needed.then(|| Endpoint::new(&controller_name(setup), "", port))
+}
+
+/// Adds the addresses that Kafka finds by itself.
+fn complete_advertised(setup: &mut Setup<'_>) {
+    let Some(open) = endpoints(setup, LISTENERS) else { return };
+    let configured =
+        if setup.key(ADVERTISED).is_some() { endpoints(setup, ADVERTISED) } else { Some(Vec::new()) };
+    let Some(configured) = configured else { return };
+    let mut advertised = configured.clone();
+    for endpoint in advertised.iter_mut().filter(|endpoint| endpoint.host.is_empty()) {
+        if open.iter().any(|one| one.name == endpoint.name && one.port != endpoint.port) {
+            endpoint.host = setup.host.name();
+        }
+    }
+    // The images format a node that is its own bootstrap server as the only controller. klamm needs the same address.
+    let (name, servers) = (controller_name(setup), setup.key(BOOTSTRAP).unwrap_or_default());
+    if let Ok((host, port)) = parse_host_port(&servers)
+        && open.iter().any(|one| one.name == name && one.port == port)
+        && advertised.iter().all(|one| one.name != name)
+        && setup.host.is_own(&host)
+    {
+        advertised.push(Endpoint { name, host, port });
+    }
+    if advertised != configured {
+        set_endpoints(setup, ADVERTISED, &advertised);
+    }
+    // Bitnami's default. klamm would choose the first listener, which is often the one for the host.
+    let is_chosen =
+        [INTER_BROKER, "security.inter.broker.protocol"].iter().any(|key| setup.key(key).is_some());
+    let has = |name: &str| open.iter().any(|one| one.name == name);
+    let is_bitnami = setup.find(LISTENERS).is_some_and(|(_, source)| source == Source::BitnamiVariable);
+    if is_bitnami && !is_chosen && has("INTERNAL") && !has("PLAINTEXT") {
+        setup.set(INTER_BROKER, "INTERNAL");
+    }
+}
+
+fn check(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
+    let open = for_clients(setup);
+    if !open.is_empty() && open.iter().all(Endpoint::is_loopback) {
+        let wide: Vec<_> =
+            open.iter().map(|one| Endpoint::new(&one.name, "", one.port).to_string()).collect();
+        setup.warnings.push(format!(
+            "listeners has only loopback addresses, which published ports and other containers do not reach: write {}",
+            wide.join(",")
+        ));
+    }
+    let is_forbidden = setup.variable(ALLOW_PLAINTEXT).is_some_and(|value| !is_true(value));
+    let options = [("--tls", "KLAMM_TLS"), ("--user", "KLAMM_USERS"), ("--users-file", "KLAMM_USERS_FILE")];
+    let is_secured = options.iter().any(|(option, variable)| setup.option(option, variable).is_some())
+        || open.iter().any(|one| protocol(setup, &one.name) != SecurityProtocol::Plaintext);
+    if is_forbidden && !is_secured && setup.has_role("broker") {
+        return Err(ConfigError(format!(
+            "{ALLOW_PLAINTEXT} forbids plaintext, but no listener has TLS or SASL: secure one, or set it to yes"
+        )));
+    }
+    Ok(())
+}

@@ -1,0 +1,135 @@
+//! Translates the configuration of any of the images to klamm's arguments and variables.
+//!
+//! The core is deterministic: it learns about the container only from a [`Host`]. It does not ask which image a file was
+//! written for, as files mix their variables. What is valid for klamm itself is passed on unchanged, and checked there.
+
+mod dialects;
+mod listeners;
+mod redpanda;
+mod setup;
+#[cfg(test)]
+mod tests;
+mod volumes;
+mod zookeeper;
+
+use std::collections::BTreeMap;
+
+use crate::Handover;
+use klamm_config::ConfigError;
+pub(crate) use redpanda::{SETTINGS_FILE, Translation, translate_property};
+use setup::Setup;
+pub(crate) use zookeeper::broker_behind;
+
+/// Variables or keys with their values.
+pub(crate) type Values = BTreeMap<String, String>;
+
+/// Command that starts klamm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Start {
+    /// Script of an image: `[NAME=VALUE]… [klamm's options]`.
+    Variables,
+    /// `kafka-server-start FILE [klamm's options]`.
+    File,
+    /// `kafka-storage format …`, which has to use the broker's directory and ids.
+    Format,
+    /// `rpk redpanda start …`.
+    Redpanda,
+}
+
+/// Mounted directory.
+#[derive(Clone, Debug)]
+pub(crate) struct Mount {
+    pub point: String,
+    /// True for the volume that the engine creates for the image's `VOLUME`, and that a new container does not get.
+    pub is_anonymous: bool,
+    pub is_read_only: bool,
+}
+
+/// Directory that this user may not write to.
+#[derive(Debug)]
+pub(crate) struct Denial {
+    pub path: String,
+    pub owner: u32,
+    pub user: u32,
+}
+
+/// The container.
+pub(crate) trait Host {
+    fn name(&self) -> String;
+    /// True if a name resolves to an address of this container.
+    fn is_own(&self, host: &str) -> bool;
+    fn is_port_taken(&self, port: u16) -> bool;
+    fn exists(&self, path: &str) -> bool;
+    /// Sorted names in a directory.
+    fn entries(&self, directory: &str) -> Vec<String>;
+    fn read(&self, path: &str) -> Result<String, ConfigError>;
+    fn properties(&self, path: &str) -> Result<Values, ConfigError>;
+    fn mounts(&self) -> Vec<Mount>;
+    /// Returns what keeps this user from creating files in a directory, which need not exist.
+    fn denial(&self, directory: &str) -> Option<Denial>;
+    /// Runs a command line of the user, and returns its trimmed output.
+    fn output(&self, command: &str, variables: &Values) -> Result<String, String>;
+    /// Runs bash with these arguments.
+    fn run(&self, arguments: &[&str], variables: &Values) -> Result<(), String>;
+    /// Creates an empty file, if possible.
+    fn mark(&self, path: &str);
+}
+
+/// How to run klamm.
+#[derive(Debug)]
+pub(crate) struct Plan {
+    pub arguments: Vec<String>,
+    /// The whole environment.
+    pub variables: Values,
+    /// Arguments of a `klamm format` to run first.
+    pub format: Option<Vec<String>>,
+    pub handover: Handover,
+}
+
+/// # Errors
+/// The configuration cannot work. The message says what to write instead.
+pub(crate) fn make(
+    start: Start,
+    mut arguments: Vec<String>,
+    mut variables: Values,
+    host: &dyn Host,
+) -> Result<Plan, ConfigError> {
+    let mut flags = Vec::new();
+    match start {
+        Start::Variables => {
+            while let Some((name, value)) = arguments.first().and_then(|first| assignment(first)) {
+                variables.insert(name, value);
+                arguments.remove(0);
+            }
+        }
+        Start::File if arguments.first().is_none_or(|first| first.starts_with('-')) => {
+            return Err(ConfigError(
+                "usage: kafka-server-start [-daemon] FILE [--override KEY=VALUE]…".to_owned(),
+            ));
+        }
+        Start::File => drop(variables.insert("KLAMM_CONFIG".to_owned(), arguments.remove(0))),
+        Start::Format => {}
+        Start::Redpanda => flags = std::mem::take(&mut arguments),
+    }
+    if start == Start::Variables {
+        dialects::run_init_scripts(&variables, host)?;
+    }
+    let mut setup = Setup::new(arguments, variables, host)?;
+    dialects::apply(&mut setup)?;
+    let is_redpanda = start == Start::Redpanda || redpanda::has_variables(&setup);
+    let redpanda = is_redpanda.then(|| redpanda::apply(&mut setup, &flags)).transpose()?;
+    listeners::apply(&mut setup)?;
+    zookeeper::apply(&mut setup)?;
+    volumes::apply(&mut setup)?;
+    let format = dialects::format_arguments(&mut setup)?.filter(|_| start != Start::Format);
+    let node_id = Some(setup.node_id());
+    let Setup { arguments, variables, warnings, .. } = setup;
+    Ok(Plan { arguments, variables, format, handover: Handover { warnings, node_id, redpanda } })
+}
+
+/// Parses `NAME=VALUE`.
+fn assignment(argument: &str) -> Option<(String, String)> {
+    let (name, value) = argument.split_once('=')?;
+    let is_name = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+    is_name.then(|| (name.to_owned(), value.to_owned()))
+}

@@ -1,0 +1,172 @@
+//! The configuration while it is translated.
+
+use super::{Host, Values};
+use klamm_config::unused::no_effect;
+use klamm_config::{ConfigError, file, overrides};
+
+/// Place that sets a key, in the order of klamm's precedence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    Override,
+    /// `KAFKA_CFG_…`
+    BitnamiVariable,
+    /// `KAFKA_…`
+    Variable,
+    File,
+}
+
+/// Arguments and variables for klamm, with a view of the keys that result from them.
+pub(super) struct Setup<'a> {
+    pub host: &'a dyn Host,
+    pub arguments: Vec<String>,
+    pub variables: Values,
+    pub warnings: Vec<String>,
+    /// Keys of the configuration file.
+    pub file: Values,
+    /// Directory that a file asks for which earlier images did not read: they may have left the data elsewhere.
+    pub preferred_directory: Option<String>,
+    overrides: Values,
+}
+
+/// Names of the variables that set a key, in the order of precedence.
+fn variables_of(key: &str) -> [(String, Source); 2] {
+    let name = key.to_uppercase().replace('_', "__").replace('-', "___").replace('.', "_");
+    [(format!("KAFKA_CFG_{name}"), Source::BitnamiVariable), (format!("KAFKA_{name}"), Source::Variable)]
+}
+
+impl<'a> Setup<'a> {
+    pub fn new(arguments: Vec<String>, variables: Values, host: &'a dyn Host) -> Result<Self, ConfigError> {
+        let (file, overrides) = (Values::new(), Values::new());
+        let mut setup = Self {
+            host,
+            arguments,
+            variables,
+            warnings: Vec::new(),
+            file,
+            preferred_directory: None,
+            overrides,
+        };
+        let mut pairs = overrides::parse(setup.variable("KLAMM_OVERRIDE").unwrap_or_default())?;
+        let options = setup.values_of("--override").into_iter().filter_map(|pair| pair.split_once('='));
+        pairs.extend(options.map(|(key, value)| (key.trim().to_owned(), value.to_owned())));
+        setup.overrides = pairs.into_iter().collect();
+        if let Some(path) = setup.config_file() {
+            setup.file = host.properties(&path)?;
+        }
+        Ok(setup)
+    }
+
+    /// Returns the trimmed value of a variable, unless it is empty.
+    pub fn variable(&self, name: &str) -> Option<&str> {
+        self.variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    /// Removes a variable that klamm would not understand, and returns its value.
+    pub fn take_variable(&mut self, name: &str) -> Option<String> {
+        let value = self.variable(name).map(str::to_owned);
+        self.variables.remove(name);
+        value
+    }
+
+    pub fn set_variable(&mut self, name: &str, value: impl Into<String>) {
+        self.variables.insert(name.to_owned(), value.into());
+    }
+
+    /// Values of one of klamm's options in the arguments.
+    fn values_of(&self, option: &str) -> Vec<&str> {
+        let mut words = self.arguments.iter();
+        let mut found = Vec::new();
+        while let Some(word) = words.next() {
+            match word.strip_prefix(option) {
+                Some("") => found.push(words.next().map_or("", String::as_str)),
+                Some(rest) if !option.starts_with("--") => found.push(rest.trim_start_matches('=')),
+                Some(rest) => found.extend(rest.strip_prefix('=')),
+                None => {}
+            }
+        }
+        found
+    }
+
+    /// Returns the value of one of klamm's options, or else of its variable.
+    pub fn option(&self, option: &str, variable: &str) -> Option<String> {
+        let values = self.values_of(option);
+        if values.is_empty() { self.variable(variable).map(str::to_owned) } else { Some(values.join(",")) }
+    }
+
+    pub fn config_file(&self) -> Option<String> {
+        self.values_of("-c").pop().map(str::to_owned).or_else(|| self.option("--config", "KLAMM_CONFIG"))
+    }
+
+    /// Returns the trimmed value of a key with its source, unless it is empty.
+    pub fn find(&self, key: &str) -> Option<(String, Source)> {
+        let of_variable = |(name, source): (String, Source)| {
+            let value = self.variables.get(&name)?;
+            Some((file::from_environment([(name.as_str(), value.as_str())]).ok()?.remove(key)?, source))
+        };
+        let overridden = self.overrides.get(key).map(|value| (value.clone(), Source::Override));
+        let variables = variables_of(key).into_iter().filter_map(of_variable);
+        let of_file = self.file.get(key).map(|value| (value.clone(), Source::File));
+        let all = overridden.into_iter().chain(variables).chain(of_file);
+        all.map(|(value, source)| (value.trim().to_owned(), source)).find(|(value, _)| !value.is_empty())
+    }
+
+    pub fn key(&self, key: &str) -> Option<String> {
+        self.find(key).map(|(value, _)| value)
+    }
+
+    /// Sets a key, whichever source has it now.
+    pub fn set(&mut self, key: &str, value: &str) {
+        self.remove_variables(key);
+        let [_, (name, _)] = variables_of(key);
+        self.variables.insert(name, value.replace('\\', "\\\\"));
+        if let Some(overridden) = self.overrides.get_mut(key) {
+            value.clone_into(overridden);
+            self.arguments.push(format!("--override={key}={value}"));
+        }
+    }
+
+    /// Sets a key from `source`, or warns if it has another value already.
+    pub fn fill(&mut self, key: &str, value: &str, source: &str) {
+        match self.key(key) {
+            None => self.set(key, value),
+            Some(set) if set == value => {}
+            Some(_) => self.warn_unused(&[source], &format!("{key} is set")),
+        }
+    }
+
+    /// Removes the variables that set a key, and returns them.
+    pub fn remove_variables(&mut self, key: &str) -> Vec<(String, String)> {
+        variables_of(key).iter().filter_map(|(name, _)| self.variables.remove_entry(name)).collect()
+    }
+
+    /// Returns the value of a key that klamm does not know.
+    pub fn take(&mut self, key: &str) -> Option<String> {
+        let value = self.key(key);
+        self.remove_variables(key);
+        value
+    }
+
+    pub fn node_id(&self) -> String {
+        self.key("node.id").or_else(|| self.key("broker.id")).unwrap_or_else(|| "1".to_owned())
+    }
+
+    pub fn has_role(&self, role: &str) -> bool {
+        self.key("process.roles").is_none_or(|roles| roles.contains(role))
+    }
+
+    pub fn warn_unused(&mut self, names: &[impl std::borrow::Borrow<str>], reason: &str) {
+        if !names.is_empty() {
+            self.warnings.push(no_effect(names, reason));
+        }
+    }
+}
+
+/// Reads a boolean as klamm's variables and Bitnami's are written.
+pub(super) fn is_true(value: &str) -> bool {
+    ["1", "true", "yes", "y", "on", "t"].contains(&value.to_ascii_lowercase().as_str())
+}
+
+/// Items of a list with commas.
+pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|item| !item.is_empty())
+}

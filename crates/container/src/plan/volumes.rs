@@ -1,0 +1,188 @@
+//! Chooses the data directory, and reports volumes that stay unused.
+
+use std::path::Path;
+
+use super::setup::{Setup, is_true, items};
+use super::{Denial, Host, Mount};
+use klamm_base::types::SECRETS_DIRECTORY;
+use klamm_config::{ConfigError, meta_properties};
+
+/// The image's `XDG_DATA_HOME` and `VOLUME`.
+const HOME: &str = "/var/lib/kafka";
+const DEFAULT: &str = "/var/lib/kafka/data";
+/// klamm's own default. It is a link to [`DEFAULT`], except in a directory of the host that is mounted at [`HOME`].
+const OWN: &str = "/var/lib/kafka/klamm";
+const WURSTMEISTER: &str = "/kafka";
+
+/// Data directories of the images, in the order of preference.
+const DIRECTORIES: [&str; 6] = [
+    // apache/kafka and cp-kafka.
+    DEFAULT,
+    // With a volume at `HOME`, the engine still mounts an anonymous one at `DEFAULT`.
+    "/var/lib/kafka/klamm-data",
+    "/bitnami/kafka/data",
+    "/var/lib/redpanda/data",
+    // confluent-local, and apache/kafka without variables and with them.
+    "/tmp/kraft-combined-logs",
+    "/tmp/kafka-logs",
+];
+
+/// Mounts that are not meant for data, and directories that have only such mounts.
+const TEMPORARY: [&str; 3] = ["/", "/tmp", "/var/tmp"];
+const NOT_FOR_DATA: [&str; 8] =
+    ["dev", "proc", "sys", "run", "var/run", "etc", "mnt/shared", "docker-entrypoint-initdb.d"];
+
+/// Owner of the files in a directory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Content {
+    None,
+    Klamm,
+    /// Also after an import, which leaves Kafka's files in place.
+    Kafka,
+}
+
+fn content(host: &dyn Host, directory: &str) -> Content {
+    let path = format!("{directory}/{}", meta_properties::FILE);
+    match host.read(&path) {
+        Ok(text) if meta_properties::value(&text, "klamm.format").is_none() => Content::Kafka,
+        // The broker reports a file that it cannot read.
+        Ok(_) | Err(_) if host.exists(&path) => Content::Klamm,
+        Ok(_) | Err(_) => Content::None,
+    }
+}
+
+struct Mounts(Vec<Mount>);
+
+impl Mounts {
+    /// Returns the volume of the user that holds a directory.
+    fn holding(&self, directory: &str) -> Option<&Mount> {
+        let above = self.0.iter().filter(|mount| Path::new(directory).starts_with(&mount.point));
+        above.max_by_key(|mount| mount.point.len()).filter(|mount| is_volume(mount))
+    }
+}
+
+fn is_volume(mount: &Mount) -> bool {
+    let point = Path::new(mount.point.trim_start_matches('/'));
+    !mount.is_anonymous
+        && !mount.is_read_only
+        && !TEMPORARY.contains(&mount.point.as_str())
+        && !NOT_FOR_DATA.iter().any(|directory| point.starts_with(directory))
+}
+
+pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
+    let (host, candidates) = (setup.host, candidates(setup));
+    let mounts = Mounts(host.mounts());
+    let is_ephemeral = setup.arguments.iter().any(|argument| argument == "--ephemeral")
+        || setup.variable("KLAMM_EPHEMERAL").is_some_and(is_true) && setup.option("--data-dir", "").is_none();
+    let is_image = setup.variable("XDG_DATA_HOME") == Some(HOME);
+    let configured = configured(setup);
+    if is_ephemeral || !is_image && configured.is_none() {
+        keep_secrets(setup, DEFAULT);
+        return Ok(());
+    }
+    let directory = if let Some(directory) = configured {
+        keep_secrets(setup, DEFAULT);
+        directory
+    } else {
+        let directory = choose(setup, &candidates, &mounts);
+        keep_secrets(setup, &directory);
+        directory
+    };
+    // A config provider supplies the name later.
+    if !is_image || !directory.starts_with('/') || directory.contains("${") {
+        return Ok(());
+    }
+    if let Some(Denial { path, owner, user }) = host.denial(&directory) {
+        let volume = if mounts.holding(&directory).is_some() {
+            "chown the volume"
+        } else {
+            "choose another directory"
+        };
+        return Err(ConfigError(format!(
+            "cannot write the data to {directory}: {path} belongs to user {owner}, and the container runs as user \
+             {user}. Add `user: \"{owner}\"` to the service (docker run --user {owner}), or {volume}"
+        )));
+    }
+    let used = mounts.holding(&directory).map(|mount| mount.point.as_str());
+    for mount in mounts.0.iter().filter(|mount| is_volume(mount) && Some(mount.point.as_str()) != used) {
+        let holds =
+            |candidate: &&String| mounts.holding(candidate).is_some_and(|found| found.point == mount.point);
+        let meant = candidates.iter().find(holds).or_else(|| {
+            let is_for_data =
+                host.entries(&mount.point).is_empty() || content(host, &mount.point) != Content::None;
+            is_for_data.then_some(&mount.point)
+        });
+        let Some(meant) = meant.filter(|meant| Some(meant.as_str()) != setup.variable("KLAMM_SECRETS_DIR"))
+        else {
+            continue;
+        };
+        let point = &mount.point;
+        let lost = if used.is_some() { "" } else { ", and a new container will not have it" };
+        let import = if content(host, meant) == Content::Kafka {
+            " and KLAMM_IMPORT=true for Apache Kafka's data there"
+        } else {
+            ""
+        };
+        setup.warnings.push(format!(
+            "the volume at {point} is not used: the data is in {directory}{lost}. To use the volume, set \
+             KLAMM_DATA_DIR={meant}{import}"
+        ));
+    }
+    Ok(())
+}
+
+/// Directory that the user names.
+fn configured(setup: &Setup<'_>) -> Option<String> {
+    let of_key = |key: &str| items(&setup.key(key)?).next().map(str::to_owned);
+    setup.option("--data-dir", "KLAMM_DATA_DIR").or_else(|| of_key("log.dirs")).or_else(|| of_key("log.dir"))
+}
+
+fn candidates(setup: &Setup<'_>) -> Vec<String> {
+    let mut all = DIRECTORIES.map(str::to_owned).to_vec();
+    // wurstmeister appends the host name, which changes with the container. Other files mount scripts here.
+    let entries = setup.host.entries(WURSTMEISTER);
+    if entries.is_empty() || entries.iter().any(|name| name.starts_with("kafka-logs")) {
+        let named = format!("{WURSTMEISTER}/kafka-logs-{}", setup.host.name());
+        let is_used = setup.host.exists(&named);
+        all.push(if is_used { named } else { format!("{WURSTMEISTER}/kafka-logs-{}", setup.node_id()) });
+    }
+    all
+}
+
+/// Prefers a directory with data to an empty one, and a volume of the user to the image's own.
+fn choose(setup: &mut Setup<'_>, candidates: &[String], mounts: &Mounts) -> String {
+    let host = setup.host;
+    let list = setup.preferred_directory.clone().unwrap_or_default();
+    let preferred = items(&list).next();
+    let others = || candidates.iter().map(String::as_str);
+    let with =
+        |wanted| preferred.into_iter().chain(others()).chain([OWN]).find(|one| content(host, one) == wanted);
+    let mounted = || preferred.into_iter().chain(others()).find(|one| mounts.holding(one).is_some());
+    let directory = with(Content::Klamm).or_else(|| with(Content::Kafka)).or_else(mounted).unwrap_or(DEFAULT);
+    if preferred.is_some_and(|preferred| preferred != directory) {
+        setup.warn_unused(
+            &[format!("log.dirs={list}")],
+            &format!("the data is in {directory}, which is a volume or has data"),
+        );
+    }
+    setup.set("log.dirs", if preferred == Some(directory) { list.as_str() } else { directory });
+    directory.to_owned()
+}
+
+/// Keeps the CA of `--tls` and the node secret in a volume, so that a new container has the same ones.
+fn keep_secrets(setup: &mut Setup<'_>, directory: &str) {
+    let host = setup.host;
+    let has_secrets = |directory: &str| host.exists(&format!("{directory}/{SECRETS_DIRECTORY}"));
+    let is_chosen =
+        setup.variable("XDG_DATA_HOME") != Some(HOME) || setup.variable("KLAMM_SECRETS_DIR").is_some();
+    // Earlier images kept them in `HOME`.
+    if is_chosen || has_secrets(HOME) {
+        return;
+    }
+    // Kafka does not start on a directory with other subdirectories.
+    let is_usable = |one: &&str| host.denial(one).is_none() && content(host, one) != Content::Kafka;
+    let existing = [directory, DEFAULT].into_iter().find(|one| has_secrets(one));
+    if let Some(directory) = existing.or_else(|| [directory, DEFAULT].into_iter().find(is_usable)) {
+        setup.set_variable("KLAMM_SECRETS_DIR", format!("{directory}/{SECRETS_DIRECTORY}"));
+    }
+}

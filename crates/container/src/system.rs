@@ -1,0 +1,128 @@
+//! The container in which this process runs.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::net::{TcpListener, ToSocketAddrs as _};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use crate::plan::{Denial, Host, Mount, Values};
+use klamm_base::platform;
+use klamm_config::{ConfigError, file};
+
+/// Engines name anonymous volumes with this many hexadecimal digits.
+const ANONYMOUS_NAME_DIGITS: usize = 64;
+
+pub(crate) struct System;
+
+/// Variables of this process, except those that are not UTF-8.
+pub(crate) fn variables() -> Values {
+    let all = std::env::vars_os();
+    all.filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?))).collect()
+}
+
+fn shell(arguments: &[&str], variables: &Values) -> Command {
+    let mut command = Command::new("bash");
+    command.args(arguments).envs(variables).stdin(Stdio::null()).stderr(Stdio::inherit());
+    command
+}
+
+impl Host for System {
+    fn name(&self) -> String {
+        platform::host_name().unwrap_or_else(|| "localhost".to_owned())
+    }
+
+    fn is_own(&self, host: &str) -> bool {
+        (host, 0).to_socket_addrs().is_ok_and(|mut all| all.any(|address| TcpListener::bind(address).is_ok()))
+    }
+
+    fn is_port_taken(&self, port: u16) -> bool {
+        TcpListener::bind(("0.0.0.0", port)).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+    }
+
+    fn exists(&self, path: &str) -> bool {
+        Path::new(path).exists()
+    }
+
+    fn entries(&self, directory: &str) -> Vec<String> {
+        let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+        let mut names: Vec<_> =
+            entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+        names.retain(|name| name != "lost+found");
+        names.sort();
+        names
+    }
+
+    fn read(&self, path: &str) -> Result<String, ConfigError> {
+        fs::read_to_string(path).map_err(|error| ConfigError(format!("cannot read {path}: {error}")))
+    }
+
+    fn properties(&self, path: &str) -> Result<Values, ConfigError> {
+        Ok(file::read_properties(Path::new(path))?.0)
+    }
+
+    fn mounts(&self) -> Vec<Mount> {
+        let mut mounts = parse_mounts(&fs::read_to_string("/proc/self/mountinfo").unwrap_or_default());
+        mounts.retain(|mount| Path::new(&mount.point).is_dir());
+        mounts
+    }
+
+    fn denial(&self, directory: &str) -> Option<Denial> {
+        let existing = Path::new(directory).ancestors().find(|path| path.exists())?;
+        let owner = platform::owner(&existing.metadata().ok()?);
+        let denial = Denial { path: existing.display().to_string(), owner, user: platform::user_id() };
+        platform::is_write_denied(existing).then_some(denial)
+    }
+
+    fn output(&self, command: &str, variables: &Values) -> Result<String, String> {
+        let output = shell(&["-c", command], variables).output().map_err(|error| error.to_string())?;
+        let text = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+        if output.status.success() { Ok(text) } else { Err(output.status.to_string()) }
+    }
+
+    fn run(&self, arguments: &[&str], variables: &Values) -> Result<(), String> {
+        let status = shell(arguments, variables).status().map_err(|error| error.to_string())?;
+        if status.success() { Ok(()) } else { Err(status.to_string()) }
+    }
+
+    fn mark(&self, path: &str) {
+        // Without the mark the scripts run again, as they do in a new container without a volume.
+        let _ = fs::write(path, "");
+    }
+}
+
+/// Parses the kernel's `mountinfo`.
+fn parse_mounts(table: &str) -> Vec<Mount> {
+    let mount = |line: &str| {
+        let fields: Vec<&str> = line.split(' ').collect();
+        let [_, _, _, source, point, options, ..] = fields[..] else { return None };
+        let name = source.trim_end_matches("/_data").rsplit('/').next()?;
+        Some(Mount {
+            point: point.replace("\\040", " "),
+            is_anonymous: name.len() == ANONYMOUS_NAME_DIGITS
+                && name.bytes().all(|byte| byte.is_ascii_hexdigit()),
+            is_read_only: options.split(',').any(|option| option == "ro"),
+        })
+    };
+    table.lines().filter_map(mount).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn anonymous_volumes_are_told_from_named_ones() {
+        let hex = "0f".repeat(32);
+        let table = format!(
+            "7 1 8:1 /var/lib/docker/volumes/{hex}/_data /var/lib/kafka/data rw,relatime - ext4 /dev/sda1 rw\n\
+             8 1 8:1 /var/lib/docker/volumes/shop_kafka/_data /bitnami rw - ext4 /dev/sda1 rw\n\
+             9 1 8:1 /home/me/certs /my\\040certs ro,relatime - ext4 /dev/sda1 rw\n"
+        );
+        let found: Vec<_> = parse_mounts(&table)
+            .into_iter()
+            .map(|mount| format!("{} {} {}", mount.point, mount.is_anonymous, mount.is_read_only))
+            .collect();
+        assert_eq!(found, ["/var/lib/kafka/data true false", "/bitnami false false", "/my certs false true"]);
+    }
+}
