@@ -5,8 +5,10 @@ fail() {
   exit 1
 }
 
-# Prints the command prefix for installing packages: nothing for root, `sudo -n` if sudo asks for no password. Fails otherwise.
+# Prints the command prefix for installing packages: nothing for root, `sudo -n` if sudo asks for no password. Fails otherwise,
+# and with KLAMM_APT=never.
 apt_prefix() {
+  [ "${KLAMM_APT-}" != never ] || return 1
   command -v apt-get >/dev/null || return 1
   if [ "$(id -u)" -eq 0 ]; then
     echo "env"

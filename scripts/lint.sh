@@ -85,7 +85,7 @@ check_mypy() {
 
 check_eslint() {
   node_tools
-  eslint --config packages/node/eslint.config.js --max-warnings 0 "$@"
+  eslint --config packages/node/eslint.config.mjs --max-warnings 0 "$@"
 }
 
 # With the options of the npm package, for JavaScript too.

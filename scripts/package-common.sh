@@ -126,7 +126,7 @@ lint() { lint_files; }
 
 check_versions() {
   local file
-  for file in packages/{python/pyproject.toml,node/package.json,java/pom.xml,helm/klamm/Chart.yaml}; do
+  for file in package.json packages/{python/pyproject.toml,node/package.json,java/pom.xml,helm/klamm/Chart.yaml}; do
     grep -qwF "$VERSION" "$file" || fail "$file has another version than Cargo.toml, which has $VERSION."
   done
 }

@@ -7,24 +7,46 @@ dependencies() { (cd packages/node && npm ci --ignore-scripts --no-audit --no-fu
 
 build() {
   dependencies
-  rm -f dist/klamm-[0-9]*.tgz dist/klamm-{linux,darwin}-*.tgz
-  local names=()
+  local names=() name
   # Node.js has other names for platforms.
-  mapfile -t names < <(programs | sed 's/^macos/darwin/; s/x86_64 /x64 /; s/aarch64 /arm64 /; s/ /=/')
-  (cd packages/node && npm run --silent build && node pack.js ../../dist "${names[@]}")
+  while IFS= read -r name; do
+    names+=("$name")
+    rm -f "$DIST/klamm-${name%%=*}"-*.tgz
+  done < <(programs | sed 's/^macos/darwin/; s/x86_64 /x64 /; s/aarch64 /arm64 /; s/ /=/')
+  rm -rf "$DIST"/klamm-[0-9]*.tgz packages/node/dist
+  write_notices "$WORK/notices"
+  (cd packages/node && npm run --silent build && node pack.mjs "$DIST" "$WORK/notices" "${names[@]}")
+}
+
+locked() { node -p "require('./packages/node/package-lock.json').packages['node_modules/$1'].version.replace(/^/, '$1@')"; }
+
+# Checks a program with the types of the installed package, as an ES module, as CommonJS, and with the resolution of older projects.
+check_types() {
+  local tsc=(npx tsc --noEmit --strict --target es2022 --types node)
+  tee types.cts types.mts >/dev/null <<'END'
+import { startKafka } from 'klamm'
+import { kafka } from 'klamm/test'
+export const addresses: Promise<string>[] = [startKafka(), kafka()].map(async (one) => (await one).bootstrapServers)
+// @ts-expect-error: the port is a number
+export const refused = startKafka({ port: 'any' })
+END
+  "${tsc[@]}" --module node16 types.cts types.mts
+  "${tsc[@]}" --module commonjs --moduleResolution node10 types.cts
 }
 
 test_package() {
-  local platform client packages
+  local platform packages
   platform="$(node -p 'process.platform + "-" + process.arch')"
-  client="$(node -p 'require("./packages/node/package-lock.json").packages["node_modules/kafkajs"].version')"
-  packages=("$PWD/dist/klamm-$VERSION.tgz" "$PWD/dist/klamm-$platform-$VERSION.tgz")
+  packages=("$DIST/klamm-$VERSION.tgz" "$DIST/klamm-$platform-$VERSION.tgz" "$(locked kafkajs)" "$(locked typescript)" "$(locked @types/node)")
   cp -r packages/node/test "$WORK"
   cd "$WORK"
   echo '{ "private": true, "type": "module" }' >package.json
-  npm install --ignore-scripts --no-audit --no-fund --loglevel=error "${packages[@]}" "kafkajs@$client"
+  npm install --ignore-scripts --no-audit --no-fund --loglevel=error "${packages[@]}" jest@30.2.0
+  ls "node_modules/@klamm/$platform"/{LICENSE,THIRD-PARTY-NOTICES} >/dev/null
   npx klamm --version
-  node --test test/
+  node --test test/*.test.js
+  (cd test/commonjs && ../../node_modules/.bin/jest)
+  check_types
   python3 -B "$OLDPWD/integration/lab/examples.py" js example.js node example.js
 }
 

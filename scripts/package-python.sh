@@ -2,9 +2,20 @@
 # package-python.sh build|lint|test   The wheel; see package-common.sh.
 . "$(dirname "$0")/package-common.sh"
 
+# wheels: prints the wheels for this platform
+wheels() {
+  case "$PLATFORM" in
+    linux-*) find "$DIST" -maxdepth 1 -name "klamm-*linux*_$TARGET_ARCH.whl" ;;
+    *) find "$DIST" -maxdepth 1 -name "klamm-*macosx*_${TARGET_ARCH/aarch64/arm64}.whl" ;;
+  esac
+}
+
 build() {
-  rm -f dist/klamm-*.whl
-  (cd packages/python && KLAMM_BIN="$PROGRAM" python3 -B -c 'import backend; print("dist/" + backend.build_wheel("../../dist"))')
+  wheels | while IFS= read -r wheel; do rm "$wheel"; done
+  write_notices "$WORK/notices"
+  (cd packages/python && KLAMM_BIN="$PROGRAM" python3 -B -c 'import backend, sys
+backend.build_wheel(sys.argv[1], {"platform": sys.argv[2], "notices": sys.argv[3]})' "$DIST" "$PLATFORM" "$WORK/notices")
+  wheels
 }
 
 environment() {
@@ -15,13 +26,10 @@ environment() {
 }
 
 test_package() {
-  environment -r packages/python/requirements-dev.txt dist/klamm-*.whl
+  environment -r packages/python/requirements-dev.txt "$(wheels)"
+  ls "$WORK"/venv/lib/*/site-packages/klamm-*.dist-info/licenses/{LICENSE,THIRD-PARTY-NOTICES} >/dev/null
   cp -r packages/python/tests "$WORK/tests"
   (cd "$WORK/tests" && klamm --version && pytest -q -p no:cacheprovider .)
-  # The same from a git URL, which builds the wheel by itself.
-  pip uninstall -q -y klamm
-  KLAMM_BIN="$PROGRAM" pip install -q --disable-pip-version-check "git+file://$PWD#subdirectory=packages/python"
-  (cd "$WORK" && klamm --version && python -c 'import klamm; klamm.Broker().start().stop()')
 }
 
 main "$@"

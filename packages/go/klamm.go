@@ -92,6 +92,10 @@ var lab = sync.OnceValues(func() (string, error) {
 	if !keep {
 		command.Args = append(command.Args, "--end-with-stdin")
 	}
+	if os.Getenv("KLAMM_SHARED_ENVIRONMENT") == "" {
+		// The broker then ignores the KAFKA_* variables of the application under test.
+		command.Env = append(os.Environ(), "KLAMM_SHARED_ENVIRONMENT=1")
+	}
 	var err error
 	if stdin, err = command.StdinPipe(); err != nil {
 		return "", err

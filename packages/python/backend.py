@@ -1,13 +1,13 @@
 """Build backend (PEP 517) for a wheel that holds this package and the klamm program.
 
-The program is the file that KLAMM_BIN names, or `dist/klamm` of the checkout, which `make` builds if it is missing.
+scripts/program-for-install.sh finds or builds the program. scripts/package-python.sh passes two settings: `platform`
+is that of the program (`linux-aarch64`), and `notices` the file with the licenses of its third-party code.
 """
 
 from __future__ import annotations
 
 import base64
 import hashlib
-import os
 import platform
 import re
 import subprocess
@@ -19,22 +19,31 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 
 
-def _platforms() -> str:
-    machine = platform.machine()
-    if sys.platform == "darwin":
-        return f"macosx_{'11_0' if machine == 'arm64' else '10_15'}_{machine}"
+def _platforms(given: str | None) -> str:
+    own = f"{'macos' if sys.platform == 'darwin' else sys.platform}-{platform.machine()}"
+    system, machine = (given or own).split("-")
+    if system == "macos":
+        # The releases are built with MACOSX_DEPLOYMENT_TARGET=11.0.
+        return f"macosx_11_0_{machine.replace('aarch64', 'arm64')}"
+    if system != "linux":
+        sys.exit(f"klamm runs on Linux and macOS, not on {system}. On Windows, use WSL.")
     # The program is linked statically, so one file serves glibc and musl.
     return f"manylinux_2_17_{machine}.manylinux2014_{machine}.musllinux_1_1_{machine}"
 
 
 def _program() -> Path:
-    named = os.environ.get("KLAMM_BIN")
-    if named:
-        return Path(named)
-    built = ROOT / "dist" / "klamm"
-    if not built.exists():
-        subprocess.run(["make", "dist/klamm"], cwd=ROOT, check=True, stdin=subprocess.DEVNULL)
-    return built
+    script = ROOT / "scripts" / "program-for-install.sh"
+    found = subprocess.run([script], stdout=subprocess.PIPE, text=True, check=False)
+    if found.returncode:
+        # The script has printed the reason, which a traceback would bury.
+        sys.exit(found.returncode)
+    return Path(found.stdout.rstrip("\n"))
+
+
+def _version() -> str:
+    """Returns the version as Python spells it: 0.2.0-rc.1 is 0.2.0rc1."""
+    release, _, pre_release = _field("version").partition("-")
+    return release + pre_release.replace("alpha", "a").replace("beta", "b").replace(".", "")
 
 
 def _field(name: str) -> str:
@@ -48,12 +57,17 @@ def build_wheel(
     wheel_directory: str, config_settings: dict[str, str] | None = None, metadata_directory: str | None = None
 ) -> str:
     """Writes the wheel into a directory and returns its file name."""
-    name, version, platforms = _field("name"), _field("version"), _platforms()
+    settings = config_settings or {}
+    name, version, platforms = _field("name"), _version(), _platforms(settings.get("platform"))
+    licenses = {"LICENSE": ROOT / "LICENSE"}
+    if "notices" in settings:
+        licenses["THIRD-PARTY-NOTICES"] = Path(settings["notices"])
     info = f"{name}-{version}.dist-info"
     metadata = (
         f"Metadata-Version: 2.4\nName: {name}\nVersion: {version}\nSummary: {_field('description')}\n"
         f"Requires-Python: {_field('requires-python')}\nLicense-Expression: {_field('license')}\n"
-        "License-File: LICENSE\nDescription-Content-Type: text/markdown\n\n"
+        + "".join(f"License-File: {file}\n" for file in licenses)
+        + "Description-Content-Type: text/markdown\n\n"
         + (HERE / "README.md").read_text(encoding="utf-8")
     )
     tags = "".join(f"Tag: py3-none-{tag}\n" for tag in platforms.split("."))
@@ -68,7 +82,7 @@ def build_wheel(
         (f"{info}/METADATA", metadata.encode(), 0o644),
         (f"{info}/WHEEL", f"Wheel-Version: 1.0\nGenerator: klamm\nRoot-Is-Purelib: false\n{tags}".encode(), 0o644),
         (f"{info}/entry_points.txt", b"[pytest11]\nklamm = klamm.pytest_plugin\n", 0o644),
-        (f"{info}/licenses/LICENSE", (ROOT / "LICENSE").read_bytes(), 0o644),
+        *((f"{info}/licenses/{file}", path.read_bytes(), 0o644) for file, path in licenses.items()),
     ]
     record = "".join(f"{path},sha256={_digest(content)},{len(content)}\n" for path, content, _ in files)
     files.append((f"{info}/RECORD", f"{record}{info}/RECORD,,\n".encode(), 0o644))

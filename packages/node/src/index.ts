@@ -1,3 +1,4 @@
+/// <reference lib="esnext.disposable" preserve="true" />
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
@@ -69,8 +70,11 @@ async function terminate(klamm: Klamm): Promise<void> {
 
 /** Starts a broker and resolves when it is ready. Unless it is to be kept, it exits with this process, even if that is killed. */
 export async function startKafka(options: KafkaOptions = {}): Promise<KafkaBroker> {
+  // The broker then ignores the KAFKA_* variables of the application under test.
+  const shared = process.env.KLAMM_SHARED_ENVIRONMENT ?? ''
+  const env = { ...process.env, KLAMM_SHARED_ENVIRONMENT: shared || '1' }
   // The broker exits when its standard input closes, so it outlives this process only if it is to be kept.
-  const klamm: Klamm = spawn(binary(), commandLine(options), { stdio: ['pipe', 'pipe', 'pipe'] })
+  const klamm: Klamm = spawn(binary(), commandLine(options), { env, stdio: ['pipe', 'pipe', 'pipe'] })
   const lines: string[] = []
   const log = () => lines.join('\n')
   createInterface(klamm.stderr).on('line', (line) => {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import site
 import sysconfig
 from pathlib import Path
 
@@ -13,8 +14,8 @@ def binary() -> Path:
     named = os.environ.get("KLAMM_BIN")
     if named:
         return Path(named)
-    for scheme in (sysconfig.get_default_scheme(), sysconfig.get_preferred_scheme("user")):
-        installed = Path(sysconfig.get_path("scripts", scheme)) / "klamm"
+    for directory in (Path(sysconfig.get_path("scripts")), Path(site.getuserbase(), "bin")):
+        installed = directory / "klamm"
         if installed.exists():
             return installed
     found = shutil.which("klamm")

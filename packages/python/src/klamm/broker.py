@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 import threading
@@ -13,6 +14,8 @@ from types import TracebackType
 from klamm.binary import binary
 
 READY = re.compile(r"klamm ready: kafka=(?P<kafka>\S+)(?: admin=(?P<admin>\S+))?")
+# Makes the broker ignore the KAFKA_* variables of the application under test.
+SHARED_ENVIRONMENT = "KLAMM_SHARED_ENVIRONMENT"
 LOG_LINES = 50
 STOP_SECONDS = 30.0
 
@@ -84,6 +87,7 @@ class Broker:
         # The broker exits when its standard input closes, so it outlives this process only if it is to be kept.
         self._process = process = subprocess.Popen(
             [str(binary()), *self._arguments],
+            env={**os.environ, SHARED_ENVIRONMENT: os.environ.get(SHARED_ENVIRONMENT) or "1"},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

@@ -109,8 +109,11 @@ public final class Klamm implements AutoCloseable {
     }
 
     private static Process run(List<String> command) {
+        ProcessBuilder builder = new ProcessBuilder(command);
+        // The broker then ignores the KAFKA_* variables of the application under test.
+        builder.environment().merge("KLAMM_SHARED_ENVIRONMENT", "1", (given, on) -> given.isEmpty() ? on : given);
         try {
-            return new ProcessBuilder(command).start();
+            return builder.start();
         } catch (IOException error) {
             throw new UncheckedIOException("cannot run klamm; if the file system of java.io.tmpdir forbids programs, "
                 + "choose another directory", error);

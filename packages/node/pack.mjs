@@ -1,17 +1,23 @@
-// pack.js OUTPUT PLATFORM=PROGRAM…   Packs `klamm` and, for each platform (linux-x64, …), `@klamm/PLATFORM` with its program.
+// pack.mjs OUTPUT NOTICES PLATFORM=PROGRAM…   Packs `klamm` and, for each platform (linux-x64, …), `@klamm/PLATFORM` with its program
+// and the file NOTICES, which has the licenses of the third-party code in it.
 import { execFileSync } from 'node:child_process'
 import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 
 const here = import.meta.dirname
-const [output, ...programs] = process.argv.slice(2)
+const [output = '', notices = '', ...programs] = process.argv.slice(2)
 const manifest = JSON.parse(readFileSync(join(here, 'package.json'), 'utf8'))
 delete manifest.devDependencies
 delete manifest.scripts
 const { version, license } = manifest
 const work = mkdtempSync(join(tmpdir(), 'klamm-npm-'))
 
+/**
+ * @param {string} name
+ * @param {object} manifest
+ * @param {(directory: string) => void} fill
+ */
 function pack(name, manifest, fill) {
   const directory = join(work, name)
   mkdirSync(directory)
@@ -22,14 +28,17 @@ function pack(name, manifest, fill) {
 }
 
 try {
+  /** @type {Record<string, string>} */
   const optionalDependencies = {}
   for (const item of programs) {
-    const [platform, program] = item.split('=')
+    const [platform = '', program = ''] = item.split('=')
     const [os, cpu] = platform.split('-')
     const name = `@klamm/${platform}`
     optionalDependencies[name] = version
     const description = `The klamm program for ${platform}`
-    pack(platform, { name, version, description, license, os: [os], cpu: [cpu], files: ['klamm'], preferUnplugged: true }, (directory) => {
+    const files = ['klamm', 'THIRD-PARTY-NOTICES']
+    pack(platform, { name, version, description, license, os: [os], cpu: [cpu], files, preferUnplugged: true }, (directory) => {
+      cpSync(notices, join(directory, 'THIRD-PARTY-NOTICES'))
       cpSync(program, join(directory, 'klamm'))
       // npm keeps the mode of the file.
       chmodSync(join(directory, 'klamm'), 0o755)
