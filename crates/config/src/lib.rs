@@ -35,7 +35,7 @@ pub mod listener;
 pub mod meta_properties;
 pub mod oauth;
 pub mod overrides;
-pub(crate) mod properties;
+pub mod properties;
 pub mod providers;
 #[cfg(any(test, feature = "test-util"))]
 pub mod reference;

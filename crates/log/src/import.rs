@@ -111,7 +111,7 @@ impl LogImport {
             && base_offset < *offset
             && !known.contains_key(&batch.producer_id())
         {
-            //PENDING            inner.producers.remove_unless_in_transaction(batch.producer_id(), partition.id(), ops);
+            inner.producers.remove_unless_in_transaction(batch.producer_id(), partition.id(), ops);
         }
         self.advance_high_watermark(&mut inner);
         self.queued_bytes += batch.len();
@@ -165,7 +165,7 @@ impl LogImport {
         if let Some((at, entries)) = &self.producers
             && (inner.log_end..=offset).contains(at)
         {
-            //PENDING            inner.producers.adopt(entries, self.partition.id(), &mut self.ops);
+            inner.producers.adopt(entries, self.partition.id(), &mut self.ops);
         }
     }
 

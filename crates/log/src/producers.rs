@@ -13,6 +13,7 @@ use super::verification::{GuardNumber, Verifications};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, PartitionId, ProducerEpoch, ProducerId, TimestampMs};
 use klamm_protocol::batch::{BatchView, add_sequence};
+use klamm_protocol::producer_snapshot::ProducerEntry;
 use klamm_storage::{Key, Ops};
 
 /// Number of batches that are remembered per producer. Clients have at most this many requests in flight.
@@ -140,15 +141,22 @@ pub enum Verdict {
     Older(Offset),
 }
 
+/// First sequence numbers of the first and the last early batch in one attempt of a producer.
+#[derive(Clone, Copy, Debug)]
+struct Early {
+    epoch: ProducerEpoch,
+    first: i32,
+    last: i32,
+}
+
 /// Producers of a partition, and their transactions.
 #[derive(Clone, Debug, Default)]
 pub struct Producers {
     by_id: HashMap<ProducerId, Producer>,
     pub transactions: Transactions,
     pub verifications: Verifications,
-    /// Producers that were asked to resend missing batches first, with the epoch and the sequence number of
-    /// the early batch.
-    early: HashMap<ProducerId, (ProducerEpoch, i32)>,
+    /// Producers that were asked to resend missing batches first.
+    early: HashMap<ProducerId, Early>,
 }
 
 impl Producers {
@@ -203,8 +211,8 @@ impl Producers {
     }
 
     /// Refuses a batch that arrives before the batches that its producer sent earlier. The error makes the
-    /// client resend all of them in order. This happens once per gap, because the producer may have given up
-    /// the missing batches, or their state may have been deleted here.
+    /// client resend all of them in order. A batch that starts two attempts in a row passes, because the
+    /// producer has given up the missing batches, or their state was deleted here.
     ///
     /// Kafka accepts or rejects such a batch at once, which can lose or duplicate records. A client has
     /// several batches in flight. The first may fail for a temporary reason that is gone when the second
@@ -229,16 +237,18 @@ impl Producers {
             self.clear_early(id);
             return Ok(());
         }
-        let before = self.early.get(&id).copied();
-        if before == Some((epoch, first)) {
-            self.early.remove(&id);
-            return Ok(());
-        }
-        // Keep the first of several early batches.
-        let is_behind = |(other, missed)| other == epoch && distance(missed, first) <= CONTIGUOUS_MAX;
-        if !before.is_some_and(is_behind) {
-            self.early.insert(id, (epoch, first));
-        }
+        let attempt = match self.early.get(&id).copied().filter(|early| early.epoch == epoch) {
+            Some(early) if early.first == first => {
+                self.early.remove(&id);
+                return Ok(());
+            }
+            Some(early) if (1..=CONTIGUOUS_MAX).contains(&distance(early.last, first)) => {
+                Early { last: first, ..early }
+            }
+            // A new attempt. It starts later than the previous one if the producer gave up early batches too.
+            Some(_) | None => Early { epoch, first, last: first },
+        };
+        self.early.insert(id, attempt);
         let message = format!(
             "Producer {id} sent sequence number {first} to partition {partition} before {next}: resend in order"
         );
@@ -442,6 +452,49 @@ impl Producers {
         }
         self.by_id.insert(id, producer);
         Some(())
+    }
+
+    /// Replaces the state by that of a snapshot of Apache Kafka. It has only the last batch of each producer, so the
+    /// earlier ones are kept where they lead up to it.
+    pub(crate) fn adopt(
+        &mut self,
+        entries: &HashMap<ProducerId, ProducerEntry>,
+        partition: PartitionId,
+        ops: &mut Ops,
+    ) {
+        for (producer_id, _) in self.by_id.extract_if(|id, _| !entries.contains_key(id)) {
+            ops.delete(&Key::Producer { partition, producer_id });
+        }
+        self.transactions.clear_ongoing();
+        for entry in entries.values() {
+            let ProducerEntry { producer_id, last_sequence, last_offset, offset_delta, timestamp, .. } =
+                *entry;
+            let producer = Self::producer(&mut self.by_id, producer_id, entry.producer_epoch, 0);
+            if producer.batches.back().is_none_or(|batch| batch.last_offset != last_offset) {
+                producer.batches.clear();
+                if last_offset >= 0 {
+                    producer.add(KnownBatch { last_sequence, last_offset, offset_delta, timestamp });
+                }
+            }
+            (producer.coordinator_epoch, producer.last_timestamp) = (entry.coordinator_epoch, timestamp);
+            (producer.transaction_start, producer.since) = (entry.transaction_start, 0);
+            if let Some(first_offset) = entry.transaction_start {
+                self.transactions.begin(first_offset, producer_id);
+            }
+            ops.put(&Key::Producer { partition, producer_id }, encode(producer));
+        }
+    }
+
+    pub(crate) fn remove_unless_in_transaction(
+        &mut self,
+        producer_id: ProducerId,
+        partition: PartitionId,
+        ops: &mut Ops,
+    ) {
+        if self.by_id.get(&producer_id).is_some_and(|producer| producer.transaction_start.is_none()) {
+            self.by_id.remove(&producer_id);
+            ops.delete(&Key::Producer { partition, producer_id });
+        }
     }
 
     /// Removes producers that were inactive for this time, and returns their ids.
