@@ -12,6 +12,7 @@ pub mod broker;
 #[doc(hidden)]
 pub mod cli;
 pub mod embedded;
+mod exporter;
 #[doc(hidden)]
 pub mod faults;
 #[doc(hidden)]
@@ -19,6 +20,7 @@ pub mod lab;
 #[doc(hidden)]
 pub mod logging;
 mod net;
+mod node;
 mod quota;
 mod released;
 mod telemetry;

@@ -13,13 +13,15 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("logging", &[]),
     ("telemetry", &[]),
     ("quota", &[]),
-    ("api", &["faults", "logging", "quota", "telemetry"]),
-    ("net", &["api", "quota"]),
-    ("admin", &["api", "net", "quota", "telemetry"]),
-    ("broker", &["admin", "api", "faults", "logging", "net", "quota", "telemetry"]),
+    ("node", &["faults", "logging", "quota", "telemetry"]),
+    ("exporter", &["node", "quota"]),
+    ("api", &["faults", "logging", "node", "quota", "telemetry"]),
+    ("net", &["api", "node", "quota"]),
+    ("admin", &["exporter", "net", "node"]),
+    ("broker", &["admin", "api", "exporter", "faults", "logging", "net", "node", "quota", "telemetry"]),
     ("embedded", &["broker", "cli", "logging"]),
     ("cli", &["faults", "net"]),
-    ("lab", &["admin", "api", "broker", "cli", "faults", "logging"]),
+    ("lab", &["admin", "broker", "cli", "faults", "logging", "node"]),
     ("released", &[]),
 ];
 
@@ -110,6 +112,30 @@ fn all_modules_have_listed_dependencies() {
         .filter(|name| !["docs", "lib", "main", "tidy"].contains(&name.as_str()))
         .collect();
     assert!(unlisted.is_empty(), "modules that are not listed in src/tidy.rs: {unlisted:?}");
+}
+
+/// Users configure and search for logger names, so these outlast moves of their modules.
+#[test]
+fn moved_modules_keep_their_logger_names() {
+    let of_api = "access auto_create broker_heartbeat end_offsets markers \
+                  producer_ids streams_topics verification";
+    let of_broker =
+        "authorizer controllers dead_letters grants groups join lifecycle protection quotas security";
+    let mut loggers = BTreeSet::new();
+    for path in sources(&root().join("src/node")) {
+        let inside = path.strip_prefix(root().join("src")).expect("a file of this package");
+        let module = inside.with_extension("").to_string_lossy().replace('/', "::");
+        let target = klamm_base::log::Target::of(&format!("klamm::{}", module.trim_end_matches("::mod")));
+        loggers.insert(target.as_str().to_owned());
+    }
+    for (parent, names) in [("api", of_api), ("broker", of_broker), ("net", "connection")] {
+        for logger in names.split(' ').map(|name| format!("klamm::{parent}::{name}")) {
+            assert!(
+                loggers.contains(&logger),
+                "{logger} is gone: update the table in crates/base/src/log.rs"
+            );
+        }
+    }
 }
 
 #[test]

@@ -11,10 +11,12 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
-use super::Shared;
+use super::Admin;
 use super::origin::Sender;
-use crate::api::{Attempt, BrokerHandles, Entrance, ListenerSecurity, LoginFailure, Progress};
 use crate::net::login::certificate_user;
+use crate::node::BrokerHandles;
+use crate::node::security::authenticator::{Attempt, Entrance, LoginFailure, Progress};
+use crate::node::security::listener::ListenerSecurity;
 use klamm_base::metrics::HTTP_LISTENER;
 use klamm_security::acl::Operation;
 use klamm_security::caller::Caller;
@@ -200,7 +202,7 @@ async fn log_in(
 /// State of the guard of one route.
 #[derive(Clone)]
 pub(super) struct Guard {
-    pub(super) shared: Arc<Shared>,
+    pub(super) admin: Arc<Admin>,
     pub(super) path: &'static str,
     pub(super) permission: Permission,
 }
@@ -213,9 +215,8 @@ impl Guard {
         client: &Client,
         headers: &HeaderMap,
     ) -> Result<Principal, (StatusCode, String)> {
-        let (shared, client, headers) = (Arc::clone(&self.shared), client.clone(), headers.clone());
-        let login =
-            async move { shared.admin.users.authenticate(&shared.admin.broker, &client, &headers).await };
+        let (admin, client, headers) = (Arc::clone(&self.admin), client.clone(), headers.clone());
+        let login = async move { admin.users.authenticate(&admin.broker, &client, &headers).await };
         tokio::spawn(login).await.map_err(|error| (StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?
     }
 
@@ -225,7 +226,7 @@ impl Guard {
         client: Option<&Client>,
         headers: &HeaderMap,
     ) -> Result<Caller, (StatusCode, String)> {
-        let (broker, users) = (&self.shared.admin.broker, &self.shared.admin.users);
+        let (broker, users) = (&self.admin.broker, &self.admin.users);
         let client = client.ok_or_else(|| (StatusCode::FORBIDDEN, "unknown client".to_owned()))?;
         let (sender, host) = (Sender::of(headers), client.address.ip());
         let (principal, operation) = match users.check(self.permission, client.is_local, sender) {
@@ -258,7 +259,7 @@ impl Guard {
         } else {
             (status, format!("{message}\n")).into_response()
         };
-        let users = &self.shared.admin.users;
+        let users = &self.admin.users;
         let challenges = [
             (&users.passwords, "Basic realm=\"klamm\", charset=\"UTF-8\""),
             (&users.tokens, "Bearer realm=\"klamm\""),

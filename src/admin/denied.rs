@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use axum::extract::State;
 
-use super::Shared;
+use super::Admin;
 use klamm_security::denials::Denial;
 
 /// Refused requests since the start, the latest first, each with the command that would allow it.
-pub(super) async fn denied(State(shared): State<Arc<Shared>>) -> String {
-    let Some(access) = &shared.admin.broker.access else {
+pub(super) async fn denied(State(admin): State<Arc<Admin>>) -> String {
+    let Some(access) = &admin.broker.access else {
         return "Everybody may do everything: no authorizer is set.\n".to_owned();
     };
     let denials = access.denials();
     if denials.is_empty() {
         return "No request was refused since the start.\n".to_owned();
     }
-    let now_ms = shared.admin.clock.now_ms();
+    let now_ms = admin.broker.clock.now_ms();
     let mut text = String::new();
     for (action, denial) in denials {
         let Denial { count, last_ms, host, client_id, api, by } = &denial;

@@ -1,18 +1,10 @@
 //! HTTP server for Prometheus metrics and health checks.
 
 mod access;
-mod coordinators;
 mod denied;
-mod elections;
-mod groups;
-mod history;
 pub mod lease;
 pub(crate) mod origin;
-mod process;
-mod readiness;
-mod scrape;
 mod server;
-mod topics;
 
 use std::sync::Arc;
 
@@ -22,71 +14,39 @@ use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
-use tokio_util::sync::CancellationToken;
 
-use crate::api::BrokerHandles;
+use crate::exporter::Exporter;
+use crate::exporter::scrape::scrape;
 use crate::net::sockets::Sockets;
 use crate::net::tls::ListenerTls;
-use crate::quota::Quotas;
-use crate::telemetry::Telemetry;
-use klamm_base::clock::Clock;
-use klamm_base::metrics::{HTTP_LISTENER, Metrics};
-use klamm_coordinator::group::coordinator::GroupCoordinator;
-use klamm_coordinator::share_state::coordinator::ShareCoordinator;
-use klamm_coordinator::transaction::coordinator::TransactionCoordinator;
-use klamm_log::LogManager;
-use klamm_metadata::Metadata;
-use klamm_replication::manager::ReplicaManager;
+use crate::node::BrokerHandles;
+use crate::node::readiness::Progress;
+use access::{Guard, Permission};
+use klamm_base::metrics::HTTP_LISTENER;
 use klamm_security::acl::Operation;
-use klamm_share_partition::manager::SharePartitionManager;
 
 pub(crate) use access::HttpUsers;
-use access::{Guard, Permission};
-pub use elections::Elections;
-use groups::EndOffsets;
-use process::Idleness;
-pub use readiness::Progress;
 
 /// Content type of Prometheus' text format.
 const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// Parts of the broker whose state is reported.
-pub struct Admin {
-    /// Connections to other brokers.
+/// State of the HTTP server.
+pub(crate) struct Admin {
     pub(crate) broker: Arc<BrokerHandles>,
     /// Listeners whose users may connect from other machines.
     pub(crate) users: HttpUsers,
     /// Routes of the lab, with their own state.
-    pub routes: Option<Router>,
+    pub(crate) routes: Option<Router>,
     /// Certificates for HTTPS.
     pub(crate) tls: Option<Arc<ListenerTls>>,
-    pub metrics: Arc<Metrics>,
-    pub metadata: Arc<Metadata>,
-    pub logs: Arc<LogManager>,
-    pub replicas: Arc<ReplicaManager>,
-    pub elections: Arc<Elections>,
-    pub groups: Arc<GroupCoordinator>,
-    pub transactions: Arc<TransactionCoordinator>,
-    pub telemetry: Arc<Telemetry>,
-    pub quotas: Arc<Quotas>,
-    pub clock: Clock,
-    pub shares: Arc<SharePartitionManager>,
-    pub share_state: Arc<ShareCoordinator>,
-    /// Progress of the start.
-    pub progress: Arc<Progress>,
-    /// Cancelled when the broker stops: it is not ready from then on.
-    pub stopping: CancellationToken,
-}
-
-struct Shared {
-    admin: Admin,
-    idleness: Idleness,
-    ends: EndOffsets,
+    /// Progress of the startup.
+    pub(crate) progress: Arc<Progress>,
+    pub(crate) exporter: Arc<Exporter>,
 }
 
 /// Serves until the broker stops. Starts before the broker is ready.
 pub(crate) async fn run(sockets: Sockets, admin: Admin) {
-    let (stopping, tls) = (admin.stopping.clone(), admin.tls.clone());
+    let (stopping, tls) = (admin.broker.stopping.clone(), admin.tls.clone());
     let (broker, lab) = (Arc::clone(&admin.broker), admin.routes.clone().filter(Router::has_routes));
     let mut permissions: Vec<_> = routes().iter().map(|(path, permission, _)| (*path, *permission)).collect();
     permissions.extend(lab.is_some().then_some(LAB));
@@ -95,19 +55,19 @@ pub(crate) async fn run(sockets: Sockets, admin: Admin) {
         // Alerts on an increase need the counters before the first failure.
         broker.metrics.listener(HTTP_LISTENER);
     }
-    let shared = Arc::new(Shared { admin, idleness: Idleness::now(), ends: EndOffsets::default() });
+    let admin = Arc::new(admin);
     let guard = |(path, permission)| {
-        from_fn_with_state(Guard { shared: Arc::clone(&shared), path, permission }, access::guard)
+        from_fn_with_state(Guard { admin: Arc::clone(&admin), path, permission }, access::guard)
     };
     let mut router = lab.map(|lab| lab.route_layer(guard(LAB))).unwrap_or_default();
     for (path, permission, route) in routes() {
-        router = router.route(path, route.with_state(Arc::clone(&shared)).layer(guard((path, permission))));
+        router = router.route(path, route.with_state(Arc::clone(&admin)).layer(guard((path, permission))));
     }
     server::serve(sockets, router, broker, tls, &stopping).await;
 }
 
 /// All routes but the lab's, each with the permission that it requires.
-fn routes() -> [(&'static str, Permission, MethodRouter<Arc<Shared>>); 5] {
+fn routes() -> [(&'static str, Permission, MethodRouter<Arc<Admin>>); 5] {
     [
         ("/healthz", Permission::Open, get(health)),
         ("/readyz", Permission::Open, get(ready)),
@@ -137,8 +97,8 @@ async fn index() -> Html<&'static str> {
 }
 
 /// Fails only when a restart is the remedy. Temporary problems are reported in the body.
-async fn health(State(shared): State<Arc<Shared>>) -> Response {
-    let health = shared.admin.logs.store().health().borrow().clone();
+async fn health(State(admin): State<Arc<Admin>>) -> Response {
+    let health = admin.broker.logs.store().health().borrow().clone();
     match (health.is_sound(), health.is_broken()) {
         (true, _) => "ok\n".into_response(),
         (false, false) => format!("alive, but {health}\n").into_response(),
@@ -146,20 +106,16 @@ async fn health(State(shared): State<Arc<Shared>>) -> Response {
     }
 }
 
-async fn ready(State(shared): State<Arc<Shared>>) -> Response {
-    match shared.admin.why_not_ready() {
+async fn ready(State(admin): State<Arc<Admin>>) -> Response {
+    match admin.progress.why_not_ready(&admin.broker) {
         None => "ready\n".into_response(),
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")).into_response(),
     }
 }
 
-async fn metrics(State(shared): State<Arc<Shared>>) -> Response {
-    match scrape::scrape(shared).await {
+async fn metrics(State(admin): State<Arc<Admin>>) -> Response {
+    match scrape(Arc::clone(&admin.exporter)).await {
         Ok(text) => ([(header::CONTENT_TYPE, METRICS_CONTENT_TYPE)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }
-}
-
-fn count(number: usize) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
 }

@@ -17,10 +17,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::access::{Client, entrance};
 use super::lease::Lease;
-use crate::api::BrokerHandles;
 use crate::net::login::handshake;
 use crate::net::sockets::Sockets;
 use crate::net::tls::{ClientStream, ListenerTls};
+use crate::node::BrokerHandles;
 use klamm_base::process::descriptors::Descriptors;
 
 /// Lifetime of a connection. A client that scrapes regularly then opens another one.

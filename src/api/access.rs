@@ -1,167 +1,19 @@
 //! Authorization: what the client of a request may do (Kafka's `AuthHelper`).
 //!
-//! Handlers ask before they look at what exists, so that nobody learns of topics that they may not see. Refusals are
-//! logged in the words of Kafka's audit log, and kept with the ACL that would have allowed the action.
+//! Handlers ask before they look at what exists, so that nobody learns of topics that they may not see.
 
-use std::collections::{HashMap, HashSet};
-use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 
-use parking_lot::Mutex;
-
-use super::context::{BrokerHandles, Context};
-use super::resolve::{self, TopicRef};
+use super::context::Context;
+use crate::node::resolve::{self, TopicRef};
+use crate::node::security::access::Access;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::listener::ListenerKind;
 use klamm_coordinator::group::consumer::expression::VisibleTopics;
 use klamm_metadata::{Image, ResourceType as ConfigType, TopicImage};
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
-use klamm_security::authorizer::{Acls, Authorizer, Requester, Rule};
-use klamm_security::denials::{Action, Circumstances, Denial, Denials, NAME_BYTES_MAX};
-use klamm_security::principal::Principal;
-
-/// Number of decisions that a connection remembers.
-const REMEMBERED_MAX: usize = 10_000;
-
-/// Authorizer of a broker, with its denials.
-#[derive(Debug)]
-pub(crate) struct Access {
-    authorizer: Authorizer,
-    /// Logs and counts denials, but lets the requests through.
-    is_dry_run: bool,
-    denials: Mutex<Denials>,
-    denied: AtomicI64,
-}
-
-impl Access {
-    /// Creates the authorizer. With a dry run, denied requests are logged and served.
-    pub(crate) fn new(authorizer: Authorizer, is_dry_run: bool) -> Self {
-        Self { authorizer, is_dry_run, denials: Mutex::default(), denied: AtomicI64::new(0) }
-    }
-
-    /// Denials since the start, the latest first.
-    pub(crate) fn denials(&self) -> Vec<(Action, Denial)> {
-        self.denials.lock().list()
-    }
-
-    /// Number of denials since the start.
-    pub(crate) fn denied(&self) -> i64 {
-        self.denied.load(Ordering::Relaxed)
-    }
-
-    /// True if denied requests are served.
-    pub(crate) fn is_dry_run(&self) -> bool {
-        self.is_dry_run
-    }
-
-    /// True if the principal is in `super.users`.
-    pub(crate) fn is_super_user(&self, principal: &Principal) -> bool {
-        self.authorizer.is_super_user(principal)
-    }
-
-    /// True if the principal's requests can be decided. Until the metadata is loaded up to the high watermark, a missing
-    /// ACL proves nothing and a present one may be deleted (KIP-801). The exception is this node's own principal: nodes
-    /// that share it could not elect a leader otherwise.
-    fn can_decide(&self, broker: &BrokerHandles, principal: &Principal) -> bool {
-        broker.has_loaded_metadata()
-            || self.authorizer.is_super_user(principal)
-            || *principal == broker.principal
-    }
-
-    fn decide(
-        &self,
-        broker: &BrokerHandles,
-        requester: Requester<'_>,
-        operation: Operation,
-        resource: (ResourceType, &str),
-    ) -> Rule {
-        if !self.can_decide(broker, requester.principal) {
-            return Rule::DefaultDeny;
-        }
-        self.authorizer.decide(broker.metadata.image().security.acls(), requester, operation, resource)
-    }
-
-    /// Counts a denial, and logs it within the rate limit.
-    fn record(&self, broker: &BrokerHandles, action: &Action, rule: &Rule, at: Circumstances<'_>) {
-        // A dry run serves requests before the ACLs are loaded. Nothing is known about those.
-        if !self.can_decide(broker, &action.principal) {
-            return;
-        }
-        self.denied.fetch_add(1, Ordering::Relaxed);
-        let mut denials = self.denials.lock();
-        let Some(count) = denials.add(action, rule, at) else { return };
-        let unlogged = Some(denials.take_unlogged(&action.principal)).filter(|count| *count > 0);
-        drop(denials);
-        let by = match rule {
-            Rule::Acl(acl) => format!("MatchingAcl(acl={acl})"),
-            Rule::SuperUser | Rule::DefaultAllow | Rule::DefaultDeny => "DefaultDeny".to_owned(),
-        };
-        let Action { principal, operation, resource_type, resource } = action;
-        let (kind, Circumstances { host, client_id, api, .. }) = (kafka_name(*resource_type), at);
-        // Kafka's own words, which security tools know.
-        klamm_base::info!(
-            client_id,
-            count,
-            unlogged,
-            dry_run = self.is_dry_run.then_some(true),
-            "Principal = {principal} is Denied operation = {operation} from host = {host} on resource = {kind}:LITERAL:{resource} for request = {api} with resourceRefCount = 1 based on rule {by}",
-        );
-    }
-}
-
-impl BrokerHandles {
-    /// False while the ACLs that decide about the principal are not loaded.
-    pub(crate) fn can_authorize(&self, principal: &Principal) -> bool {
-        self.access.as_ref().is_none_or(|access| access.is_dry_run || access.can_decide(self, principal))
-    }
-
-    /// True if an HTTP client may perform the operation on the cluster. A dry run never grants ALL.
-    pub(crate) fn may_on_cluster(
-        &self,
-        principal: &Principal,
-        host: IpAddr,
-        operation: Operation,
-        route: &'static str,
-    ) -> bool {
-        let Some(access) = &self.access else { return true };
-        let (requester, resource) =
-            (Requester { principal, host: host.to_canonical() }, (ResourceType::Cluster, CLUSTER));
-        // ALL is not held if one of its operations is denied.
-        let parts = if operation == Operation::All { ResourceType::Cluster.operations() } else { &[] };
-        let rules = [operation].into_iter().chain(parts.iter().copied());
-        let mut rules = rules.map(|operation| access.decide(self, requester, operation, resource));
-        let Some(rule) = rules.find(|rule| !rule.allows()) else { return true };
-        let host = &requester.host.to_string();
-        let at = Circumstances { host, client_id: "", api: route, now_ms: self.clock.now_ms() };
-        access.record(self, &Action::new(principal, operation, resource), &rule, at);
-        access.is_dry_run && operation != Operation::All
-    }
-}
-
-/// Allowed actions of a connection, which hold until an ACL changes.
-#[derive(Debug, Default)]
-pub(super) struct Allowed {
-    acls: Acls,
-    names: HashMap<(Operation, ResourceType), HashSet<Box<str>>>,
-    count: usize,
-}
-
-impl Allowed {
-    fn has(&mut self, acls: &Acls, operation: Operation, resource: (ResourceType, &str)) -> bool {
-        if !self.acls.is_same(acls) {
-            *self = Self { acls: acls.clone(), ..Self::default() };
-        }
-        self.names.get(&(operation, resource.0)).is_some_and(|names| names.contains(resource.1))
-    }
-
-    fn add(&mut self, operation: Operation, resource: (ResourceType, &str)) {
-        if self.count < REMEMBERED_MAX && resource.1.len() <= NAME_BYTES_MAX {
-            self.count += 1;
-            self.names.entry((operation, resource.0)).or_default().insert(resource.1.into());
-        }
-    }
-}
+use klamm_security::authorizer::{Requester, Rule};
+use klamm_security::denials::{Action, Circumstances};
 
 impl Context {
     fn requester(&self) -> Requester<'_> {
@@ -223,12 +75,12 @@ impl Context {
         let at = Circumstances { host, client_id: self.client_id(), api: self.api, now_ms };
         access.record(&self.broker, &Action::new(principal, operation, (kind, name)), &rule, at);
         self.waive_checks();
-        access.is_dry_run
+        access.is_dry_run()
     }
 
     /// True if the response may show the resource. Hiding it is not recorded as a denial.
     pub(crate) fn may_see(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
-        self.check(operation, (kind, name)).is_none_or(|(access, _)| access.is_dry_run)
+        self.check(operation, (kind, name)).is_none_or(|(access, _)| access.is_dry_run())
     }
 
     /// True if the client holds a permission on the cluster that makes a further check unnecessary. A dry run does not grant
@@ -305,7 +157,7 @@ impl Context {
             let Some(access) = &broker.access else { return true };
             let (requester, resource) =
                 (Requester { principal: &principal, host }, (ResourceType::Topic, topic));
-            access.is_dry_run || access.decide(&broker, requester, Operation::Describe, resource).allows()
+            access.is_dry_run() || access.decide(&broker, requester, Operation::Describe, resource).allows()
         })
     }
 
@@ -316,14 +168,12 @@ impl Context {
 
     fn holds_on_any(&self, operation: Operation, kind: ResourceType) -> bool {
         let Some(access) = self.access() else { return true };
-        let (image, requester) = (self.broker.metadata.image(), self.requester());
-        access.can_decide(&self.broker, requester.principal)
-            && access.authorizer.allows_any(image.security.acls(), requester, operation, kind)
+        access.allows_any(&self.broker, self.requester(), operation, kind)
     }
 
     /// True if the client may perform the operation on some resource of the type.
     pub(super) fn may_on_any(&self, operation: Operation, kind: ResourceType) -> bool {
-        if self.access().is_none_or(|access| access.is_dry_run) {
+        if self.access().is_none_or(|access| access.is_dry_run()) {
             return true;
         }
         if kind == ResourceType::Cluster {
@@ -337,7 +187,7 @@ impl Context {
     /// shown only with DESCRIBE on it.
     pub(crate) fn operations(&self, kind: ResourceType, name: &str) -> i32 {
         let may =
-            |operation| self.denial(operation, (kind, name)).is_none_or(|(access, _)| access.is_dry_run);
+            |operation| self.denial(operation, (kind, name)).is_none_or(|(access, _)| access.is_dry_run());
         if kind == ResourceType::Cluster && !may(Operation::Describe) {
             return 0;
         }
@@ -422,15 +272,3 @@ impl Context {
 
 /// Value of `authorizedOperations` fields that the client did not ask for.
 pub(crate) const NOT_ASKED: i32 = i32::MIN;
-
-/// Name of a type in Kafka's audit log (`SecurityUtils.resourceTypeName`).
-fn kafka_name(kind: ResourceType) -> &'static str {
-    match kind {
-        ResourceType::Topic => "Topic",
-        ResourceType::Group => "Group",
-        ResourceType::Cluster => "Cluster",
-        ResourceType::TransactionalId => "TransactionalId",
-        ResourceType::DelegationToken => "DelegationToken",
-        ResourceType::User => "User",
-    }
-}

@@ -3,7 +3,7 @@
 use ring::hmac;
 
 use super::context::Context;
-use super::login::token_secret;
+use crate::node::security::listener::token_secret;
 use klamm_base::error::ErrorCode;
 use klamm_config::security::SecurityConfig;
 use klamm_metadata::controller::tokens::Lifetimes;

@@ -4,22 +4,15 @@
 //! If the controller cannot be reached in time, the request is handled on this broker, which returns
 //! NOT_CONTROLLER. Clients retry after that error.
 
-use std::net::IpAddr;
+use bytes::Bytes;
 
-use bytes::{BufMut as _, Bytes, BytesMut};
-use kafka_protocol::messages::EnvelopeRequest;
-
-use super::context::{BrokerHandles, Context, Disconnect};
-use super::handlers::envelope::Principal;
-use super::request::{Encoded, Request, Running};
-use klamm_base::error::{ApiError, ErrorCode};
-use klamm_client::{ClientError, ControllerAnswer};
+use super::context::{Context, Disconnect};
+use super::request::{Request, Serve};
+use super::response::{Encoded, Running};
+use crate::node::cluster::client_principal::Principal;
+use crate::node::cluster::forwarding::{self, Sender};
+use klamm_base::error::ErrorCode;
 use klamm_config::listener::ListenerKind;
-use klamm_protocol::header::{RequestHeader, decode_response_header, encode_request_header};
-use klamm_protocol::messages::{self, Body as _};
-
-/// Timeout for finding the controller and for its response (`request.timeout.ms` of Kafka's brokers).
-const TIMEOUT_MS: i64 = 30_000;
 
 /// True if the request has to be handled by another node as the active controller.
 pub(super) fn is_needed(context: &Context) -> bool {
@@ -28,9 +21,9 @@ pub(super) fn is_needed(context: &Context) -> bool {
 }
 
 /// Sends the request to the active controller.
-pub(super) fn start(context: Context, header: RequestHeader, body: Bytes) -> Running {
+pub(super) fn start(request: Request, context: Context, serve: Serve) -> Running {
     Box::pin(async move {
-        match send(&context.broker, &header, &body, &Sender::client(&context)).await {
+        match forwarding::send(&context.broker, &request.header, &request.body, &sender(&context)).await {
             Ok(response) => {
                 let length = u32::try_from(response.len())
                     .map_err(|_| Disconnect::Unencodable(format!("{} bytes", response.len())))?;
@@ -42,110 +35,16 @@ pub(super) fn start(context: Context, header: RequestHeader, body: Bytes) -> Run
                 Err(Disconnect::Malformed(error.to_string()))
             }
             Err(error) => {
-                klamm_base::warn!(%error, api = header.api_key, "cannot forward request to controller");
-                let context = Context { forwarded: true, ..context };
-                Request::of(header, body)?.start(context)?.await
+                klamm_base::warn!(%error, api = request.header.api_key, "cannot forward request to controller");
+                serve(request, Context { forwarded: true, ..context })?.await
             }
         }
     })
 }
 
-/// Sender of a forwarded request. The controller checks what it may do.
-pub(super) struct Sender {
-    pub(super) client_id: String,
-    principal: Principal,
-    pub(super) address: IpAddr,
-}
-
-impl Sender {
-    /// Client of a request.
-    pub(super) fn client(context: &Context) -> Self {
-        let connection = &context.connection;
-        Self {
-            client_id: context.client_id().to_owned(),
-            principal: Principal::of(connection.principal(), connection.is_by_token()),
-            address: connection.host(),
-        }
-    }
-
-    fn address(&self) -> Bytes {
-        match self.address {
-            IpAddr::V4(address) => Bytes::copy_from_slice(&address.octets()),
-            IpAddr::V6(address) => Bytes::copy_from_slice(&address.octets()),
-        }
-    }
-}
-
-/// Sends a request to the active controller on behalf of a client. The controller authorizes that client, and counts the
-/// request for its quotas.
-///
-/// # Errors
-/// The controller cannot be reached, or its response is invalid.
-pub(super) async fn call<R: messages::Request>(
-    broker: &BrokerHandles,
-    sender: &Sender,
-    request: &R,
-    version: i16,
-) -> Result<R::Response, ApiError> {
-    let unreadable = |error: String| ApiError::with(ErrorCode::UnknownServerError, error);
-    let mut body = BytesMut::new();
-    request.encode(&mut body, version).map_err(|error| unreadable(error.to_string()))?;
-    let header = RequestHeader {
-        api_key: R::KEY,
-        api_version: version,
-        correlation_id: 0,
-        client_id: Some(sender.client_id.clone()),
-    };
-    let mut answer = send(broker, &header, &body, sender).await?;
-    decode_response_header(&mut answer, R::KEY, version).map_err(|error| unreadable(error.to_string()))?;
-    R::Response::decode(&mut answer, version).map_err(|error| unreadable(error.to_string()))
-}
-
-/// Sends a request of this broker to the active controller, which authorizes the principal of the connection.
-///
-/// # Errors
-/// The same as [`call`].
-pub(super) async fn call_as_broker<R>(
-    broker: &BrokerHandles,
-    request: R,
-    version: i16,
-) -> Result<R::Response, ApiError>
-where
-    R: messages::Request<Response: ControllerAnswer> + Clone + Send + 'static,
-{
-    broker.controller.call(request, version..=version, TIMEOUT_MS).await.map_err(api_error)
-}
-
-/// Returns the response of the active controller with its header.
-async fn send(
-    broker: &BrokerHandles,
-    header: &RequestHeader,
-    body: &[u8],
-    sender: &Sender,
-) -> Result<Bytes, ApiError> {
-    let mut data = BytesMut::with_capacity(body.len() + 64);
-    let client_id = header.client_id.as_deref().unwrap_or_default();
-    encode_request_header(&mut data, header.api_key, header.api_version, header.correlation_id, client_id);
-    data.put_slice(body);
-    let envelope = EnvelopeRequest::default()
-        .with_request_data(data.freeze())
-        .with_request_principal(Some(sender.principal.encode()?))
-        .with_client_host_address(sender.address());
-    let answer = broker.controller.call(envelope, 0..=0, TIMEOUT_MS).await.map_err(api_error)?;
-    match (answer.error_code, answer.response_data) {
-        (0, Some(response)) => Ok(response),
-        (code, _) => Err(ErrorCode::try_from_code(code).unwrap_or(ErrorCode::UnknownServerError).into()),
-    }
-}
-
-fn api_error(error: ClientError) -> ApiError {
-    let code = match &error {
-        ClientError::Unsupported { .. } => ErrorCode::UnsupportedVersion,
-        // Failed connections were retried until the timeout.
-        ClientError::TimedOut(_) | ClientError::Unreachable { .. } | ClientError::Disconnected { .. } => {
-            ErrorCode::RequestTimedOut
-        }
-        ClientError::Malformed(_) | ClientError::Unencodable(_) => ErrorCode::NotController,
-    };
-    ApiError::with(code, error.to_string())
+/// Client of a request, as the controller sees it.
+pub(super) fn sender(context: &Context) -> Sender {
+    let connection = &context.connection;
+    let principal = Principal::of(connection.principal(), connection.is_by_token());
+    Sender::new(context.client_id(), principal, connection.host())
 }

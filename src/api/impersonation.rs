@@ -5,7 +5,7 @@
 use bytes::Bytes;
 
 use super::context::Context;
-use super::failure_log::FailureKind;
+use crate::node::failure_log::FailureKind;
 use klamm_base::error::ErrorCode;
 use klamm_client::impersonation::{TAG, decode};
 use klamm_protocol::messages::ApiVersionsRequest;

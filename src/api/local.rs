@@ -6,9 +6,10 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::context::{BrokerHandles, Connection, Context, Listener};
-use super::login::ListenerSecurity;
-use super::request::Request;
+use super::connection::{Connection, Listener};
+use super::dispatch;
+use crate::node::BrokerHandles;
+use crate::node::security::listener::ListenerSecurity;
 use klamm_client::{ClientError, LocalController};
 use klamm_config::listener::ListenerKind;
 use klamm_protocol::header::{RequestHeader, decode_response_header};
@@ -42,9 +43,9 @@ impl LocalController for OwnController {
             let unserved = |reason: &dyn std::fmt::Display| ClientError::Malformed(reason.to_string());
             let broker = broker.ok_or_else(|| unserved(&"the node is stopping"))?;
             let (key, version) = (header.api_key, header.api_version);
-            let request = Request::of(header, body).map_err(|reason| unserved(&reason))?;
-            let context = Context::new(&broker, &connection, &request);
-            let running = request.start(context).map_err(|reason| unserved(&reason))?;
+            let request = dispatch::from_parts(header, body).map_err(|reason| unserved(&reason))?;
+            let context = request.context(&broker, &connection);
+            let running = dispatch::start(request, context).map_err(|reason| unserved(&reason))?;
             let answered = running.await.map_err(|reason| unserved(&reason))?;
             let response = answered.ok_or_else(|| unserved(&"there is no response"))?;
             let mut frame = response.into_frame().map_err(|reason| unserved(&reason))?;

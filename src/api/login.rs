@@ -1,5 +1,4 @@
-//! Logins: which mechanisms a listener has, who its users are, and the requests by which a client logs in
-//! (Kafka's `SaslServerAuthenticator`).
+//! Requests by which a client authenticates (Kafka's `SaslServerAuthenticator`).
 //!
 //! 1. The client may ask for ApiVersions.
 //! 2. SaslHandshake chooses a mechanism.
@@ -7,86 +6,31 @@
 //!
 //! Where a session has a lifetime, steps 2 and 3 can come again at any time (KIP-368).
 
-use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use ring::hmac;
 
-use super::authenticator::{Attempt, LoginFailure, Progress};
-use super::bearer::BearerTokens;
-use super::context::{BrokerHandles, Connection, Context, Disconnect};
-use super::decode;
+use super::connection::Connection;
+use super::context::Disconnect;
+use super::dispatch;
 use super::handlers::api_versions;
 use super::outcome::text;
-use super::request::{Encoded, Request};
+use super::request::{AUTHENTICATE, HANDSHAKE, Request, decode};
+use super::response::Encoded;
+use crate::node::BrokerHandles;
+use crate::node::security::authenticator::{Attempt, LoginFailure, Progress};
 use klamm_base::error::ErrorCode;
-use klamm_config::listener::SecurityProtocol;
 use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::{
     ApiVersionsResponse, Response, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
     SaslHandshakeResponse,
 };
-use klamm_security::kerberos::acceptor::Service;
-use klamm_security::principal_mapping::PrincipalMapping;
 use klamm_security::sasl::{Mechanism, Refusal};
 
-/// Keys of the two APIs.
-pub(super) const HANDSHAKE: i16 = 17;
-pub(super) const AUTHENTICATE: i16 = 36;
 /// First version of SaslHandshake after which tokens come with SaslAuthenticate.
 const WITH_HEADERS_FROM: i16 = 1;
 /// First version of SaslAuthenticate that tells the lifetime of the session.
 const LIFETIME_FROM: i16 = 1;
-
-/// Security of a listener.
-pub(crate) struct ListenerSecurity {
-    pub(crate) protocol: SecurityProtocol,
-    pub(crate) mechanisms: Vec<Mechanism>,
-    /// Users of PLAIN with their passwords.
-    pub(crate) passwords: BTreeMap<String, String>,
-    pub(crate) bearer: BearerTokens,
-    /// Principal of the broker for GSSAPI; `None` without it.
-    pub(crate) kerberos: Option<Service>,
-    /// Users by the names of client certificates.
-    pub(crate) principals: PrincipalMapping,
-    /// Maximum lifetime of a session in milliseconds, for each mechanism; 0 for no limit.
-    pub(crate) session_ms: BTreeMap<Mechanism, i64>,
-    /// Secret of delegation tokens; `None` if there are none.
-    pub(crate) token_secret: Option<hmac::Key>,
-    pub(crate) failure_delay_ms: i64,
-    pub(crate) frame_bytes_max: usize,
-}
-
-impl fmt::Debug for ListenerSecurity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} {:?}", self.protocol, self.mechanisms)
-    }
-}
-
-impl ListenerSecurity {
-    /// Listener that anybody may use.
-    pub(crate) fn open() -> Self {
-        Self {
-            protocol: SecurityProtocol::Plaintext,
-            mechanisms: Vec::new(),
-            passwords: BTreeMap::new(),
-            bearer: BearerTokens::default(),
-            kerberos: None,
-            principals: PrincipalMapping::default(),
-            session_ms: BTreeMap::new(),
-            token_secret: None,
-            failure_delay_ms: 0,
-            frame_bytes_max: 0,
-        }
-    }
-}
-
-/// Secret of a delegation token: the wire carries it as bytes, SCRAM takes its base64 text as password.
-pub(super) fn token_secret(key: &hmac::Key, id: &str) -> Vec<u8> {
-    hmac::sign(key, id.as_bytes()).as_ref().to_vec()
-}
 
 /// Progress of a first login, or of a re-authentication.
 #[derive(Default)]
@@ -111,6 +55,12 @@ pub(crate) enum TokenForm {
 pub(crate) struct LoginReply {
     pub(crate) response: Option<Encoded>,
     pub(crate) end: Option<Result<(), LoginFailure>>,
+}
+
+impl From<Disconnect> for LoginFailure {
+    fn from(reason: Disconnect) -> Self {
+        Self::Protocol(reason.to_string())
+    }
 }
 
 impl From<Disconnect> for LoginReply {
@@ -161,7 +111,7 @@ impl LoginState {
                 ))
             }
             Self::Begun | Self::VersionsKnown | Self::Tokens(_, TokenForm::Requests) => {
-                match Request::parse(frame, connection.listener.kind) {
+                match dispatch::parse(frame, connection.listener.kind) {
                     Ok(request) => self.request(broker, connection, request).await,
                     Err(reason) => reason.into(),
                 }
@@ -188,8 +138,8 @@ impl LoginState {
                 if request.api.serves(request.header.api_version) {
                     *self = Self::VersionsKnown;
                 }
-                let context = Context::new(broker, connection, &request);
-                let response = async { request.start(context)?.await };
+                let context = request.context(broker, connection);
+                let response = async { dispatch::start(request, context)?.await };
                 response.await.map_or_else(LoginReply::from, |response| LoginReply { response, end: None })
             }
             (HANDSHAKE, Self::Begun | Self::VersionsKnown) => self.handshake(connection, request),

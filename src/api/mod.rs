@@ -1,119 +1,64 @@
 //! Request handlers: one file and one line in the table for each API.
 //!
-//! `apis!` declares the supported APIs. It generates the dispatch of requests, the response to ApiVersions, the
+//! `apis!` declares the supported APIs. It generates the calls of the handlers, the response to ApiVersions, the
 //! table in the manual, and tests that send every version.
 
-pub(crate) mod access;
-mod authenticator;
-pub(crate) mod auto_create;
-mod bearer;
-pub(crate) mod certificates;
+mod access;
+mod api_entry;
 mod chunk;
 mod client_address;
+mod connection;
 mod context;
+mod creation;
 mod delegation_tokens;
-pub(crate) mod end_offsets;
-mod failure_log;
+pub(crate) mod dispatch;
 mod faults;
-mod fetch_bounds;
-pub(crate) mod fetch_session;
-pub(crate) mod forward;
-pub(crate) mod handlers;
+mod forward;
+mod guard;
+mod handlers;
 mod impersonation;
 pub(crate) mod local;
-pub(crate) mod login;
-mod login_pool;
-pub(crate) mod markers;
+mod login;
+mod metered;
 mod nodes;
 mod outcome;
-pub(crate) mod peers;
 mod permissions;
-pub(crate) mod producer_ids;
 mod quorum;
 mod request;
-pub(crate) mod resolve;
+mod response;
 mod share;
 mod share_groups;
 mod share_state;
-mod streams_topics;
 mod text;
 mod throttle;
+mod tls_configs;
 mod transactional;
-mod users;
-pub(crate) mod verification;
 
 use bytes::Bytes;
 
-use klamm_base::process::end::contain;
+use guard::{Guard, Items as _};
 use klamm_config::listener::ListenerKind;
 use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::*;
 use klamm_security::acl::{Operation, ResourceType};
-use permissions::{Branch, Guard, Items as _, Requirement};
+use permissions::{Branch, Requirement};
+use request::decode;
 
-pub(crate) use authenticator::{Attempt, Entrance, LoginFailure, Logins, Progress, contained};
-pub(crate) use bearer::BearerTokens;
+pub use api_entry::ApiEntry;
 pub(crate) use chunk::Chunk;
 pub(crate) use client_address::ContainerNetwork;
-pub(crate) use context::{BrokerHandles, Connection, Context, Disconnect, Listener};
-pub(crate) use failure_log::FailureKind;
-pub(crate) use fetch_bounds::{FetchBounds, UnsentBytes};
+pub(crate) use connection::{Connection, Listener};
+pub(crate) use context::{Context, Disconnect};
 pub(crate) use klamm_log::{FilePart, GroupCommit};
-pub(crate) use login::{ListenerSecurity, LoginReply, LoginState};
-pub(crate) use request::{Encoded, Request, Running};
-pub(crate) use streams_topics::StreamsTopics;
-pub(crate) use throttle::{Metered, throttle_client};
-
-/// Supported versions of an API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ApiEntry {
-    /// API key.
-    pub key: i16,
-    /// Kafka's name of the API.
-    pub name: &'static str,
-    /// Lowest advertised version.
-    pub min: i16,
-    /// Highest version.
-    pub max: i16,
-    /// Lowest supported version. Only Produce advertises lower ones.
-    pub served_from: i16,
-    /// True if a request can start while earlier ones of its connection are running.
-    pub(crate) pipelined: bool,
-    /// Listeners on which it is served.
-    pub listeners: ListenerKind,
-    /// True if brokers forward the API to the active controller (KIP-590).
-    pub forwarded: bool,
-    /// Permissions for each kind of caller.
-    pub(crate) branches: &'static [Branch],
-}
-
-impl ApiEntry {
-    /// True if requests of this version are handled.
-    pub fn serves(&self, version: i16) -> bool {
-        self.served_from <= version && version <= self.max
-    }
-
-    /// Kinds of callers that are authorized differently, each with whether it involves an ACL. The name is empty if the
-    /// API has only one.
-    pub fn callers(&self) -> impl Iterator<Item = (&'static str, bool)> {
-        self.branches.iter().map(|branch| (branch.caller, !branch.requirements.is_empty()))
-    }
-}
+pub(crate) use login::{LoginReply, LoginState};
+pub(crate) use metered::Metered;
+pub(crate) use request::Request;
+pub(crate) use response::{Encoded, Running};
+pub(crate) use throttle::throttle_client;
 
 /// All APIs by key.
 pub fn advertised() -> &'static [ApiEntry] {
     APIS
-}
-
-fn decode<R: klamm_protocol::messages::Request>(
-    header: &RequestHeader,
-    mut body: Bytes,
-) -> Result<R, Disconnect> {
-    let malformed = |why: String| Disconnect::Malformed(format!("api key {}: {why}", header.api_key));
-    let decoded = contain(|| R::decode(&mut body, header.api_version));
-    decoded
-        .ok_or_else(|| malformed("invalid request body".to_owned()))?
-        .map_err(|error| malformed(error.to_string()))
 }
 
 /// Declares the APIs: `key Name versions, mode handler(Request) on listeners => controller, [permissions];`
@@ -127,7 +72,7 @@ fn decode<R: klamm_protocol::messages::Request>(
 /// - `pipelined`: `fn begin(Context, Request, RequestHeader) -> Result<Running, Disconnect>` runs in the order of
 ///   the requests, and the returned future produces the response later.
 ///
-/// Permissions are pairs of an operation and a resource type, which [`permissions`] holds the handler to:
+/// Permissions are pairs of an operation and a resource type, which [`guard`] holds the handler to:
 ///
 /// - `A | B`: either is enough;
 /// - `A for field`: checked if this list of the request is not empty;
@@ -168,7 +113,8 @@ macro_rules! apis {
             concat!("the codec does not have every version of ", stringify!($name))
         );)*
 
-        fn dispatch(
+        /// Decodes the body and calls the handler of its API.
+        fn call_handler(
             mut context: Context,
             api: &'static ApiEntry,
             header: RequestHeader,

@@ -5,8 +5,8 @@ use uuid::Uuid;
 
 use super::context::Context;
 use super::nodes;
-use super::resolve::{self, TopicRef};
 use super::share_groups::check_enabled;
+use crate::node::resolve::{self, TopicRef};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_metadata::Image;
 use klamm_protocol::messages::share_fetch::{

@@ -8,7 +8,8 @@ use futures_util::{StreamExt as _, stream};
 use klamm_base::warn;
 use uuid::Uuid;
 
-use super::context::{BrokerHandles, Context};
+use super::context::Context;
+use crate::node::BrokerHandles;
 use klamm_assignor::Partitions;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_coordinator::group::core::GroupCore;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::context::BrokerHandles;
+use crate::node::BrokerHandles;
 use klamm_base::error::{ErrorCode, name};
 use klamm_base::types::TopicPartition;
 use klamm_coordinator::transaction::core::{Producer, TransactionPartitions};

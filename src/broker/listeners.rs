@@ -2,31 +2,35 @@
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
 use super::node::Node;
-use super::protection::{self, Protection};
-use super::security::{self, invalid};
-use super::{AdminListen, StartError, join, quotas, token_keys};
+use super::settings::AdminListen;
 use crate::admin::HttpUsers;
-use crate::api::certificates::Certificates;
-use crate::api::{BrokerHandles, ContainerNetwork, Listener, ListenerSecurity};
+use crate::api::{ContainerNetwork, Listener};
 use crate::net::admission::{ConnectionQuota, RequestMemory};
 use crate::net::listener::{self, NetOptions};
 use crate::net::local::LocalListener;
 use crate::net::sockets::{SocketOptions, Sockets};
 use crate::net::tls::ListenerTls;
+use crate::node::cluster::discovery;
+use crate::node::security::certificates::Certificates;
+use crate::node::security::listener::{ListenerSecurity, invalid};
+use crate::node::security::protection::{self, Protection};
+use crate::node::security::{settings, token_keys};
+use crate::node::{BrokerHandles, StartError};
 use crate::quota::Windows;
 use klamm_base::process::descriptors::Descriptors;
 use klamm_client::Address;
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
 use klamm_config::listener::{Listener as ListenerConfig, ListenerKind, host_port, inter_broker};
-use klamm_metadata::image::Endpoint;
+use klamm_metadata::image::{Delta, Endpoint};
+use klamm_metadata::{Image, ImageListener, Metadata};
 use klamm_security::sasl::Mechanism;
 use klamm_security::tls::ClientAuth;
 
@@ -78,7 +82,7 @@ pub(super) async fn bind(
     let mut bound = Vec::with_capacity(listeners.len());
     let container_network = Arc::new(ContainerNetwork::read());
     for mut config in listeners {
-        let security = security::of_listener(broker, &config)?;
+        let security = settings::of_listener(broker, &config)?;
         let tls = certificates.source(&config.name).map(|source| Arc::new(ListenerTls(source)));
         security.bearer.load().await.map_err(|problem| invalid(&config, problem))?;
         let sockets = bind_one(&config.host, config.port, options).await?;
@@ -141,7 +145,7 @@ impl Endpoints {
         let lacks_address =
             |one: &Bound| one.config.advertised.is_none() && one.sockets.local().ip().is_unspecified();
         let needs_own_host = bound.iter().any(lacks_address);
-        let own_host = needs_own_host.then(|| join::own_host(&controllers, config.node_id)).flatten();
+        let own_host = needs_own_host.then(|| discovery::own_host(&controllers, config.node_id)).flatten();
         let of = |serves: fn(ListenerKind) -> bool| {
             let serving = bound.iter().filter(|bound| serves(bound.config.kind));
             serving.map(|bound| endpoint(bound, own_host.as_deref())).collect()
@@ -280,6 +284,28 @@ fn connection_quota(
 ) -> Arc<ConnectionQuota> {
     let windows = Windows::new(config.quota_window_num, config.quota_window_size_seconds);
     let quota = ConnectionQuota::new(protected, connections_max, windows, handles.clock.clone());
-    handles.metadata.listen(Arc::new(quotas::Connections::new(&handles.metadata, Arc::clone(&quota))));
+    handles.metadata.listen(Arc::new(Connections::new(&handles.metadata, Arc::clone(&quota))));
     quota
+}
+
+/// Closes connections when the configuration lowers their limit.
+struct Connections {
+    metadata: Weak<Metadata>,
+    quota: Arc<ConnectionQuota>,
+}
+
+impl Connections {
+    /// Follows the configuration of the listeners that share this quota.
+    fn new(metadata: &Arc<Metadata>, quota: Arc<ConnectionQuota>) -> Self {
+        Self { metadata: Arc::downgrade(metadata), quota }
+    }
+}
+
+impl ImageListener for Connections {
+    fn on_image(&self, _: &Image, _: &Arc<Image>, delta: &Delta) {
+        if let Some(metadata) = self.metadata.upgrade().filter(|_| delta.broker_config()) {
+            let connections_max = metadata.broker_config().max_connections;
+            self.quota.close_excess(usize::try_from(connections_max).unwrap_or(0));
+        }
+    }
 }

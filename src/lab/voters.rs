@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::cluster::{HOST, LISTENER, Node};
 use super::poll;
-use crate::api::BrokerHandles;
+use crate::node::BrokerHandles;
 use klamm_base::types::NodeId;
 use klamm_quorum::message::{AddVoterRequest, Request};
 use klamm_quorum::{QuorumState, VersionRange, Voter, VoterEndpoint};

@@ -418,7 +418,7 @@ mod tests {
                 kind: klamm_config::listener::ListenerKind::Broker,
                 advertised: None,
                 container_network: Arc::default(),
-                security: Arc::new(crate::api::ListenerSecurity::open()),
+                security: Arc::new(crate::node::security::listener::ListenerSecurity::open()),
             };
             let here = "127.0.0.1:1".parse().unwrap();
             let connection = Connection::new(Arc::new(listener), here, here);

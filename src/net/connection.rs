@@ -25,9 +25,11 @@ use super::listener::NetOptions;
 use super::login;
 use super::outbox::{ClientWriter, MeasuredRequest, Outbox};
 use crate::api::{
-    ApiEntry, BrokerHandles, Connection, Context, Disconnect, Encoded, FailureKind, GroupCommit, Metered,
-    Request, Running, throttle_client,
+    ApiEntry, Connection, Context, Disconnect, Encoded, GroupCommit, Metered, Request, Running, dispatch,
+    throttle_client,
 };
+use crate::node::BrokerHandles;
+use crate::node::failure_log::FailureKind;
 use klamm_base::clock::Clock;
 use klamm_base::metrics::{LoginEvent, RequestTimes};
 use klamm_security::tls::stream::Stream;
@@ -56,7 +58,7 @@ pub(super) async fn serve(
     let stopping = options.stopping.clone();
     let identified = login::identify(stream, &connection, &broker, options.tls.as_deref());
     let Some(stream) = stopping.run_until_cancelled(Box::pin(identified)).await.flatten() else {
-        broker.disconnected(&connection);
+        connection.release(&broker);
         return;
     };
     let session =
@@ -89,7 +91,7 @@ pub(super) async fn serve_pipe(
 /// Releases what the connection held, and logs its end.
 fn finish(connection: &Connection, broker: &BrokerHandles, ended: Result<End, Failure>) {
     let peer = connection.peer;
-    broker.disconnected(connection);
+    connection.release(broker);
     match ended {
         Ok(end) => klamm_base::debug!(%peer, ?end, "disconnected"),
         Err(Failure::Io(error)) => klamm_base::debug!(%peer, %error, "disconnected"),
@@ -248,8 +250,9 @@ impl Session {
             }
             self.start_waiting().await?;
             // A request that waits while its client is throttled or the broker starts is not started any more.
-            let waits = self.waiting.as_ref().is_some_and(|read| !self.broker.delays(read.request.api))
-                && self.muted_until_ms.is_none();
+            let waits =
+                self.waiting.as_ref().is_some_and(|read| !dispatch::is_delayed(&read.request, &self.broker))
+                    && self.muted_until_ms.is_none();
             let is_done = self.in_flight.is_empty() && !waits && self.outbox.is_empty();
             if is_done && let Some(end) = self.reading_ended {
                 return Ok(end);
@@ -345,7 +348,7 @@ impl Session {
         let Some(memory) = self.memory.take() else {
             return Err(Failure::Protocol("frame without a length".to_owned()));
         };
-        let request = Request::parse(frame, self.connection.listener.kind)?;
+        let request = dispatch::parse(frame, self.connection.listener.kind)?;
         let ends_ms = self.connection.session_ends_ms();
         if ends_ms.is_some_and(|ends_ms| ends_ms <= self.connection.active_ms()) && !request.is_login() {
             self.broker.metrics.listener(&self.connection.listener.name).count(LoginEvent::SessionExpired);
@@ -365,7 +368,7 @@ impl Session {
         // With rules of a test, one request follows the other, as in Apache Kafka.
         let is_ordered = self.broker.faults.is_some();
         before.is_none_or(|before| before.api.pipelined && request.api.pipelined && !is_ordered)
-            && !self.broker.delays(request.api)
+            && !dispatch::is_delayed(request, &self.broker)
             && !self.connection.is_reauthentication(request)
     }
 
@@ -384,9 +387,8 @@ impl Session {
 
     async fn start(&mut self, read: PendingRequest) -> Result<(), Failure> {
         let PendingRequest { request, memory, received } = read;
-        let metered = Metered::start(&self.broker, &self.connection, &request);
-        let context =
-            Context { metered: metered.clone(), ..Context::new(&self.broker, &self.connection, &request) };
+        let metered = Metered::start(&self.broker, &self.connection, &request.header, request.frame_bytes);
+        let context = Context { metered: metered.clone(), ..request.context(&self.broker, &self.connection) };
         let (api, version) = (request.api, request.header.api_version);
         if api.pipelined {
             // Appends never wait by themselves, so connections wait here while the store is behind.
@@ -395,7 +397,7 @@ impl Session {
         }
         let started = Instant::now();
         metered.iter().for_each(|metered| metered.resume(started));
-        let running = request.start(context)?;
+        let running = dispatch::start(request, context)?;
         let ended = Instant::now();
         metered.iter().for_each(|metered| metered.pause(ended));
         let local = ended.duration_since(started);

@@ -13,8 +13,10 @@ use super::admission::{Admission, ConnectionLimits, ConnectionQuota, RequestMemo
 use super::connection;
 use super::sockets::Sockets;
 use super::tls::ListenerTls;
-use crate::api::handlers::broker_heartbeat;
-use crate::api::{BrokerHandles, Connection, FailureKind, Listener};
+use crate::api::{Connection, Listener};
+use crate::node::BrokerHandles;
+use crate::node::cluster::broker_checks;
+use crate::node::failure_log::FailureKind;
 use klamm_base::metrics::OpenConnection;
 use klamm_config::listener::ListenerKind;
 
@@ -117,8 +119,10 @@ async fn accept(
         connection::serve(stream, Arc::clone(&connection), Arc::clone(&broker), options).await;
         drop(open);
         drop(admitted);
-        if !broker.stopping.is_cancelled() {
-            broker_heartbeat::closed(&broker, &connection).await;
+        if !broker.stopping.is_cancelled()
+            && let Some((id, epoch)) = connection.heartbeat_broker()
+        {
+            broker_checks::closed(&broker, id, epoch).await;
         }
     });
 }

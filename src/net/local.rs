@@ -7,7 +7,8 @@ use tokio::io::DuplexStream;
 
 use super::connection;
 use super::listener::NetOptions;
-use crate::api::{BrokerHandles, Connection, Listener};
+use crate::api::{Connection, Listener};
+use crate::node::BrokerHandles;
 use klamm_security::caller::Caller;
 use klamm_security::sasl::Login;
 

@@ -11,10 +11,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::codec::other_protocol;
 use super::tls::{ClientStream, ListenerTls};
-use crate::api::{
-    BrokerHandles, Connection, Encoded, Entrance, ListenerSecurity, LoginFailure, LoginReply, LoginState,
-    Request, contained,
-};
+use crate::api::{Connection, Encoded, LoginReply, LoginState, Request};
+use crate::node::BrokerHandles;
+use crate::node::security::authenticator::{Entrance, LoginFailure, contained};
+use crate::node::security::listener::ListenerSecurity;
 use klamm_security::principal::NODE_USER;
 use klamm_security::principal_mapping::PrincipalMapping;
 use klamm_security::sasl::Login;

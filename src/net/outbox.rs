@@ -9,7 +9,8 @@ use std::time::Instant;
 use tokio::io::{AsyncWrite, Interest, WriteHalf};
 use tokio::net::tcp::OwnedWriteHalf;
 
-use crate::api::{ApiEntry, Chunk, Encoded, FilePart, UnsentBytes};
+use crate::api::{ApiEntry, Chunk, Encoded, FilePart};
+use crate::node::fetch_bounds::UnsentBytes;
 use klamm_base::metrics::{Fetcher, Metrics, RequestTimes};
 
 /// Chunks per write. Operating systems accept up to 1024, but the gain ends long before.

@@ -9,9 +9,32 @@ pub use tracing;
 /// Maximum length of a target; a longer one does not compile.
 const BYTES_MAX: usize = 128;
 
-/// Parts of a module path, each with the text that replaces it in a target.
-const REPLACED: [(&str, &str); 3] =
-    [("klamm_base", "klamm"), ("klamm_", "klamm::"), ("klamm::api::handlers::", "klamm::api::")];
+/// Prefixes of module paths, each with the text that replaces it in a target. The first that matches applies.
+///
+/// Users configure and search for logger names, so a module keeps its name when it moves. `node` has no logger: its
+/// modules log under `klamm::api`, `klamm::broker` and `klamm::net`.
+const REPLACED: &[(&str, &str)] = &[
+    ("klamm_base", "klamm"),
+    ("klamm_", "klamm::"),
+    ("klamm::api::handlers::", "klamm::api::"),
+    ("klamm::node::cluster::auto_create", "klamm::api::auto_create"),
+    ("klamm::node::cluster::broker_checks", "klamm::api::broker_heartbeat"),
+    ("klamm::node::cluster::discovery", "klamm::broker::join"),
+    ("klamm::node::cluster::streams_topics", "klamm::api::streams_topics"),
+    ("klamm::node::coordinators::markers", "klamm::api::markers"),
+    ("klamm::node::coordinators::producer_ids", "klamm::api::producer_ids"),
+    ("klamm::node::coordinators::verification", "klamm::api::verification"),
+    ("klamm::node::end_offsets", "klamm::api::end_offsets"),
+    ("klamm::node::security::access", "klamm::api::access"),
+    ("klamm::node::security::authenticator", "klamm::net::connection"),
+    ("klamm::node::security::bearer", "klamm::broker::security"),
+    ("klamm::node::security::certificates", "klamm::broker::security"),
+    ("klamm::node::security::token_keys", "klamm::broker::security"),
+    ("klamm::node::cluster::", "klamm::broker::"),
+    ("klamm::node::coordinators::", "klamm::broker::"),
+    ("klamm::node::security::", "klamm::broker::"),
+    ("klamm::node::", "klamm::broker::"),
+];
 
 /// Target of a module, computed at compile time.
 pub struct Target {
@@ -110,6 +133,8 @@ mod tests {
             ("klamm", "klamm"),
             ("klamm::net::connection", "klamm::net::connection"),
             ("klamm::api::handlers::fetch::replica", "klamm::api::fetch::replica"),
+            ("klamm::node::security::access", "klamm::api::access"),
+            ("klamm::node::security::grants::ledger", "klamm::broker::grants::ledger"),
             ("klamm_base::process::end", "klamm::process::end"),
             ("klamm_log", "klamm::log"),
             ("klamm_share_partition::manager", "klamm::share_partition::manager"),

@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::{decode, decoded, encode};
+use super::{decoded, encode};
 use crate::api::context::{Context, Disconnect};
-use crate::api::request::{Encoded, Request};
+use crate::api::request::{Request, Serve, decode};
+use crate::api::response::Encoded;
 use crate::faults::rule::Target;
 use crate::faults::rules::Decision;
 use kafka_protocol::messages::add_partitions_to_txn_response::{
@@ -81,7 +82,9 @@ async fn refuse_typed<R: Faulty>(
     request: Request,
     context: Context,
     fails: &Fails<'_>,
+    serve: Serve,
 ) -> Result<Option<Encoded>, Disconnect> {
+    let api = request.api;
     let (header, body) = request.into_parts();
     let mut typed: R = decode(&header, body.clone())?;
     if R::READS || fails.decision.rule.after {
@@ -91,7 +94,7 @@ async fn refuse_typed<R: Faulty>(
             typed.hurry();
             encode(&typed, header.api_version)?
         };
-        let Some(response) = Request::of(header.clone(), body)?.serve(context)?.await? else {
+        let Some(response) = serve(Request::of(api, header.clone(), body)?, context)?.await? else {
             return Ok(None);
         };
         let mut response = decoded::<R>(&header, response)?;
@@ -102,8 +105,8 @@ async fn refuse_typed<R: Faulty>(
     if !has_rest {
         return Encoded::response(&header, &failed).map(Some);
     }
-    let rest = Request::of(header.clone(), encode(&typed, header.api_version)?)?;
-    let Some(response) = rest.serve(context)?.await? else { return Ok(None) };
+    let rest = Request::of(api, header.clone(), encode(&typed, header.api_version)?)?;
+    let Some(response) = serve(rest, context)?.await? else { return Ok(None) };
     let mut response = decoded::<R>(&header, response)?;
     R::join(&mut response, failed);
     Encoded::response(&header, &response).map(Some)
@@ -125,11 +128,12 @@ macro_rules! faulty {
             request: Request,
             context: Context,
             fails: &Fails<'_>,
+            serve: Serve,
         ) -> Result<Option<Encoded>, Disconnect> {
             match request.header.api_key {
-                $($key => Box::pin(refuse_typed::<$request>(request, context, fails)).await,)*
+                $($key => Box::pin(refuse_typed::<$request>(request, context, fails, serve)).await,)*
                 // Rules with an error name one of these APIs.
-                _ => request.serve(context)?.await,
+                _ => serve(request, context)?.await,
             }
         }
 

@@ -12,9 +12,10 @@ use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use tokio::sync::oneshot;
 
+use super::api_entry::ApiEntry;
 use super::context::{Context, Disconnect};
-use super::request::{Encoded, Request, Running};
-use super::{ApiEntry, decode};
+use super::request::{Request, Serve, decode};
+use super::response::{Encoded, Running};
 use crate::faults::journal::Entry;
 use crate::faults::rule::{Action, Call, Target};
 use crate::faults::rules::Decision;
@@ -43,11 +44,25 @@ fn is_of_client(context: &Context) -> bool {
 }
 
 /// Starts a request, with what the rules do to it.
-pub(super) fn start(request: Request, context: Context, faults: Arc<Faults>) -> Result<Running, Disconnect> {
-    if is_of_client(&context) { Ok(Box::pin(run(request, context, faults))) } else { request.serve(context) }
+pub(super) fn start(
+    request: Request,
+    context: Context,
+    faults: Arc<Faults>,
+    serve: Serve,
+) -> Result<Running, Disconnect> {
+    if is_of_client(&context) {
+        Ok(Box::pin(run(request, context, faults, serve)))
+    } else {
+        serve(request, context)
+    }
 }
 
-async fn run(request: Request, context: Context, faults: Arc<Faults>) -> Result<Option<Encoded>, Disconnect> {
+async fn run(
+    request: Request,
+    context: Context,
+    faults: Arc<Faults>,
+    serve: Serve,
+) -> Result<Option<Encoded>, Disconnect> {
     // Nodes say in this request what they are.
     let passes = request.header.api_key == API_VERSIONS || is_of_klamm(&context);
     if !passes && !faults.enter().await {
@@ -77,8 +92,8 @@ async fn run(request: Request, context: Context, faults: Arc<Faults>) -> Result<
     // Only the response shows whether there are records to damage.
     let mut decision = faults.decide_among(|action| *action != Action::Corrupt, &call, &targets);
     let mut outcome = match &decision {
-        None => request.serve(context)?.await,
-        Some(decision) => act(request, context, &faults, decision, &names).await,
+        None => serve(request, context)?.await,
+        Some(decision) => act(request, context, &faults, decision, &names, serve).await,
     };
     if header.api_key == FETCH
         && faults.corrupts()
@@ -146,10 +161,11 @@ async fn act(
     faults: &Arc<Faults>,
     decision: &Decision,
     names: &Names<'_>,
+    serve: Serve,
 ) -> Result<Option<Encoded>, Disconnect> {
     let (key, version) = (request.header.api_key, request.header.api_version);
     if let Action::Error(code) = decision.action {
-        return refuse(request, context, &Fails { code: code.code(), decision, names }).await;
+        return refuse(request, context, &Fails { code: code.code(), decision, names }, serve).await;
     }
     let (pause, stopping) = (pause(faults, decision), context.broker.stopping.clone());
     // A shutdown waits for requests, and the event may be waiting for that shutdown.
@@ -162,12 +178,12 @@ async fn act(
     };
     let disconnects = matches!(decision.action, Action::Cut | Action::Hang);
     let mut response = if decision.rule.after {
-        let response = request.serve(context)?.await?;
+        let response = serve(request, context)?.await?;
         pause.await?;
         response
     } else {
         pause.await?;
-        if disconnects { None } else { request.serve(context)?.await? }
+        if disconnects { None } else { serve(request, context)?.await? }
     };
     if disconnects {
         return Err(Disconnect::Injected);
@@ -190,6 +206,7 @@ async fn act(
 /// that makes the client begin a new session where the request does not name them.
 fn without_session(request: Request) -> Result<Result<Request, Encoded>, Disconnect> {
     const NO_SESSION: i32 = -1;
+    let api = request.api;
     let (header, body) = request.into_parts();
     let mut fetch: FetchRequest = decode(&header, body.clone())?;
     if fetch.session_epoch > 0 {
@@ -198,11 +215,11 @@ fn without_session(request: Request) -> Result<Result<Request, Encoded>, Disconn
         return Encoded::response(&header, &response).map(Err);
     }
     if fetch.session_epoch == NO_SESSION {
-        return Request::of(header, body).map(Ok);
+        return Request::of(api, header, body).map(Ok);
     }
     (fetch.session_id, fetch.session_epoch) = (0, NO_SESSION);
     let body = encode(&fetch, header.api_version)?;
-    Request::of(header, body).map(Ok)
+    Request::of(api, header, body).map(Ok)
 }
 
 fn encode(body: &impl klamm_protocol::messages::Body, version: i16) -> Result<Bytes, Disconnect> {

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::entities::{Names, group, transaction};
 use crate::api::context::Disconnect;
-use crate::api::decode;
+use crate::api::request::decode;
 use crate::faults::rule::Target;
 use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest, StreamsGroupDescribeRequest};

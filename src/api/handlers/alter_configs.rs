@@ -8,10 +8,11 @@ use kafka_protocol::messages::alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 
 use super::incremental_alter_configs::{CORDONED, alterable, check_cordoned_paths, refuse_duplicates};
-use crate::api::certificates::{self, is_of_one_broker};
 use crate::api::context::{Context, Disconnect};
-use crate::api::forward::{self, Sender};
+use crate::api::forward;
 use crate::api::outcome::{code_and_message, in_order};
+use crate::api::tls_configs::{self, is_of_one_broker};
+use crate::node::cluster::forwarding;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::{BrokerConfig, dynamic};
 use klamm_metadata::Metadata;
@@ -47,7 +48,7 @@ pub(in crate::api) async fn handle(
     let mut responses = if request.resources.is_empty() {
         Vec::new()
     } else if forward::is_needed(context) {
-        forward::call(&context.broker, &Sender::client(context), &request, version).await.map_or_else(
+        forwarding::call(&context.broker, &forward::sender(context), &request, version).await.map_or_else(
             |error| request.resources.iter().map(|one| answer(one.clone(), &Err(error.clone()))).collect(),
             |response| response.responses,
         )
@@ -84,7 +85,7 @@ async fn check_tls(context: &Context, resources: &[AlterConfigsResource]) -> Vec
         let change = |own: &dynamic::ConfigResource, config: &BrokerConfig| {
             dynamic::validate(own, &values, config).map(|()| values.clone())
         };
-        let checked = certificates::check_change(context, &resource.resource_name, named, change).await;
+        let checked = tls_configs::check_change(context, &resource.resource_name, named, change).await;
         refused.extend(checked.err().map(|error| (index, error)));
     }
     refused

@@ -9,9 +9,10 @@ use kafka_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
 
-use crate::api::context::{BrokerHandles, Context, Disconnect};
+use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::text;
-use crate::api::resolve::{TopicRef, replica, topic};
+use crate::node::BrokerHandles;
+use crate::node::resolve::{TopicRef, replica, topic};
 use klamm_base::error::ErrorCode;
 use klamm_metadata::Image;
 use klamm_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};

@@ -11,9 +11,10 @@
 use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use kafka_protocol::protocol::StrBytes;
 
+use crate::api::api_entry::ApiEntry;
 use crate::api::context::{Context, Disconnect};
-use crate::api::request::{Encoded, Running};
-use crate::api::{ApiEntry, advertised, impersonation};
+use crate::api::response::{Encoded, Running};
+use crate::api::{advertised, impersonation};
 use klamm_base::error::ErrorCode;
 use klamm_client::impersonation::TAG;
 use klamm_config::listener::ListenerKind;

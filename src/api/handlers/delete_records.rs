@@ -12,7 +12,7 @@ use kafka_protocol::messages::delete_records_response::{
 };
 
 use crate::api::context::{Context, Disconnect};
-use crate::api::resolve;
+use crate::node::resolve;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, is_internal_topic};
 use klamm_log::Partition;

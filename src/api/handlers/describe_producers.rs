@@ -8,7 +8,7 @@ use kafka_protocol::messages::describe_producers_response::{
 
 use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::text;
-use crate::api::resolve::{self, TopicRef};
+use crate::node::resolve::{self, TopicRef};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::invalid_topic_name;
 use klamm_log::ActiveProducer;

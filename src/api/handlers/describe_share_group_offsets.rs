@@ -9,9 +9,10 @@ use std::sync::Arc;
 use futures_util::{StreamExt as _, stream};
 use uuid::Uuid;
 
-use crate::api::context::{BrokerHandles, Context, Disconnect};
-use crate::api::end_offsets::{self, EndOffsets};
+use crate::api::context::{Context, Disconnect};
 use crate::api::share_groups::{CONCURRENT_REQUESTS, check_enabled};
+use crate::node::BrokerHandles;
+use crate::node::end_offsets::{self, EndOffsets};
 use klamm_assignor::Partitions;
 use klamm_base::error::{ApiError, ErrorCode, sentence};
 use klamm_base::types::TopicPartition;

@@ -11,7 +11,8 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::api::context::{Context, Disconnect};
 use crate::api::nodes::Node;
-use crate::api::{auto_create, nodes, text};
+use crate::api::{nodes, text};
+use crate::node::cluster::auto_create;
 use klamm_base::error::{ApiError, ErrorCode, sentence};
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use klamm_coordinator::share_state::types::SharePartition;

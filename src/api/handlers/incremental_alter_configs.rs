@@ -11,10 +11,12 @@ use bytes::Bytes;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 
-use crate::api::certificates::{self, is_of_one_broker};
-use crate::api::context::{BrokerHandles, Context, Disconnect};
-use crate::api::forward::{self, Sender};
+use crate::api::context::{Context, Disconnect};
+use crate::api::forward;
 use crate::api::outcome::{code_and_message, in_order};
+use crate::api::tls_configs::{self, is_of_one_broker};
+use crate::node::BrokerHandles;
+use crate::node::cluster::forwarding;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::BrokerConfig;
 use klamm_config::dynamic::{self, ConfigOp, is_dynamic_tls, read_ops};
@@ -53,7 +55,7 @@ pub(in crate::api) async fn handle(
     let mut others = if request.resources.is_empty() {
         Vec::new()
     } else if forward::is_needed(context) {
-        forward::call(broker, &Sender::client(context), &request, version).await.map_or_else(
+        forwarding::call(broker, &forward::sender(context), &request, version).await.map_or_else(
             |error| request.resources.iter().map(|one| answer(one.clone(), &Err(error.clone()))).collect(),
             |response| response.responses,
         )
@@ -121,7 +123,7 @@ async fn check_tls(context: &Context, resources: &[AlterConfigsResource]) -> Vec
             dynamic::incremental(own, &config.layers.broker, &operations(resource)?, config)
         };
         let checked =
-            certificates::check_change(context, &resource.resource_name, named.collect(), change).await;
+            tls_configs::check_change(context, &resource.resource_name, named.collect(), change).await;
         refused.extend(checked.err().map(|error| (index, error)));
     }
     refused

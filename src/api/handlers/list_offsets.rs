@@ -16,7 +16,7 @@ use kafka_protocol::messages::list_offsets_response::{
 };
 
 use crate::api::context::{Context, Disconnect};
-use crate::api::resolve::{self, TopicRef};
+use crate::node::resolve::{self, TopicRef};
 use klamm_base::error::ErrorCode;
 use klamm_log::{FoundOffset, Isolation, OffsetQuery, Partition};
 use klamm_metadata::Image;

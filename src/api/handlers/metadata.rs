@@ -19,8 +19,8 @@ use kafka_protocol::messages::metadata_response::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use crate::api::auto_create;
 use crate::api::context::{Context, Disconnect};
+use crate::api::creation;
 use crate::api::nodes::{self, Node};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, invalid_topic_name, is_internal_topic};
@@ -150,7 +150,7 @@ async fn create_missing(context: &Context, names: &mut BTreeSet<StrBytes>) -> BT
     let hidden = split_hidden(&mut missing, may_create);
     names.retain(|name| !hidden.contains(name));
     // A topic that could not be created is reported as missing; the reason is logged.
-    auto_create::create_for(context, missing.iter().map(|name| &**name).collect()).await;
+    creation::create(context, missing.iter().map(|name| &**name).collect()).await;
     hidden
 }
 

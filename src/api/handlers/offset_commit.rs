@@ -11,8 +11,8 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use crate::api::context::{Context, Disconnect};
-use crate::api::resolve::TopicRef;
 use crate::api::text;
+use crate::node::resolve::TopicRef;
 use klamm_base::error::ErrorCode;
 use klamm_coordinator::group::offsets::{CommitOffsets, CommittedPartition, CommittedTopic, TopicOutcome};
 use klamm_metadata::{Image, TopicImage};

@@ -15,8 +15,10 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use uuid::Uuid;
 
-use crate::api::context::{BrokerHandles, Context, Disconnect};
-use crate::api::{auto_create, text};
+use crate::api::context::{Context, Disconnect};
+use crate::api::text;
+use crate::node::BrokerHandles;
+use crate::node::cluster::auto_create;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::CONSUMER_OFFSETS_TOPIC;
 use klamm_coordinator::Decision;

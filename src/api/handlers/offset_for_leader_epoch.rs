@@ -7,7 +7,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_response::{
 };
 
 use crate::api::context::{Context, Disconnect};
-use crate::api::resolve;
+use crate::node::resolve;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, Offset};
 use klamm_metadata::Image;

@@ -25,11 +25,11 @@ use uuid::Uuid;
 
 use crate::api::context::{Context, Disconnect};
 use crate::api::nodes;
-use crate::api::request::{Encoded, Running};
-use crate::api::resolve::{self, CurrentLeader, TopicRef};
+use crate::api::response::{Encoded, Running};
 use crate::api::text;
 use crate::api::transactional::{Deferred, FirstTry, Supports, producer_of, verify_deferred};
 use crate::faults::OWN_CLIENT_ID;
+use crate::node::resolve::{self, CurrentLeader, TopicRef};
 use klamm_base::clock::{Clock, DATED_CLIENT_ID};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::metrics::Metrics;

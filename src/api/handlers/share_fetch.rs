@@ -11,10 +11,10 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 
 use crate::api::context::{Context, Disconnect};
-use crate::api::request::Encoded;
-use crate::api::resolve::{self, TopicRef};
+use crate::api::response::Encoded;
 use crate::api::share::{self, Acknowledged};
 use crate::api::throttle;
+use crate::node::resolve::{self, TopicRef};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_log::Partition;
 use klamm_metadata::Image;

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::api::context::{Context, Disconnect};
+use crate::api::creation;
 use crate::api::outcome;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::is_internal_topic;
@@ -65,7 +66,7 @@ pub(in crate::api) async fn handle(
         }
     } else if !missing.is_empty() {
         let lifetime_ms = i64::from(answer.heartbeat_interval_ms) * 2;
-        let failed = context.broker.streams_topics.create(context, missing, lifetime_ms);
+        let failed = creation::start_internal(context, missing, lifetime_ms);
         add_failures(&mut answer.statuses, &failed);
     }
     Ok(with_answer(response, answer))

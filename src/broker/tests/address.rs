@@ -2,7 +2,8 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use super::cluster::{Cluster, Running, eventually, settings};
-use crate::broker::*;
+use crate::broker::{Broker, StartError};
+use klamm_base::clock::Clock;
 use klamm_base::testing::PATIENCE;
 use klamm_quorum::RoleName;
 

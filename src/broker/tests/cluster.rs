@@ -3,7 +3,10 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -11,18 +14,22 @@ use kafka_protocol::protocol::StrBytes;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-use crate::broker::*;
+use crate::broker::{AdminListen, Broker, DataDirectory, Settings, StartError};
+use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::testing::PATIENCE;
 use klamm_base::types::{NodeId, Offset};
-use klamm_client::{Address, Peer};
+use klamm_client::{Address, Peer, PeerOptions};
+use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
-use klamm_config::listener::{ListenerKind, SecurityProtocol};
-use klamm_log::{Partition, ReadUpTo};
-use klamm_metadata::command::PartitionQuota;
+use klamm_config::listener::{Listener as ListenerConfig, ListenerKind, SecurityProtocol};
+use klamm_config::meta_properties::StoreOptions;
+use klamm_log::{LogManager, LogSettings, Partition, ReadUpTo};
+use klamm_metadata::command::{NewTopic, PartitionQuota};
 use klamm_metadata::{Image, PartitionImage};
 use klamm_protocol::batch::{BatchBuilder, BatchView};
 use klamm_protocol::messages::{ApiVersionsRequest, MetadataRequest, ProduceRequest, ProduceResponse};
+use klamm_storage::Store;
 
 pub(in crate::broker) const TOPIC: &str = "t";
 
@@ -428,7 +435,8 @@ async fn a_cordoned_broker_gets_no_new_partitions() {
     eventually("the broker is cordoned", is_cordoned).await;
     assert_eq!(create().await, Err(ErrorCode::InvalidReplicaAssignment));
     let offsets = klamm_base::types::CONSUMER_OFFSETS_TOPIC;
-    let failed = crate::api::auto_create::create(&cluster.nodes[&1].broker.handles, vec![offsets]).await;
+    let failed =
+        crate::node::cluster::auto_create::create(&cluster.nodes[&1].broker.handles, vec![offsets]).await;
     assert_eq!(failed.get(offsets).map(|error| error.code), Some(ErrorCode::InvalidReplicationFactor));
     cluster.stop(3).await;
     cluster.start(3).await;
@@ -437,7 +445,9 @@ async fn a_cordoned_broker_gets_no_new_partitions() {
     eventually("the broker is no longer cordoned", || !is_cordoned()).await;
     assert_eq!(create().await, Ok(()));
     assert!(
-        crate::api::auto_create::create(&cluster.nodes[&1].broker.handles, vec![offsets]).await.is_empty()
+        crate::node::cluster::auto_create::create(&cluster.nodes[&1].broker.handles, vec![offsets])
+            .await
+            .is_empty()
     );
     assert_eq!(metadata.image().topics.get(offsets).unwrap().partition(0).unwrap().replicas.len(), 3);
     drop(metadata);

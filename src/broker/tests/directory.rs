@@ -1,11 +1,18 @@
 //! A stopped broker releases its data directory, even within the same process.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
 use super::cluster::{eventually, settings};
-use crate::broker::*;
+use crate::broker::{Broker, StartError};
+use klamm_base::clock::Clock;
+use klamm_base::error::StorageError;
 use klamm_config::cluster::Controllers;
 use klamm_config::meta_properties::MetaProperties;
-use klamm_metadata::command::{FeatureUpdate, UpgradeType};
+use klamm_metadata::command::{FeatureUpdate, NewTopic, UpgradeType};
+use klamm_storage::Store;
 
 /// Time for the last task of a stopped broker to end.
 const END: Duration = Duration::from_secs(300);

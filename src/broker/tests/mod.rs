@@ -3,6 +3,7 @@
 mod address;
 pub(crate) mod cluster;
 mod directory;
+mod grants;
 mod node;
 mod offset;
 mod replica;

@@ -2,6 +2,8 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -14,17 +16,19 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::{Cluster, settings};
-use crate::broker::*;
+use crate::broker::Broker;
+use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::testing::PATIENCE;
-use klamm_base::types::TopicPartition;
+use klamm_base::types::{NodeId, TopicPartition};
 use klamm_client::cluster::{Cluster as Client, Coordinator};
 use klamm_client::failure::Failure;
 use klamm_client::groups::{self, Committed, Committer};
-use klamm_metadata::command::PartitionQuota;
+use klamm_metadata::command::{NewTopic, PartitionQuota};
 use klamm_protocol::batch::BatchBuilder;
 use klamm_protocol::messages::DescribeLogDirsRequest;
 use klamm_security::acl::{Operation, ResourceType};
+use klamm_security::caller::Caller;
 use klamm_security::principal::Principal;
 
 const AUTHORIZER: (&str, &str) =

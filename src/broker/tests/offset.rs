@@ -1,15 +1,23 @@
 //! Committed offsets while the metadata changes or replication stalls.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
 use uuid::Uuid;
 
 use super::cluster::{Cluster, eventually, settings};
-use crate::broker::*;
+use crate::broker::{AdminListen, Broker, Settings};
+use crate::node::cluster::auto_create;
+use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::testing::PATIENCE;
 use klamm_base::types::CONSUMER_OFFSETS_TOPIC;
-use klamm_client::{Address, Peer};
+use klamm_client::{Address, Peer, PeerOptions};
 use klamm_coordinator::group::offsets::{CommitOffsets, CommittedPartition, CommittedTopic};
+use klamm_metadata::command::NewTopic;
 use klamm_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 
 const GROUP: &str = "g";

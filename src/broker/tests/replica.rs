@@ -2,7 +2,9 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::TopicName;
@@ -12,19 +14,25 @@ use kafka_protocol::protocol::StrBytes;
 use tempfile::TempDir;
 use uuid::Uuid;
 
-use crate::broker::*;
+use crate::broker::{AdminListen, Broker, DataDirectory, Settings};
+use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::testing::PATIENCE;
 use klamm_base::types::{NodeId, Offset};
-use klamm_client::{Address, Peer};
+use klamm_client::{Address, Peer, PeerOptions};
+use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
-use klamm_config::listener::{ListenerKind, SecurityProtocol};
-use klamm_log::{FollowerAssignment, Origin, Partition, ReadUpTo};
-use klamm_metadata::command::PartitionQuota;
+use klamm_config::listener::{Listener as ListenerConfig, ListenerKind, SecurityProtocol};
+use klamm_config::meta_properties::StoreOptions;
+use klamm_log::{FollowerAssignment, LogManager, LogSettings, Origin, Partition, ReadUpTo};
+use klamm_metadata::ReplicaListener;
+use klamm_metadata::command::{NewTopic, PartitionQuota};
 use klamm_metadata::image::Image;
 use klamm_protocol::batch::BatchBuilder;
 use klamm_protocol::messages::*;
 use klamm_records::features::FeatureRange;
+use klamm_replication::manager::{ReplicaManager, ReplicaOptions};
+use klamm_storage::Store;
 
 const FOLLOWER: NodeId = 2;
 /// Longer than a slow machine may keep the follower from fetching.

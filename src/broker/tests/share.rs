@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use uuid::Uuid;
 
 use super::cluster::{Cluster, TOPIC, eventually};
-use crate::api::BrokerHandles;
+use crate::node::BrokerHandles;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, SHARE_GROUP_STATE_TOPIC};
 use klamm_coordinator::share_state::types::{SharePartition, StateBatch};

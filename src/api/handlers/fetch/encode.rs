@@ -7,9 +7,9 @@ use bytes::{BufMut as _, BytesMut};
 use super::{Answer, PartitionAnswer, TopicAnswer};
 use crate::api::chunk::Chunk;
 use crate::api::context::Disconnect;
-use crate::api::fetch_session::{NoRecords, TopicKey};
 use crate::api::nodes::Node;
-use crate::api::request::Encoded;
+use crate::api::response::Encoded;
+use crate::node::fetch_session::{NoRecords, TopicKey};
 use klamm_protocol::header::{RequestHeader, encode_response_header};
 
 /// Smaller records are copied: a separate chunk would cost more than the copy.
@@ -244,7 +244,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::api::resolve::CurrentLeader;
+    use crate::node::resolve::CurrentLeader;
     use klamm_protocol::messages::FetchResponse;
 
     fn text(text: &str) -> StrBytes {

@@ -4,7 +4,7 @@
 //!   As in Kafka, a partition that has more than its limit counts with that limit, though only whole batches are sent.
 //! - The first partition with records returns at least one batch whatever the limits are, so that a client always
 //!   makes progress (KIP-74). Only whole batches are returned. The first one may begin before the requested offset.
-//! - Sessions are in [`fetch_session`](crate::api::fetch_session) (KIP-227). Version 13 has topic ids.
+//! - Sessions are in [`fetch_session`](crate::node::fetch_session) (KIP-227). Version 13 has topic ids.
 //! - Version 16 has the leader of partitions that moved (KIP-951).
 //! - The kind of client determines what it can read ([`replica`]). Followers get all records, and report their
 //!   position. If their log diverges, `diverging_epoch` tells them where to truncate. They have no sessions, as
@@ -14,7 +14,7 @@
 //! - Records in memory are read by the connection's task, and large batches in the page cache are not read at all
 //!   ([`Chunk::File`]). Reads that may need the disk run on other threads, a few at a time. A waiting fetch only reads
 //!   partitions again that have changed. The size of all responses together is limited
-//!   ([`fetch_bounds`](crate::api::fetch_bounds)), so one may be smaller than the client allows. Its partitions then share
+//!   ([`fetch_bounds`](crate::node::fetch_bounds)), so one may be smaller than the client allows. Its partitions then share
 //!   it ([`room`]).
 
 mod encode;
@@ -33,14 +33,15 @@ use self::replica::Reader;
 use self::room::Room;
 use crate::api::chunk::Chunk;
 use crate::api::context::{Context, Disconnect};
-use crate::api::fetch_session::{
+use crate::api::metered::Metered;
+use crate::api::nodes::{self, Node};
+use crate::api::response::Encoded;
+use crate::api::throttle;
+use crate::node::fetch_session::{
     FetchContext, NO_SESSION, NoRecords, Owner, PartitionKey, PartitionRequest, PartitionState, Resolved,
     Resolver, SessionRequest, Target, TopicKey,
 };
-use crate::api::nodes::{self, Node};
-use crate::api::request::Encoded;
-use crate::api::resolve::{self, CurrentLeader, TopicRef};
-use crate::api::throttle::{self, Metered};
+use crate::node::resolve::{self, CurrentLeader, TopicRef};
 use klamm_base::error::ErrorCode;
 use klamm_base::metrics::{Fetcher, TopicMetrics};
 use klamm_base::types::{Offset, ProducerId};

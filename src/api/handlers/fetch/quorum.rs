@@ -16,7 +16,7 @@ use super::TOPIC_IDS_FROM;
 use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::text;
 use crate::api::quorum;
-use crate::api::request::Encoded;
+use crate::api::response::Encoded;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID};
 use klamm_protocol::header::RequestHeader;

@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 
-use crate::api::context::{BrokerHandles, Context};
-use crate::api::fetch_session::{FetchContext, NoRecords, Resolved, Target};
-use crate::api::resolve;
+use crate::api::context::Context;
+use crate::node::BrokerHandles;
+use crate::node::fetch_session::{FetchContext, NoRecords, Resolved, Target};
+use crate::node::resolve;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 use klamm_log::{ANY_BROKER_EPOCH, Partition, ReadUpTo, ReplicaFetch};

@@ -5,7 +5,7 @@
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use crate::api::fetch_session::Target;
+use crate::node::fetch_session::Target;
 use klamm_base::types::Offset;
 use klamm_log::ReadUpTo;
 

@@ -1,0 +1,82 @@
+//! Path of a request from its frame to its handler: the API lookup, the lab's fault rules, the check of the body, and
+//! forwarding to the controller.
+
+use bytes::Bytes;
+
+use super::context::{Context, Disconnect};
+use super::handlers::{alter_configs, api_versions, incremental_alter_configs};
+use super::request::Request;
+use super::response::Running;
+use super::{call_handler, entry, faults, forward};
+use crate::node::BrokerHandles;
+use klamm_config::listener::ListenerKind;
+use klamm_protocol::guard;
+use klamm_protocol::header::RequestHeader;
+
+/// Decodes the header of a frame from a listener of this kind.
+///
+/// # Errors
+/// The frame is too short, or the API or version is not supported. As in Kafka, this closes the connection.
+pub(crate) fn parse(mut frame: Bytes, listener: ListenerKind) -> Result<Request, Disconnect> {
+    let frame_bytes = frame.len();
+    let header =
+        RequestHeader::decode(&mut frame).map_err(|error| Disconnect::Malformed(error.to_string()))?;
+    let (key, version) = (header.api_key, header.api_version);
+    let Some(api) = entry(key).filter(|api| listener.serves(api.listeners)) else {
+        return Err(Disconnect::Malformed(format!("unsupported api key {key}")));
+    };
+    // Only ApiVersions responds to unknown versions, so that a newer client learns the supported ones.
+    if !api.serves(version) && key != api_versions::KEY {
+        return Err(Disconnect::Malformed(format!("unsupported version {version} of {}", api.name)));
+    }
+    Ok(Request { header, api, frame_bytes, body: frame })
+}
+
+/// Creates a request from a decoded header.
+///
+/// # Errors
+/// The API or version is not supported.
+pub(super) fn from_parts(header: RequestHeader, body: Bytes) -> Result<Request, Disconnect> {
+    let key = header.api_key;
+    let api = entry(key).ok_or_else(|| Disconnect::Malformed(format!("unsupported api key {key}")))?;
+    Request::of(api, header, body)
+}
+
+/// True if a request has to wait until the broker has caught up. Requests of other nodes to the controller do not
+/// wait: without their responses, no broker catches up.
+pub(crate) fn is_delayed(request: &Request, broker: &BrokerHandles) -> bool {
+    request.api.listeners == ListenerKind::Broker && !broker.caught_up.initialized()
+}
+
+/// Starts a request, under the lab's fault rules if there are any.
+///
+/// # Errors
+/// The body is invalid.
+pub(crate) fn start(request: Request, context: Context) -> Result<Running, Disconnect> {
+    match context.broker.faults.clone() {
+        Some(faults) => faults::start(request, context, faults, serve),
+        None => serve(request, context),
+    }
+}
+
+/// Decodes a request and starts it. The ordered stage of a pipelined request is complete when this returns.
+fn serve(request: Request, context: Context) -> Result<Running, Disconnect> {
+    let (key, version) = (request.header.api_key, request.header.api_version);
+    if !request.api.serves(version) {
+        return api_versions::refuse(&request.header);
+    }
+    guard::check(key, version, &request.body).map_err(|error| Disconnect::Malformed(error.to_string()))?;
+    if request.api.forwarded && forward::is_needed(&context) {
+        let is_own = match key {
+            alter_configs::KEY => alter_configs::is_for_this_broker(version, &request.body),
+            incremental_alter_configs::KEY => {
+                incremental_alter_configs::is_for_this_broker(version, &request.body)
+            }
+            _ => false,
+        };
+        if !is_own {
+            return Ok(forward::start(request, context, serve));
+        }
+    }
+    call_handler(context, request.api, request.header, request.body)
+}

@@ -1,0 +1,99 @@
+//! What a request costs its client: the bytes and the processing time that count for quotas.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::connection::Connection;
+use crate::node::BrokerHandles;
+use crate::quota::{Client, MutationQuota, QuotaKind};
+use klamm_protocol::header::RequestHeader;
+
+/// Data of a request for quotas. It exists only while there are quotas.
+#[derive(Debug)]
+pub(crate) struct Metered {
+    client_id: String,
+    /// Size of the request.
+    pub(super) request_bytes: usize,
+    /// True if the client has a quota.
+    is_limited: bool,
+    work: Mutex<Work>,
+    pub(super) results: Mutex<HandlerResults>,
+}
+
+/// Processing time of a request: the total so far, and the start of the current step.
+#[derive(Debug)]
+struct Work {
+    before: Duration,
+    since: Option<Instant>,
+}
+
+/// Results that the handler determined itself.
+#[derive(Debug, Default)]
+pub(super) struct HandlerResults {
+    /// The request is exempt from throttling.
+    pub(super) exempt: bool,
+    /// The quota was checked by the handler: its kind, and the throttle time in milliseconds.
+    pub(super) decided: Option<(QuotaKind, i32)>,
+    pub(super) mutations: Option<Arc<MutationQuota>>,
+}
+
+impl Metered {
+    /// Creates the data for a request, if there are quotas.
+    pub(crate) fn start(
+        broker: &BrokerHandles,
+        connection: &Connection,
+        header: &RequestHeader,
+        request_bytes: usize,
+    ) -> Option<Arc<Self>> {
+        let quotas = &broker.quotas.clients;
+        if !quotas.is_active() {
+            return None;
+        }
+        let client_id = header.client_id.clone().unwrap_or_default();
+        let client = Client { user: connection.user(), client_id: &client_id };
+        let is_limited = QuotaKind::ALL.into_iter().any(|kind| quotas.is_limited(kind, client));
+        let work = Mutex::new(Work { before: Duration::ZERO, since: None });
+        Some(Arc::new(Self { client_id, request_bytes, is_limited, work, results: Mutex::default() }))
+    }
+
+    /// True if the client has a quota, so that its requests are processed one at a time.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.is_limited
+    }
+
+    /// Marks the start of a processing step.
+    pub(crate) fn resume(&self, now: Instant) {
+        self.work.lock().since = Some(now);
+    }
+
+    /// Marks the end of a processing step.
+    pub(crate) fn pause(&self, now: Instant) {
+        let mut work = self.work.lock();
+        if let Some(since) = work.since.take() {
+            work.before += now.saturating_duration_since(since);
+        }
+    }
+
+    /// Adds processing time of another thread.
+    pub(super) fn worked(&self, time: Duration) {
+        self.work.lock().before += time;
+    }
+
+    /// Exempts the request from throttling.
+    pub(super) fn exempt(&self) {
+        self.results.lock().exempt = true;
+    }
+
+    pub(super) fn client<'a>(&'a self, connection: &'a Connection) -> Client<'a> {
+        Client { user: connection.user(), client_id: &self.client_id }
+    }
+
+    /// Processing time in percent of one second.
+    pub(super) fn percents(&self) -> f64 {
+        let work = self.work.lock();
+        let time = work.before + work.since.map_or(Duration::ZERO, |since| since.elapsed());
+        time.as_secs_f64() * 100.0
+    }
+}

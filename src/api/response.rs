@@ -1,0 +1,242 @@
+//! Encoded responses, and the position of the throttle time in them.
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use futures_util::future::BoxFuture;
+
+use super::chunk::Chunk;
+use super::context::Disconnect;
+use crate::node::fetch_bounds::UnsentBytes;
+use klamm_base::metrics::Fetcher;
+use klamm_protocol::header::{RequestHeader, encode_response_header, response_header_size};
+use klamm_protocol::messages::Response;
+
+const FETCH: i16 = 1;
+const API_VERSIONS: i16 = 18;
+
+/// Future of a response: `None` if the client expects none (Produce with acks=0).
+pub(crate) type Running = BoxFuture<'static, Result<Option<Encoded>, Disconnect>>;
+
+/// Encoded response with its length.
+#[derive(Debug)]
+pub(crate) struct Encoded {
+    head: Bytes,
+    rest: Vec<Chunk>,
+    held: Option<UnsentBytes>,
+    /// Number of bytes after the throttle time, if its position does not follow from the API and version.
+    bytes_after_throttle: Option<usize>,
+    /// Client of a fetch.
+    fetcher: Option<Fetcher>,
+    /// Time for which nothing more is read from the client, beside that of its quotas.
+    muted_ms: i32,
+}
+
+impl Encoded {
+    /// Encodes a response for the request with this header.
+    ///
+    /// # Errors
+    /// A field is set that the version does not support, or the response is too large for a frame.
+    pub(crate) fn response(header: &RequestHeader, response: &impl Response) -> Result<Self, Disconnect> {
+        let (key, version) = (header.api_key, header.api_version);
+        let failed = |reason: String| Disconnect::Unencodable(format!("api key {key}: {reason}"));
+        let body_bytes = response.size(version).map_err(|error| failed(error.to_string()))?;
+        let bytes = response_header_size(key, version) + body_bytes;
+        let length = i32::try_from(bytes).map_err(|_| failed(format!("{bytes} bytes")))?;
+        let mut head = BytesMut::with_capacity(bytes + 4);
+        head.put_i32(length);
+        encode_response_header(&mut head, key, version, header.correlation_id);
+        response.encode(&mut head, version).map_err(|error| failed(error.to_string()))?;
+        Ok(Self {
+            head: head.freeze(),
+            rest: Vec::new(),
+            held: None,
+            bytes_after_throttle: None,
+            fetcher: None,
+            muted_ms: 0,
+        })
+    }
+
+    /// Creates a response from encoded pieces: length, header and body.
+    pub(crate) fn from_pieces(pieces: Vec<impl Into<Chunk>>) -> Self {
+        Self {
+            head: Bytes::new(),
+            rest: pieces.into_iter().map(Into::into).collect(),
+            held: None,
+            bytes_after_throttle: None,
+            fetcher: None,
+            muted_ms: 0,
+        }
+    }
+
+    /// Reads nothing more from the client for this time.
+    pub(super) fn mute(&mut self, muted_ms: i32) {
+        self.muted_ms = muted_ms;
+    }
+
+    /// Time for which nothing more is read from the client.
+    pub(crate) fn muted_ms(&self) -> i32 {
+        self.muted_ms
+    }
+
+    /// Copy of the response without its length, unless it is large.
+    pub(super) fn frame_if_small(&self) -> Option<Bytes> {
+        const BYTES_MAX: usize = 1 << 20;
+        if self.bytes() > BYTES_MAX {
+            return None;
+        }
+        let mut frame = BytesMut::from(&self.head[..]);
+        for chunk in &self.rest {
+            frame.put(chunk.clone().load().ok()?);
+        }
+        (frame.len() > 4).then(|| frame.freeze().slice(4..))
+    }
+
+    /// Number of bytes.
+    pub(super) fn bytes(&self) -> usize {
+        self.head.len() + self.rest.iter().map(Chunk::len).sum::<usize>()
+    }
+
+    /// Returns the response without its length.
+    ///
+    /// # Errors
+    /// Records cannot be read.
+    pub(crate) fn into_frame(self) -> Result<Bytes, Disconnect> {
+        let mut frame = BytesMut::new();
+        for chunk in self.into_chunks() {
+            let unread = |error| Disconnect::FailedUnanswered(format!("cannot read from store: {error}"));
+            frame.put(chunk.load().map_err(unread)?);
+        }
+        Ok(frame.freeze().slice(4..))
+    }
+
+    /// Attaches memory that the response holds until it is sent.
+    pub(crate) fn holding(self, held: UnsentBytes) -> Self {
+        Self { held: Some(held), ..self }
+    }
+
+    /// Sets the client of a fetch.
+    pub(super) fn answering(self, fetcher: Fetcher) -> Self {
+        Self { fetcher: Some(fetcher), ..self }
+    }
+
+    /// Client of a fetch.
+    pub(crate) fn fetcher(&self) -> Option<Fetcher> {
+        self.fetcher
+    }
+
+    /// Sets the number of bytes after the throttle time.
+    pub(super) fn with_bytes_after_throttle(self, bytes: usize) -> Self {
+        Self { bytes_after_throttle: Some(bytes), ..self }
+    }
+
+    /// Reads the throttle time in milliseconds; `None` if the response has none.
+    pub(super) fn throttle_ms(&self, key: i16, version: i16) -> Option<i32> {
+        let (position, at) = self.throttle_position(key, version)?;
+        let bytes = self.chunk(position)?.get(at..at + 4)?;
+        bytes.try_into().ok().map(i32::from_be_bytes)
+    }
+
+    /// Writes the throttle time. Returns false if the response has none.
+    pub(super) fn set_throttle_ms(&mut self, key: i16, version: i16, throttle_ms: i32) -> bool {
+        let Some((position, at)) = self.throttle_position(key, version) else { return false };
+        let chunk = if position == 0 {
+            Some(&mut self.head)
+        } else {
+            self.rest.get_mut(position - 1).and_then(Chunk::memory_mut)
+        };
+        let Some(chunk) = chunk.filter(|chunk| at + 4 <= chunk.len()) else { return false };
+        let mut bytes = BytesMut::from(&chunk[..]);
+        bytes[at..at + 4].copy_from_slice(&throttle_ms.to_be_bytes());
+        *chunk = bytes.freeze();
+        true
+    }
+
+    /// Returns the chunk with the throttle time, and its position there.
+    fn throttle_position(&self, key: i16, version: i16) -> Option<(usize, usize)> {
+        if let Some(behind) = self.bytes_after_throttle {
+            return Some((0, self.head.len().checked_sub(behind + 4)?));
+        }
+        // In a response from another node, the length is a separate chunk.
+        let position = usize::from(self.head.is_empty()) * (1 + usize::from(self.is_forwarded()));
+        let length = if position == 2 { 0 } else { 4 };
+        let at = throttle_at(key, version, self.chunk(position)?.get(length..)?)?;
+        Some((position, at + length))
+    }
+
+    fn is_forwarded(&self) -> bool {
+        self.rest.first().is_some_and(|length| length.len() == 4)
+    }
+
+    fn chunk(&self, position: usize) -> Option<&Bytes> {
+        if position == 0 { Some(&self.head) } else { self.rest.get(position - 1).and_then(Chunk::memory) }
+    }
+
+    /// Takes the memory that has to be held until the response is sent.
+    pub(crate) fn take_held(&mut self) -> Option<UnsentBytes> {
+        self.held.take()
+    }
+
+    /// Returns the chunks in order.
+    pub(crate) fn into_chunks(self) -> impl Iterator<Item = Chunk> {
+        std::iter::once(self.head.into()).chain(self.rest)
+    }
+}
+
+/// Position of the throttle time in a response after its length; `None` if there is none. The position in a Produce
+/// response depends on its content, so its handler provides it.
+fn throttle_at(key: i16, version: i16, frame: &[u8]) -> Option<usize> {
+    let since = match key {
+        FETCH | 10 | 12..=16 | API_VERSIONS | 20 => 1,
+        2 | 11 | 19 | 23 => 2,
+        3 | 8 | 9 => 3,
+        // In delegation token APIs it is the last field, followed by tags since version 2.
+        38..=41 => return frame.len().checked_sub(4 + usize::from(version >= 2)),
+        21 | 22 | 24..=26 | 28..=35 | 37 | 42..=51 | 56..=57 | 59..=82 | 88..=94 => 0,
+        _ => return None,
+    };
+    let body = response_header_size(key, version);
+    let inside = match key {
+        API_VERSIONS => after_api_versions(version, frame.get(body..)?)?,
+        // After the error code.
+        47 => 2,
+        _ => 0,
+    };
+    (version >= since).then_some(body + inside)
+}
+
+/// Skips the error code and the list of APIs.
+fn after_api_versions(version: i16, mut body: &[u8]) -> Option<usize> {
+    if version >= 3 {
+        let length = body.len();
+        body = body.get(2..)?;
+        let mut count = 0;
+        for shift in [0, 7, 14] {
+            let byte = body.first().copied()?;
+            body.advance(1);
+            count |= usize::from(byte & 0x7f) << shift;
+            if byte & 0x80 == 0 {
+                break;
+            }
+        }
+        return Some(length - body.len() + count.saturating_sub(1) * 7);
+    }
+    let count = body.get(2..6)?.try_into().ok().map(i32::from_be_bytes)?;
+    Some(6 + usize::try_from(count).ok()? * 6)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::api::{advertised, throttled_default};
+
+    #[test]
+    fn finds_the_throttle_time_in_all_responses() {
+        for api in advertised() {
+            for version in api.served_from..=api.max {
+                let (has_field, text) = throttled_default(api.key, version, 123_456);
+                let is_written = text.contains("throttle_time_ms: 123456");
+                assert_eq!(is_written, has_field, "{} {version}: {text}", api.name);
+                let has_text = text.contains("throttle_time_ms");
+                assert!(version < api.max || has_field == has_text, "{} {version}: {text}", api.name);
+            }
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Creates the components of a node and connects them.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio::sync::SetOnce;
+use tokio_util::sync::CancellationToken;
+
+use super::coordinators::{self, Shares, Transactions};
+use super::listeners::Endpoints;
+use crate::faults::Faults;
+use crate::logging::LogLevels;
+use crate::node::cluster::streams_topics::StreamsTopics;
+use crate::node::fetch_bounds::FetchBounds;
+use crate::node::fetch_session::FetchSessions;
+use crate::node::security::certificates::Certificates;
+use crate::node::security::logins::Logins;
+use crate::node::security::{authorizer, outbound, token_keys};
+use crate::node::{BrokerHandles, StartError, quotas};
+use crate::telemetry::Telemetry;
+use klamm_base::clock::{Clock, StoryClock};
+use klamm_base::metrics::Metrics;
+use klamm_client::{ControllerChannel, PeerOptions};
+use klamm_config::BrokerConfig;
+use klamm_log::{LogManager, LogSettings};
+use klamm_metadata::{Metadata, MetadataOptions, ReplicaListener};
+use klamm_replication::manager::{ReplicaManager, ReplicaOptions};
+use klamm_storage::Store;
+
+/// Environment that a broker gets from its caller.
+pub(super) struct Environment<'a> {
+    pub(super) data: &'a Path,
+    pub(super) clock: Clock,
+    pub(super) story: StoryClock,
+    pub(super) levels: LogLevels,
+    pub(super) faults: Option<Arc<Faults>>,
+    pub(super) is_rewound: bool,
+    pub(super) certificates: Arc<Certificates>,
+}
+
+/// Opens the components in dependency order.
+pub(super) async fn open(
+    store: Store,
+    config: &Arc<BrokerConfig>,
+    endpoints: Endpoints,
+    environment: Environment<'_>,
+) -> Result<Arc<BrokerHandles>, StartError> {
+    let Environment { data, clock, story, levels, faults, is_rewound, certificates } = environment;
+    let settings = LogSettings {
+        producer_id_expiration_ms: config.producer_id_expiration_ms.into(),
+        replica_lag_time_max_ms: config.replica_lag_time_max_ms,
+        ..LogSettings::default()
+    };
+    let logs = LogManager::open(store.clone(), story, settings)?;
+    if is_rewound {
+        logs.rewind();
+    }
+    let security = outbound::Peers::following(config, &certificates)?;
+    let principal =
+        token_keys::first_tokens(config, &security.brokers, &security.controllers, &clock).await?;
+    let replicas = ReplicaManager::new(ReplicaOptions {
+        node_id: config.node_id,
+        logs: Arc::clone(&logs),
+        clock: clock.clone(),
+        config: Arc::clone(config),
+        listener: endpoints.inter_broker_listener,
+        security: Arc::clone(&security.brokers),
+    });
+    let metadata = Metadata::open(MetadataOptions {
+        store,
+        logs: Arc::clone(&logs),
+        clock: clock.clone(),
+        config: Arc::clone(config),
+        endpoints: endpoints.broker,
+        controller_endpoints: endpoints.controller,
+        controllers: endpoints.controllers,
+        replicas: Some(Arc::clone(&replicas) as Arc<dyn ReplicaListener>),
+        seed: rand::random(),
+        security: Arc::clone(&security.controllers),
+    })
+    .await?;
+    let groups = coordinators::open_groups(&metadata, Arc::clone(&logs), clock.clone(), config);
+    let peers =
+        PeerOptions::new(&config.node_id.to_string(), clock.clone()).with_security(&security.controllers);
+    let controller = Arc::new(ControllerChannel::new(metadata.active_controller(), peers));
+    let transactions =
+        Transactions::new(&clock, &logs, &metadata, &groups, &controller, config, &security.brokers);
+    let stopping = CancellationToken::new();
+    let shares = Shares::new(&clock, &logs, &metadata, config, &stopping, &security.brokers);
+    let sessions = usize::try_from(config.max_incremental_fetch_session_cache_slots).unwrap_or(0);
+    let quotas = quotas::open(&metadata, config);
+    let handles = Arc::new(BrokerHandles {
+        node_id: config.node_id,
+        cluster_id: Arc::clone(metadata.cluster_id()),
+        data_dir: std::path::absolute(data).unwrap_or_else(|_| data.to_owned()),
+        metadata,
+        controller,
+        logs,
+        replicas,
+        groups,
+        transactions: transactions.coordinator,
+        share_state: shares.coordinator,
+        persister: shares.persister,
+        offset_peers: shares.offset_peers,
+        shares: shares.partitions,
+        markers: transactions.markers,
+        verifier: transactions.verifier,
+        metrics: Metrics::new(),
+        faults,
+        levels,
+        telemetry: Arc::new(Telemetry::new(usize::try_from(config.telemetry_max_bytes).unwrap_or(0))),
+        clock,
+        fetch_sessions: FetchSessions::new(sessions),
+        fetch_bounds: FetchBounds::default(),
+        producer_ids: transactions.producer_ids,
+        quotas,
+        certificates,
+        controller_security: security.controllers,
+        broker_security: security.brokers,
+        principal: authorizer::principal(config, principal)?,
+        access: authorizer::access(config)?,
+        logins: Logins::default(),
+        streams_topics: StreamsTopics::default(),
+        caught_up: SetOnce::new(),
+        stopping,
+    });
+    shares.brokers.create_topics_with(&handles);
+    shares.dead_letters.serve(&handles);
+    Ok(handles)
+}

@@ -1,0 +1,149 @@
+//! Creates the group, transaction and share coordinators, with their clients on this broker.
+
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+
+use crate::node::cluster::peers::Peers;
+use crate::node::coordinators::dead_letters::DeadLetterTopics;
+use crate::node::coordinators::groups;
+use crate::node::coordinators::markers::{AllPartitions, LocalPartitions};
+use crate::node::coordinators::producer_ids::ProducerIds;
+use crate::node::coordinators::shares::{self, GroupConfigs, MetadataTopics, PersisterPeers};
+use crate::node::coordinators::transactions::{self, Source};
+use crate::node::coordinators::verification::Verifier;
+use klamm_base::clock::Clock;
+use klamm_client::security::PeerSecurity;
+use klamm_client::{ControllerChannel, PeerOptions};
+use klamm_config::BrokerConfig;
+use klamm_coordinator::CoordinatorOptions;
+use klamm_coordinator::group::coordinator::GroupCoordinator;
+use klamm_coordinator::share_state::coordinator::{ShareContext, ShareCoordinator};
+use klamm_coordinator::transaction::coordinator::{TransactionContext, TransactionCoordinator};
+use klamm_log::LogManager;
+use klamm_metadata::Metadata;
+use klamm_share_partition::manager::{ShareOptions, SharePartitionManager};
+use klamm_share_partition::persister::{Brokers, Persister};
+use klamm_share_partition::{DeadLetterQueues, StateStore};
+
+/// Opens the group coordinator, which follows the metadata from then on.
+pub(super) fn open_groups(
+    metadata: &Metadata,
+    logs: Arc<LogManager>,
+    clock: Clock,
+    config: &Arc<BrokerConfig>,
+) -> Arc<GroupCoordinator> {
+    let options = CoordinatorOptions {
+        partitions: config.offsets_topic_num_partitions,
+        write_timeout_ms: config.offsets_commit_timeout_ms.into(),
+    };
+    let groups = GroupCoordinator::new(clock, logs, options, groups::settings(config).into());
+    groups::follow(metadata, &groups, config);
+    groups
+}
+
+/// Time that a transactional request waits for its records to be committed.
+const TRANSACTION_WRITE_TIMEOUT_MS: i64 = 15_000;
+
+/// Transaction coordinator with its dependencies.
+pub(super) struct Transactions {
+    pub(super) coordinator: Arc<TransactionCoordinator>,
+    pub(super) markers: Arc<LocalPartitions>,
+    pub(super) verifier: Verifier,
+    pub(super) producer_ids: Arc<ProducerIds>,
+}
+
+impl Transactions {
+    /// Creates a coordinator that follows the metadata.
+    pub(super) fn new(
+        clock: &Clock,
+        logs: &Arc<LogManager>,
+        metadata: &Arc<Metadata>,
+        groups: &Arc<GroupCoordinator>,
+        controller: &Arc<ControllerChannel>,
+        config: &BrokerConfig,
+        security: &Arc<PeerSecurity>,
+    ) -> Self {
+        let markers = Arc::new(LocalPartitions {
+            metadata: Arc::clone(metadata),
+            logs: Arc::clone(logs),
+            groups: Arc::clone(groups),
+        });
+        let peers = |purpose: &str| {
+            let client_id = format!("broker-{}-{purpose}", config.node_id);
+            Peers::new(config, PeerOptions::new(&client_id, clock.clone()).with_security(security))
+        };
+        let timeout_ms = i64::from(config.request_timeout_ms);
+        let all = AllPartitions::new(Arc::clone(&markers), peers("txn-marker-sender"), timeout_ms);
+        let producer_ids = ProducerIds::new(metadata, controller);
+        let source = Source(Arc::clone(&producer_ids));
+        let options = CoordinatorOptions {
+            partitions: config.transaction_state_log_num_partitions,
+            write_timeout_ms: TRANSACTION_WRITE_TIMEOUT_MS,
+        };
+        let context =
+            TransactionContext::new(transactions::settings(config), Arc::new(all), Arc::new(source));
+        let coordinator = TransactionCoordinator::new(clock.clone(), Arc::clone(logs), options, context);
+        let verifier =
+            Verifier::new(metadata, &coordinator, clock.clone(), config, peers("add-partitions-to-txn"));
+        transactions::follow(metadata, &coordinator, config.node_id);
+        Self { coordinator, markers, verifier, producer_ids }
+    }
+}
+
+/// Share coordinator, and its clients on this broker.
+pub(super) struct Shares {
+    pub(super) coordinator: Arc<ShareCoordinator>,
+    pub(super) persister: Arc<Persister>,
+    pub(super) offset_peers: Peers,
+    pub(super) brokers: Arc<PersisterPeers>,
+    pub(super) dead_letters: Arc<DeadLetterTopics>,
+    pub(super) partitions: Arc<SharePartitionManager>,
+}
+
+impl Shares {
+    /// Creates a coordinator that follows the metadata.
+    pub(super) fn new(
+        clock: &Clock,
+        logs: &Arc<LogManager>,
+        metadata: &Arc<Metadata>,
+        config: &Arc<BrokerConfig>,
+        stopping: &CancellationToken,
+        security: &Arc<PeerSecurity>,
+    ) -> Self {
+        let topics = Arc::new(MetadataTopics(Arc::clone(metadata)));
+        let options = CoordinatorOptions {
+            partitions: config.share_coordinator_state_topic_num_partitions,
+            write_timeout_ms: config.share_coordinator_write_timeout_ms.into(),
+        };
+        let context = ShareContext::new(shares::settings(config), topics);
+        let coordinator = ShareCoordinator::new(clock.clone(), Arc::clone(logs), options, context);
+        shares::follow(metadata, &coordinator, config.node_id);
+        let offsets_client_id = format!("broker-{}-partition-metadata-client", config.node_id);
+        let offset_peers =
+            Peers::new(config, PeerOptions::new(&offsets_client_id, clock.clone()).with_security(security));
+        let client_id = format!("broker-{}-share-state", config.node_id);
+        let peers = Peers::new(config, PeerOptions::new(&client_id, clock.clone()).with_security(security));
+        let brokers = Arc::new(PersisterPeers::new(Arc::clone(metadata), peers));
+        let persister = Persister::new(
+            Arc::clone(&coordinator),
+            Arc::clone(&brokers) as Arc<dyn Brokers>,
+            clock.clone(),
+            config.request_timeout_ms.into(),
+        );
+        let persister = Arc::new(persister);
+        let configs = GroupConfigs::new(Arc::clone(metadata), Arc::clone(config));
+        let client_id = format!("broker-{}-share-dead-letters", config.node_id);
+        let options = PeerOptions::new(&client_id, clock.clone()).with_security(security);
+        let dead_letters = Arc::new(DeadLetterTopics::new(Peers::new(config, options)));
+        let partitions = SharePartitionManager::new(ShareOptions {
+            state_store: Arc::clone(&persister) as Arc<dyn StateStore>,
+            configs: Arc::new(configs),
+            dead_letters: Arc::clone(&dead_letters) as Arc<dyn DeadLetterQueues>,
+            clock: clock.clone(),
+            sessions_max: usize::try_from(config.group_share_max_share_sessions).unwrap_or(0),
+            stopping: stopping.clone(),
+        });
+        Self { coordinator, persister, offset_peers, brokers, dead_letters, partitions }
+    }
+}

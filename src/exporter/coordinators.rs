@@ -1,0 +1,60 @@
+//! Metrics of the transaction and group coordinators on this broker.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::count;
+use crate::node::BrokerHandles;
+use klamm_base::metrics::{Metric, Sheet, table};
+use klamm_coordinator::transaction::core::TransactionFilter;
+
+/// Time that the coordinators get to respond.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// All states of a transaction. Empty ones are reported too, so that graphs have no gaps.
+const STATES: [&str; 7] =
+    ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead"];
+
+/// Number of transactional ids by state.
+pub(super) struct Transactions(BTreeMap<&'static str, i64>);
+
+impl Transactions {
+    /// Asks the coordinators on this broker; `None` if one of them does not respond in time or is still loading.
+    pub(super) async fn ask(broker: &BrokerHandles) -> Option<Self> {
+        let everything = TransactionFilter { duration_ms: -1, ..TransactionFilter::default() };
+        let listed = timeout(COORDINATOR_TIMEOUT, broker.transactions.list(everything)).await.ok()?.ok()?;
+        let mut by_state: BTreeMap<&str, i64> = STATES.map(|state| (state, 0)).into();
+        for transaction in listed {
+            *by_state.entry(transaction.state).or_default() += 1;
+        }
+        Some(Self(by_state))
+    }
+
+    pub(super) fn put_on(&self, sheet: &Sheet) {
+        for (state, count) in &self.0 {
+            sheet.put(&table::TRANSACTIONAL_IDS, &[state], *count);
+        }
+        sheet.put(&table::ALL_TRANSACTIONAL_IDS, &[], self.0.values().sum());
+    }
+}
+
+/// Reports the coordinated partitions and how long they took to load.
+pub(super) fn put_coordinators(broker: &BrokerHandles, sheet: &Sheet, now_ms: i64) {
+    let (groups, transactions) = (&broker.groups, &broker.transactions);
+    sheet.put(&table::COORDINATED_PARTITIONS, &["active"], count(groups.partition_count()));
+    sheet.put(&table::TRANSACTION_PARTITIONS, &["active"], count(transactions.partition_count()));
+    let put_times = |average: &Metric, max: &Metric, times: Option<(f64, f64)>| {
+        if let Some((average_ms, max_ms)) = times {
+            sheet.put_f64(average, &[], average_ms);
+            sheet.put_f64(max, &[], max_ms);
+        }
+    };
+    put_times(
+        &table::TRANSACTION_LOAD_TIME_AVG,
+        &table::TRANSACTION_LOAD_TIME_MAX,
+        transactions.load_times().recent(now_ms),
+    );
+    put_times(&table::GROUP_LOAD_TIME_AVG, &table::GROUP_LOAD_TIME_MAX, groups.load_times().recent(now_ms));
+}

@@ -1,0 +1,11 @@
+//! This node as a member of its cluster: discovery, registration, and requests to the controller and to other brokers.
+
+pub(crate) mod auto_create;
+pub(crate) mod broker_checks;
+pub(crate) mod client_principal;
+pub(crate) mod controllers;
+pub(crate) mod discovery;
+pub(crate) mod forwarding;
+pub(crate) mod lifecycle;
+pub(crate) mod peers;
+pub(crate) mod streams_topics;

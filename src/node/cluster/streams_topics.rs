@@ -1,0 +1,96 @@
+//! Creation of internal topics of streams groups (`AutoTopicCreationManager`).
+//!
+//! Heartbeats do not wait for them: later ones find the topics, or report why they could not be created. Failed
+//! creations are retried after two heartbeat intervals.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::types::TimestampMs;
+use klamm_base::{info, warn};
+use klamm_coordinator::group::streams::configured::InternalTopic;
+
+/// Maximum number of stored failures (`topicErrorCacheCapacity`).
+const FAILURES_MAX: usize = 1_000;
+
+/// Internal topics that are being created, and recent failures.
+#[derive(Default)]
+pub(crate) struct StreamsTopics {
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    in_flight: BTreeSet<Arc<str>>,
+    failed: BTreeMap<Arc<str>, Failure>,
+}
+
+/// Reason of a failure, and the time until which it is kept.
+struct Failure {
+    reason: String,
+    until_ms: TimestampMs,
+}
+
+impl State {
+    fn is_failed(&self, name: &str, now_ms: TimestampMs) -> bool {
+        self.failed.get(name).is_some_and(|failure| now_ms < failure.until_ms)
+    }
+
+    fn remember(&mut self, name: Arc<str>, reason: String, now_ms: TimestampMs, lifetime_ms: i64) {
+        self.failed.insert(name, Failure { reason, until_ms: now_ms.saturating_add(lifetime_ms) });
+        self.failed.retain(|_, failure| now_ms < failure.until_ms);
+        while self.failed.len() > FAILURES_MAX {
+            let oldest = self.failed.iter().min_by_key(|(_, failure)| failure.until_ms);
+            let Some(name) = oldest.map(|(name, _)| name.clone()) else { return };
+            self.failed.remove(&name);
+        }
+    }
+}
+
+impl StreamsTopics {
+    /// Marks the missing topics as being created, except those that already are or that failed recently. Returns the
+    /// topics to create, and the reasons of the failures.
+    pub(crate) fn begin(
+        &self,
+        topics: Vec<InternalTopic>,
+        now_ms: TimestampMs,
+    ) -> (Vec<InternalTopic>, BTreeMap<Arc<str>, String>) {
+        let mut state = self.state.lock();
+        let reason = |topic: &InternalTopic| {
+            let failure = state.failed.get(&topic.name).filter(|failure| now_ms < failure.until_ms)?;
+            Some((topic.name.clone(), failure.reason.clone()))
+        };
+        let failed = topics.iter().filter_map(reason).collect();
+        let mut due = topics;
+        due.retain(|topic| {
+            !state.is_failed(&topic.name, now_ms) && state.in_flight.insert(topic.name.clone())
+        });
+        (due, failed)
+    }
+
+    /// Records the results of creations. Failures are remembered for `lifetime_ms`.
+    pub(super) fn finish(
+        &self,
+        topics: Vec<InternalTopic>,
+        created: Vec<Result<(), ApiError>>,
+        now_ms: TimestampMs,
+        lifetime_ms: i64,
+    ) {
+        let mut state = self.state.lock();
+        for (topic, created) in topics.into_iter().zip(created) {
+            state.in_flight.remove(&topic.name);
+            match created {
+                // Another member created it at the same time.
+                Err(error) if error.code == ErrorCode::TopicAlreadyExists => {}
+                Ok(()) => info!(topic = %topic.name, partitions = topic.partitions, "created internal topic"),
+                Err(error) => {
+                    warn!(topic = %topic.name, %error, "cannot create internal topic");
+                    state.remember(topic.name, error.to_string(), now_ms, lifetime_ms);
+                }
+            }
+        }
+    }
+}

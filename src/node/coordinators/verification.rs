@@ -1,0 +1,196 @@
+//! Requests to transaction coordinators to add partitions, or to verify that they are part of a transaction
+//! (`AddPartitionsToTxnManager`).
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use kafka_protocol::messages::TransactionalId;
+use kafka_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
+use kafka_protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResult;
+use kafka_protocol::protocol::StrBytes;
+use tokio::sync::oneshot;
+
+use crate::node::cluster::peers::Peers;
+use klamm_base::clock::Clock;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, TRANSACTION_STATE_TOPIC, TopicPartition};
+use klamm_client::{ClientError, Outbox};
+use klamm_config::BrokerConfig;
+use klamm_coordinator::Decision;
+use klamm_coordinator::transaction::coordinator::TransactionCoordinator;
+use klamm_coordinator::transaction::core::{TransactionCore, TransactionPartitions};
+use klamm_metadata::Metadata;
+use klamm_protocol::messages::AddPartitionsToTxnRequest;
+
+/// Versions between brokers.
+const VERSIONS: std::ops::RangeInclusive<i16> = 4..=5;
+
+/// Requested partitions with their errors.
+pub(crate) type Verified = Vec<(TopicPartition, Option<ErrorCode>)>;
+
+/// Request for the coordinator on another broker.
+struct Verification {
+    request: TransactionPartitions,
+    verify_only: bool,
+    answer: oneshot::Sender<Result<Verified, ErrorCode>>,
+}
+
+/// Client of the transaction coordinators.
+pub(crate) struct Verifier {
+    metadata: Arc<Metadata>,
+    transactions: Arc<TransactionCoordinator>,
+    clock: Clock,
+    verifications: Arc<Outbox<Verification, Arc<str>>>,
+    /// Maximum time, and interval of retries, while the previous transaction is being completed.
+    retry_max_ms: i64,
+    retry_ms: i64,
+}
+
+impl Verifier {
+    pub(crate) fn new(
+        metadata: &Arc<Metadata>,
+        transactions: &Arc<TransactionCoordinator>,
+        clock: Clock,
+        config: &BrokerConfig,
+        peers: Peers,
+    ) -> Self {
+        let (peers, images) = (Arc::new(peers), Arc::clone(metadata));
+        let timeout_ms = i64::from(config.request_timeout_ms);
+        let key = |verification: &Verification| Arc::clone(&verification.request.transactional_id);
+        let verifications = Outbox::new(key, move |id, verifications| {
+            let (peers, images) = (Arc::clone(&peers), Arc::clone(&images));
+            Box::pin(async move { ask(&peers, &images, id, verifications, timeout_ms).await })
+        });
+        Self {
+            metadata: Arc::clone(metadata),
+            transactions: Arc::clone(transactions),
+            clock,
+            verifications,
+            retry_max_ms: config.add_partitions_to_txn_retry_backoff_max_ms.into(),
+            retry_ms: config.add_partitions_to_txn_retry_backoff_ms.into(),
+        }
+    }
+
+    /// Adds partitions to a transaction. With `verify_only` it only checks whether they are part of it.
+    ///
+    /// # Errors
+    /// Errors that apply to all partitions.
+    pub(crate) async fn verify(
+        &self,
+        request: TransactionPartitions,
+        verify_only: bool,
+    ) -> Result<Verified, ErrorCode> {
+        let until_ms = self.clock.steady_ms().saturating_add(self.retry_max_ms);
+        loop {
+            let coordinator = self.coordinator(&request.transactional_id)?;
+            if coordinator == self.metadata.node_id() {
+                return if verify_only {
+                    let id = Arc::clone(&request.transactional_id);
+                    let verify =
+                        |core: &TransactionCore, _| Decision::answer(core.verify_partitions(request));
+                    self.transactions.ask(&id, verify).await
+                } else {
+                    self.transactions.add_partitions(request).await.map(|()| Vec::new())
+                };
+            }
+            let (answer, answered) = oneshot::channel();
+            self.verifications
+                .push(coordinator, Verification { request: request.clone(), verify_only, answer });
+            let verified = answered.await.unwrap_or(Err(ErrorCode::NetworkException))?;
+            let is_early = |(_, error): &(_, _)| *error == Some(ErrorCode::ConcurrentTransactions);
+            if verify_only || !verified.iter().any(is_early) || self.clock.steady_ms() >= until_ms {
+                return Ok(verified);
+            }
+            self.clock.sleep_until(self.clock.steady_ms().saturating_add(self.retry_ms)).await;
+        }
+    }
+
+    fn coordinator(&self, transactional_id: &str) -> Result<NodeId, ErrorCode> {
+        let image = self.metadata.image();
+        let partition = self.transactions.partition_for(transactional_id);
+        let topic = image.topics.get(TRANSACTION_STATE_TOPIC);
+        let leader = topic.and_then(|topic| topic.partition(partition)).map(|partition| partition.leader);
+        let alive = |id: &NodeId| image.brokers.get(id).is_some_and(|broker| !broker.fenced);
+        leader.filter(alive).ok_or(ErrorCode::CoordinatorNotAvailable)
+    }
+}
+
+async fn ask(
+    peers: &Peers,
+    metadata: &Metadata,
+    id: NodeId,
+    verifications: Vec<Verification>,
+    timeout_ms: i64,
+) {
+    let Some(peer) = peers.to(&metadata.image(), id) else {
+        return answer_all(verifications, &Err(ErrorCode::CoordinatorNotAvailable));
+    };
+    let transactions = verifications.iter().map(transaction).collect();
+    let request = AddPartitionsToTxnRequest::default().with_transactions(transactions);
+    let response = match peer.call(request, VERSIONS, timeout_ms).await {
+        Ok(answered) => answered.response,
+        // An older broker does not support the request: batches are then appended as before KIP-890.
+        Err(ClientError::Unsupported { .. }) => return answer_all(verifications, &Ok(Vec::new())),
+        Err(error) => {
+            klamm_base::warn!(broker = id, %error, "cannot verify transaction");
+            return answer_all(verifications, &Err(ErrorCode::NetworkException));
+        }
+    };
+    match ErrorCode::try_from_code(response.error_code) {
+        None => {}
+        // Replaces errors that only concern this broker, which producers do not expect.
+        Some(ErrorCode::ClusterAuthorizationFailed) => {
+            return answer_all(verifications, &Err(ErrorCode::InvalidTxnState));
+        }
+        Some(code) => return answer_all(verifications, &Err(code)),
+    }
+    let mut results: HashMap<_, _> = response
+        .results_by_transaction
+        .into_iter()
+        .map(|result| (Arc::<str>::from(result.transactional_id.as_str()), verified(result)))
+        .collect();
+    for verification in verifications {
+        let result = results.remove(&verification.request.transactional_id);
+        // The caller may have stopped waiting.
+        let _ = verification.answer.send(result.ok_or(ErrorCode::UnknownServerError));
+    }
+}
+
+fn answer_all(verifications: Vec<Verification>, result: &Result<Verified, ErrorCode>) {
+    for verification in verifications {
+        // The caller may have stopped waiting.
+        let _ = verification.answer.send(result.clone());
+    }
+}
+
+fn transaction(verification: &Verification) -> AddPartitionsToTxnTransaction {
+    let TransactionPartitions { transactional_id, producer, partitions, .. } = &verification.request;
+    let mut topics = BTreeMap::<&Arc<str>, Vec<i32>>::new();
+    for partition in partitions {
+        topics.entry(&partition.topic).or_default().push(partition.partition);
+    }
+    let topics = topics.into_iter().map(|(topic, partitions)| {
+        AddPartitionsToTxnTopic::default()
+            .with_name(StrBytes::from_string(topic.to_string()).into())
+            .with_partitions(partitions)
+    });
+    AddPartitionsToTxnTransaction::default()
+        .with_transactional_id(TransactionalId(StrBytes::from_string(transactional_id.to_string())))
+        .with_producer_id(producer.id.into())
+        .with_producer_epoch(producer.epoch)
+        .with_verify_only(verification.verify_only)
+        .with_topics(topics.collect())
+}
+
+fn verified(result: AddPartitionsToTxnResult) -> Verified {
+    let topics = result.topic_results.into_iter().flat_map(|topic| {
+        let name = Arc::<str>::from(topic.name.as_str());
+        topic.results_by_partition.into_iter().map(move |partition| {
+            let error = ErrorCode::try_from_code(partition.partition_error_code);
+            (TopicPartition { topic: Arc::clone(&name), partition: partition.partition_index }, error)
+        })
+    });
+    topics.collect()
+}

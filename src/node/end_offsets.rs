@@ -1,0 +1,103 @@
+//! End offsets of partitions on any broker (`NetworkPartitionMetadataClient`).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use kafka_protocol::messages::BrokerId;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::protocol::StrBytes;
+
+use super::{BrokerHandles, resolve};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, Offset, TopicPartition};
+use klamm_client::Peer;
+use klamm_log::{Isolation, OffsetQuery};
+use klamm_metadata::Image;
+use klamm_protocol::messages::ListOffsetsRequest;
+
+/// Versions between brokers. Since version 5 all error codes are allowed.
+const VERSIONS: std::ops::RangeInclusive<i16> = 5..=11;
+/// Timestamp that stands for the end.
+const LATEST: i64 = -1;
+/// Requests the offset that consumers see.
+const CONSUMER: BrokerId = BrokerId(-1);
+
+/// End offset of each partition, as consumers see it.
+pub(crate) type EndOffsets = BTreeMap<TopicPartition, Result<Offset, ErrorCode>>;
+
+/// Finds the end offsets of these partitions, on this broker or by one request to each other leader with this
+/// timeout.
+pub(crate) async fn end_offsets(
+    broker: &BrokerHandles,
+    partitions: Vec<TopicPartition>,
+    timeout_ms: i64,
+) -> EndOffsets {
+    let image = broker.metadata.image();
+    let mut by_leader = BTreeMap::<NodeId, Vec<TopicPartition>>::new();
+    let mut ends = EndOffsets::new();
+    for of in partitions {
+        let leader = image.topics.get(&of.topic).and_then(|topic| topic.partition(of.partition));
+        match leader.map(|partition| partition.leader) {
+            None => {
+                ends.insert(of, Err(ErrorCode::UnknownTopicOrPartition));
+            }
+            Some(leader) if leader == broker.node_id => {
+                let end = own_end(broker, &image, &of);
+                ends.insert(of, end);
+            }
+            Some(leader) => by_leader.entry(leader).or_default().push(of),
+        }
+    }
+    let asked = by_leader.into_iter().map(|(leader, partitions)| {
+        let peer = broker.offset_peers.to(&image, leader);
+        ask(peer, leader, partitions, timeout_ms)
+    });
+    ends.extend(join_all(asked).await.into_iter().flatten());
+    ends
+}
+
+fn own_end(broker: &BrokerHandles, image: &Image, of: &TopicPartition) -> Result<Offset, ErrorCode> {
+    let partition = resolve::named_partition(broker, image, &of.topic, of.partition)?;
+    let query = OffsetQuery::Latest(Isolation::ReadUncommitted);
+    let found = partition.offset_for(query).map_err(|error| error.code)?;
+    found.map(|found| found.offset).ok_or(ErrorCode::OffsetNotAvailable)
+}
+
+async fn ask(
+    peer: Option<Arc<Peer>>,
+    leader: NodeId,
+    partitions: Vec<TopicPartition>,
+    timeout_ms: i64,
+) -> EndOffsets {
+    let failed = |code: ErrorCode| partitions.iter().map(|of| (of.clone(), Err(code))).collect();
+    let Some(peer) = peer else { return failed(ErrorCode::LeaderNotAvailable) };
+    let mut topics = BTreeMap::<&Arc<str>, Vec<ListOffsetsPartition>>::new();
+    for of in &partitions {
+        let asked = ListOffsetsPartition::default().with_partition_index(of.partition).with_timestamp(LATEST);
+        topics.entry(&of.topic).or_default().push(asked);
+    }
+    let topics = topics.into_iter().map(|(topic, partitions)| {
+        ListOffsetsTopic::default()
+            .with_name(StrBytes::from_string(topic.to_string()).into())
+            .with_partitions(partitions)
+    });
+    let request = ListOffsetsRequest::default().with_replica_id(CONSUMER).with_topics(topics.collect());
+    let answered = match peer.call(request, VERSIONS, timeout_ms).await {
+        Ok(answered) => answered.response,
+        Err(error) => {
+            klamm_base::debug!(broker = leader, %error, "cannot get end offsets");
+            return failed(ErrorCode::NetworkException);
+        }
+    };
+    let mut ends: EndOffsets = failed(ErrorCode::UnknownServerError);
+    for topic in answered.topics {
+        let name = Arc::<str>::from(topic.name.as_str());
+        for found in topic.partitions {
+            let of = TopicPartition { topic: Arc::clone(&name), partition: found.partition_index };
+            let end = ErrorCode::try_from_code(found.error_code).map_or(Ok(found.offset), Err);
+            ends.entry(of).and_modify(|known| *known = end);
+        }
+    }
+    ends
+}

@@ -1,0 +1,121 @@
+//! Components of a running node, which handlers, connections and background tasks share.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tokio::sync::SetOnce;
+use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
+
+use super::cluster::peers::Peers;
+use super::cluster::streams_topics::StreamsTopics;
+use super::coordinators::producer_ids::ProducerIds;
+use super::coordinators::verification::Verifier;
+use super::fetch_bounds::FetchBounds;
+use super::fetch_session::FetchSessions;
+use super::security::access::Access;
+use super::security::certificates::Certificates;
+use super::security::logins::Logins;
+use crate::faults::Faults;
+use crate::logging::LogLevels;
+use crate::quota::Quotas;
+use crate::telemetry::Telemetry;
+use klamm_base::clock::Clock;
+use klamm_base::metrics::Metrics;
+use klamm_base::types::NodeId;
+use klamm_client::ControllerChannel;
+use klamm_client::security::PeerSecurity;
+use klamm_coordinator::group::coordinator::GroupCoordinator;
+use klamm_coordinator::share_state::coordinator::ShareCoordinator;
+use klamm_coordinator::transaction::coordinator::TransactionCoordinator;
+use klamm_coordinator::transaction::markers::MarkerSink;
+use klamm_log::LogManager;
+use klamm_metadata::Metadata;
+use klamm_replication::manager::ReplicaManager;
+use klamm_security::principal::Principal;
+use klamm_share_partition::manager::SharePartitionManager;
+use klamm_share_partition::persister::Persister;
+
+/// Components of a node.
+pub(crate) struct BrokerHandles {
+    pub(crate) node_id: NodeId,
+    pub(crate) cluster_id: Arc<str>,
+    pub(crate) data_dir: PathBuf,
+    pub(crate) metadata: Arc<Metadata>,
+    /// Channel for forwarding requests to the active controller.
+    pub(crate) controller: Arc<ControllerChannel>,
+    pub(crate) logs: Arc<LogManager>,
+    pub(crate) replicas: Arc<ReplicaManager>,
+    pub(crate) groups: Arc<GroupCoordinator>,
+    pub(crate) transactions: Arc<TransactionCoordinator>,
+    pub(crate) share_state: Arc<ShareCoordinator>,
+    /// Client of the share coordinators.
+    pub(crate) persister: Arc<Persister>,
+    /// Connections for requesting end offsets from other brokers.
+    pub(crate) offset_peers: Peers,
+    /// Share partitions that this broker leads.
+    pub(crate) shares: Arc<SharePartitionManager>,
+    /// Receiver of transaction markers from other brokers: the partitions of this broker.
+    pub(crate) markers: Arc<dyn MarkerSink>,
+    /// Client of the transaction coordinators.
+    pub(crate) verifier: Verifier,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) levels: LogLevels,
+    pub(crate) telemetry: Arc<Telemetry>,
+    pub(crate) clock: Clock,
+    pub(crate) fetch_sessions: FetchSessions,
+    pub(crate) fetch_bounds: FetchBounds,
+    pub(crate) producer_ids: Arc<ProducerIds>,
+    pub(crate) quotas: Arc<Quotas>,
+    /// TLS material of listeners and of connections to other nodes.
+    pub(crate) certificates: Arc<Certificates>,
+    /// Security of connections to controllers.
+    pub(crate) controller_security: Arc<PeerSecurity>,
+    /// Security of connections to other brokers.
+    pub(crate) broker_security: Arc<PeerSecurity>,
+    /// Principal of this node at controllers.
+    pub(crate) principal: Principal,
+    /// Authorizer; `None` if everybody may do everything.
+    pub(crate) access: Option<Access>,
+    pub(crate) logins: Logins,
+    /// Internal topics of streams groups that are being created.
+    pub(crate) streams_topics: StreamsTopics,
+    /// Rules of a test about requests; `None` outside of the lab.
+    pub(crate) faults: Option<Arc<Faults>>,
+    /// Set once the broker has loaded the metadata up to its own registration. Clients are not served before: they would
+    /// be told that their topics do not exist.
+    pub(crate) caught_up: SetOnce<()>,
+    /// Cancelled when the broker stops. Requests that wait for an event then respond with what they have.
+    pub(crate) stopping: CancellationToken,
+}
+
+impl BrokerHandles {
+    /// True if the transaction coordinator has to verify the first batch of a transaction in a partition, when the
+    /// producer adds partitions implicitly.
+    pub(crate) fn verifies_transactions(&self) -> bool {
+        self.metadata.broker_config().transaction_partition_verification_enable
+    }
+
+    /// True once this node has loaded the metadata up to a high watermark. Before, a missing credential or ACL proves
+    /// nothing.
+    pub(crate) fn has_loaded_metadata(&self) -> bool {
+        let is_current = || {
+            let high_watermark = self.metadata.quorum().status().and_then(|status| status.high_watermark);
+            high_watermark.is_some_and(|offset| self.metadata.image().offset + 1 >= offset)
+        };
+        let loaded = &self.logins.has_loaded_metadata;
+        if !loaded.load(Ordering::Acquire) && (self.caught_up.initialized() || is_current()) {
+            loaded.store(true, Ordering::Release);
+        }
+        loaded.load(Ordering::Acquire)
+    }
+
+    /// Brings the TLS material up to date with the published metadata and the files.
+    pub(crate) async fn reload_certificates(&self) {
+        let (certificates, image) = (Arc::clone(&self.certificates), self.metadata.image());
+        let now_seconds = self.clock.now_ms() / 1_000;
+        // Fails only when the runtime ends.
+        let _ = spawn_blocking(move || certificates.reload(&image, now_seconds)).await;
+    }
+}

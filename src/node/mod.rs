@@ -1,0 +1,21 @@
+//! State of a node, and its services other than request handling.
+//!
+//! [`BrokerHandles`] holds the components. `broker` creates it; handlers, connections and the HTTP server read it.
+//! Nothing here knows of a client's connection or of the request that is being served.
+
+pub(crate) mod cluster;
+pub(crate) mod coordinators;
+pub(crate) mod end_offsets;
+pub(crate) mod failure_log;
+pub(crate) mod fetch_bounds;
+pub(crate) mod fetch_session;
+mod handles;
+pub(crate) mod quotas;
+pub(crate) mod readiness;
+pub(crate) mod resolve;
+pub(crate) mod security;
+mod start_error;
+pub(crate) mod upkeep;
+
+pub(crate) use handles::BrokerHandles;
+pub use start_error::StartError;

@@ -1,0 +1,122 @@
+//! Client quotas of this node, which follow the metadata (`ClientQuotaMetadataManager`).
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::quota::connections::AddressRates;
+use crate::quota::{Entity, Limits, Name, QuotaKind, Quotas, Windows};
+use klamm_base::types::Offset;
+use klamm_config::BrokerConfig;
+use klamm_metadata::image::{ClientQuotaEntity, ClientQuotas, Delta};
+use klamm_metadata::{Image, ImageListener, Metadata};
+
+/// Key of an address's quota.
+const CONNECTION_CREATION_RATE: &str = "connection_creation_rate";
+
+/// Opens the quotas, which follow the metadata from then on.
+pub(crate) fn open(metadata: &Metadata, config: &BrokerConfig) -> Arc<Quotas> {
+    let quotas = Arc::new(Quotas::new(
+        Windows::new(config.quota_window_num, config.quota_window_size_seconds),
+        Windows::new(config.controller_quota_window_num, config.controller_quota_window_size_seconds),
+    ));
+    let followed = Arc::new(QuotaListener { quotas: Arc::clone(&quotas), offset: Mutex::new(Offset::MIN) });
+    // The listener is registered first, so that no change is missed.
+    metadata.listen(Arc::clone(&followed) as Arc<dyn ImageListener>);
+    followed.follow(&metadata.image());
+    quotas
+}
+
+/// Passes on quota changes.
+struct QuotaListener {
+    quotas: Arc<Quotas>,
+    /// Offset of the newest applied image: an older one may arrive late.
+    offset: Mutex<Offset>,
+}
+
+impl QuotaListener {
+    fn follow(&self, image: &Image) {
+        let mut offset = self.offset.lock();
+        if image.offset > *offset {
+            *offset = image.offset;
+            follow(&self.quotas, &image.quotas);
+        }
+    }
+}
+
+impl ImageListener for QuotaListener {
+    fn on_image(&self, _: &Image, new: &Arc<Image>, delta: &Delta) {
+        if delta.quotas() {
+            self.follow(new);
+        }
+    }
+}
+
+fn follow(quotas: &Arc<Quotas>, image: &ClientQuotas) {
+    for kind in QuotaKind::ALL {
+        quotas.clients.set_limits(kind, limits(image, kind));
+    }
+    let (rates, names) = address_rates(image);
+    let version = quotas.set_addresses(rates.clone());
+    if !names.is_empty() {
+        tokio::spawn(resolve_hosts(Arc::clone(quotas), version, rates, names));
+    }
+}
+
+fn limits(image: &ClientQuotas, kind: QuotaKind) -> Limits {
+    let mut limits = Limits::default();
+    for (entity, mut values) in image.iter() {
+        let quota = values.find(|(key, _)| QuotaKind::of_key(key) == Some(kind));
+        if let Some((_, quota)) = quota.filter(|_| !entity.contains_key("ip")) {
+            limits.insert(client(entity), quota);
+        }
+    }
+    limits
+}
+
+fn client(entity: &ClientQuotaEntity) -> Entity {
+    let name = |kind| entity.get(kind).map(|name| Name::from(name.as_deref()));
+    Entity { user: name("user"), client_id: name("client-id") }
+}
+
+/// Quotas of addresses, and those of host names that have to be resolved.
+fn address_rates(image: &ClientQuotas) -> (AddressRates, Vec<(String, u32)>) {
+    let (mut rates, mut names) = (AddressRates::default(), Vec::new());
+    for (entity, mut values) in image.iter() {
+        let rate = values.find(|(key, _)| *key == CONNECTION_CREATION_RATE);
+        let (Some(name), Some((_, rate))) = (entity.get("ip"), rate) else { continue };
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "it is positive and an INT"
+        )]
+        let rate = rate as u32;
+        match name.as_ref().map(|name| (name, name.parse::<IpAddr>())) {
+            None => rates.default = Some(rate),
+            Some((_, Ok(address))) => drop(rates.of.insert(address.to_canonical(), rate)),
+            Some((name, Err(_))) => names.push((name.clone(), rate)),
+        }
+    }
+    (rates, names)
+}
+
+/// Resolves the host names and adds their quotas, unless newer quotas were set meanwhile.
+async fn resolve_hosts(
+    quotas: Arc<Quotas>,
+    version: u64,
+    mut rates: AddressRates,
+    names: Vec<(String, u32)>,
+) {
+    for (name, rate) in names {
+        match tokio::net::lookup_host((name.as_str(), 0)).await {
+            // A quota of an address takes precedence over those of its names.
+            Ok(mut addresses) => {
+                let address = addresses.next().map(|address| address.ip().to_canonical());
+                address.map(|address| *rates.of.entry(address).or_insert(rate));
+            }
+            Err(error) => klamm_base::warn!(host = name, %error, "cannot resolve host of quota"),
+        }
+    }
+    quotas.complete_addresses(version, rates);
+}

@@ -1,0 +1,34 @@
+//! Creates the authorizer from the configuration.
+
+use super::access::Access;
+use super::settings::own_principal;
+use klamm_config::{BrokerConfig, ConfigError};
+use klamm_security::authorizer::Authorizer;
+use klamm_security::principal::Principal;
+
+/// Principal of this node. `of_token` is that of its OAUTHBEARER token, if it has one.
+pub(crate) fn principal(
+    config: &BrokerConfig,
+    of_token: Option<Principal>,
+) -> Result<Principal, ConfigError> {
+    match of_token.map_or_else(|| own_principal(config), Ok) {
+        // Without an authorizer it only selects quotas, which is no reason to fail the start.
+        Err(_) if !config.security()?.has_authorizer() => Ok(Principal::anonymous()),
+        principal => principal,
+    }
+}
+
+/// Creates the authorizer; `None` if none is configured.
+pub(crate) fn access(config: &BrokerConfig) -> Result<Option<Access>, ConfigError> {
+    let security = config.security()?;
+    if !security.has_authorizer() {
+        return Ok(None);
+    }
+    let super_users = config.layers.get("super.users").unwrap_or_default();
+    let authorizer = Authorizer::new(super_users, config.allows_everyone()).map_err(ConfigError)?;
+    let is_dry_run = config.is_acl_dry_run();
+    if is_dry_run {
+        klamm_base::warn!("klamm.acl.dry.run is set: ACLs are not enforced, denials are only logged");
+    }
+    Ok(Some(Access::new(authorizer, is_dry_run)))
+}

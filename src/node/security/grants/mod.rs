@@ -1,0 +1,227 @@
+//! Stores the users of `--user` and the ACLs of `--allow`, and removes those that are no longer given.
+//!
+//! A node removes only what its [`Ledger`] lists. Other users and ACLs may come from `kafka-configs` and `kafka-acls`,
+//! so they stay, and the start names them.
+
+pub(crate) mod ledger;
+pub(crate) mod requests;
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU32;
+
+use crate::node::BrokerHandles;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_config::ConfigError;
+use klamm_metadata::Image;
+use klamm_metadata::command::{CredentialChange, NewCredential};
+use klamm_security::acl::{Acl, AclParts};
+use klamm_security::sasl::scram::{Hash, ITERATIONS_MIN};
+use ledger::Ledger;
+
+/// Number of iterations of credentials that klamm makes.
+pub(crate) const ITERATIONS: NonZeroU32 = NonZeroU32::new(ITERATIONS_MIN).unwrap();
+const HASHES: [Hash; 2] = [Hash::Sha256, Hash::Sha512];
+/// Time between attempts while the active controller changes.
+const RETRY_MS: i64 = 100;
+/// Number of users and of ACLs that a log line names.
+const NAMED_MAX: usize = 20;
+
+/// Users with their passwords, and ACLs.
+#[derive(Clone, Default)]
+pub(crate) struct Grants {
+    pub(crate) users: Vec<(String, String)>,
+    pub(crate) acls: Vec<AclParts>,
+}
+
+/// Changes that bring the metadata in line with the options.
+#[derive(Default)]
+struct Changes {
+    credentials: Vec<CredentialChange>,
+    new_acls: Vec<AclParts>,
+    stale_acls: Vec<Acl>,
+}
+
+impl Grants {
+    fn has_user(&self, name: &str) -> bool {
+        self.users.iter().any(|(user, _)| user == name)
+    }
+
+    fn acl_list(&self) -> Vec<Acl> {
+        self.acls.iter().cloned().map(Acl::from).collect()
+    }
+
+    /// Compares the metadata with the options. Hashes every password.
+    fn changes(&self, image: &Image, ledger: &Ledger, removes_acls: bool) -> Changes {
+        let (stored, given) = (&image.security, self.acl_list());
+        let mut changes = Changes::default();
+        for (user, password) in &self.users {
+            for hash in HASHES {
+                let known = stored.credential(hash.code(), user).and_then(|known| known.to_scram());
+                if known.is_some_and(|known| known.is_of(hash, password)) {
+                    continue;
+                }
+                let salt: [u8; 16] = rand::random();
+                let new = NewCredential {
+                    iterations: ITERATIONS.get().try_into().unwrap_or(i32::MAX),
+                    salt: salt.to_vec().into(),
+                    salted_password: hash.salt(password, &salt, ITERATIONS).into(),
+                };
+                changes.credentials.push(CredentialChange {
+                    user: user.clone(),
+                    mechanism: hash.code(),
+                    new: Some(new),
+                });
+            }
+        }
+        for ((user, mechanism), salt) in &ledger.credentials {
+            // Another salt means that somebody has set the password since.
+            let is_own = stored.credential(*mechanism, user).is_some_and(|known| known.salt == *salt);
+            if is_own && !self.has_user(user) {
+                changes.credentials.push(CredentialChange {
+                    user: user.clone(),
+                    mechanism: *mechanism,
+                    new: None,
+                });
+            }
+        }
+        let missing = self.acls.iter().zip(&given).filter(|(_, acl)| !stored.acls().contains(acl));
+        changes.new_acls = missing.map(|(parts, _)| parts.clone()).collect();
+        let own = stored.acls_with_ids().filter(|(id, _)| removes_acls && ledger.acls.contains(id));
+        changes.stale_acls = own.map(|(_, acl)| Acl::clone(acl)).filter(|acl| !given.contains(acl)).collect();
+        changes
+    }
+
+    /// Ledger after the changes: the earlier entries that still exist, and what this node wrote.
+    fn ledger(&self, earlier: &Ledger, changes: &Changes, before: &Image, after: &Image) -> Ledger {
+        let (before, after, given) = (&before.security, &after.security, self.acl_list());
+        let mut ledger = Ledger::default();
+        for (user, _) in &self.users {
+            for mechanism in HASHES.map(Hash::code) {
+                let key = (user.clone(), mechanism);
+                if let Some(credential) = after.credential(mechanism, user)
+                    && earlier.credentials.contains_key(&key)
+                {
+                    ledger.credentials.insert(key, credential.salt.clone());
+                }
+            }
+        }
+        // Nodes that start together each write their own salt. The last one stays, and only its writer knows it.
+        for CredentialChange { user, mechanism, new } in &changes.credentials {
+            ledger.credentials.extend(new.iter().map(|new| ((user.clone(), *mechanism), new.salt.clone())));
+        }
+        let is_new = |acl: &Acl| given.contains(acl) && !before.acls().contains(acl);
+        let own = after.acls_with_ids().filter(|(id, acl)| earlier.acls.contains(id) || is_new(acl));
+        ledger.acls = own.map(|(id, _)| id).collect();
+        ledger
+    }
+
+    /// Names the users and ACLs that are in force without being given.
+    fn warn_of_others(&self, image: &Image, has_users: bool, has_acls: bool) {
+        let users = image.security.credentials().map(|(_, user, _)| user);
+        let users: BTreeSet<&str> = users.filter(|user| has_users && !self.has_user(user)).collect();
+        if !users.is_empty() {
+            klamm_base::warn!(
+                count = users.len(),
+                users = ?users.iter().take(NAMED_MAX).collect::<Vec<_>>(),
+                "stored users that --user does not name can authenticate; kafka-configs removes them"
+            );
+        }
+        let given = self.acl_list();
+        let acls = image.security.acls().iter().filter(|acl| has_acls && !given.contains(acl));
+        let acls: Vec<String> = acls.map(|acl| describe(acl)).collect();
+        if !acls.is_empty() {
+            klamm_base::warn!(
+                count = acls.len(),
+                acls = ?acls.iter().take(NAMED_MAX).collect::<Vec<_>>(),
+                "stored ACLs that --allow does not name apply too; kafka-acls removes them"
+            );
+        }
+    }
+}
+
+fn describe(acl: &Acl) -> String {
+    let Acl { permission, principal, operation, resource_type, pattern_type, resource, .. } = acl;
+    format!("{permission} {principal} {operation} {resource_type}:{pattern_type}:{resource}")
+}
+
+impl Changes {
+    /// True once the image shows them.
+    fn are_in(&self, before: &Image, image: &Image) -> bool {
+        let has_changed = |change: &CredentialChange| {
+            let salt = |image: &Image| {
+                image.security.credential(change.mechanism, &change.user).map(|known| known.salt.clone())
+            };
+            salt(before) != salt(image)
+        };
+        let acls = image.security.acls();
+        self.credentials.iter().all(has_changed)
+            && self.new_acls.iter().all(|parts| acls.contains(&parts.clone().into()))
+            && !self.stale_acls.iter().any(|acl| acls.contains(acl))
+    }
+
+    async fn send(&self, handles: &BrokerHandles, timeout_ms: i64) -> Result<(), ApiError> {
+        // Rights go first and come last, so that no state in between allows more than the old or the new one.
+        requests::delete_acls(handles, &self.stale_acls, timeout_ms).await?;
+        // A request may change a user once.
+        for mechanism in HASHES.map(Hash::code) {
+            let changes = self.credentials.iter().filter(|change| change.mechanism == mechanism);
+            requests::alter_credentials(handles, changes.cloned().collect(), timeout_ms).await?;
+        }
+        requests::create_acls(handles, &self.new_acls, timeout_ms).await
+    }
+
+    fn log_removals(&self) {
+        let removed = self.credentials.iter().filter(|change| change.new.is_none());
+        for user in removed.map(|change| &change.user).collect::<BTreeSet<_>>() {
+            klamm_base::info!(?user, "removed user that --user no longer names");
+        }
+        for acl in &self.stale_acls {
+            klamm_base::info!(acl = ?describe(acl), "removed ACL that --allow no longer names");
+        }
+    }
+}
+
+/// Stores the grants through the active controller, and waits until this node's metadata has them.
+pub(crate) async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(), ConfigError> {
+    let earlier = Ledger::read(&handles.data_dir)?;
+    if grants.users.is_empty() && grants.acls.is_empty() && earlier == Ledger::default() {
+        return Ok(());
+    }
+    let failed = |problem: &dyn std::fmt::Display| {
+        ConfigError(format!("cannot store the users and ACLs of --user and --allow: {problem}"))
+    };
+    let (config, before, clock) =
+        (handles.metadata.broker_config(), handles.metadata.image(), &handles.clock);
+    // With this key, removing the last ACL of a resource would open it to everybody. Without an authorizer, ACLs have
+    // no effect, and controllers refuse to change them.
+    let removes_acls = handles.access.is_some() && !config.allows_everyone();
+    let inputs = (grants.clone(), before.clone(), earlier.clone());
+    let changes = tokio::task::spawn_blocking(move || inputs.0.changes(&inputs.1, &inputs.2, removes_acls));
+    let changes = changes.await.map_err(|error| failed(&error))?;
+    let timeout_ms = i64::from(config.initial_broker_registration_timeout_ms);
+    let deadline_ms = clock.steady_ms() + timeout_ms;
+    while let Err(error) = changes.send(handles, timeout_ms).await {
+        if error.code == ErrorCode::SecurityDisabled {
+            return Err(failed(&"the active controller enforces no ACLs: start every node with --allow"));
+        }
+        if error.code != ErrorCode::NotController || clock.steady_ms() >= deadline_ms {
+            return Err(failed(&error));
+        }
+        clock.sleep_until(clock.steady_ms() + RETRY_MS).await;
+    }
+    if !handles.metadata.wait_until(clock, timeout_ms, |image| changes.are_in(&before, image)).await {
+        return Err(failed(&"they did not appear in the metadata: give all nodes the same options"));
+    }
+    changes.log_removals();
+    let after = handles.metadata.image();
+    let ledger = grants.ledger(&earlier, &changes, &before, &after);
+    if ledger != earlier {
+        ledger.write(&handles.data_dir)?;
+    }
+    if handles.access.is_none() && after.security.acls().iter().next().is_some() {
+        klamm_base::warn!("this node does not enforce the stored ACLs: start it with --allow");
+    }
+    let has_acls = handles.access.is_some() && (!grants.acls.is_empty() || !earlier.acls.is_empty());
+    grants.warn_of_others(&after, !grants.users.is_empty(), has_acls);
+    Ok(())
+}

@@ -1,0 +1,14 @@
+//! State that the logins of a node share.
+
+use std::sync::atomic::AtomicBool;
+
+use super::login_pool::LoginPool;
+use crate::node::failure_log::FailureLog;
+
+/// State that all logins of a broker share.
+#[derive(Default)]
+pub(crate) struct Logins {
+    pub(super) pool: LoginPool,
+    pub(crate) failures: FailureLog,
+    pub(in crate::node) has_loaded_metadata: AtomicBool,
+}

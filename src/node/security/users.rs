@@ -1,0 +1,178 @@
+//! Credentials that a listener accepts: passwords of its configuration, SCRAM credentials and delegation tokens of the
+//! metadata, bearer tokens, and Kerberos tickets.
+
+use std::cell::Cell;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::hint::black_box;
+use std::num::NonZeroU32;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use ring::hmac;
+
+use super::listener::{ListenerSecurity, token_secret};
+use super::login_pool::{Claim, yielder};
+use klamm_metadata::image::SecurityImage;
+use klamm_security::are_equal;
+use klamm_security::kerberos::acceptor::Service;
+use klamm_security::principal::Principal;
+use klamm_security::sasl::scram::{self, Credential, Hash, ITERATIONS_MIN};
+use klamm_security::sasl::{Credentials, Login};
+
+/// Hash functions of the SCRAM credentials against which PLAIN checks a password, by preference.
+const HASHES: [Hash; 2] = [Hash::Sha256, Hash::Sha512];
+
+/// Thread on which a step of a login runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Thread {
+    /// Expensive checks fail, and set [`Users::needs_pool`].
+    Request,
+    Pool,
+}
+
+/// Credentials for one step of a login.
+pub(super) struct Users<'a> {
+    listener: &'a ListenerSecurity,
+    stored: &'a SecurityImage,
+    /// Seed of the salts of unknown users: the same on all nodes, and not sent to a client before its login.
+    cluster_id: &'a str,
+    thread: Thread,
+    /// Set if the result of the step is void, and the step has to be repeated in the pool.
+    pub(super) needs_pool: Cell<Option<Claim>>,
+    /// Set if the result depends on the metadata.
+    pub(super) used_metadata: Cell<bool>,
+}
+
+impl<'a> Users<'a> {
+    pub(super) fn new(
+        listener: &'a ListenerSecurity,
+        stored: &'a SecurityImage,
+        cluster_id: &'a str,
+        thread: Thread,
+    ) -> Self {
+        Self {
+            listener,
+            stored,
+            cluster_id,
+            thread,
+            needs_pool: Cell::new(None),
+            used_metadata: Cell::new(false),
+        }
+    }
+
+    /// Runs a check of the client that presented `name`, if this is the pool.
+    fn expensive<T>(&self, name: &str, check: impl FnOnce() -> T) -> Option<T> {
+        if self.thread == Thread::Request {
+            self.needs_pool.set(Some(BuildHasherDefault::<DefaultHasher>::default().hash_one(name)));
+        }
+        (self.thread == Thread::Pool).then(check)
+    }
+
+    /// Credential that those of unknown users imitate.
+    fn model(&self, hash: Hash) -> Option<Credential> {
+        self.stored.first_credential(hash.code())?.to_scram()
+    }
+}
+
+impl Credentials for Users<'_> {
+    fn has_password(&self, user: &str, password: &str) -> bool {
+        let stored = match self.listener.passwords.get(user) {
+            Some(known) if are_equal(password.as_bytes(), known.as_bytes()) => return true,
+            Some(_) => None,
+            None => HASHES.into_iter().find_map(|hash| Some((self.scram(user, hash)?, hash))),
+        };
+        if let Some((credential, hash)) = stored {
+            return self.expensive(user, || credential.is_of_in_steps(hash, password, &mut yielder()))
+                == Some(true);
+        }
+        // All refusals cost a hash, so that their time does not show which users exist.
+        if let Some((model, hash)) = HASHES.into_iter().find_map(|hash| Some((self.model(hash)?, hash))) {
+            self.expensive(user, || black_box(model.is_of_in_steps(hash, password, &mut yielder())));
+        }
+        false
+    }
+
+    fn scram(&self, user: &str, hash: Hash) -> Option<Credential> {
+        self.used_metadata.set(true);
+        self.stored.credential(hash.code(), user)?.to_scram()
+    }
+
+    fn decoy(&self, user: &str, hash: Hash) -> (Vec<u8>, u32) {
+        scram::decoy(hash, self.cluster_id.as_bytes(), user, self.model(hash).as_ref())
+    }
+
+    fn token(&self, id: &str, hash: Hash) -> Option<(Credential, Login)> {
+        let key = self.listener.token_secret.as_ref()?;
+        self.used_metadata.set(true);
+        let token = self.stored.token(id)?;
+        let password = BASE64_STANDARD.encode(token_secret(key, id));
+        let salt = hmac::sign(key, format!("salt of {id}").as_bytes()).as_ref()[..16].to_vec();
+        let iterations = NonZeroU32::new(ITERATIONS_MIN)?;
+        let salted =
+            self.expensive(id, || hash.salt_in_steps(&password, &salt, iterations, &mut yielder()))?;
+        let credential = Credential::from_salted(hash, &salted, salt, iterations);
+        let principal = Principal::parse(&token.owner)?;
+        Some((credential, Login { principal, by_token: true, expires_ms: Some(token.expires_ms) }))
+    }
+
+    fn bearer(&self, token: &str, now_ms: i64) -> Result<Login, &'static str> {
+        self.expensive(token, || self.listener.bearer.check(token, now_ms)).unwrap_or(Err("not checked"))
+    }
+
+    fn kerberos(&self) -> Option<&Service> {
+        self.expensive("", || self.listener.kerberos.as_ref())?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use klamm_metadata::Image;
+    use klamm_records::metadata_record::UserScramCredentialRecord;
+
+    /// Listener on which alice has a password, and metadata with a SCRAM credential of carol.
+    fn known() -> (ListenerSecurity, Image) {
+        let passwords = [("alice".to_owned(), "alice-secret".to_owned())].into();
+        let credential = Credential::new(Hash::Sha512, "carol-secret", b"salt".to_vec(), NonZeroU32::MIN);
+        let record = UserScramCredentialRecord {
+            name: "carol".to_owned(),
+            mechanism: Hash::Sha512.code(),
+            salt: credential.salt.into(),
+            stored_key: credential.stored_key.into(),
+            server_key: credential.server_key.into(),
+            iterations: 1,
+            ..UserScramCredentialRecord::default()
+        };
+        let mut image = Image::default();
+        image.apply(&record.into()).expect("a valid record");
+        (ListenerSecurity { passwords, ..ListenerSecurity::open() }, image)
+    }
+
+    #[test]
+    fn hashes_run_in_the_pool_and_all_refusals_cost_one() {
+        let (listener, image) = known();
+        for (user, password, is_right, needs_pool) in [
+            ("alice", "alice-secret", true, false),
+            ("alice", "carol-secret", false, true),
+            ("carol", "carol-secret", true, true),
+            ("carol", "wrong", false, true),
+            ("nobody", "carol-secret", false, true),
+        ] {
+            let users = |thread| Users::new(&listener, &image.security, "cluster", thread);
+            let inline = users(Thread::Request);
+            assert_eq!(inline.has_password(user, password), is_right && !needs_pool, "{user}:{password}");
+            assert_eq!(inline.needs_pool.get().is_some(), needs_pool, "{user}:{password}");
+            assert_eq!(users(Thread::Pool).has_password(user, password), is_right, "{user}:{password}");
+        }
+    }
+
+    #[test]
+    fn the_salt_of_an_unknown_user_depends_on_the_cluster() {
+        let (listener, image) = known();
+        let decoy =
+            |id| Users::new(&listener, &image.security, id, Thread::Request).decoy("bob", Hash::Sha512);
+        assert_eq!(decoy("one"), decoy("one"));
+        assert_ne!(decoy("one"), decoy("other"));
+        assert_eq!((decoy("one").0.len(), decoy("one").1), (4, 1), "length and iterations are carol's");
+    }
+}
