@@ -11,7 +11,7 @@ use klamm_security::denials::Denial;
 /// Refused requests since the start, the latest first, each with the command that would allow it.
 pub(super) async fn denied(State(admin): State<Arc<Admin>>) -> String {
     let Some(access) = &admin.broker.access else {
-        return "Everybody may do everything: no authorizer is set.\n".to_owned();
+        return "No authorizer is configured: all requests are allowed.\n".to_owned();
     };
     let denials = access.denials();
     if denials.is_empty() {

@@ -77,7 +77,7 @@ impl fmt::Display for Disconnect {
             Self::Malformed(reason) => write!(f, "{reason}"),
             Self::FailedUnanswered(reason) => write!(f, "request without response failed: {reason}"),
             Self::Unencodable(reason) => write!(f, "cannot encode response: {reason}"),
-            Self::Injected => f.write_str("cut by a rule of the lab"),
+            Self::Injected => f.write_str("disconnected by a fault rule of the lab"),
         }
     }
 }

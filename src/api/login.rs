@@ -129,7 +129,7 @@ impl LoginState {
         let name = request.api.name;
         let out_of_place = || {
             LoginFailure::Protocol(format!(
-                "{name} before the login is complete: the client may not be set up for SASL"
+                "{name} before authentication is complete: the client may not be configured for SASL"
             ))
         };
         let illegal_state = ErrorCode::IllegalSaslState.code();

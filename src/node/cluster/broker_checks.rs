@@ -1,6 +1,6 @@
-//! Fast failover when the process of a broker has ended.
+//! Fast failover when the process of a broker has exited.
 //!
-//! If the connection of a broker is closed and its addresses refuse new ones, its process has ended. It is then
+//! If the connection of a broker is closed and its addresses refuse new ones, its process has exited. It is then
 //! fenced at once instead of after its session timeout.
 
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub(crate) async fn closed(broker: &BrokerHandles, id: NodeId, epoch: i64) {
 }
 
 /// Checks all unfenced brokers whenever this node becomes the active controller: the previous controller, for
-/// example, may have ended. Returns when the metadata stops.
+/// example, may have exited. Returns when the metadata stops.
 pub(crate) async fn run(broker: Arc<BrokerHandles>) {
     let mut active = broker.metadata.active_controller();
     loop {
@@ -50,7 +50,7 @@ async fn fence_if_gone(broker: &BrokerHandles, id: NodeId, epoch: i64) {
             return;
         }
     }
-    klamm_base::info!(broker = id, "broker process has ended, fencing broker");
+    klamm_base::info!(broker = id, "broker process has exited, fencing broker");
     // An error means that this node is no longer the active controller.
     let _ = broker.metadata.decide(move |context| brokers::listener_closed(context, id, epoch)).await;
 }

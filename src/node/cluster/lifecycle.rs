@@ -1,5 +1,5 @@
-//! Registration of this broker with the controller: made at the start, kept by heartbeats, and given up at the
-//! stop.
+//! Registration of this broker with the controller: made at startup, kept by heartbeats, and given up at
+//! shutdown.
 
 use std::sync::{Arc, Weak};
 

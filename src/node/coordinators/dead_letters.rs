@@ -95,7 +95,7 @@ impl DeadLetterTopics {
         Ok(())
     }
 
-    /// Writes a batch. Tries again after errors that may pass.
+    /// Writes a batch. Retries after transient errors.
     async fn produce(
         &self,
         broker: &BrokerHandles,
@@ -180,7 +180,7 @@ async fn prepare(broker: &BrokerHandles, queue: &str) -> Result<(), ApiError> {
     let config = broker.metadata.broker_config();
     let prefix = &config.errors_deadletterqueue_topic_name_prefix;
     if queue.is_empty() {
-        return refuse("the group has no errors.deadletterqueue.topic.name any more".to_owned());
+        return refuse("errors.deadletterqueue.topic.name is no longer set for the group".to_owned());
     }
     if !queue.starts_with(prefix.as_str()) {
         return refuse(format!(

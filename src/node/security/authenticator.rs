@@ -179,8 +179,11 @@ impl Attempt {
                 };
                 ((authentication, output), is_proven)
             };
-            let overloaded =
-                || LoginFailure::Unavailable(format!("more than {QUEUED_MAX} logins are waiting"));
+            let overloaded = || {
+                LoginFailure::Unavailable(format!(
+                    "more than {QUEUED_MAX} authentication attempts are queued"
+                ))
+            };
             (self.authentication, output) =
                 broker.logins.pool.run(self.peer, claim, work).await.ok_or_else(overloaded)?;
         }

@@ -1,4 +1,4 @@
-//! Logs the effective protection of each listener at the start.
+//! Logs the effective protection of each listener at startup.
 
 use std::net::SocketAddr;
 

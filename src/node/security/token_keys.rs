@@ -109,7 +109,8 @@ pub(crate) async fn first_tokens(
     controllers: &PeerSecurity,
     clock: &Clock,
 ) -> Result<Option<Principal>, ConfigError> {
-    let failed = |error: std::io::Error| ConfigError(format!("OAUTHBEARER login at other nodes: {error}"));
+    let failed =
+        |error: std::io::Error| ConfigError(format!("OAUTHBEARER authentication to other nodes: {error}"));
     brokers.token(clock).await.map_err(failed)?;
     let Some(token) = controllers.token(clock).await.map_err(failed)? else { return Ok(None) };
     let listeners = listeners(config)?;

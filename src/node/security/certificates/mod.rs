@@ -246,7 +246,7 @@ impl Certificates {
                 Ok(()) => state.is_saved = true,
                 Err(error) => {
                     if state.is_news(format!("save {error}"), now_seconds) {
-                        klamm_base::error!(%error, "cannot save the dynamic TLS configuration for the next start");
+                        klamm_base::error!(%error, "cannot save the dynamic TLS configuration for the next startup");
                     }
                 }
             }

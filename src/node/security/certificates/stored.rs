@@ -36,7 +36,7 @@ impl StoredTls {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
             Err(error) => Err(error.to_string()),
             // The parser's message could quote a password.
-            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|_| "it is damaged".to_owned()),
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|_| "the file is corrupt".to_owned()),
         };
         read.map_err(|reason| {
             let fix = "delete it to use the TLS keys of the configuration file until the metadata is loaded";

@@ -29,7 +29,7 @@ impl Ledger {
     pub(super) fn read(directory: &Path) -> Result<Self, ConfigError> {
         let path = directory.join(FILE);
         let ledger = match fs::read(&path) {
-            Ok(bytes) => Self::parse(&bytes).ok_or_else(|| "it is damaged".to_owned()),
+            Ok(bytes) => Self::parse(&bytes).ok_or_else(|| "the file is corrupt".to_owned()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
             Err(error) => Err(error.to_string()),
         };

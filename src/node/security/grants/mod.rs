@@ -160,7 +160,7 @@ impl Changes {
     }
 
     async fn send(&self, handles: &BrokerHandles, timeout_ms: i64) -> Result<(), ApiError> {
-        // Rights go first and come last, so that no state in between allows more than the old or the new one.
+        // Permissions are removed first and added last, so that no state in between allows more than the old or the new one.
         requests::delete_acls(handles, &self.stale_acls, timeout_ms).await?;
         // A request may change a user once.
         for mechanism in HASHES.map(Hash::code) {
