@@ -72,6 +72,8 @@ mod tests {
         fs::write(&path, r#"[7,{"a":"b"}]"#).expect("a copy without listeners");
         assert!(StoredTls::read(directory).is_ok_and(|read| read.offset == 7 && read.values["a"] == "b"));
         fs::write(&path, "[7,").expect("a written file");
-        assert!(StoredTls::read(directory).is_err_and(|error| error.0.contains("it is damaged: delete it")));
+        assert!(
+            StoredTls::read(directory).is_err_and(|error| error.0.contains("the file is corrupt: delete it"))
+        );
     }
 }
