@@ -17,7 +17,7 @@ from typing import NamedTuple
 ROOT = Path(__file__).resolve().parent.parent
 LICENSE_FILE = re.compile(r"(?i)/((un)?licen[cs]e|copying|copyright|notice)(?![^/]*\.(rs|toml|py|c|h|cc)$)[^/]*$")
 # RocksDB and zstd offer the GPL as an alternative, which klamm does not choose.
-ALTERNATIVES = ("/rocksdb/COPYING", "/zstd/COPYING")
+ALTERNATIVES = ("/rocksdb/COPYING", "/range_tree/lib/COPYING.AGPLv3", "/range_tree/lib/COPYING.GPLv2", "/zstd/COPYING")
 HEADER = """\
 Third-party software in klamm
 
