@@ -387,10 +387,10 @@ impl Lane {
         }
         let owns_identity = self.owns_identity();
         let is_out_of_sequence = owns_identity
-            && (matches!(
+            && matches!(
                 failure.code(),
                 Some(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId)
-            ) || (self.may_have_gap && is_early(failure)));
+            );
         // Batches behind a failed one come too early.
         let is_behind = self.is_idempotent() && (!self.failed.is_empty() || self.is_identity_lost);
         // As in Kafka's producer, a batch that never left waits for a leader without using up its retries.
@@ -430,13 +430,6 @@ impl Lane {
         // The tool may not be interested.
         let _ = self.deliveries.send(Delivery { partition: self.partition, records, result });
     }
-}
-
-/// True if klamm does not have the batch and waits for earlier ones, which never come if they were given up. Only the
-/// message tells this from a leader change, after which the batch may be stored.
-fn is_early(failure: &Failure) -> bool {
-    let Failure::Refused { code: ErrorCode::NotLeaderOrFollower, message } = failure else { return false };
-    message.ends_with("resend in order")
 }
 
 async fn wait_until(instant: Option<Instant>) {

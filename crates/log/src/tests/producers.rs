@@ -151,6 +151,31 @@ async fn batches_that_the_producer_gave_up_are_not_waited_for() {
 }
 
 #[tokio::test]
+async fn an_early_batch_that_the_producer_gave_up_is_not_waited_for() {
+    let world = World::new();
+    let partition = world.partition();
+    assert_eq!(told(&partition, (1, 0), 0), Ok(0));
+    for (producer, outcome) in [((1, 0), Err(ErrorCode::OutOfOrderSequenceNumber)), ((2, 0), Ok(1))] {
+        assert_eq!([2, 3, 4].map(|sequence| told(&partition, producer, sequence)), [EARLY; 3]);
+        // The producer gives up batches 1 and 2.
+        assert_eq!([3, 4].map(|sequence| told(&partition, producer, sequence)), [EARLY; 2]);
+        assert_eq!(told(&partition, producer, 3), outcome);
+    }
+}
+
+#[tokio::test]
+async fn an_attempt_that_loses_more_batches_than_the_previous_one_stores_nothing() {
+    let world = World::new();
+    let partition = world.partition();
+    for first in [1, 3, 2, 1] {
+        for sequence in first..5 {
+            assert_eq!(told(&partition, (1, 0), sequence), EARLY, "{sequence} in the attempt from {first}");
+        }
+    }
+    assert_eq!([0, 1, 2].map(|sequence| told(&partition, (1, 0), sequence)), [Ok(0), Ok(1), Ok(2)]);
+}
+
+#[tokio::test]
 async fn a_second_refusal_restarts_the_wait() {
     let world = World::new();
     let partition = world.partition_with(|config| config.min_insync_replicas = 2);
