@@ -77,6 +77,20 @@ def test_records_has_all_that_is_acknowledged_or_committed(kafka: Kafka) -> None
         assert len(kafka.records("orders")) == count + 1
 
 
+def test_produce_checks_times_against_the_clock_of_the_cluster_before_it_writes(kafka: Kafka) -> None:
+    kafka.clock.forward("30d")
+    kafka.produce("orders", "a", time="+30m")
+    with pytest.raises(LabError, match=r"record 1: .*too far in the future"):
+        kafka.produce("orders", "b", time="+2h")
+    assert values(kafka, "orders") == [b"a"]
+
+
+def test_produce_gives_up_before_its_caller(kafka: Kafka) -> None:
+    kafka.do("disk-full for=1h")
+    with pytest.raises(LabError, match=r"(?i)disk"):
+        kafka.produce("orders", "a")
+
+
 def test_the_end_of_a_full_disk_does_not_end_a_longer_one(kafka: Kafka) -> None:
     for duration in ("50ms", "1h", "1ms"):
         kafka.do(f"disk-full for={duration}")

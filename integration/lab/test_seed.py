@@ -321,6 +321,23 @@ groups: { g: { t: end } }"""
     assert "max.message.bytes" not in output(kafka, "configs", "--describe", "--topic", "t")
 
 
+def test_an_interrupted_seed_is_completed_after_a_shorter_file_continued_it(kafka: Kafka, tmp_path: Path) -> None:
+    values = [letter * 600 for letter in "abcdef"]
+
+    def first(count: int) -> Result:
+        topic = {"config": {"max.message.bytes": 1000}, "records": [{"value": value} for value in values[:count]]}
+        return seed(kafka, tmp_path, json.dumps({"topics": {"t": topic}}))
+
+    # A new producer that does not start at sequence number 0 has to send its first batch twice.
+    for skip, end in [(1, 1), (2, 3)]:
+        kafka.fault(f"Produce skip={skip} error=INVALID_RECORD")
+        assert first(6).returncode == 1 and ends(kafka, "t") == [end]
+        assert "new records: 1," in first(end + 1).stdout
+    assert "new records: 0," in first(2).stdout
+    assert "new records: 2," in first(6).stdout
+    assert [record.value for record in kafka.records("t")] == [value.encode() for value in values]
+
+
 def test_a_topic_that_differs_from_the_file_is_reported(kafka: Kafka, tmp_path: Path) -> None:
     seed(kafka, tmp_path, "topics: { t: { records: [{ value: a }, { value: b }] } }").check_returncode()
     (tmp_path / "empty.jsonl").touch()

@@ -252,7 +252,7 @@ fn print_transaction(
 }
 
 /// The producers of a partition, as the leader or another replica knows them.
-async fn producers(
+pub(crate) async fn producers(
     cluster: &Cluster,
     partition: &TopicPartition,
     broker: Option<NodeId>,

@@ -1,6 +1,7 @@
 //! Routes that read and write the records of a topic, in the format of `seed` and `dump`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Extension;
 use axum::body::Bytes;
@@ -22,6 +23,9 @@ use klamm_tools::seed::write;
 /// Largest body of a request or response, in MiB.
 const MIB_MAX: usize = 16;
 pub(super) const BYTES_MAX: usize = MIB_MAX << 20;
+/// Shorter than the timeouts of the lab's HTTP clients, so that they get the reason and nothing is retried after they
+/// have given up.
+const PRODUCE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Serialize)]
 struct Stored {
@@ -96,8 +100,7 @@ pub(super) async fn produce(
     let records = records.iter().map(AsRef::as_ref).enumerate().map(parse).collect::<Result<_, _>>()?;
     let client = &client(&cluster, &caller).await?;
     cluster.metadata_applied().await;
-    cluster.metadata_applied().await;
     partitions(client, &topic).await?;
-    write::produce(client, &topic, records).await.map_err(failed)?;
+    write::produce(client, &topic, records, now_ms, PRODUCE_TIMEOUT).await.map_err(failed)?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

@@ -100,7 +100,9 @@ async fn conditions_and_events_see_members_state_and_lag() {
         assert_eq!(holds(&cluster, condition).await, Ok(()));
     }
     let record = Record { partition: Some(1), ..Record::default() };
-    write::produce(client, "in", vec![record]).await.expect("a record");
+    write::produce(client, "in", vec![record], cluster.now().1, klamm_base::testing::PATIENCE)
+        .await
+        .expect("a record");
     assert_eq!(holds(&cluster, "group app has no lag").await, Err("group app lags by 1 in in-1".to_owned()));
     join(&cluster, "b", "in").await;
     for (event, expected) in [

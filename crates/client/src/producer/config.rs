@@ -41,6 +41,13 @@ impl SharedIdentity {
         Self { id: (fingerprint >> 2 | 1 << 62).cast_signed(), positions: positions.into() }
     }
 
+    /// True if a partition knows this identity, and another producer has written since. The partition then refuses
+    /// all further batches, because their sequence numbers leave a gap.
+    pub fn is_superseded(&self, partition: i32, producer_id: i64, last_sequence: i32) -> bool {
+        let distance = self.first_sequence(partition).wrapping_sub(last_sequence) & i32::MAX;
+        producer_id == self.id && (2..i32::MAX / 2).contains(&distance)
+    }
+
     pub(super) fn first_sequence(&self, partition: i32) -> i32 {
         let position = self.positions.get(partition.unsigned_abs() as usize).copied().unwrap_or(0);
         // Sequence numbers wrap.

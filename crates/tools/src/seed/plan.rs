@@ -212,7 +212,8 @@ impl<'a> TopicPlan<'a> {
             let mut result = Ok(());
             if self.ends(cluster).await?.iter().sum::<Offset>() == ends.iter().sum::<Offset>() {
                 let position = Some((self.fingerprint, &ends[..]));
-                let mut writer = Writer::open(cluster, seed.name, &self.limits, position).await?;
+                let timeout = cluster.config().api_timeout;
+                let mut writer = Writer::open(cluster, seed.name, &self.limits, position, timeout).await?;
                 result = self.append(source, ends.clone(), default_ms, &mut writer).await;
                 count += writer.stored();
                 if result.is_ok() && self.is_full(cluster).await? {

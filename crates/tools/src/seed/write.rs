@@ -1,15 +1,17 @@
 //! Assigns records to partitions and writes them, so that a failure leaves a prefix in each partition.
 
 use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::limits::{Limits, size_bound};
 use super::record::Record;
 use super::topics::describe;
-use klamm_base::clock::Clock;
-use klamm_base::types::Offset;
+use crate::transactions::producers;
+use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_client::producer::{self, Delivery, Producer, ProducerConfig, SharedIdentity, partition_for_key};
@@ -65,6 +67,28 @@ impl Placer {
     }
 }
 
+/// Identity under which all seeds of the same records continue at `ends`. If a seed of another file has continued an
+/// interrupted one, the broker refuses the earlier identity, and they take the next of a fixed series.
+async fn identity(
+    cluster: &Cluster,
+    topic: &str,
+    mut fingerprint: u64,
+    ends: &[Offset],
+) -> Result<SharedIdentity, Failure> {
+    let mut known = Vec::new();
+    for (partition, _) in (0..).zip(ends).filter(|(_, end)| **end > 0) {
+        let states = producers(cluster, &TopicPartition { topic: topic.into(), partition }, None).await?;
+        known.extend(states.iter().map(|state| (partition, state.producer_id.0, state.last_sequence)));
+    }
+    loop {
+        let identity = SharedIdentity::new(fingerprint, ends);
+        if !known.iter().any(|&(partition, id, last)| identity.is_superseded(partition, id, last)) {
+            return Ok(identity);
+        }
+        fingerprint = BuildHasherDefault::<DefaultHasher>::default().hash_one(fingerprint);
+    }
+}
+
 /// Writer of one topic. Each partition has at most one batch in flight, because the producer would continue after a failed batch
 /// and leave a gap.
 pub(super) struct Writer {
@@ -89,9 +113,11 @@ impl Writer {
         topic: &str,
         limits: &Limits,
         position: Option<(u64, &[Offset])>,
+        timeout: Duration,
     ) -> Result<Self, Failure> {
         let batch_bytes = limits.batch_bytes();
-        let request_ms = u128::from(cluster.config().request_timeout_ms.unsigned_abs());
+        let request_ms =
+            u128::from(cluster.config().request_timeout_ms.unsigned_abs()).min(timeout.as_millis());
         let properties = [
             ("batch.size", batch_bytes.to_string()),
             ("buffer.memory", (2 * WINDOW_BYTES).to_string()),
@@ -99,16 +125,15 @@ impl Writer {
             // The limit of the topic was checked.
             ("max.request.size", i32::MAX.to_string()),
             ("request.timeout.ms", request_ms.to_string()),
-            (
-                "delivery.timeout.ms",
-                cluster.config().api_timeout.as_millis().max(request_ms + LINGER_MS).to_string(),
-            ),
+            ("delivery.timeout.ms", timeout.as_millis().max(request_ms + LINGER_MS).to_string()),
         ];
         let properties = BTreeMap::from(properties.map(|(name, value)| (name.to_owned(), value)));
         let mut config = ProducerConfig::new(&properties)?;
         // The broker's defaults are not the settings that the records were checked against.
         config.creates_topic = false;
-        config.shared = position.map(|(fingerprint, ends)| SharedIdentity::new(fingerprint, ends));
+        if let Some((fingerprint, ends)) = position {
+            config.shared = Some(identity(cluster, topic, fingerprint, ends).await?);
+        }
         let (producer, deliveries) = Producer::open(cluster, topic, config).await?;
         Ok(Self {
             expected: (0..).zip(position.into_iter().flat_map(|(_, ends)| ends).copied()).collect(),
@@ -177,23 +202,27 @@ impl Writer {
     }
 }
 
-/// Appends records to an existing topic, after checking all of them against its configuration.
-pub async fn produce(cluster: &Arc<Cluster>, topic: &str, records: Vec<Record>) -> Result<(), Failure> {
+/// Appends records to an existing topic, after checking all of them against its configuration and the cluster's time.
+/// A batch that the broker does not accept within about `timeout` fails.
+pub async fn produce(
+    cluster: &Arc<Cluster>,
+    topic: &str,
+    records: Vec<Record>,
+    now_ms: TimestampMs,
+    timeout: Duration,
+) -> Result<(), Failure> {
     let found = describe(cluster, topic).await?;
     let found =
         found.ok_or_else(|| Failure::Failed(format!("topic {topic} does not exist: create it first")))?;
     let limits = Limits::new(&found.config.unwrap_or_default());
-    let (mut placer, now_ms) =
-        (Placer::new(Partitioner::Murmur2, found.partitions), Clock::system().now_ms());
+    let mut placer = Placer::new(Partitioner::Murmur2, found.partitions);
     let mut partitions = Vec::new();
     for (index, record) in records.iter().enumerate() {
-        // The clock of a lab cluster differs from this one, so the broker checks the times.
-        let timeless = Record { timestamp: None, ..record.clone() };
-        let partition = limits.check(&timeless, now_ms).and_then(|()| placer.place(record));
+        let partition = limits.check(record, now_ms).and_then(|()| placer.place(record));
         partitions
             .push(partition.map_err(|problem| Failure::Failed(format!("record {}: {problem}", index + 1)))?);
     }
-    let mut writer = Writer::open(cluster, topic, &limits, None).await?;
+    let mut writer = Writer::open(cluster, topic, &limits, None, timeout).await?;
     for (partition, record) in partitions.into_iter().zip(records) {
         writer.send(partition, record).await?;
     }
