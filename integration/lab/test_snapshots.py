@@ -8,6 +8,7 @@ import struct
 import subprocess
 import time
 from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -215,6 +216,24 @@ def test_three_nodes_are_put_back_and_forked(kafka_lab: Lab) -> None:
             assert contents(fork, at_least=2) == ["a", "d"]
 
 
+def test_a_fork_is_reset_while_all_its_nodes_are_stopped(kafka: Kafka, kafka_lab: Lab) -> None:
+    def topic_id(cluster: Kafka) -> str:
+        command = [binary(), "topics", "--describe", "--topic", "late", "--bootstrap-server", cluster.bootstrap_servers]
+        return subprocess.run(command, capture_output=True, text=True, check=True).stdout.split("TopicId:")[1].split()[0]
+
+    def create_topic(cluster: Kafka) -> None:
+        Producer({"bootstrap.servers": cluster.bootstrap_servers}).list_topics("late", 60)
+
+    send(kafka, "a")
+    with kafka_lab.kafka(from_snapshot=kafka.snapshot()) as fork:
+        create_topic(fork)
+        known = topic_id(fork)
+        fork.do("stop-node node=1")
+        fork.reset(kafka.name)
+        create_topic(fork)
+        assert (contents(fork), topic_id(fork)) == (["a"], known)
+
+
 def test_a_reset_ends_also_when_nobody_waits_for_it(kafka: Kafka, kafka_lab: Lab) -> None:
     send(kafka, "a")
     kafka.snapshot()
@@ -242,6 +261,15 @@ def test_a_snapshot_is_carried_by_a_file(kafka: Kafka, kafka_lab: Lab, tmp_path:
     cut.write_bytes(Path(file).read_bytes()[:-9])
     for wrong in (cut, Path(__file__)):
         assert "not a snapshot file from 'klamm lab save'" in lab_command(kafka_lab, "load", "wrong", str(wrong))
+
+
+@pytest.mark.parametrize(("name", "reason"), [("wrong", "not a snapshot file"), ("a:b", "invalid name")])
+def test_a_refused_upload_is_read_to_its_end(kafka_lab: Lab, name: str, reason: str) -> None:
+    # This client reads only after it has sent everything, which is more than the sockets can buffer.
+    with closing(HTTPConnection(urlsplit(kafka_lab.url).netloc, timeout=60)) as connection:
+        connection.request("PUT", f"/lab/snapshots/{name}/file", bytes(48 << 20))
+        response = connection.getresponse()
+        assert response.status == 400 and reason in response.read().decode()
 
 
 def test_a_missing_snapshot_is_named(kafka: Kafka) -> None:

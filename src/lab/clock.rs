@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use super::cluster::VirtualCluster;
 use super::poll;
+use super::snapshots::Opening;
+use crate::faults::Gate;
 use klamm_base::types::datetime::{format_iso, parse_date_time, parse_duration_ms};
 use klamm_base::types::{TimestampMs, is_internal_topic};
 use klamm_coordinator::group::any_group::GroupFilter;
@@ -88,6 +90,11 @@ impl VirtualCluster {
         self.transactions_ended().await?;
         // Retention deletes only committed records.
         self.settle().await;
+        // An expired member that rejoined during the jump would be missing from the report, or expire again.
+        let _opening = sessions_expire.then(|| {
+            self.faults.set_gate(Gate::Closed);
+            Opening(&self.faults)
+        });
         let before = poll(|| self.facts()).await?;
         let by_ms = match change {
             ClockChange::Forward { by_ms, .. } => by_ms,

@@ -95,9 +95,9 @@ impl VirtualCluster {
         for (id, node) in nodes.iter() {
             let home =
                 node.home.clone().ok_or("this is the main broker: create a cluster from the snapshot")?;
+            cluster_id.clone_from(&home.settings.cluster_id);
             if let Some(handles) = node.handles.upgrade() {
                 known.add(&handles.metadata.image());
-                cluster_id = Some(handles.cluster_id.to_string());
             }
             homes.insert(*id, home);
         }
@@ -157,6 +157,12 @@ impl VirtualCluster {
         Ok(())
     }
 
+    /// Notes the topic ids and leader epochs that clients know, as no node may be running at the next reset.
+    pub(super) async fn note_metadata(&self) {
+        let mut known = self.known.lock().await;
+        self.running().await.iter().for_each(|broker| known.add(&broker.metadata.image()));
+    }
+
     /// Restores a transactional id for a producer that outlived the reset.
     async fn give_back(&self, id: &Arc<str>, producer: Transaction) -> Result<(), String> {
         // This also creates the coordinator's topic if the snapshot predates it.
@@ -192,8 +198,8 @@ impl VirtualCluster {
     }
 }
 
-/// Guard that reopens the gate when a reset ends, successfully or not.
-struct Opening<'a>(&'a Faults);
+/// Guard that reopens the gate when a reset or a jump ends, successfully or not.
+pub(super) struct Opening<'a>(pub(super) &'a Faults);
 
 impl Drop for Opening<'_> {
     fn drop(&mut self) {

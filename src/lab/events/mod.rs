@@ -148,7 +148,10 @@ impl VirtualCluster {
             "rebalance" => self.rebalance(&*client().await?, event.value("group")).await,
             "recreate-topic" => self.recreate(&*client().await?, event.value("topic")).await,
             "start-node" => self.start_node(node.unwrap_or_default()).await,
-            "stop-node" => self.stop_node(node.unwrap_or_default()).await,
+            "stop-node" => {
+                self.note_metadata().await;
+                self.stop_node(node.unwrap_or_default()).await
+            }
             other => Err(format!("unknown event {other}")),
         };
         self.metadata_applied().await;

@@ -7,9 +7,10 @@ use axum::body::{Body, Bytes};
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use futures_util::TryStreamExt as _;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::json;
+use tokio::io::DuplexStream;
 use tokio_util::io::{ReaderStream, StreamReader, SyncIoBridge};
 
 use super::{Answer, Refusal, answer, body, find, ok};
@@ -67,16 +68,21 @@ pub(super) async fn remove(State(lab): State<Arc<Lab>>, Path(name): Path<String>
 /// Streams a snapshot as a file.
 pub(super) async fn save(State(lab): State<Arc<Lab>>, Path(name): Path<String>) -> Answer {
     let snapshot = lab.find_snapshot(&name)?;
+    let body = streamed(move |writer| {
+        snapshot
+            .write_to(writer)
+            .inspect_err(|error| klamm_base::warn!(snapshot = name, error, "cannot send snapshot"))
+    });
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
+}
+
+/// Body that a blocking thread writes. If that fails, the response is aborted, so that it does not look complete.
+fn streamed(write: impl FnOnce(SyncIoBridge<DuplexStream>) -> Result<(), String> + Send + 'static) -> Body {
     let (reader, writer) = tokio::io::duplex(PIPE_BYTES);
     let writer = SyncIoBridge::new(writer);
-    tokio::task::spawn_blocking(move || {
-        if let Err(error) = snapshot.write_to(writer) {
-            // The client detects the failure from the truncated stream.
-            klamm_base::warn!(snapshot = name, error, "cannot send snapshot");
-        }
-    });
-    let body = Body::from_stream(ReaderStream::new(reader));
-    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
+    let written = tokio::task::spawn_blocking(move || write(writer));
+    let end = async move { written.await?.map(|()| Bytes::new()).map_err(io::Error::other) };
+    Body::from_stream(ReaderStream::new(reader).chain(stream::once(end)))
 }
 
 /// Loads a snapshot from an uploaded file.
@@ -96,4 +102,23 @@ pub(super) async fn load(State(lab): State<Arc<Lab>>, Path(name): Path<String>, 
     let snapshot = read.map_err(LabError::Invalid)?;
     lab.keep(&name, snapshot)?;
     Ok(answer(StatusCode::CREATED, &json!({"name": name})))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_body_fails_if_its_writer_fails() {
+        for result in [Ok(()), Err("unreadable".to_owned())] {
+            let expected = result.is_ok().then_some(Bytes::from("start"));
+            let body = streamed(move |mut writer| {
+                writer.write_all(b"start").expect("a reader");
+                result
+            });
+            assert_eq!(axum::body::to_bytes(body, usize::MAX).await.ok(), expected);
+        }
+    }
 }
