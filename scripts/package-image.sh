@@ -3,6 +3,9 @@
 # Two layers: a shell with the usual tools (Debian's static busybox and bash) and CA certificates; and klamm.
 . "$(dirname "$0")/package-common.sh"
 
+# The image has no manifest with a version of its own.
+check_versions() { :; }
+
 build() {
   [[ "$PLATFORM" = linux-* ]] || fail "an image needs a Linux program: set TARGET to $TARGET_ARCH-unknown-linux-gnu."
   umask 022
@@ -43,7 +46,11 @@ build_root() {
   mkdir -p "$root"/{usr/share/doc/klamm,opt/kafka/bin,etc/kafka/secrets,etc/redpanda,mnt/shared/config,var/lib/kafka/data}
   install -m 755 "$PROGRAM" "$root/usr/bin/klamm"
   cp LICENSE "$root/usr/share/doc/klamm/copyright"
-  write_notices "$root/usr/share/doc/klamm/THIRD-PARTY-NOTICES"
+  if [ -e Cargo.lock ]; then
+    write_notices "$root/usr/share/doc/klamm/THIRD-PARTY-NOTICES"
+  else
+    echo "There is no Cargo.lock, so this image lacks the third-party notices: do not distribute it." >&2
+  fi
   ln -s data "$root/var/lib/kafka/klamm"
   grep '^/' packages/image/commands | while read -r path command; do
     mkdir -p "$(dirname "$root$path")"
