@@ -11,6 +11,7 @@ pub mod api;
 pub mod broker;
 #[doc(hidden)]
 pub mod cli;
+mod deprecated;
 pub mod embedded;
 mod exporter;
 #[doc(hidden)]

@@ -2,11 +2,16 @@
 //!
 //! Programs that use them keep compiling. New code uses the crates, and nothing is added here.
 
+#![expect(deprecated, reason = "adds the aliases to the modules that they share with these paths")]
+
+pub use crate::deprecated::*;
+
 pub mod clock {
     pub use klamm_base::clock::{Clock, StoryClock};
 }
 
 pub mod config {
+    pub use crate::deprecated::config::*;
     pub use klamm_config::{
         BrokerConfig, ClientMetricsConfig, ConfigError, GroupConfig, Layers, TopicConfig,
     };
@@ -51,6 +56,7 @@ pub mod error {
 }
 
 pub mod log {
+    pub use crate::deprecated::log::*;
     pub use klamm_log::{
         ANY_BROKER_EPOCH, AbortedTransaction, Acks, ActiveProducer, AppendError, Appended, BrokerStatus,
         Brokers, CleanerMetrics, CleanerSettings, FilePart, FollowerAssignment, FollowerFetch, FoundOffset,
@@ -73,11 +79,13 @@ pub mod log {
 }
 
 pub mod metadata {
+    pub use crate::deprecated::metadata::*;
     pub use klamm_metadata::{
         ConfigResource, Image, ImageListener, Metadata, MetadataOptions, PartitionImage, ReplicaListener,
         ResourceType, Status, TopicImage,
     };
     pub mod command {
+        pub use crate::deprecated::metadata::command::*;
         pub use klamm_metadata::command::{
             AlteredPartition, ConfigChange, ConfigOp, ConfigReplacement, CreatedTopic, CredentialChange,
             ElectionType, FeatureUpdate, Heartbeat, HeartbeatReply, IsrChange, NewCredential, NewPartitions,
@@ -132,6 +140,7 @@ pub mod process {
 }
 
 pub mod protocol {
+    pub use crate::deprecated::protocol::*;
     pub mod guard {
         pub use klamm_protocol::guard::{
             BYTES_PER_UNKNOWN_TAG, ELEMENTS_MAX, GuardError, Problem, UNKNOWN_TAGS_MAX, api_keys, api_name,
@@ -313,6 +322,7 @@ pub mod protocol {
         }
     }
     pub mod schema {
+        pub use crate::deprecated::protocol::schema::*;
         pub use klamm_protocol::schema::{
             FieldName, FieldSpec, Schema, UnknownTag, add_tag, prefixed, read_field, read_nullable_struct,
             read_tags, take_tag, versioned, write_field, write_nullable_struct, write_tags,
@@ -321,6 +331,7 @@ pub mod protocol {
 }
 
 pub mod quorum {
+    pub use crate::deprecated::quorum::*;
     pub use klamm_quorum::{
         Answer, BATCH_BYTES_MAX, Committed, Config, ElectionState, InitialVoters, Latency, Leaderless,
         Leadership, LogRecord, Quorum, QuorumEvent, QuorumOptions, QuorumRates, QuorumState, QuorumStatus,
@@ -331,6 +342,7 @@ pub mod quorum {
         pub use klamm_quorum::export::{export, export_directory};
     }
     pub mod message {
+        pub use crate::deprecated::quorum::message::*;
         pub use klamm_quorum::message::{
             Action, AddVoterRequest, Batch, BeginRequest, Correlation, Destination, EndRequest, Event,
             FetchRequest, FetchSnapshotRequest, Fetched, FetchedSnapshot, Header, Leadership, NewRecords,
@@ -419,6 +431,7 @@ pub mod security {
 }
 
 pub mod storage {
+    pub use crate::deprecated::storage::*;
     pub use klamm_config::meta_properties::{MetaProperties, StoreOptions};
     pub use klamm_storage::{
         Committed, Durability, Extents, FilePart, GroupCommit, Health, Key, KeyPrefix, Memory, Ops, Purpose,

@@ -22,7 +22,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("embedded", &["broker", "cli", "logging"]),
     ("cli", &["faults", "net"]),
     ("lab", &["admin", "broker", "cli", "faults", "logging", "node"]),
-    ("released", &[]),
+    ("deprecated", &["broker", "logging"]),
+    ("released", &["deprecated"]),
 ];
 
 /// Crates that build and run their tests without RocksDB.
@@ -147,6 +148,27 @@ fn clients_and_tools_do_not_depend_on_rocksdb() {
         let others: Vec<_> = used.filter(|used| !WITHOUT_ROCKSDB.contains(used)).collect();
         assert!(others.is_empty() && !manifest.contains("rocksdb"), "klamm-{name} needs RocksDB: {others:?}");
     }
+}
+
+/// Only `[dev-dependencies]` may turn on `test-util`, as cargo leaves those out of a release build.
+#[test]
+fn release_builds_have_no_test_helpers() {
+    let crates = fs::read_dir(root().join("crates")).expect("the crates").flatten().map(|entry| entry.path());
+    let mut broken = Vec::new();
+    for path in crates.chain([root()]).map(|directory| directory.join("Cargo.toml")) {
+        let manifest = fs::read_to_string(&path).expect("a manifest");
+        let mut section = "";
+        for line in manifest.lines().filter(|line| !line.starts_with('#')) {
+            if line.starts_with('[') {
+                section = line;
+            }
+            let is_allowed = section.contains("dev-dependencies") || line.starts_with("test-util = ");
+            if line.contains("test-util") && !is_allowed {
+                broken.push(format!("{}: {line}", path.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "test-util outside of [dev-dependencies]:\n{}", broken.join("\n"));
 }
 
 #[test]

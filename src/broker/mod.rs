@@ -52,7 +52,7 @@ pub struct Broker {
     handles: Arc<BrokerHandles>,
     node: Node,
     kafka: Vec<SocketAddr>,
-    admin: Option<SocketAddr>,
+    pub(crate) admin: Option<SocketAddr>,
     data: PathBuf,
     temporary: Option<Temporary>,
     tasks: TaskTracker,

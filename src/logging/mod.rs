@@ -305,8 +305,19 @@ mod tests {
         modules.extend(crates.flatten().map(|entry| entry.file_name().to_string_lossy().replace('-', "_")));
         // These log nothing.
         modules.retain(|module| {
-            !["assignor", "base", "embedded", "platform", "records", "released", "sim"]
-                .contains(&module.as_str())
+            ![
+                "assignor",
+                "base",
+                "deprecated",
+                "embedded",
+                "exporter",
+                "node",
+                "platform",
+                "records",
+                "released",
+                "sim",
+            ]
+            .contains(&module.as_str())
         });
         assert_eq!(BTreeSet::from(MODULES.map(str::to_owned)), modules);
     }

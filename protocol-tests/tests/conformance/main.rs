@@ -14,6 +14,7 @@ mod compaction;
 mod connection;
 mod consumer_groups;
 mod denials;
+mod deprecated;
 mod errors;
 mod fetch;
 mod forwarding;

@@ -14,6 +14,9 @@ pub(super) type ModuleId = usize;
 
 pub(super) const ROOT: ModuleId = 0;
 
+/// Module that is left out, so that no release promises the internals that its aliases name.
+const DEPRECATED: &str = "deprecated";
+
 /// Result of resolving a name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Target {
@@ -121,6 +124,7 @@ impl Crate {
         for item in items {
             #[expect(clippy::wildcard_enum_match_arm, reason = "`Item` is not exhaustive")]
             match item {
+                Item::Mod(item) if item.ident == DEPRECATED => {}
                 Item::Mod(item) if !is_for_tests(&item.attrs) => self.add_module(module, directory, item),
                 Item::Use(item) if !is_for_tests(&item.attrs) => {
                     self.add_import(module, Vec::new(), &item.tree, is_public(&item.vis));
@@ -173,6 +177,7 @@ impl Crate {
 
     fn add_import(&mut self, module: ModuleId, mut path: Vec<String>, tree: &UseTree, is_public: bool) {
         let (imported, renamed) = match tree {
+            UseTree::Path(tree) if tree.ident == DEPRECATED => return,
             UseTree::Path(tree) => {
                 path.push(tree.ident.to_string());
                 return self.add_import(module, path, &tree.tree, is_public);

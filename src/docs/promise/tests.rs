@@ -68,6 +68,12 @@ fn removals_and_changes_break_the_promise() {
 }
 
 #[test]
+fn deprecated_aliases_are_not_promised() {
+    let aliases = "mod deprecated { pub type Old = u8; } pub use crate::deprecated::*;";
+    assert_eq!(api(&format!("{RELEASED} {aliases}")).lines, api(RELEASED).lines);
+}
+
+#[test]
 fn additions_and_private_changes_are_free() {
     for (old, new) in [
         ("path: &str", "directory: &str"),
