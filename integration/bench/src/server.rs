@@ -402,6 +402,12 @@ pub fn drop_page_cache(directory: &Path) -> &'static str {
     if fs::write("/proc/sys/vm/drop_caches", "1").is_ok() { "drop_caches" } else { "posix_fadvise" }
 }
 
+#[cfg(not(target_os = "linux"))]
+fn forget(_: &Path) {
+    panic!("benchmarks of cold reads need Linux, which can drop files from the page cache");
+}
+
+#[cfg(target_os = "linux")]
 fn forget(path: &Path) {
     let Ok(entries) = fs::read_dir(path) else { return };
     for path in entries.flatten().map(|entry| entry.path()) {

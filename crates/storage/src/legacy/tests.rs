@@ -78,7 +78,6 @@ fn unflushed_values_are_recovered_once() {
     assert_eq!(entries(&quarantine::path(directory.path())).unwrap().len(), 1);
 }
 
-#[cfg(target_os = "linux")]
 #[test]
 fn corruption_is_reported_and_its_file_is_kept() {
     for (extension, from_end) in [("blob", 15_000), ("log", 60)] {

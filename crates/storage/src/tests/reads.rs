@@ -1,5 +1,6 @@
 //! Reads through the blob index.
 
+#[cfg(target_os = "linux")]
 use std::os::unix::fs::FileExt as _;
 
 use rand::rngs::StdRng;
@@ -9,6 +10,7 @@ use super::*;
 use crate::location::INDEXED_BYTES_MIN;
 use klamm_base::testing;
 
+#[cfg(target_os = "linux")]
 const ONE: PartitionId = PartitionId(1);
 
 /// Record batch of five offsets, as far as the store looks into it.
