@@ -103,5 +103,10 @@ def test_the_service_reads_the_file_that_is_edited() -> None:
     assert edited in read("packages/debian/klamm.service")
 
 
+def test_the_unit_neither_deletes_nor_hides_a_data_directory() -> None:
+    settings = "PrivateTmp|DynamicUser|ProtectHome|TemporaryFileSystem|ProtectSystem=strict"
+    assert not re.findall(f"^(?:{settings})", read("packages/debian/klamm.service"), re.MULTILINE)
+
+
 def test_the_sql_is_the_block_that_the_test_of_flink_takes() -> None:
     assert [key(block) for block in BLOCKS if block.language == "sql"] == ["clients/sql"]
