@@ -308,6 +308,7 @@ mod tests {
             ![
                 "assignor",
                 "base",
+                "container",
                 "deprecated",
                 "embedded",
                 "exporter",
