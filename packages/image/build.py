@@ -17,8 +17,8 @@ from typing import Any
 USER = 1000
 # Directories that Kafka's images let their user change; scripts of test tools rely on it.
 WRITABLE = ("etc/kafka", "etc/confluent", "etc/redpanda", "opt/kafka", "opt/bitnami", "var/lib/kafka", "mnt/shared")
-# Mount points of data volumes, and directories that `log.dirs` often names. A new volume gets the mode of the directory,
-# and the replaced images run as the users 0, 101, 1000 and 1001.
+# Mount points of data volumes, and directories that `log.dirs` often names. A new volume gets the mode of the
+# directory, and the replaced images run as the users 0, 101, 1000 and 1001.
 FOR_ANY_USER = (
     "bitnami",
     "bitnami/kafka",
