@@ -27,8 +27,18 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
 ];
 
 /// Crates that build and run their tests without RocksDB.
-const WITHOUT_ROCKSDB: [&str; 9] =
-    ["assignor", "base", "client", "config", "http-client", "protocol", "records", "security", "tools"];
+const WITHOUT_ROCKSDB: [&str; 10] = [
+    "assignor",
+    "base",
+    "client",
+    "config",
+    "container",
+    "http-client",
+    "protocol",
+    "records",
+    "security",
+    "tools",
+];
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -273,6 +283,7 @@ fn tests_do_not_return_early() {
 fn cores_are_deterministic() {
     let cores = [
         "crates/assignor/src",
+        "crates/container/src/plan",
         "crates/coordinator/src/group/classic",
         "crates/coordinator/src/group/consumer",
         "crates/coordinator/src/group/core.rs",
@@ -344,8 +355,8 @@ fn property_tests_use_the_shared_configuration() {
 fn rocksdb_and_sockets_are_used_only_by_their_modules() {
     let owners = [
         ("rocksdb::", &["storage"][..]),
-        ("TcpStream", &["net", "admin", "client"]),
-        ("TcpListener", &["net", "admin", "broker", "cli", "client"]),
+        ("TcpStream", &["net", "admin", "client", "container"]),
+        ("TcpListener", &["net", "admin", "broker", "cli", "client", "container"]),
     ];
     let mut broken = Vec::new();
     for path in product_sources() {

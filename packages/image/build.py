@@ -1,4 +1,6 @@
-"""Writes a container image as a tar file in the format of `docker save`: build.py OUTPUT NAME:VERSION ARCHITECTURE DIRECTORY…
+"""Writes a container image as a tar file in the format of `docker save`.
+
+    build.py OUTPUT NAME:VERSION ARCHITECTURE DIRECTORY…
 
 Each directory becomes a layer. docker, podman, skopeo, containerd and kind read the file.
 """
