@@ -89,13 +89,13 @@ def test_the_secrets_are_those_of_the_chart() -> None:
     values = yaml.safe_load(read("packages/helm/secured.yaml"))
     created = {
         command[4]: set(re.findall(r"--from-\w+=([\w-]+)", " ".join(command)))
-        for command in commands(find("packages/helm-secured"))
+        for command in commands(find("kubernetes/helm-secured"))
         if command[:3] == ["kubectl", "create", "secret"]
     }
     assert created[values["users"]["secretName"]] == {"users", "node-secret"}
     for reference in values["serviceMonitor"]["basicAuth"].values():
         assert reference["key"] in created[reference["name"]]
-    assert yaml.safe_load(find("packages/certificate").text)["spec"]["secretName"] == values["tls"]["secretName"]
+    assert yaml.safe_load(find("kubernetes/certificate").text)["spec"]["secretName"] == values["tls"]["secretName"]
 
 
 def test_the_service_reads_the_file_that_is_edited() -> None:
