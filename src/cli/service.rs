@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use super::Environment;
-use klamm_base::platform::Mount;
+use klamm_base::platform::{MEMORY_DIRECTORY, Mount};
 use klamm_config::key::ConfigError;
 
 /// Directories that systems empty at boot or after some days.
-const TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];
+const TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", MEMORY_DIRECTORY];
 
 /// Checks the data directory if systemd started this process, and returns a warning if there is one.
 ///
