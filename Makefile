@@ -262,12 +262,14 @@ test-aarch64: $(if $(PEER),,build) ## Cross-build the packages for ARM and run t
 	$(MAKE) packages TARGET=aarch64-unknown-linux-gnu PACKAGES="$(AARCH64_PACKAGES)"
 	PEER=$(abspath $(or $(PEER),$(TARGET_DIR)/release/klamm)) scripts/test-aarch64.sh $(AARCH64_PACKAGES)
 
+IMAGE = $(or $(KLAMM_DIST),dist)/klamm-image
 .PHONY: image-multiarch
 image-multiarch: ## One image for x86-64 and ARM: dist/klamm-image-multiarch.tar
-	set -e; dist="$${KLAMM_DIST:-dist}"; for processor in aarch64 x86_64; do \
-	  $(MAKE) packages PACKAGES=image TARGET=$$processor-unknown-linux-gnu; \
-	  cp "$$dist/klamm-image.tar" "$$dist/klamm-image-linux-$$processor.tar"; \
-	done; python3 -B scripts/multiarch-image.py "$$dist/klamm-image-multiarch.tar" "$$dist"/klamm-image-linux-*.tar
+	$(MAKE) packages PACKAGES=image TARGET=aarch64-unknown-linux-gnu
+	cp $(IMAGE).tar $(IMAGE)-linux-aarch64.tar
+	$(MAKE) packages PACKAGES=image TARGET=x86_64-unknown-linux-gnu
+	cp $(IMAGE).tar $(IMAGE)-linux-x86_64.tar
+	python3 -B scripts/multiarch-image.py $(IMAGE)-multiarch.tar $(IMAGE)-linux-{aarch64,x86_64}.tar
 
 # Makes dist/klamm out of date when TARGET changes.
 TARGET_STAMP := $(TARGET_DIR)/dist-for-$(or $(TARGET),host)
