@@ -62,7 +62,7 @@ def test_syntax_and_names(block: Block) -> None:
 
 def test_the_options_of_docker_run_start_klamm(machine: Machine) -> None:
     topics = []
-    for command in commands(find("packages/docker")):
+    for command in commands(find("image/docker")):
         if command[1] == "run":
             broker = machine.serve(shlex.join([*command[command.index("klamm") :], "--ephemeral"]))
             topics.append(Client(machine).topics())
