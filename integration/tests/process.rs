@@ -166,6 +166,36 @@ fn klamm_shuts_down_cleanly_on_each_signal() {
     assert_eq!(klamm.stop("TERM").code(), Some(0));
 }
 
+/// Other systems have no /proc, so klamm knows no boot id and cannot read which signals it ignores.
+#[test]
+fn without_proc_only_a_graceful_shutdown_is_clean() {
+    let hide = r#"unshare -r -m sh -c 'mount -t tmpfs none /proc && exec "$0" "$@"' "$0" "$@";"#;
+    let scratch = TempDir::new().expect("a temporary directory");
+    let (data, log) = (scratch.path().join("data").display().to_string(), scratch.path().join("log"));
+    // Each run: the handling of SIGHUP, the signals that it gets, its exit code, and whether it starts as unclean.
+    for (run, (hangup, signals, code, is_unclean)) in [
+        ("default", &["HUP"][..], Some(0), false),
+        ("ignore", &["HUP", "KILL"], None, false),
+        ("default", &["TERM"], Some(0), true),
+        ("default", &["TERM"], Some(0), false),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let stderr = File::create(&log).expect("a file for the log");
+        let setup = format!("exec env --{hangup}-signal=HUP {hide}");
+        let mut klamm = Process::start(&setup, &["--data-dir", &data], stderr.into());
+        let ready = klamm.ready();
+        for name in signals {
+            use_topic(&ready.kafka, &format!("before-{name}-{run}"));
+            klamm.signal(name);
+        }
+        assert_eq!(klamm.ended().code(), code, "run {run}");
+        let logged = fs::read_to_string(&log).expect("the log");
+        assert_eq!(logged.contains("unclean shutdown"), is_unclean, "run {run}: {logged}");
+    }
+}
+
 #[test]
 fn a_start_can_be_stopped_at_any_time() {
     let scratch = TempDir::new().expect("a temporary directory");
