@@ -5,14 +5,14 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm::broker::{AdminListen, Broker, DataDirectory, Extension, Settings, StartError};
+use klamm::broker::{AdminListen, Broker, DataDirectory, Extension, Service, Settings, StartError};
 use klamm::cli::{self, ClientSettings, Command, FormatOptions, Formatting, Invocation, LogFormat};
 use klamm::faults::Faults;
 use klamm::lab::Lab;
 use klamm::logging::LogLevels;
 use klamm_base::clock::{Clock, StoryClock};
 use klamm_base::process::end::{FAILED, STORE_BROKEN, end, exit_on_panic};
-use klamm_base::process::{descriptors, notify, output, signals};
+use klamm_base::process::{descriptors, output, signals};
 use klamm_config::meta_properties::{MetaProperties, StoreOptions};
 use klamm_container::Handover;
 use klamm_metadata::command::NewTopic;
@@ -260,7 +260,8 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
     } else {
         None
     };
-    match Broker::start_with(stopping.cancelled(), settings, extension, clock).await {
+    let service = Service::start();
+    match Broker::start_as(&service, stopping.cancelled(), settings, extension, clock).await {
         Err(StartError::Stopped) => {}
         started => {
             let broker = started?;
@@ -289,10 +290,14 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
             if let Err(warning) = container.announce(&broker.ready_line()).await {
                 tracing::warn!("{warning}");
             }
-            notify::notify(notify::READY);
+            service.serves(format!(
+                "serving on {}, data in {}",
+                broker.kafka_addr(),
+                broker.data_dir().display()
+            ));
             tokio::select! {
                 () = stopping.cancelled() => {
-                    notify::notify(notify::STOPPING);
+                    service.stops();
                     broker.shutdown().await;
                 }
                 error = broker.broken() => {

@@ -42,7 +42,7 @@ use klamm_storage::Store;
 use klamm_tools::seed;
 use listeners::{Bound, Endpoints};
 
-pub use crate::node::StartError;
+pub use crate::node::{Service, StartError};
 pub(crate) use node::Node;
 pub use settings::{AdminListen, DataDirectory, Extension, Settings};
 
@@ -130,6 +130,20 @@ impl Broker {
         extension: Extension,
         clock: Clock,
     ) -> Result<Self, StartError> {
+        Self::start_as(&Service::default(), stopped, settings, extension, clock).await
+    }
+
+    /// Starts a broker like [`Self::start_with`], and tells the service of its progress.
+    ///
+    /// # Errors
+    /// See [`Self::start_unless`].
+    pub async fn start_as(
+        service: &Service,
+        stopped: impl Future<Output = ()>,
+        settings: Settings,
+        extension: Extension,
+        clock: Clock,
+    ) -> Result<Self, StartError> {
         let began = Instant::now();
         let mut stopped = pin!(stopped);
         let prepared = tokio::select! {
@@ -137,7 +151,9 @@ impl Broker {
             () = &mut stopped => return Err(StartError::Stopped),
             prepared = Prepared::new(settings, &clock) => prepared?,
         };
+        service.opens_store();
         let (mut broker, topics, grants) = Self::open(prepared, extension, clock).await?;
+        service.opened(&broker.handles, &broker.progress);
         let broken = broker.broken();
         let joined = tokio::select! {
             biased;

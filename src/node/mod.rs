@@ -14,8 +14,10 @@ pub(crate) mod quotas;
 pub(crate) mod readiness;
 pub(crate) mod resolve;
 pub(crate) mod security;
+mod service;
 mod start_error;
 pub(crate) mod upkeep;
 
 pub(crate) use handles::BrokerHandles;
+pub use service::Service;
 pub use start_error::StartError;
