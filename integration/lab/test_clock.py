@@ -172,13 +172,14 @@ def test_a_second_member_of_a_share_group_gets_records_while_the_clock_stands(ka
 
 def test_a_member_that_rejoins_at_once_is_reported_as_expired(kafka_lab: Lab) -> None:
     quick = {"group.consumer.min.heartbeat.interval.ms": 1, "group.consumer.heartbeat.interval.ms": 1}
-    with kafka_lab.kafka(topics=["orders"], config=quick) as kafka:
+    # Retention over many partitions gives the member time to rejoin before the jump reports.
+    with kafka_lab.kafka(topics=["orders:1000"], config=quick) as kafka:
         settings = {"bootstrap.servers": kafka.bootstrap_servers, "group.id": "g", "group.protocol": "consumer"}
         with closing(Consumer(settings)) as reader:
             reader.subscribe(["missing"])
             for _ in range(3):
                 kafka.wait("group g has 1 member")
-                assert kafka.clock.forward("1h sessions=expire") == ["1 member removed from group g"]
+                assert kafka.clock.forward("1m sessions=expire") == ["1 member removed from group g"]
 
 
 def test_a_clock_that_stands_in_a_snapshot_stands_after_a_reset_and_in_a_fork(kafka: Kafka, kafka_lab: Lab) -> None:

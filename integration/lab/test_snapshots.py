@@ -219,7 +219,7 @@ def test_three_nodes_are_put_back_and_forked(kafka_lab: Lab) -> None:
 def test_a_fork_is_reset_while_all_its_nodes_are_stopped(kafka: Kafka, kafka_lab: Lab) -> None:
     def topic_id(cluster: Kafka) -> str:
         command = [binary(), "topics", "--describe", "--topic", "late", "--bootstrap-server", cluster.bootstrap_servers]
-        return subprocess.run(command, capture_output=True, text=True, check=True).stdout.split("TopicId:")[1].split()[0]
+        return subprocess.check_output(command, text=True).split("TopicId:")[1].split()[0]
 
     def create_topic(cluster: Kafka) -> None:
         Producer({"bootstrap.servers": cluster.bootstrap_servers}).list_topics("late", 60)
