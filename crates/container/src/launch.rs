@@ -20,12 +20,9 @@ pub(crate) fn start(start: Start, mut arguments: Vec<String>) -> Result<(), Fail
         commands::exit_code(klamm(&plan, &inherited)?.args(arguments).status()?.code())?;
     }
     let mut command = klamm(&plan, &inherited)?;
-    command.args(&plan.arguments);
-    if start != Start::Format {
-        let text =
-            serde_json::to_string(&plan.handover).map_err(|error| Failure::Failed(error.to_string()))?;
-        command.env(handover::VARIABLE, text);
-    }
+    let handover =
+        serde_json::to_string(&plan.handover).map_err(|error| Failure::Failed(error.to_string()))?;
+    command.args(&plan.arguments).env(handover::VARIABLE, handover);
     if is_daemon { Ok(command.spawn().map(drop)?) } else { Err(replace_with(&mut command)) }
 }
 

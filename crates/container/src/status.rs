@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::net::TcpListener;
 
 use crate::commands::http;
@@ -69,26 +69,30 @@ impl Shared {
     }
 }
 
-fn respond(status: StatusCode, body: &Value) -> Response {
+fn respond(status: StatusCode, body: impl ToString) -> Response {
     (status, [(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
 }
 
 async fn ready(State(shared): State<Arc<Shared>>) -> Response {
     match shared.why_not_ready().await {
-        None => respond(StatusCode::OK, &json!({ "status": "ready" })),
-        Some(_) => respond(StatusCode::SERVICE_UNAVAILABLE, &json!({ "status": "booting" })),
+        None => respond(StatusCode::OK, json!({ "status": "ready" })),
+        Some(_) => respond(StatusCode::SERVICE_UNAVAILABLE, json!({ "status": "booting" })),
     }
 }
 
 async fn health(State(shared): State<Arc<Shared>>) -> Response {
     let reasons = Vec::from_iter(shared.why_not_ready().await);
     let status = if reasons.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    respond(status, &json!({ "is_healthy": reasons.is_empty(), "unhealthy_reasons": reasons }))
+    // Health checks search this text with Redpanda's spaces.
+    respond(
+        status,
+        format!(r#"{{"is_healthy": {}, "unhealthy_reasons": {}}}"#, reasons.is_empty(), json!(reasons)),
+    )
 }
 
 async fn node(State(shared): State<Arc<Shared>>) -> Response {
     let (address, port) = &shared.kafka;
-    respond(StatusCode::OK, &json!({ "kafka_api": [{ "address": address, "port": port }] }))
+    respond(StatusCode::OK, json!({ "kafka_api": [{ "address": address, "port": port }] }))
 }
 
 /// The broker's own server decides who may read the metrics.

@@ -62,7 +62,7 @@ impl Host for System {
     }
 
     fn mounts(&self) -> Vec<Mount> {
-        let mut mounts = parse_mounts(&fs::read_to_string("/proc/self/mountinfo").unwrap_or_default());
+        let mut mounts = parse_mounts(&platform::mount_table().unwrap_or_default());
         mounts.retain(|mount| Path::new(&mount.point).is_dir());
         mounts
     }

@@ -2,6 +2,7 @@
 //!
 //! The security variables are in `klamm_config::images`, as they also work outside of the image.
 
+use super::listeners::{BOOTSTRAP, VOTERS};
 use super::setup::{Setup, is_true};
 use super::{Host, Values};
 use klamm_config::ConfigError;
@@ -65,7 +66,7 @@ const BITNAMI: Dialect = Dialect {
         ("KAFKA_MAX_MESSAGE_BYTES", Alias("message.max.bytes")),
         ("KAFKA_NODE_ID_COMMAND", Command("node.id")),
         ("KAFKA_BROKER_ID_COMMAND", Command("broker.id")),
-        ("KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND", Command("controller.quorum.voters")),
+        ("KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND", Command(VOTERS)),
         ("KAFKA_ENABLE_KRAFT", Implied),
         ("KAFKA_SKIP_KRAFT_STORAGE_INIT", Implied),
         ("BITNAMI_DEBUG", Idle(NO_LOG4J)),
@@ -192,7 +193,7 @@ fn read_mounted_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
         })
         .map(|(directory, actual)| (directory, format!("{actual}/server.properties")))
         .filter(|(_, path)| setup.host.exists(path));
-    let Some((directory, path)) = found.next() else { return Ok(()) };
+    let Some((directory, path)) = found.next() else { return check_sample_file(setup) };
     let others: Vec<String> = found.map(|(_, path)| path).collect();
     setup.warn_unused(&others, &format!("{path} is read instead"));
     setup.file = setup.host.properties(&path)?;
@@ -209,6 +210,25 @@ fn read_mounted_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     if BITNAMI.config_directories.contains(&directory) {
         setup.preferred_directory = setup.file.remove("log.dirs");
     }
+    Ok(())
+}
+
+/// Reports a changed sample file. Only wurstmeister's image reads it unasked, and that one needs ZooKeeper.
+fn check_sample_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
+    let (path, original) = ("/opt/kafka/config/server.properties", "/etc/kafka/kraft/server.properties");
+    let Ok(keys) = setup.host.properties(path) else { return Ok(()) };
+    if !setup.host.properties(original).is_ok_and(|original| original != keys) {
+        return Ok(());
+    }
+    let text = format!("{path} is not read: set KLAMM_CONFIG to it, or remove it");
+    let secures = |(key, value): (&String, &String)| {
+        ["ssl.", "sasl.", "authorizer."].iter().any(|part| key.contains(part))
+            || key.contains("listener") && (value.contains("SSL:/") || value.contains("SASL_PLAINTEXT:/"))
+    };
+    if setup.key("zookeeper.connect").is_some() && keys.iter().any(secures) {
+        return Err(ConfigError(text));
+    }
+    setup.warnings.push(text);
     Ok(())
 }
 
@@ -231,11 +251,36 @@ fn create_topics(setup: &mut Setup<'_>) {
     }
 }
 
+/// Completes the arguments of `kafka-storage format`.
+pub(super) fn complete_format(setup: &mut Setup<'_>) {
+    // The broker logs the others.
+    setup.warnings.clear();
+    let given =
+        |setup: &Setup<'_>, options: &[&str]| options.iter().find_map(|option| setup.option(option, ""));
+    if let (Some(named), Some(id)) = (given(setup, &["-t", "--cluster-id"]), setup.variable("CLUSTER_ID"))
+        && named != id
+        && !named.is_empty()
+    {
+        let id = id.to_owned();
+        for word in &mut setup.arguments {
+            if let Some(option @ ("" | "-t" | "--cluster-id=")) = word.strip_suffix(named.as_str()) {
+                *word = format!("{option}{id}");
+            }
+        }
+        setup.warn_unused(&[format!("--cluster-id {named}")], "CLUSTER_ID is set");
+    }
+    // The sample files of Kafka 3 name the node itself as the only voter.
+    let modes = ["-s", "--standalone", "-I", "--initial-controllers", "-N", "--no-initial-controllers"];
+    if given(setup, &modes).or(setup.key(VOTERS)).or(setup.key(BOOTSTRAP)).is_none() {
+        setup.arguments.push("--standalone".to_owned());
+    }
+}
+
 /// Arguments that format a controller for Bitnami's `KAFKA_INITIAL_CONTROLLERS`.
 pub(super) fn format_arguments(setup: &mut Setup<'_>) -> Result<Option<Vec<String>>, ConfigError> {
     let name = "KAFKA_INITIAL_CONTROLLERS";
     let Some(controllers) = setup.take_variable(name) else { return Ok(None) };
-    if setup.key("controller.quorum.voters").is_some() {
+    if setup.key(VOTERS).is_some() {
         setup.warn_unused(&[name], "controller.quorum.voters is set");
         return Ok(None);
     }

@@ -74,6 +74,9 @@ pub(super) fn for_clients(setup: &Setup<'_>) -> Vec<Endpoint> {
 }
 
 pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
+    for key in [LISTENERS, ADVERTISED, MAP, INTER_BROKER] {
+        setup.prefer_plain_variable(key);
+    }
     for key in [LISTENERS, ADVERTISED] {
         // Testcontainers for .NET ends the list with a comma, and Compose files leave empty variables.
         match setup.key(key) {
@@ -164,7 +167,7 @@ fn advertise_former(setup: &mut Setup<'_>, former: &Former) {
 
 /// Opens listeners for a configuration without any.
 fn derive(setup: &mut Setup<'_>, former: &Former) {
-    let controller = controller_listener(setup);
+    let controller = controller_listener(setup, former);
     let mut open = if !setup.has_role("broker") {
         Vec::new()
     } else if let Some((_, source)) = setup.find(ADVERTISED) {
@@ -254,7 +257,7 @@ fn of_advertised(
 }
 
 /// Listener at which the other keys expect this node's controller.
-fn controller_listener(setup: &Setup<'_>) -> Option<Endpoint> {
+fn controller_listener(setup: &Setup<'_>, former: &Former) -> Option<Endpoint> {
     let (voters, own) = (setup.key(VOTERS).unwrap_or_default(), format!("{}@", setup.node_id()));
     let address = items(&voters).find_map(|voter| voter.strip_prefix(&own)).map(str::to_owned);
     let is_named = setup.key(CONTROLLER_NAMES).is_some() || !setup.has_role("broker");
@@ -265,7 +268,10 @@ fn controller_listener(setup: &Setup<'_>) -> Option<Endpoint> {
         None => return None,
     };
     // Without a name, the listener between brokers may serve the controller.
-    let is_needed = setup.has_role("controller") && (is_named || ![KAFKA_PORT, 29092].contains(&port));
+    let advertised = endpoints(setup, ADVERTISED).unwrap_or_default().into_iter().map(|one| one.port);
+    let is_of_broker =
+        advertised.chain(former.advertised_port).chain([KAFKA_PORT, 29092]).any(|other| other == port);
+    let is_needed = setup.has_role("controller") && (is_named || !is_of_broker);
     is_needed.then(|| Endpoint::new(&controller_name(setup), "", port))
 }
 

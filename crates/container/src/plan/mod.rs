@@ -122,6 +122,9 @@ pub(crate) fn make(
     zookeeper::apply(&mut setup)?;
     volumes::apply(&mut setup)?;
     let format = dialects::format_arguments(&mut setup)?.filter(|_| start != Start::Format);
+    if start == Start::Format {
+        dialects::complete_format(&mut setup);
+    }
     let node_id = Some(setup.node_id());
     let Setup { arguments, variables, warnings, .. } = setup;
     Ok(Plan { arguments, variables, format, handover: Handover { warnings, node_id, redpanda } })

@@ -139,6 +139,17 @@ impl<'a> Setup<'a> {
         variables_of(key).iter().filter_map(|(name, _)| self.variables.remove_entry(name)).collect()
     }
 
+    /// Lets `KAFKA_…` win over `KAFKA_CFG_…`: Bitnami's image does so for this key, and the others ignore the latter.
+    pub fn prefer_plain_variable(&mut self, key: &str) {
+        let [(prefixed, _), (plain, _)] = variables_of(key);
+        if let (Some(one), Some(other)) = (self.variable(&prefixed), self.variable(&plain))
+            && one != other
+        {
+            self.variables.remove(&prefixed);
+            self.warn_unused(&[prefixed], &format!("{plain} is set"));
+        }
+    }
+
     /// Returns the value of a key that klamm does not know.
     pub fn take(&mut self, key: &str) -> Option<String> {
         let value = self.key(key);

@@ -183,6 +183,10 @@ fn missing_listeners_are_derived_as_each_image_does() {
         ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT", "PLAINTEXT://:9092"),
         ("KAFKA_PORT=9094\nKAFKA_ADVERTISED_HOST_NAME=kafka", "PLAINTEXT://:9094 as kafka:9094"),
         ("KAFKA_LISTENERS=A://:1\nKAFKA_ADVERTISED_HOST_NAME=h\nKAFKA_ADVERTISED_PORT=2", "A://:1 as h:2"),
+        (
+            "KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://h:7\nKAFKA_CONTROLLER_QUORUM_VOTERS=1@h:7",
+            "PLAINTEXT://:9092 as h:7",
+        ),
         ("KAFKA_LISTENERS=A://:1\nKAFKA_PORT=tcp://10.0.0.1:9092", "A://:1"),
         (
             "KAFKA_LISTENERS=A://:1\nKAFKA_ADVERTISED_LISTENERS=A://_{HOSTNAME_COMMAND}:_{PORT_COMMAND}
@@ -280,6 +284,26 @@ fn variables_of_the_scripts_are_applied_or_reported() {
 }
 
 #[test]
+fn format_agrees_with_the_broker_that_follows() {
+    let format = |arguments, variables| {
+        let started = Container::default().volume("/bitnami").plan(Start::Format, arguments, variables);
+        let started = started.expect("a plan");
+        assert_eq!(started.key("log.dirs"), "/bitnami/kafka/data");
+        started.plan.arguments.join(" ")
+    };
+    assert_eq!(format("format -t a", ""), "format -t a --standalone");
+    assert_eq!(format("format -s --cluster-id=a", "CLUSTER_ID=b"), "format -s --cluster-id=b");
+    assert_eq!(format("format -t t", "CLUSTER_ID=b\nKAFKA_CONTROLLER_QUORUM_VOTERS=1@h:1"), "format -t b");
+}
+
+#[test]
+fn the_plain_variable_of_a_listener_key_wins_as_in_all_images() {
+    let both = start("KAFKA_CFG_LISTENERS=A://:1\nKAFKA_LISTENERS=B://:2");
+    assert_eq!(both.listeners(), "B://:2");
+    assert_eq!(both.warnings(), "KAFKA_CFG_LISTENERS has no effect: KAFKA_LISTENERS is set");
+}
+
+#[test]
 fn init_scripts_run_once() {
     let scripts = || {
         Container::default()
@@ -314,6 +338,19 @@ fn a_mounted_file_is_read_with_the_precedence_of_its_image() {
 }
 
 #[test]
+fn a_changed_sample_file_is_not_silently_ignored() {
+    let with = |content| {
+        let container = Container::default().file("/etc/kafka/kraft/server.properties", "a=1");
+        container.file("/opt/kafka/config/server.properties", content)
+    };
+    assert_eq!(with("a=1").start("").warnings(), "");
+    assert!(with("a=2").start("").warnings().contains("is not read"));
+    assert!(
+        with("ssl.client.auth=required").error("KAFKA_ZOOKEEPER_CONNECT=zk").contains("set KLAMM_CONFIG")
+    );
+}
+
+#[test]
 fn the_data_goes_to_the_volume_of_any_image() {
     for (volume, expected) in [
         ("/var/lib/kafka/data", "/var/lib/kafka/data"),
@@ -345,6 +382,10 @@ fn existing_data_is_preferred_and_unused_volumes_are_reported() {
     let upgraded = bitnami().file("/var/lib/kafka/data/meta.properties", OF_KLAMM).start("");
     assert_eq!(upgraded.key("log.dirs"), "/var/lib/kafka/data");
     assert!(upgraded.warnings().contains("set KLAMM_DATA_DIR=/bitnami/kafka/data and KLAMM_IMPORT=true"));
+    let imported = Container::default().volume("/bitnami").volume("/var/lib/kafka/data");
+    let imported =
+        imported.file("/bitnami/kafka/data/__cluster_metadata-0.klamm-future/meta.properties", OF_KLAMM);
+    assert_eq!(imported.start("").key("log.dirs"), "/bitnami/kafka/data");
     let earlier =
         Container::default().volume("/var/lib/kafka").file("/var/lib/kafka/klamm/meta.properties", OF_KLAMM);
     assert_eq!(earlier.start("").key("log.dirs"), "/var/lib/kafka/klamm");

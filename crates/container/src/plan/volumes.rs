@@ -47,6 +47,10 @@ fn content(host: &dyn Host, directory: &str) -> Content {
         Ok(text) if meta_properties::value(&text, "klamm.format").is_none() => Content::Kafka,
         // The broker reports a file that it cannot read.
         Ok(_) | Err(_) if host.exists(&path) => Content::Klamm,
+        // Kafka's files were deleted after an import.
+        Ok(_) | Err(_) if host.entries(directory).iter().any(|name| name.ends_with(".klamm-future")) => {
+            Content::Klamm
+        }
         Ok(_) | Err(_) => Content::None,
     }
 }

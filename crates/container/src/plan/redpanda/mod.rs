@@ -159,7 +159,7 @@ fn read(setup: &mut Setup<'_>, flags: &[(String, String)]) -> Result<Properties,
     let known = ["--config", "--set", "--node-id", "--mode", "--check", "--overprovisioned"];
     let is_known = |name: &str| known.contains(&name) || ADDRESSES.iter().any(|row| row.0 == name);
     let idle: Vec<&str> = flags.iter().map(|flag| flag.0.as_str()).filter(|name| !is_known(name)).collect();
-    setup.warn_unused(&idle, "they are for Redpanda's runtime");
+    setup.warn_unused(&idle, "klamm has no such flag");
     Ok(properties)
 }
 
