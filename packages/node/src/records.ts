@@ -1,3 +1,6 @@
+// Unlike `instanceof`, these checks also work in Jest, whose tests have globals of their own.
+import { types } from 'node:util'
+
 /** Record in a topic. */
 export interface StoredRecord {
   partition: number
@@ -16,7 +19,7 @@ export type Data = string | Uint8Array | number | boolean | object | null
 export interface NewRecord {
   key?: Data
   value?: Data
-  headers?: Record<string, Data> | [string, Data][]
+  headers?: Record<string, Data> | [string, Data][] | Map<string, Data>
   /** By default that of the key, as Java's producer chooses it. */
   partition?: number
   /** Milliseconds since 1970, a date, or a distance from the cluster's time such as `-2h`. */
@@ -37,7 +40,9 @@ export interface Line {
 
 function encode(data: Data = null): unknown {
   if (data === null || typeof data === 'string') return data
-  return data instanceof Uint8Array ? { base64: Buffer.from(data).toString('base64') } : { json: data }
+  if (types.isAnyArrayBuffer(data)) return { base64: Buffer.from(data).toString('base64') }
+  if (ArrayBuffer.isView(data)) return { base64: Buffer.from(data.buffer, data.byteOffset, data.byteLength).toString('base64') }
+  return { json: data }
 }
 
 function decode(data: Encoded): Buffer | null {
@@ -47,9 +52,9 @@ function decode(data: Encoded): Buffer | null {
 
 /** Returns a record as the lab takes it. Unknown fields stay, so that the lab refuses them. */
 export function toLine(record: NewRecord): unknown {
-  if (typeof record !== 'object') throw new TypeError("a record is an object: write { value: 'text' }")
+  if (typeof record !== 'object') throw new TypeError("invalid record: expected an object such as { value: 'text' }")
   const { key, value, headers = [], ...rest } = record
-  const pairs = Array.isArray(headers) ? headers : Object.entries(headers)
+  const pairs = Array.isArray(headers) || types.isMap(headers) ? [...(headers as Iterable<[string, Data]>)] : Object.entries(headers)
   return { ...rest, key: encode(key), value: encode(value), headers: pairs.map(([name, data]) => [name, encode(data)]) }
 }
 

@@ -91,6 +91,9 @@ test('records come back as they were written', async (t) => {
   assert.deepEqual(await cluster.records('orders'), [
     { partition: 1, offset: 0, timestamp, key, value: Buffer.from('{"text":"ü"}'), headers: [['a', null]] },
   ])
+  await cluster.produce('orders', { value: new Uint8Array([1, 2]).buffer, headers: new Map([['a', 'b']]), partition: 1 })
+  const { value, headers } = (await cluster.records('orders'))[1]
+  assert.deepEqual([value, headers], [Buffer.from([1, 2]), [['a', Buffer.from('b')]]])
   await assert.rejects(cluster.produce('orders', { vaule: 'a' }), /unknown record field vaule/)
   await cluster.produce('prices', { key: 'a', value: '1' }, { key: 'a', value: '2' })
   await cluster.do('compact topic=prices')
