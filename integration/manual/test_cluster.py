@@ -200,3 +200,36 @@ def test_migration(network: Network, examples: list[Example]) -> None:
     until("node 1 to be gone", lambda: "kafka1" not in client.machine.run(endpoints))
     assert client.consume("orders") == ["round trip"]
     assert "billing" in client.tool("consumer-groups --list")
+
+
+@runs("migration/import", "migration/import-variable", "migration/import-cleanup")
+def test_import(network: Network, examples: list[Example]) -> None:
+    command, variable, cleanup = examples
+    machine = network.machine("kafka1")
+    client = Client(machine, "kafka1:9092")
+    machine.write(
+        "server.properties",
+        "process.roles=broker,controller\nnode.id=1\nlog.dirs=/var/lib/kafka/data\n",
+        "listeners=PLAINTEXT://kafka1:9092,CONTROLLER://kafka1:9093\ncontroller.listener.names=CONTROLLER\n",
+        "controller.quorum.voters=1@kafka1:9093\n",
+    )
+    machine.environment |= {"KLAMM_CACHE": str(SHARED_CACHE), "KAFKA_HEAP_OPTS": "-Xmx512M"}
+    machine.environment["PEER_JVM"] = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1"
+    machine.run(f"{PEER}/tool kafka-storage format --config server.properties --cluster-id 57vrTPK0QV2Ms-X-yYF_4A")
+    kafka = machine.start(f"{PEER}/node server.properties")
+    kafka.line("Kafka Server started")
+    client.round_trip()
+    kafka.interrupt()
+
+    def assert_serves(start: Text) -> None:
+        broker = machine.serve(start)
+        client.await_record("orders", "round trip")
+        broker.stop()
+
+    copy, serve = command.parts
+    assert "imported node 1" in machine.run(copy)
+    assert_serves(serve)
+    assert_serves(variable)
+    machine.run(cleanup)
+    assert machine.run("ls -A /var/lib/kafka/data").split() == ["__cluster_metadata-0.klamm-future"]
+    assert_serves(variable)

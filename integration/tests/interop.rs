@@ -1,18 +1,18 @@
 //! Clusters with nodes of both klamm and Apache Kafka. Each can be follower, leader, voter and controller of the other. A
-//! cluster of Apache Kafka is migrated to klamm while clients are connected.
+//! cluster of Apache Kafka is migrated to klamm, or imported node by node, while clients are connected.
 //! Clients with tuned settings get the same from both.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
+use std::process::Command;
 use std::time::Duration;
 
-use integration::Client;
 use integration::cluster::client::Routes;
 use integration::cluster::work::{Load, Progress, under_load};
 use integration::cluster::{Cluster, Kind, Layout, Node, Voters};
 use integration::load::Shape;
-use integration::report;
+use integration::{Client, binary, report};
 
 const TOPIC: &str = "orders";
 const BOTH: &str = "broker,controller";
@@ -338,6 +338,86 @@ fn reassignment(cluster: &Cluster, topics: &[&str]) -> String {
         }
     }
     format!(r#"{{"version":1,"partitions":[{}]}}"#, entries.join(","))
+}
+
+/// Configurations, ACLs, users, transactions and deleted records, as Kafka's tools show them.
+fn stored_state(cluster: &mut Cluster) -> Vec<String> {
+    let questions = [
+        ("kafka-configs --describe --topic old", "retention.ms=-1"),
+        ("kafka-acls --list", "User:alice"),
+        ("kafka-configs --describe --entity-type users", "SCRAM-SHA-256"),
+        ("kafka-transactions list", "payments"),
+        ("kafka-get-offsets --topic old --time earliest", "old:0:4"),
+        (
+            "kafka-console-consumer --topic old --partition 0 --offset earliest --max-messages 6 --isolation-level read_committed",
+            "",
+        ),
+    ];
+    let ask = |(command, expected): (&str, &str)| {
+        let output = cluster.tools().run(command).success();
+        output.contains(expected);
+        // The coordinator of a transaction may move.
+        if expected == "payments" { String::new() } else { output.stdout }
+    };
+    questions.into_iter().map(ask).collect()
+}
+
+#[test]
+fn a_cluster_of_kafka_is_imported_node_by_node() {
+    let disks = tempfile::tempdir().expect("a temporary directory");
+    let disk = |name: &str| disks.path().join(name).display().to_string();
+    let layout = Layout::three(Kind::Kafka, Voters::Initial)
+        .quick()
+        .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .with("super.users", "User:ANONYMOUS")
+        .with("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT")
+        .with("offsets.topic.num.partitions", "2")
+        .with("transaction.state.log.num.partitions", "2")
+        .with("metadata.log.max.record.bytes.between.snapshots", "2000")
+        .with_node_config(2, "log.dirs", &format!("{},{}", disk("a"), disk("b")))
+        .with_node_config(2, "metadata.log.dir", &disk("metadata"));
+    let mut cluster = Cluster::start(layout);
+    cluster.routes().create_topic(TOPIC, 3, 3, &[]);
+    cluster.routes().create_topic("old", 1, 3, &[("retention.ms", "-1")]);
+    fs::write(
+        disk("delete.json"),
+        r#"{"partitions":[{"topic":"old","partition":0,"offset":4}],"version":1}"#,
+    )
+    .expect("a file");
+    let produce = "kafka-producer-perf-test --topic old --num-records 10 --record-size 20 --throughput -1";
+    for command in [
+        &format!("{produce} --transactional-id payments --transaction-duration-ms 60000"),
+        &format!("kafka-delete-records --offset-json-file {}", disk("delete.json")),
+        "kafka-acls --add --allow-principal User:alice --operation Read --topic old",
+        "kafka-configs --alter --user alice --add-config SCRAM-SHA-256=[password=secret]",
+    ] {
+        drop(cluster.tools().run(command).success());
+    }
+    let before = stored_state(&mut cluster);
+    let mut import = Command::new(binary());
+    let refused =
+        import.arg("import").arg(cluster.node(1).data()).args(["--data-dir", &disk("early")]).output();
+    let refused = refused.expect("klamm can be started");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("Apache Kafka is running"), "{refused:?}");
+    let summary = under_load(&mut cluster, &load(), |cluster, progress| {
+        for id in 1..=3 {
+            progress.await_batches(cluster, 5);
+            if id == 2 {
+                cluster.kill9(id);
+            } else {
+                cluster.terminate(id);
+            }
+            cluster.launch_imported(id);
+            cluster.await_brokers();
+            cluster.await_in_sync(TOPIC);
+            cluster.await_in_sync("old");
+            let log = cluster.node(id).log_text();
+            assert!(log.contains(&format!("imported node {id} of cluster")), "{log}");
+        }
+        progress.await_batches(cluster, 5);
+    });
+    assert_eq!(stored_state(&mut cluster), before);
+    report(&format!("a cluster of Kafka imported node by node: {summary:?}"));
 }
 
 #[test]

@@ -453,6 +453,14 @@ impl Cluster {
         self.launch_to(id, Output::File);
     }
 
+    /// Starts klamm in place of a stopped node of Apache Kafka, with the same configuration and `KLAMM_IMPORT=true`.
+    pub fn launch_imported(&mut self, id: i32) {
+        let node = self.node_mut(id);
+        node.kind = Kind::Klamm;
+        node.environment.push(("KLAMM_IMPORT", "true".to_owned()));
+        node.launch(Output::File);
+    }
+
     /// Starts a stopped node with another target for its log output.
     pub fn launch_to(&mut self, id: i32, output: Output) {
         self.node_mut(id).launch(output);

@@ -48,7 +48,7 @@ pub struct Node {
     reader: Option<PipeReader>,
     /// Injected disk errors, for klamm on a file system of its own.
     pub(super) faults: Option<Faults>,
-    environment: Vec<(&'static str, String)>,
+    pub(super) environment: Vec<(&'static str, String)>,
 }
 
 impl Node {
