@@ -83,10 +83,10 @@ link() {
 }
 
 install_tools
-# libproc generates its bindings only on a Mac, and carries a copy for its documentation.
+# libproc generates its bindings only on a Mac, and carries a copy for its documentation. A newer time would make cargo compile it again.
 RUSTC_WRAPPER="$(
   tool rustc-wrapper <<'END'
-if [ "${CARGO_CRATE_NAME-}" = libproc ]; then cp "$CARGO_MANIFEST_DIR/docs_rs/osx_libproc_bindings.rs" "$OUT_DIR"; fi
+if [ "${CARGO_CRATE_NAME-}" = libproc ]; then cp -p "$CARGO_MANIFEST_DIR/docs_rs/osx_libproc_bindings.rs" "$OUT_DIR"; fi
 exec "$@"
 END
 )"
