@@ -5,8 +5,9 @@ use std::io::{self, Write as _};
 
 use super::exit_code;
 use crate::launch;
-use crate::plan::{self, Start};
+use crate::plan::{self, Host as _, Start, scram};
 use crate::system::{self, System};
+use klamm_base::platform;
 use klamm_client::failure::Failure;
 
 /// Runs a built-in tool in this process.
@@ -18,7 +19,21 @@ pub(super) fn builtin(name: &str, words: &[String]) -> Result<(), Failure> {
 /// Runs a tool that old health checks call with `--zookeeper`. Next to the broker, that means its cluster.
 pub(crate) fn tool(name: &str, words: &[String]) -> Result<(), Failure> {
     let broker = |zookeeper: &str| plan::broker_behind(zookeeper, system::variables(), &System);
-    builtin(name, &without_zookeeper(words, broker).unwrap_or_else(|| words.to_vec()))
+    let Some(replaced) = without_zookeeper(words, broker) else { return builtin(name, words) };
+    if name == "configs" && defer_users(words)? {
+        return Ok(writeln!(io::stdout(), "The user is added when the broker starts for the first time.")?);
+    }
+    builtin(name, &replaced)
+}
+
+/// Leaves SCRAM credentials for a broker that has not started yet. Returns false if there is none to take them.
+fn defer_users(words: &[String]) -> io::Result<bool> {
+    let is_before_start =
+        || System.output("ps -o args", &plan::Values::new()).is_ok_and(|all| scram::is_before_start(&all));
+    let Some(lines) = scram::lines_of(words).filter(|_| is_before_start()) else { return Ok(false) };
+    platform::file_options(0o600).create(true).append(true).open(scram::FILE)?.write_all(lines.as_bytes())?;
+    // A broker that started meanwhile may have missed the file.
+    Ok(is_before_start())
 }
 
 fn without_zookeeper(words: &[String], broker: impl Fn(&str) -> Option<String>) -> Option<Vec<String>> {

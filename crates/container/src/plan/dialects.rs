@@ -2,8 +2,8 @@
 //!
 //! The security variables are in `klamm_config::images`, as they also work outside of the image.
 
-use super::listeners::{BOOTSTRAP, VOTERS};
-use super::setup::{Setup, is_true};
+use super::listeners::{ADVERTISED, BOOTSTRAP, LISTENERS, MAP, VOTERS};
+use super::setup::{Setup, is_true, items};
 use super::{Host, Values};
 use klamm_config::ConfigError;
 use klamm_config::security::AUTHORIZER;
@@ -56,6 +56,13 @@ const CONFLUENT: Dialect = Dialect {
 };
 
 const BITNAMI_MOUNTED: &str = "/bitnami/kafka/config";
+
+/// File that cp-kafka writes and starts with. Scripts append keys to it.
+const CONFLUENT_FILE: &str = "/etc/kafka/kafka.properties";
+/// File that apache/kafka starts with if it gets no configuration.
+const APACHE_DEFAULT_FILE: &str = "/etc/kafka/docker/server.properties";
+/// Keys that grant access without an ACL.
+const GRANTS: [&str; 2] = ["allow.everyone.if.no.acl.found", "super.users"];
 
 /// `bitnami/kafka` and `bitnamilegacy/kafka`.
 const BITNAMI: Dialect = Dialect {
@@ -193,7 +200,10 @@ fn read_mounted_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
         })
         .map(|(directory, actual)| (directory, format!("{actual}/server.properties")))
         .filter(|(_, path)| setup.host.exists(path));
-    let Some((directory, path)) = found.next() else { return check_sample_file(setup) };
+    let Some((directory, path)) = found.next() else {
+        read_internal_file(setup)?;
+        return check_sample_file(setup);
+    };
     let others: Vec<String> = found.map(|(_, path)| path).collect();
     setup.warn_unused(&others, &format!("{path} is read instead"));
     setup.file = setup.host.properties(&path)?;
@@ -206,11 +216,54 @@ fn read_mounted_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
             let names: Vec<String> = removed.map(|(name, _)| name).collect();
             setup.warn_unused(&names, &format!("{path} sets {key}"));
         }
+        let granting = GRANTS.iter().flat_map(|key| setup.remove_variables(key));
+        let names: Vec<String> = granting.map(|(name, _)| name).collect();
+        setup.warn_unused(&names, &format!("only {path} may grant access"));
     }
     if BITNAMI.config_directories.contains(&directory) {
         setup.preferred_directory = setup.file.remove("log.dirs");
     }
     Ok(())
+}
+
+/// Reads a file that belongs to the scripts of an image, if the user has put keys there.
+fn read_internal_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
+    let is_configured = [LISTENERS, ADVERTISED, "process.roles"].iter().any(|key| setup.key(key).is_some());
+    for path in [CONFLUENT_FILE, APACHE_DEFAULT_FILE] {
+        let keys = if setup.host.exists(path) { setup.host.properties(path)? } else { Values::new() };
+        if keys.is_empty() {
+            continue;
+        }
+        if path == APACHE_DEFAULT_FILE && (is_configured || !setup.file.is_empty()) {
+            setup.warn_unused(&[path], "there is another configuration");
+            continue;
+        }
+        // In cp-kafka the order of the steps decides whether the file or a variable wins.
+        for entry @ (key, value) in &keys {
+            if setup.key(key).is_none_or(|set| set == value.trim()) {
+                continue;
+            }
+            if is_for_security(entry) {
+                return Err(ConfigError(format!(
+                    "{path} and a variable or option set {key} to different values: remove one of them"
+                )));
+            }
+            setup.warn_unused(&[format!("{key} in {path}")], "a variable or option sets it");
+        }
+        setup.file = keys;
+        setup.set_variable("KLAMM_CONFIG", path);
+    }
+    Ok(())
+}
+
+fn is_for_security((key, value): (&String, &String)) -> bool {
+    ["ssl.", "sasl.", "authorizer."].iter().chain(&GRANTS).any(|part| key.contains(part))
+        || key.contains("listener") && ["SSL:/", "SASL_PLAINTEXT:/"].iter().any(|part| value.contains(part))
+        || key == MAP
+            && items(value).any(|item| {
+                item.split_once(':')
+                    .is_some_and(|(name, protocol)| name != protocol && protocol != "PLAINTEXT")
+            })
 }
 
 /// Reports a changed sample file. Only wurstmeister's image reads it unasked, and that one needs ZooKeeper.
@@ -221,11 +274,7 @@ fn check_sample_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
         return Ok(());
     }
     let text = format!("{path} is not read: set KLAMM_CONFIG to it, or remove it");
-    let secures = |(key, value): (&String, &String)| {
-        ["ssl.", "sasl.", "authorizer."].iter().any(|part| key.contains(part))
-            || key.contains("listener") && (value.contains("SSL:/") || value.contains("SASL_PLAINTEXT:/"))
-    };
-    if setup.key("zookeeper.connect").is_some() && keys.iter().any(secures) {
+    if setup.key("zookeeper.connect").is_some() && keys.iter().any(is_for_security) {
         return Err(ConfigError(text));
     }
     setup.warnings.push(text);
@@ -257,23 +306,32 @@ pub(super) fn complete_format(setup: &mut Setup<'_>) {
     setup.warnings.clear();
     let given =
         |setup: &Setup<'_>, options: &[&str]| options.iter().find_map(|option| setup.option(option, ""));
-    if let (Some(named), Some(id)) = (given(setup, &["-t", "--cluster-id"]), setup.variable("CLUSTER_ID"))
+    // Scripts for cp-kafka format with a new random id at each start.
+    let is_repeated = setup.config_file().as_deref() == Some(CONFLUENT_FILE)
+        && given(setup, &["-g", "--ignore-formatted"]).is_some();
+    let of_variable = setup.variable("CLUSTER_ID").map(|id| (id.to_owned(), "CLUSTER_ID is set"));
+    let stored =
+        setup.stored("cluster.id").filter(|_| is_repeated).map(|id| (id, "the data directory has an id"));
+    if let (Some(named), Some((id, reason))) = (given(setup, &["-t", "--cluster-id"]), of_variable.or(stored))
         && named != id
         && !named.is_empty()
     {
-        let id = id.to_owned();
         for word in &mut setup.arguments {
             if let Some(option @ ("" | "-t" | "--cluster-id=")) = word.strip_suffix(named.as_str()) {
                 *word = format!("{option}{id}");
             }
         }
-        setup.warn_unused(&[format!("--cluster-id {named}")], "CLUSTER_ID is set");
+        setup.warn_unused(&[format!("--cluster-id {named}")], reason);
     }
     // The sample files of Kafka 3 name the node itself as the only voter.
     let modes = ["-s", "--standalone", "-I", "--initial-controllers", "-N", "--no-initial-controllers"];
     if given(setup, &modes).or(setup.key(VOTERS)).or(setup.key(BOOTSTRAP)).is_none() {
         setup.arguments.push("--standalone".to_owned());
     }
+}
+
+pub(super) fn cluster_id<'a>(setup: &'a Setup<'_>) -> Option<&'a str> {
+    ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"].iter().find_map(|name| setup.variable(name))
 }
 
 /// Arguments that format a controller for Bitnami's `KAFKA_INITIAL_CONTROLLERS`.
@@ -288,10 +346,8 @@ pub(super) fn format_arguments(setup: &mut Setup<'_>) -> Result<Option<Vec<Strin
     if !setup.has_role("controller") || setup.variable("KLAMM_IMPORT").is_some_and(is_true) {
         return Ok(None);
     }
-    let names = ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
-    let id = names.iter().find_map(|name| setup.variable(name));
-    let id =
-        id.ok_or_else(|| ConfigError(format!("{name} needs KAFKA_CLUSTER_ID, the same on all nodes")))?;
+    let id = cluster_id(setup)
+        .ok_or_else(|| ConfigError(format!("{name} needs KAFKA_CLUSTER_ID, the same on all nodes")))?;
     let arguments =
         ["format", "--ignore-formatted", "--cluster-id", id, "--initial-controllers", controllers.as_str()];
     Ok(Some(arguments.map(str::to_owned).to_vec()))

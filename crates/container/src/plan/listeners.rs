@@ -237,9 +237,10 @@ fn of_advertised(
     former: &Former,
 ) -> Vec<Endpoint> {
     // Only the images of Apache and Confluent derive the port, and only from their variable.
+    let is_bitnami = setup.variables.keys().any(|name| name.starts_with("KAFKA_CFG_"));
     if let [only] = &advertised[..]
         && only.name == "PLAINTEXT"
-        && source != Source::Variable
+        && (source != Source::Variable || is_bitnami)
     {
         return vec![Endpoint::new(&only.name, "", former.port.unwrap_or(KAFKA_PORT))];
     }

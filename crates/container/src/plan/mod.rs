@@ -6,6 +6,7 @@
 mod dialects;
 mod listeners;
 mod redpanda;
+pub(crate) mod scram;
 mod setup;
 #[cfg(test)]
 mod tests;
@@ -121,7 +122,9 @@ pub(crate) fn make(
     listeners::apply(&mut setup)?;
     zookeeper::apply(&mut setup)?;
     volumes::apply(&mut setup)?;
-    let format = dialects::format_arguments(&mut setup)?.filter(|_| start != Start::Format);
+    setup.complete_node_id();
+    let format = dialects::format_arguments(&mut setup)?;
+    let format = scram::add_to_format(&mut setup, format)?.filter(|_| start != Start::Format);
     if start == Start::Format {
         dialects::complete_format(&mut setup);
     }

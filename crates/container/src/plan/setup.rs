@@ -2,7 +2,7 @@
 
 use super::{Host, Values};
 use klamm_config::unused::no_effect;
-use klamm_config::{ConfigError, file, overrides};
+use klamm_config::{ConfigError, file, meta_properties, overrides};
 
 /// Place that sets a key, in the order of klamm's precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +25,10 @@ pub(super) struct Setup<'a> {
     pub file: Values,
     /// Directory that a file asks for which earlier images did not read: they may have left the data elsewhere.
     pub preferred_directory: Option<String>,
+    /// The data directory, once it is chosen.
+    pub directory: Option<String>,
+    /// Id for a new node that has none configured.
+    pub default_node_id: Option<u32>,
     overrides: Values,
 }
 
@@ -44,6 +48,8 @@ impl<'a> Setup<'a> {
             warnings: Vec::new(),
             file,
             preferred_directory: None,
+            directory: None,
+            default_node_id: None,
             overrides,
         };
         let mut pairs = overrides::parse(setup.variable("KLAMM_OVERRIDE").unwrap_or_default())?;
@@ -159,6 +165,21 @@ impl<'a> Setup<'a> {
 
     pub fn node_id(&self) -> String {
         self.key("node.id").or_else(|| self.key("broker.id")).unwrap_or_else(|| "1".to_owned())
+    }
+
+    /// Returns a value of the data directory's `meta.properties`.
+    pub fn stored(&self, key: &str) -> Option<String> {
+        let path = format!("{}/{}", self.directory.as_ref()?, meta_properties::FILE);
+        meta_properties::value(&self.host.read(&path).ok()?, key)
+    }
+
+    /// Applies the default node id, unless the configuration or the data directory has one.
+    pub fn complete_node_id(&mut self) {
+        let is_configured = self.key("node.id").or_else(|| self.key("broker.id")).is_some();
+        if let Some(default) = self.default_node_id.filter(|_| !is_configured) {
+            let id = self.stored("node.id").unwrap_or_else(|| default.to_string());
+            self.set("node.id", &id);
+        }
     }
 
     pub fn has_role(&self, role: &str) -> bool {

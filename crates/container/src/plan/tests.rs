@@ -517,3 +517,104 @@ fn redpandas_security_is_applied_or_refused() {
         assert!(error.contains(expected), "{flags}: {error}");
     }
 }
+
+#[test]
+fn keys_in_the_files_of_the_scripts_are_not_dropped() {
+    let (confluent, apache) = ("/etc/kafka/kafka.properties", "/etc/kafka/docker/server.properties");
+    let with = |path, content| Container::default().file(path, content);
+    for path in [confluent, apache] {
+        let started = with(path, "listeners=SSL://:1").start("");
+        assert_eq!((started.key("listeners"), started.variable("KLAMM_LISTEN")), ("SSL://:1", ""), "{path}");
+    }
+    assert_eq!(with(confluent, "# empty").start("").variable("KLAMM_CONFIG"), "");
+    let open =
+        "KAFKA_LISTENERS=A://:1\nKAFKA_NUM_PARTITIONS=2\nKAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT";
+    for secured in ["listeners=SSL://:1", "listener.security.protocol.map=A:SSL"] {
+        assert!(with(confluent, secured).error(open).contains("different values"), "{secured}");
+    }
+    assert!(with(confluent, "num.partitions=3").start(open).warnings().starts_with("num.partitions in /etc"));
+    let replaced = with(apache, "listeners=SSL://:1").start(open);
+    assert!(replaced.warnings().starts_with(apache) && replaced.variable("KLAMM_CONFIG").is_empty());
+}
+
+#[test]
+fn variables_grant_no_access_next_to_bitnamis_mounted_file() {
+    let container = Container::default().file("/bitnami/kafka/config/server.properties", "num.partitions=2");
+    let started = container.start("KAFKA_CFG_ALLOW_EVERYONE_IF_NO_ACL_FOUND=true");
+    assert_eq!(started.key("allow.everyone.if.no.acl.found"), "");
+    assert!(started.warnings().ends_with("may grant access"));
+}
+
+#[test]
+fn bitnami_does_not_derive_the_port_from_the_plain_variable() {
+    let started = start("KAFKA_CFG_NUM_PARTITIONS=2\nKAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:29092");
+    assert_eq!(started.listeners(), "PLAINTEXT://:9092 as localhost:29092");
+}
+
+#[test]
+fn a_volume_with_only_hidden_files_is_empty() {
+    let with = |point| Container::default().volume(point).file(&format!("{point}/.gitkeep"), "").start("");
+    assert_eq!(with("/kafka").key("log.dirs"), "/kafka/kafka-logs-1");
+    assert!(with("/srv").warnings().starts_with("the volume at /srv is not used"));
+}
+
+#[test]
+fn a_repeated_format_for_cp_kafka_keeps_the_cluster_id() {
+    let container = Container::default()
+        .file("/var/lib/kafka/data/meta.properties", &format!("{OF_KLAMM}\ncluster.id=old"))
+        .file("/etc/kafka/kafka.properties", "");
+    let id = |more: &str| {
+        let started = container.plan(Start::Format, &format!("format -t new {more}"), "");
+        started.expect("a plan").plan.arguments.swap_remove(2)
+    };
+    assert_eq!(id("--ignore-formatted -c /etc/kafka/kafka.properties"), "old");
+    assert_eq!([id("--ignore-formatted"), id("-c /etc/kafka/kafka.properties")], ["new", "new"]);
+}
+
+#[test]
+fn redpandas_nodes_get_distinct_ids_without_asking() {
+    let id = |container: Container, flags: &str| {
+        let started =
+            container.plan(Start::Redpanda, &format!("--seeds rp-0 --advertise-rpc-addr {flags}"), "");
+        started.expect("a plan").key("node.id").to_owned()
+    };
+    let fresh = |flags| id(Container::default(), flags);
+    assert_eq!(["rp-0", "rp-1", "rp-2", "rp-2 --node-id 7"].map(fresh), ["", "2", "3", "7"]);
+    let hashed = BTreeSet::from(["left", "right", "rp-0:1", "rp-0:2", "other-1"].map(fresh));
+    assert!(hashed.len() == 5 && hashed.iter().all(|id| id.len() > 3), "{hashed:?}");
+    let used =
+        Container::default().file("/var/lib/kafka/data/meta.properties", &format!("{OF_KLAMM}\nnode.id=5"));
+    assert_eq!(id(used, "rp-1"), "5");
+}
+
+#[test]
+fn users_that_are_added_before_the_start_become_initial_users() {
+    let lines = |line: &str| scram::lines_of(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
+    let add = "--zookeeper zk --alter --add-config SCRAM-SHA-256=[password=a],SCRAM-SHA-512=[password=b]";
+    let first = lines(&format!("{add} --entity-type users --entity-name u")).expect("credentials");
+    let second = lines("--zookeeper=zk --alter --user u --add-config=SCRAM-SHA-512=[password=c]")
+        .expect("credentials");
+    for other in
+        [",producer_byte_rate=1 --user u", " --user u --client c", " --entity-type topics --entity-name u"]
+    {
+        assert_eq!(lines(&format!("{add}{other}")), None, "{other}");
+    }
+    let container = || Container::default().file(scram::FILE, &format!("{first}{second}"));
+    assert_eq!(
+        container().start("").plan.format.expect("a format step").join(" "),
+        "format --standalone --add-scram=SCRAM-SHA-256=[name=u,password=a] --add-scram=SCRAM-SHA-512=[name=u,password=c]"
+    );
+    let used = container()
+        .file("/var/lib/kafka/data/meta.properties", &format!("{OF_KLAMM}\ncluster.id=c"))
+        .start("");
+    assert!(
+        used.plan.format.is_none() && used.warnings().contains("only adds users to a new data directory")
+    );
+
+    let (script, tool) = ("bash -c kafka-configs; exec /run.sh", "/usr/bin/klamm container configs --alter");
+    assert!(scram::is_before_start(&format!("{script}\n{tool}")));
+    assert!(!scram::is_before_start(&format!("bash -c kafka-configs\n{tool}")));
+    for broker in ["/usr/bin/klamm", "/usr/bin/klamm --tls", "/usr/bin/klamm container start"] {
+        assert!(!scram::is_before_start(&format!("{script}\n{broker}\n{tool}")), "{broker}");
+    }
+}

@@ -55,6 +55,11 @@ fn content(host: &dyn Host, directory: &str) -> Content {
     }
 }
 
+/// Names in a directory, without those such as `.gitkeep`.
+fn visible(host: &dyn Host, directory: &str) -> Vec<String> {
+    host.entries(directory).into_iter().filter(|name| !name.starts_with('.')).collect()
+}
+
 struct Mounts(Vec<Mount>);
 
 impl Mounts {
@@ -92,6 +97,7 @@ pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
         keep_secrets(setup, &directory);
         directory
     };
+    setup.directory = Some(directory.clone());
     // A config provider supplies the name later.
     if !is_image || !directory.starts_with('/') || directory.contains("${") {
         return Ok(());
@@ -113,7 +119,7 @@ pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
             |candidate: &&String| mounts.holding(candidate).is_some_and(|found| found.point == mount.point);
         let meant = candidates.iter().find(holds).or_else(|| {
             let is_for_data =
-                host.entries(&mount.point).is_empty() || content(host, &mount.point) != Content::None;
+                visible(host, &mount.point).is_empty() || content(host, &mount.point) != Content::None;
             is_for_data.then_some(&mount.point)
         });
         let Some(meant) = meant.filter(|meant| Some(meant.as_str()) != setup.variable("KLAMM_SECRETS_DIR"))
@@ -144,7 +150,7 @@ fn configured(setup: &Setup<'_>) -> Option<String> {
 fn candidates(setup: &Setup<'_>) -> Vec<String> {
     let mut all = DIRECTORIES.map(str::to_owned).to_vec();
     // wurstmeister appends the host name, which changes with the container. Other files mount scripts here.
-    let entries = setup.host.entries(WURSTMEISTER);
+    let entries = visible(setup.host, WURSTMEISTER);
     if entries.is_empty() || entries.iter().any(|name| name.starts_with("kafka-logs")) {
         let named = format!("{WURSTMEISTER}/kafka-logs-{}", setup.host.name());
         let is_used = setup.host.exists(&named);

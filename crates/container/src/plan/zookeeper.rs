@@ -55,7 +55,8 @@ pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     Err(ConfigError(format!(
         "this is one of several brokers ({evidence}), but only ZooKeeper joins them, which klamm does not use.\n\
          Replace KAFKA_ZOOKEEPER_CONNECT in every broker by\n\n  {line}\n\n\
-         with one entry for each broker: its id, and the address that its listener {} advertises.\n\
+         with one entry for each broker: its id, and the address that its listener {} advertises. Only this \
+         broker's entry is certain.\n\
          If this is the only broker, remove KAFKA_ZOOKEEPER_CONNECT and set the replication factors to 1.",
         own.name
     )))

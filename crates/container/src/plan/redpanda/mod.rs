@@ -249,13 +249,31 @@ fn open_listeners(
 fn join(setup: &mut Setup<'_>, own: &Endpoint, seeds: &[Endpoint]) {
     let is_own =
         |seed: &Endpoint| seed.port == own.port && (seed.host == own.host || setup.host.is_own(&seed.host));
-    if seeds.first().is_none_or(is_own) {
-        return;
-    }
+    let Some(first) = seeds.first().filter(|first| !is_own(first)) else { return };
     let others: Vec<String> =
         seeds.iter().filter(|seed| !is_own(seed)).map(|seed| host_port(&seed.host, seed.port)).collect();
     setup.fill(BOOTSTRAP, &others.join(","), "--seeds");
     setup.fill("controller.quorum.auto.join.enable", "true", "--seeds");
+    setup.default_node_id = Some(id_of_address(own, first));
+}
+
+/// Derives a node's id from its address: nodes that ask a controller for a free id at the same moment get the same one.
+/// Numbered host names count on from the first seed, which is node 1. Other addresses are hashed.
+fn id_of_address(own: &Endpoint, first: &Endpoint) -> u32 {
+    const FIRST_HASHED: u32 = 1_000;
+    let numbered = |host: &str| {
+        let stem = host.trim_end_matches(|letter: char| letter.is_ascii_digit());
+        Some((stem.to_owned(), host[stem.len()..].parse::<u32>().ok()?))
+    };
+    let distance = numbered(&own.host)
+        .zip(numbered(&first.host))
+        .filter(|((stem, _), (other, _))| stem == other && own.port == first.port)
+        .and_then(|((_, number), (_, start))| number.checked_sub(start));
+    if let Some(distance) = distance.filter(|distance| (1..FIRST_HASHED - 1).contains(distance)) {
+        return 1 + distance;
+    }
+    let address = host_port(&own.host, own.port);
+    FIRST_HASHED + address.bytes().fold(0, |hash, byte| (hash * 257 + u32::from(byte)) % 999_983)
 }
 
 /// Translates SASL on all listeners to klamm's users, and refuses other protection.
