@@ -17,6 +17,7 @@ use crate::target::{Origin, Target};
 use crate::{Interrupt, megabytes};
 use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
+use klamm_base::types::Offset;
 use klamm_base::{info, platform, warn};
 use klamm_config::TopicConfig;
 use klamm_log::{LogHistory, LogImport, LogManager, LogSettings};
@@ -81,6 +82,23 @@ fn estimated_size(log: &LogPlan) -> Result<u64, ImportError> {
     Ok(segments.iter().map(|segment| segment.bytes).sum::<u64>() - unused)
 }
 
+/// Returns the largest offset at which a producer snapshot describes the log: one may outlast records that were not
+/// fsynced. Only then is the end of the log read twice.
+fn snapshot_limit(log: &LogPlan) -> Result<Offset, ImportError> {
+    let from = log.expected.from.max(log.expected.recovery_point);
+    let mut end = from;
+    if log.files.last_snapshot().is_some_and(|snapshot| snapshot.offset > from) {
+        scan(&log.files, Expected { from, ..log.expected }, |item| {
+            end = match item {
+                Item::Segment(segment) => end.max(segment.offset),
+                Item::Batch(batch) => batch.last_offset() + 1,
+            };
+            Ok(())
+        })?;
+    }
+    Ok(end)
+}
+
 impl Copier<'_> {
     fn copy_all(&mut self, plan: &Plan, sizes: &[u64]) -> Result<(), ImportError> {
         let existing: Vec<_> = plan.logs().map_while(|log| self.logs.get(log.topic_id, log.name.1)).collect();
@@ -107,7 +125,7 @@ impl Copier<'_> {
             log_start: expected.from,
             high_watermark: plan.high_watermark,
             epochs: files.epochs()?,
-            producers: files.producers(expected.from)?,
+            producers: files.producers(expected.from, snapshot_limit(plan)?)?,
         };
         let partition = self.logs.create(topic, plan.topic_id, *number, Arc::clone(&self.config))?;
         let mut log = LogImport::begin(Arc::clone(&partition), history);
@@ -149,6 +167,15 @@ impl Copier<'_> {
                  ends at offset {offset}, without the last {} bytes",
                 segment.path.display(),
                 segment.bytes - position + later_bytes
+            ));
+        }
+        let log_end = partition.offsets().log_end;
+        if log_end < plan.committed {
+            self.warn(format!(
+                "{} ends at offset {log_end}, below Kafka's high watermark {}: unless the topic was just recreated or \
+                 another replica has them, committed records are lost",
+                files.directory.display(),
+                plan.committed
             ));
         }
         self.step(partition.name(), partition.size_bytes())

@@ -95,8 +95,10 @@ pub fn import(
             (imported.copied, imported.warnings) = (Some((plan.partitions.len(), bytes)), warnings);
         }
     }
-    target.publish(interrupt)?;
     target.check_origin(&source)?;
+    target.publish(interrupt)?;
+    // The owner of an earlier run's copy is checked once its `meta.properties` is in place.
+    target.is_copied(&source)?;
     Ok(imported)
 }
 

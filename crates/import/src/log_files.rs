@@ -92,10 +92,21 @@ impl LogFiles {
             .unwrap_or_default())
     }
 
-    /// Reads the newest producer snapshot above the log start. Like Kafka, skips invalid ones: they are written without
-    /// fsync, and the log has the same information.
-    pub fn producers(&self, log_start: Offset) -> Result<Option<(Offset, Vec<ProducerEntry>)>, ImportError> {
-        let is_usable = |file: &&LogFile| file.offset > log_start && file.bytes <= SNAPSHOT_BYTES_MAX;
+    /// Newest producer snapshot. The log has reached its offset, and a truncation by Kafka would have deleted it.
+    pub fn last_snapshot(&self) -> Option<&LogFile> {
+        self.snapshots.last()
+    }
+
+    /// Reads the newest producer snapshot above the start of the log and not above its end. Like Kafka, skips invalid
+    /// ones: they are written without fsync, and the log has the same information.
+    pub fn producers(
+        &self,
+        log_start: Offset,
+        log_end: Offset,
+    ) -> Result<Option<(Offset, Vec<ProducerEntry>)>, ImportError> {
+        let is_usable = |file: &&LogFile| {
+            file.offset > log_start && file.offset <= log_end && file.bytes <= SNAPSHOT_BYTES_MAX
+        };
         for file in self.snapshots.iter().rev().filter(is_usable) {
             if let Ok(entries) = producer_snapshot::decode(&fs::read(&file.path).at(&file.path)?) {
                 return Ok(Some((file.offset, entries)));

@@ -64,7 +64,8 @@ impl Metadata {
             is_clean: source.clean_epoch().is_some(),
             epoch_max: epoch_max(&files, Some(election.epoch).filter(|epoch| *epoch > 0))?,
         };
-        if last_epoch(&files, expected)?.is_some_and(|last| last < replay.epoch) {
+        let is_replaced = last_epoch(&files, expected)?.is_some_and(|last| last < replay.epoch);
+        if is_replaced {
             // Kafka ended after it had fetched the snapshot, and before it deleted the log that the snapshot replaces.
             files.segments.clear();
         }
@@ -76,6 +77,9 @@ impl Metadata {
             };
             replayed.map_err(|problem| damaged(&files.directory, problem, RESTORE))
         })?;
+        if !is_replaced {
+            check_end(&files, replay.next_offset)?;
+        }
         let image = replay.loader.image().clone();
         check_features(&image, &files.directory)?;
         let is_alone = replay.voters == [source.node_id];
@@ -87,6 +91,7 @@ impl Metadata {
             expected,
             // The quorum determines it.
             high_watermark: 0,
+            committed: 0,
             may_have_gaps: false,
         };
         let static_quorum = Some(static_quorum).filter(|_| !replay.is_dynamic);
@@ -113,6 +118,15 @@ fn last_epoch(files: &LogFiles, expected: Expected) -> Result<Option<LeaderEpoch
         return Err(damaged(&torn.segment.path, problem, RESTORE_OR_RECOVER));
     }
     Ok(last)
+}
+
+/// Refuses a log that has lost whole batches at its end, by the producer snapshot that Kafka writes when it stops.
+fn check_end(files: &LogFiles, end: Offset) -> Result<(), ImportError> {
+    let Some(snapshot) = files.last_snapshot().filter(|snapshot| snapshot.offset > end) else {
+        return Ok(());
+    };
+    let problem = format!("it ends at offset {end}, but Kafka has written it up to {}", snapshot.offset);
+    Err(damaged(&files.directory, problem, RESTORE_OR_RECOVER))
 }
 
 impl Replay {

@@ -14,6 +14,8 @@ use crate::scan::Expected;
 use crate::source::{Directory, NAME_ALL, Replica, Source, Stage};
 use crate::text::Offsets;
 use klamm_base::types::{LeaderEpoch, Offset, kafka_id};
+use klamm_config::key;
+use klamm_config::topic::TOPIC_KEYS;
 use klamm_metadata::image::{MIGRATING, UNASSIGNED};
 use klamm_metadata::{ConfigResource, Image, PartitionImage};
 
@@ -27,6 +29,8 @@ pub(crate) struct LogPlan {
     pub expected: Expected,
     /// It may be above the end of the log.
     pub high_watermark: Offset,
+    /// High watermark of Kafka's last checkpoint.
+    pub committed: Offset,
     /// True if compaction explains missing offsets.
     pub may_have_gaps: bool,
 }
@@ -48,6 +52,7 @@ impl Plan {
         check_directories(source, image)?;
         let found = find(source, image)?;
         let mut warnings = check_missing(source, image, &found)?;
+        warnings.extend(ignored_settings(image));
         let mut partitions = Vec::new();
         for ((topic_id, number), (directory, replica)) in found {
             let partition = partition_of(image, topic_id, number);
@@ -75,12 +80,14 @@ impl Plan {
                 epoch_max: epoch_max(&files, partition.map(|partition| partition.leader_epoch))?,
             };
             let is_alone = partition.is_some_and(|partition| partition.replicas == [source.node_id]);
+            let committed = checkpoint(&directory.high_watermarks);
             partitions.push(LogPlan {
                 name: replica.name.clone(),
                 topic_id,
                 files,
                 expected,
-                high_watermark: if is_alone { Offset::MAX } else { checkpoint(&directory.high_watermarks) },
+                high_watermark: if is_alone { Offset::MAX } else { committed },
+                committed,
                 may_have_gaps: setting("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
             });
         }
@@ -97,6 +104,26 @@ impl Plan {
 pub(crate) fn epoch_max(files: &LogFiles, current: Option<LeaderEpoch>) -> Result<LeaderEpoch, ImportError> {
     let latest = files.epochs()?.last().map(|(epoch, _)| *epoch);
     Ok(current.map_or(LeaderEpoch::MAX, |current| current.max(latest.unwrap_or(0))))
+}
+
+/// Returns warnings for the topic settings that the broker ignores, such as those that only Kafka 3 accepts.
+fn ignored_settings(image: &Image) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for topic in image.topics.iter() {
+        let Some(values) = image.config(&ConfigResource::topic(&*topic.name)) else { continue };
+        for (name, value) in values.iter() {
+            let problem = match key::find(TOPIC_KEYS, name).map(|key| key.parse(value)) {
+                Some(Ok(_)) => continue,
+                Some(Err(error)) => error.to_string(),
+                None => "the key is unknown".to_owned(),
+            };
+            warnings.push(format!(
+                "klamm ignores {name} of topic {} ({problem}): change or delete it with kafka-configs.sh",
+                topic.name
+            ));
+        }
+    }
+    warnings
 }
 
 fn partition_of(image: &Image, topic_id: Uuid, number: i32) -> Option<&PartitionImage> {

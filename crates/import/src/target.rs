@@ -12,12 +12,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::Interrupt;
 use crate::error::{At as _, ImportError, check, refused};
-use crate::source::{Source, metadata_end};
-use crate::text;
+use crate::source::{Source, metadata_end, read_owner};
+use crate::text::{self, Owner};
 use klamm_base::error::StorageError;
 use klamm_base::process::private;
 use klamm_base::types::{Offset, SECRETS_DIRECTORY, random_kafka_id};
-use klamm_config::meta_properties::{FILE, MetaProperties, StoreOptions};
+use klamm_config::meta_properties::{FILE, MetaProperties, StoreOptions, store_path};
 use klamm_storage::Store;
 
 /// Subdirectory for klamm's files in a directory that holds Kafka's. Kafka refuses to start if a directory among its
@@ -88,11 +88,22 @@ pub(crate) fn ran_again(kafka: &Path, data: &Path) -> String {
     )
 }
 
+fn in_use(data: &Path) -> ImportError {
+    refused(format!(
+        "the data directory {} already holds other data of klamm: import into an empty or missing one",
+        data.display()
+    ))
+}
+
 impl Target {
     pub fn choose(data: &Path, source: &Source) -> Result<Self, ImportError> {
         let resolved = resolve(data)?;
         let directories = || source.directories.iter().map(|directory| &directory.path);
         if directories().any(|kafka| kafka.starts_with(&resolved)) {
+            // Every later start would prefer the subdirectory, and hide this data.
+            if read_owner(data)? == Some(Owner::Klamm) || exists(&store_path(data))? {
+                return Err(in_use(data));
+            }
             return Ok(Self { path: data.join(BESIDE_KAFKA) });
         }
         match directories().find(|kafka| resolved.starts_with(kafka) && resolved != kafka.join(BESIDE_KAFKA))
@@ -113,16 +124,13 @@ impl Target {
 
     /// True if the logs have been copied. Refuses a directory with anything but an import.
     pub fn is_copied(&self, source: &Source) -> Result<bool, ImportError> {
-        let shown = self.path.display();
         if exists(&self.path.join(FILE))? {
             let owner = Store::owner(&self.path)?;
             let is_same = |owner: &MetaProperties| {
                 (&owner.cluster_id, owner.node_id) == (&source.cluster_id, source.node_id)
             };
             if !owner.as_ref().is_some_and(is_same) || Origin::read(&self.path)?.is_none() {
-                return Err(refused(format!(
-                    "the data directory {shown} already holds other data of klamm: import into an empty or missing one"
-                )));
+                return Err(in_use(&self.path));
             }
             return Ok(true);
         }
@@ -231,12 +239,10 @@ impl Target {
         File::open(&parent).map_or(Ok(()), |file| file.sync_all()).at(&parent)
     }
 
-    /// Checks that the directory is an import of the present files.
+    /// Checks that the copy, published or not, is one of the present files.
     pub fn check_origin(&self, source: &Source) -> Result<(), ImportError> {
-        self.is_copied(source)?;
-        if Origin::read(&self.path)?
-            .is_some_and(|origin| origin.metadata_end == metadata_end(&source.metadata))
-        {
+        let origin = Origin::read(&self.path.join(COPIED))?.or(Origin::read(&self.path)?);
+        if origin.is_some_and(|origin| origin.metadata_end == metadata_end(&source.metadata)) {
             return Ok(());
         }
         let problem = ran_again(source.metadata.directory.parent().unwrap_or(Path::new("")), &self.path);

@@ -4,7 +4,7 @@ use std::fs;
 
 use bytes::Bytes;
 
-use super::kafka::{Kafka, METADATA_SEGMENT, TOPIC, builder, plain, topic_config};
+use super::kafka::{Kafka, METADATA_SEGMENT, TOPIC, builder, plain, producer_snapshot, topic_config};
 use crate::ImportError;
 use crate::plan::Plan;
 use crate::scan::{Item, scan};
@@ -229,4 +229,26 @@ fn a_replica_that_kafka_had_not_created_yet_starts_empty() {
     let kafka = Kafka::new();
     kafka.remove("t-0");
     assert!(kafka.imported().warnings[0].contains("t-0 of an assigned replica is missing: it starts empty"));
+}
+
+#[test]
+fn a_log_that_ends_below_its_high_watermark_is_reported() {
+    let kafka = Kafka::new();
+    kafka.segment(0, &[plain(0)]);
+    kafka.checkpoint("replication", 2);
+    assert!(kafka.imported().warnings.is_empty());
+    kafka.checkpoint("replication", 4);
+    assert!(kafka.imported().warnings[0].contains("t-0 ends at offset 2, below Kafka's high watermark 4"));
+}
+
+#[test]
+fn a_metadata_log_without_its_last_batches_is_refused() {
+    let mut kafka = Kafka::new();
+    kafka.append_metadata(topic_config("retention.ms", "-1"));
+    kafka.write("__cluster_metadata-0/00000000000000000006.snapshot", producer_snapshot(&[]));
+    assert!(plan(&kafka).is_ok());
+    kafka.write(METADATA_SEGMENT, kafka.metadata_batches()[..5].concat());
+    kafka.is_refused(&["__cluster_metadata-0 is damaged", "ends at offset 5", "up to 6"]);
+    kafka.write_snapshot(4, SnapshotId { epoch: 3, end_offset: 3 });
+    assert!(plan(&kafka).is_ok(), "a fetched snapshot has replaced the log");
 }

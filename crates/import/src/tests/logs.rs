@@ -179,3 +179,16 @@ fn a_log_that_the_metadata_lacks_is_left_to_the_broker() {
     assert_eq!((log.name(), batches(&log)), ("a.b-c-12", vec![plain(0)]));
     assert!(klamm.warnings[0].contains("does not assign"));
 }
+
+#[test]
+fn a_snapshot_above_the_end_of_the_log_is_skipped() {
+    let kafka = Kafka::new();
+    kafka.remove("t-0/00000000000000000000.log");
+    kafka.segment(10, &[plain(10)]);
+    kafka.segment(12, &[builder(12, 0).producer(5, 0, 0).build(), plain(14).slice(..40)]);
+    kafka.checkpoint("recovery-point", 12);
+    kafka.write("t-0/00000000000000000012.snapshot", producer_snapshot(&[entry(3, 7, None)]));
+    kafka.write("t-0/00000000000000000016.snapshot", producer_snapshot(&[entry(6, 15, None)]));
+    let producers = kafka.imported().log().producers();
+    assert_eq!(producers.iter().map(|one| one.producer_id).collect::<Vec<_>>(), [3, 5]);
+}

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::kafka::{Kafka, Klamm, METADATA_SEGMENT, TOPIC, batches, disk, files, plain, topic_config};
 use crate::import;
 use crate::startup::{Request, is_only_static_voter, prepare};
-use crate::target::BESIDE_KAFKA;
+use crate::target::{BESIDE_KAFKA, COPIED};
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, kafka_id};
 use klamm_config::cluster::Controllers;
 use klamm_config::meta_properties::StoreOptions;
@@ -145,4 +145,40 @@ fn a_voter_of_a_static_quorum_does_not_start_alone() {
     assert!(is_only_static_voter(&data).unwrap_err().to_string().contains("set controller.quorum.voters"));
     Recovery::examine(&data, &Controllers::ThisNode).unwrap().apply().unwrap();
     assert!(!is_only_static_voter(&data).unwrap());
+}
+
+#[test]
+fn an_import_does_not_hide_the_data_around_kafkas_directory() {
+    let mut kafka = Kafka::new();
+    let data = kafka.scratch("used");
+    drop(Store::open(&data, &StoreOptions::default()).unwrap());
+    fs::rename(&kafka.directories[0], data.join("backup")).unwrap();
+    kafka.directories[0] = data.join("backup");
+    let error = start(&data, &[], &Request::From(kafka.directories.clone())).unwrap_err();
+    assert!(error.contains("already holds other data of klamm"), "{error}");
+    assert_eq!(start(&data, &[], &Request::Nothing), Ok(data));
+}
+
+#[test]
+fn an_outdated_copy_is_not_published() {
+    let mut kafka = Kafka::new();
+    let data = kafka.scratch("sealed");
+    import(&kafka.directories, &data, &mut || data.join(COPIED).exists()).unwrap_err();
+    kafka.append_metadata(topic_config("retention.ms", "1"));
+    let error = import(&kafka.directories, &data, &mut || false).unwrap_err();
+    assert!(error.to_string().contains("Apache Kafka has run"), "{error}");
+    assert!(start(&data, &[], &Request::Nothing).unwrap_err().contains("unfinished import"));
+}
+
+#[test]
+fn topic_settings_that_the_broker_ignores_are_reported() {
+    let mut kafka = Kafka::new();
+    for (name, value) in [("message.format.version", "3.0"), ("retention.ms", "-1"), ("segment.bytes", "100")]
+    {
+        kafka.append_metadata(topic_config(name, value));
+    }
+    let warnings = kafka.imported().warnings;
+    assert_eq!(warnings.len(), 2, "{warnings:?}");
+    assert!(warnings[0].contains("ignores message.format.version of topic t"), "{warnings:?}");
+    assert!(warnings[1].contains("ignores segment.bytes of topic t"), "{warnings:?}");
 }
