@@ -427,8 +427,9 @@ impl Store {
         self.commit(ops, Durability::Disk)
     }
 
-    /// Triggers an immediate check of the free space.
+    /// Checks the free space. The result applies to every write after this call.
     pub fn look_at_space(&self) {
+        self.shared.disk_space.check();
         self.shared.status.wake();
     }
 

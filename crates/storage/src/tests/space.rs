@@ -156,3 +156,14 @@ fn a_rewrite_does_not_resurrect_a_deleted_value() {
         assert_eq!(store.get(&key).unwrap(), None);
     }
 }
+
+#[test]
+fn a_simulated_full_disk_refuses_the_very_next_write() {
+    let (directory, memory) = (tempfile::tempdir().unwrap(), crate::Memory::new(1 << 30).unwrap());
+    let store = Store::open_without_threads(directory.path(), &options(), Some(memory.clone())).unwrap();
+    for is_full in [true, false] {
+        memory.set_full(is_full);
+        store.look_at_space();
+        assert_eq!(store.refusal(crate::Purpose::Records).is_some(), is_full);
+    }
+}
