@@ -25,7 +25,11 @@ impl VirtualCluster {
     pub(super) async fn metadata_applied(&self) {
         let brokers = self.running().await;
         let Some(newest) = brokers.iter().map(|broker| broker.metadata.image().offset).max() else { return };
-        let applied = brokers.iter().map(|broker| broker.metadata.wait_for(newest));
+        let applied = brokers.iter().map(|broker| async move {
+            broker.metadata.wait_for(newest).await;
+            // Leaders step down after the image is published, and accept records until then.
+            broker.metadata.wait_for_listeners().await;
+        });
         let _ = tokio::time::timeout(STEP_TIMEOUT, futures_util::future::join_all(applied)).await;
     }
 
