@@ -16,7 +16,7 @@ use klamm_protocol::header::RequestHeader;
 pub(super) const HANDSHAKE: i16 = 17;
 pub(super) const AUTHENTICATE: i16 = 36;
 
-/// Continuation that serves a request, for code that intercepts one on its way to the handler.
+/// Continuation that serves a request, for code that intercepts one before its handler.
 pub(super) type Serve = fn(Request, Context) -> Result<Running, Disconnect>;
 
 /// Request with a decoded header and a supported version.

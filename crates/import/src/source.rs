@@ -22,7 +22,7 @@ pub(crate) const NAME_ALL: &str = "name every directory of the node's log.dirs, 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Stage {
     Current,
-    /// Copy that is on its way from another directory of the node.
+    /// Replica that is being moved from another directory of the node.
     Future,
     /// Deleted, or not assigned to this node.
     Obsolete,

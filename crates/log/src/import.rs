@@ -160,7 +160,7 @@ impl LogImport {
         }
     }
 
-    /// Replaces the producers by those of the snapshot if the log reaches that on its way to `offset`.
+    /// Replaces the producers by those of the snapshot if the log reaches it while advancing to `offset`.
     fn adopt_producers(&mut self, inner: &mut Inner, offset: Offset) {
         if let Some((at, entries)) = &self.producers
             && (inner.log_end..=offset).contains(at)

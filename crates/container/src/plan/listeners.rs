@@ -276,7 +276,7 @@ fn controller_listener(setup: &Setup<'_>, former: &Former) -> Option<Endpoint> {
     is_needed.then(|| Endpoint::new(&controller_name(setup), "", port))
 }
 
-/// Adds the addresses that Kafka finds by itself.
+/// Adds the addresses that Kafka derives automatically.
 fn complete_advertised(setup: &mut Setup<'_>) {
     let Some(open) = endpoints(setup, LISTENERS) else { return };
     let configured =
