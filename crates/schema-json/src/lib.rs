@@ -1,0 +1,1 @@
+//! JSON Schemas: canonical text, compatibility, and records.

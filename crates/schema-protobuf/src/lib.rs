@@ -1,0 +1,1 @@
+//! Protobuf schemas: canonical text, compatibility, and records.
