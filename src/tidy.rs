@@ -27,7 +27,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
 ];
 
 /// Crates that build and run their tests without RocksDB.
-const WITHOUT_ROCKSDB: [&str; 10] = [
+const WITHOUT_ROCKSDB: [&str; 15] = [
     "assignor",
     "base",
     "client",
@@ -36,6 +36,11 @@ const WITHOUT_ROCKSDB: [&str; 10] = [
     "http-client",
     "protocol",
     "records",
+    "registry",
+    "schema",
+    "schema-avro",
+    "schema-json",
+    "schema-protobuf",
     "security",
     "tools",
 ];

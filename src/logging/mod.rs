@@ -315,7 +315,12 @@ mod tests {
                 "node",
                 "platform",
                 "records",
+                "registry",
                 "released",
+                "schema",
+                "schema_avro",
+                "schema_json",
+                "schema_protobuf",
                 "sim",
             ]
             .contains(&module.as_str())
