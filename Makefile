@@ -98,7 +98,7 @@ lint-scripts: ## Linters and type checkers for the other languages, except in th
 	@scripts/lint.sh . $(patsubst %,':!packages/%',$(ALL_PACKAGES))
 
 # The fuzz targets are a workspace of their own. libFuzzer is not compiled, as nothing is linked.
-FUZZ_MANIFEST := --manifest-path protocol-tests/fuzz/Cargo.toml
+FUZZ_MANIFEST := --manifest-path protocol-tests/.fuzz/Cargo.toml
 .PHONY: lint-fuzz
 lint-fuzz: setup ## Type-check and lint the fuzz targets, with stable Rust
 	CUSTOM_LIBFUZZER_PATH=$(TARGET_DIR)/libfuzzer.a cargo clippy $(FUZZ_MANIFEST) --target-dir $(TARGET_DIR) --locked -- -D warnings
@@ -135,8 +135,8 @@ docs: setup rocksdb ## Update the generated tables of the manual
 fuzz: setup ## Fuzz the decoding of requests until stopped, with nightly Rust. FUZZ=security fuzzes logins, FUZZ_ARGS="…" are libFuzzer's arguments
 	cargo +nightly --version >/dev/null 2>&1 || rustup toolchain install nightly --profile minimal
 	cargo fuzz --version >/dev/null 2>&1 || cargo install cargo-fuzz@0.13.2 --locked
-	mkdir -p $(TARGET_DIR) && cd protocol-tests/fuzz && rustc --edition 2024 -o $(TARGET_DIR)/fuzz-seeds seeds.rs && $(TARGET_DIR)/fuzz-seeds
-	cd protocol-tests && cargo +nightly fuzz run $(FUZZ) -- $(FUZZ_ARGS)
+	mkdir -p $(TARGET_DIR) && cd protocol-tests/.fuzz && rustc --edition 2024 -o $(TARGET_DIR)/fuzz-seeds ../fuzz/seeds.rs && $(TARGET_DIR)/fuzz-seeds
+	cd protocol-tests && cargo +nightly fuzz run --fuzz-dir .fuzz $(FUZZ) -- $(FUZZ_ARGS)
 
 # Number of seeds for the simulation, or one seed and one world of crates/sim.
 SEEDS ?= 2000
@@ -191,18 +191,18 @@ BENCH_REPORT := $(if $(ONLY)$(QUICK),$(TARGET_DIR)/bench/benchmarks.md,docs/benc
 .PHONY: bench
 bench: dist/klamm setup-bench ## Compare klamm with Apache Kafka; writes docs/benchmarks.md. QUICK=1, FULL=1, ONLY=produce-12,start
 	mkdir -p $(TARGET_DIR)/bench
-	ulimit -n "$$(ulimit -Hn)"; KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench -- compare \
+	ulimit -n "$$(ulimit -Hn)"; KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench --example bench -- compare \
 	  --scratch $(TARGET_DIR)/bench --report $(BENCH_REPORT) $(if $(QUICK),--quick) $(if $(FULL),--full) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-recovery
 bench-recovery: dist/klamm setup-bench ## Measure how long clusters of klamm and of Apache Kafka take to recover; writes docs/recovery.md
-	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench -- recovery --report docs/recovery.md --rounds $(or $(ROUNDS),3)
+	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench --example bench -- recovery --report docs/recovery.md --rounds $(or $(ROUNDS),3)
 
 # Sizes of the store in megabytes. A run with other sizes does not replace the committed report.
 SIZES ?=
 .PHONY: bench-storage
 bench-storage: dist/klamm ## Measure write amplification and how disk space is reclaimed; writes docs/storage-benchmarks.md. SIZES=100,500 in MB
-	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench -- storage --scratch $(TARGET_DIR)/bench \
+	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench --example bench -- storage --scratch $(TARGET_DIR)/bench \
 	  $(if $(SIZES),--sizes $(SIZES) --report $(TARGET_DIR)/bench/storage-benchmarks.md,--report docs/storage-benchmarks.md)
 
 .PHONY: lab-repeat
@@ -225,7 +225,7 @@ bench-micro: setup rocksdb ## Micro-benchmarks of the steps of a request (criter
 .PHONY: flame
 flame: setup rocksdb ## Profile klamm with perf under WORKLOAD=produce, consume, requests or latency; writes target/flame
 	cargo build --profile profiling --locked
-	cargo build --profile dist --locked -p bench
+	cargo build --profile dist --locked -p bench --example bench
 	FLAME_TARGET=$(TARGET_DIR) scripts/flame.sh $(WORKLOAD) $(SECONDS_OF_LOAD)
 
 # The programs and packages that users install. A package carries dist/klamm, or the program that KLAMM_BIN names.

@@ -56,7 +56,7 @@ done
 [ -n "$bootstrap" ] || fail "klamm did not start, see above."
 
 # shellcheck disable=SC2086 # words
-load() { "$target/dist/bench" load "$workload" --bootstrap "$bootstrap" --pid "$klamm" --seconds "$1" ${BENCH_ARGS:-}; }
+load() { "$target/dist/examples/bench" load "$workload" --bootstrap "$bootstrap" --pid "$klamm" --seconds "$1" ${BENCH_ARGS:-}; }
 load 2 >/dev/null # Warm-up.
 "$perf" record -q -F "$frequency" --call-graph "dwarf,$stack_bytes" -p "$klamm" -o "$work/perf.data" 2>"$work/perf.log" &
 recorder=$!

@@ -1,5 +1,5 @@
 //! Writes the initial corpora of the fuzzer: the golden requests as frames into `corpus/requests`, and texts of users, tokens and
-//! rules into `corpus/security`. Runs in its own directory and needs only rustc.
+//! rules into `corpus/security`. Runs in `protocol-tests/.fuzz` and needs only rustc.
 
 use std::fs;
 use std::path::Path;

@@ -38,6 +38,11 @@ pub(crate) fn on_disk(directory: &Path, change: impl FnOnce(&mut Options)) -> Re
             "built without CRC32C instructions, checksums are slow: build with RUSTFLAGS=-Ctarget-cpu=native"
         );
     }
+    if !klamm_base::platform::FSYNC_FLUSHES_DRIVE && !options::has_full_fsync(&options::CXX_FLAGS) {
+        klamm_base::warn!(
+            "built without F_FULLFSYNC, a power loss can lose flushed records: build with CXXFLAGS=-DHAVE_FULLFSYNC"
+        );
+    }
     let path = store_path(directory);
     let failed = |error| open_error(directory, &error);
     let commit_error = |error| unusable(&commits::path(directory), &error);

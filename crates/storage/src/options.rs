@@ -43,6 +43,20 @@ pub(crate) const HAS_FAST_CHECKSUMS: bool = cfg!(any(
     not(any(target_arch = "x86_64", target_arch = "aarch64"))
 ));
 
+/// The variables with which the crate compiles RocksDB for macOS. `.cargo/config.toml` sets the last two, and
+/// `cargo install --git` ignores that file.
+pub(crate) const CXX_FLAGS: [Option<&str>; 3] = [
+    option_env!("CXXFLAGS"),
+    option_env!("CXXFLAGS_aarch64_apple_darwin"),
+    option_env!("CXXFLAGS_x86_64_apple_darwin"),
+];
+
+/// True if RocksDB, compiled with these flags, syncs with `F_FULLFSYNC`.
+pub(crate) fn has_full_fsync(variables: &[Option<&str>]) -> bool {
+    let mut flags = variables.iter().flatten().flat_map(|flags| flags.split_whitespace());
+    flags.any(|flag| flag.split('=').next() == Some("-DHAVE_FULLFSYNC"))
+}
+
 /// Number of blob files that the index may keep open. RocksDB has the rest of the store's share.
 pub(crate) fn index_descriptors() -> usize {
     Descriptors::now().store as usize / 4

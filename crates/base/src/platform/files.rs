@@ -11,6 +11,9 @@ use rustix::io::Errno;
 /// Directory whose files are in memory. Not every system has it.
 pub const MEMORY_DIRECTORY: &str = "/dev/shm";
 
+/// False on macOS, where `fsync` leaves data in the drive's cache. `File::sync_all` uses `F_FULLFSYNC` there.
+pub const FSYNC_FLUSHES_DRIVE: bool = !cfg!(target_os = "macos");
+
 /// Space of a file system.
 #[derive(Clone, Copy, Debug)]
 pub struct Volume {

@@ -521,6 +521,13 @@ fn checksums_use_processor_instructions() {
     assert!(std::hint::black_box(options::HAS_FAST_CHECKSUMS));
 }
 
+#[test]
+fn a_build_without_full_fsync_is_detected() {
+    assert!(options::has_full_fsync(&options::CXX_FLAGS), "`.cargo/config.toml` sets the flag");
+    assert!(options::has_full_fsync(&[None, Some("-O2 -DHAVE_FULLFSYNC=1")]));
+    assert!(!options::has_full_fsync(&[None, Some(""), Some("-O2 -UHAVE_FULLFSYNC")]));
+}
+
 /// Recovery and the blob index are tested against this version only. See `docs/storage.md` before changing it.
 #[test]
 fn the_linked_rocksdb_is_the_pinned_version() {
