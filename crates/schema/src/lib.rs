@@ -1,5 +1,6 @@
 //! What the schema formats have in common: their interface, limits and an order-preserving JSON tree.
 
+pub mod json;
 pub mod limits;
 
 /// A schema that another one refers to.
