@@ -23,7 +23,7 @@ stack_bytes=16384
 
 case "$workload" in
   produce | consume | requests | latency) ;;
-  *) fail "'$workload' is no workload: expected produce, consume, requests or latency." ;;
+  *) fail "invalid workload '$workload': expected produce, consume, requests or latency." ;;
 esac
 perf="${PERF:-perf}"
 if ! "$perf" --version >/dev/null 2>&1; then

@@ -14,10 +14,18 @@ cat >"$work/version.cc" <<'END'
 #include <cstdio>
 #include <string>
 namespace rocksdb { std::string GetRocksVersionAsString(bool with_patch); }
-int main() { std::puts(rocksdb::GetRocksVersionAsString(true).c_str()); }
+extern "C" void rocksdb_open();
+int main() {
+  // Links the database code too, which fails if it needs other libraries.
+  void (*volatile used)() = rocksdb_open;
+  std::puts(rocksdb::GetRocksVersionAsString(true).c_str());
+  return used == nullptr;
+}
 END
-"${CXX:-c++}" -o "$work/version" "$work/version.cc" "$library" -lpthread -ldl ||
-  fail "$library does not link by itself, see above. Build RocksDB $pinned without compression libraries, or unset ROCKSDB_LIB_DIR."
+# As rustc does. The library of rocksdb.sh lacks features that only unused functions refer to.
+if [ "$(uname -s)" = Darwin ]; then discard=-dead_strip; else discard=--gc-sections; fi
+"${CXX:-c++}" -std=c++20 -o "$work/version" "$work/version.cc" "$library" "-Wl,$discard" -lpthread -ldl ||
+  fail "$library does not link without other libraries, see above. Build RocksDB $pinned without compression libraries, or unset ROCKSDB_LIB_DIR."
 found="$("$work/version")"
 [ "$found" = "$pinned" ] ||
   fail "$library is RocksDB $found, and klamm needs exactly $pinned. Build that version, or unset ROCKSDB_LIB_DIR."

@@ -17,6 +17,8 @@ cd "$(dirname "$0")/.."
 
 CXX="${CXX:-c++}"
 CACHE="${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}"
+# Cargo passes the library's path to a compiler that runs in another directory.
+[[ "$CACHE" = /* ]] || CACHE="$PWD/$CACHE"
 TRIPLE="${1:-}"
 
 fail() { echo "rocksdb.sh: $*" >&2; exit 1; }
@@ -39,7 +41,7 @@ check_hardware_crc() { # DIRECTORY
   esac
   # No `grep -q`: it would close the pipe early, and pipefail would take nm's SIGPIPE for an error.
   "${NM:-nm}" "$1/librocksdb.a" 2>/dev/null | grep " [Tt] .*$symbol" >/dev/null ||
-    fail "$1/librocksdb.a was compiled without the CRC32C instructions of this processor (no $symbol in it), which makes every write several times dearer."
+    fail "$1/librocksdb.a was compiled without the CRC32C instructions of this processor (no $symbol in it), which makes every write several times slower."
 }
 
 # Writes the file that cargo reads, if it changes.
@@ -60,6 +62,7 @@ ROCKSDB_STATIC = \"1\""
 }
 
 if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
+  [[ "$ROCKSDB_LIB_DIR" = /* ]] || fail "ROCKSDB_LIB_DIR is $ROCKSDB_LIB_DIR, but the compiler runs in another directory: give an absolute path."
   [ -f "$ROCKSDB_LIB_DIR/librocksdb.a" ] || fail "ROCKSDB_LIB_DIR is $ROCKSDB_LIB_DIR, but there is no librocksdb.a in it."
   check_hardware_crc "$ROCKSDB_LIB_DIR"
   [ -z "$TRIPLE" ] || echo "$ROCKSDB_LIB_DIR"
@@ -187,8 +190,8 @@ export CXX FLAGS SOURCE
 echo "Compiling RocksDB $VERSION into $OUT: once for this machine, $JOBS compilers at a time, about 3 minutes with 2." >&2
 SECONDS=0
 cd "$BUILD"
-# Exit code 255 stops xargs.
-ls O2-*.cc O1-*.cc | xargs -P "$JOBS" -n 1 bash -c 'compile "$1" || exit 255' compile ||
+# Exit code 255 stops xargs. The compilers do not inherit the lock: one that outlives an interrupted run must not block the next.
+ls O2-*.cc O1-*.cc | xargs -P "$JOBS" -n 1 bash -c 'compile "$1" || exit 255' compile 9>&- ||
   fail "RocksDB does not compile with $COMPILER; see above."
 "${AR:-ar}" crs librocksdb.a ./O2-*.o ./O1-*.o
 find . -type f ! -name librocksdb.a -delete
