@@ -44,7 +44,7 @@ OTHER_TESTS := $(patsubst %,--test %,$(foreach package,. integration/bench $(wil
 
 .PHONY: help
 help: ## This list
-	@awk -F ': .*## ' '/^[a-z-]+:.* ## / { printf "  make %-18s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
+	@awk -F ': .*## ' '/^[a-z0-9\/-]+:.* ## / { printf "  make %-19s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
 .PHONY: run
 run: build ## Build and serve Kafka on 127.0.0.1:9092; installs what the build needs. ARGS="…" are klamm's arguments
@@ -276,7 +276,8 @@ TARGET_STAMP := $(TARGET_DIR)/dist-for-$(or $(TARGET),host)
 $(TARGET_STAMP):
 	@mkdir -p $(TARGET_DIR) && rm -f $(TARGET_DIR)/dist-for-* && touch $@
 
-dist/klamm: $(TARGET_STAMP) Cargo.toml Cargo.lock packages/binary/nss.c scripts/package-binary.sh $(shell find src crates -type f) | setup rocksdb
+DIST_INPUTS := Cargo.toml Cargo.lock rust-toolchain.toml .cargo/config.toml packages/binary/nss.c scripts/package-binary.sh scripts/rocksdb.sh
+dist/klamm: $(TARGET_STAMP) $(DIST_INPUTS) $(shell find src crates -type f) | setup rocksdb ## The fully optimized, static binary of the packages and benchmarks
 	scripts/package-binary.sh $(TARGET_DIR)
 
 .PHONY: setup
