@@ -24,7 +24,7 @@ install_packages() { # DEBIAN PACKAGE...
   if prefix="$(apt_prefix)"; then
     echo "Installing with apt: $*"
     # An unreachable repository is no error yet, as the installation may succeed without it.
-    $prefix apt-get update -qq || echo "apt-get update reported an error; going on." >&2
+    $prefix apt-get update -qq || echo "apt-get update reported an error; continuing." >&2
     $prefix env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" </dev/null >/dev/null ||
       fail "apt could not install: $*. See above; install them yourself, then make again."
   elif command -v apt-get >/dev/null; then

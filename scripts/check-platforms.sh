@@ -97,6 +97,6 @@ for step in "$@"; do
     macos) lint "$MACOS" ;;
     linux) lint aarch64-unknown-linux-gnu ;;
     link) link ;;
-    *) fail "'$step' is no step: expected macos, linux or link." ;;
+    *) fail "unknown step '$step': expected macos, linux or link." ;;
   esac
 done
