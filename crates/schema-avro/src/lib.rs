@@ -1,1 +1,118 @@
 //! Avro schemas: canonical text, compatibility, and records.
+//!
+//! The reference is Confluent Schema Registry 8.2.0 with Avro Java 1.12.1. `apache-avro` reads and writes the
+//! scalars of a record. Its schema model cannot serve for the rest:
+//!
+//! - It drops or reorders properties, so it cannot reproduce the text that identifies a schema.
+//! - It accepts other schemas than Java, and has no lenient mode for those that a registry already stores.
+//! - Its compatibility check ignores aliases of types, compares decimals, and stops at the first finding.
+//! - Its decoder allocates what a length claims, has process-wide limits, loses the order of maps, and does not
+//!   say which field is wrong.
+
+mod compatibility;
+mod defaults;
+mod fault;
+mod model;
+mod normalize;
+mod parse;
+mod print;
+mod record;
+#[cfg(test)]
+mod tests;
+
+use klamm_schema::json::{Dialect, Json};
+use klamm_schema::limits::{DEPENDENCIES, SCHEMA_BYTES, TOTAL_BYTES};
+use klamm_schema::{Dependency, Incompatibility, Origin, Policy, RecordError, Schema, SchemaError};
+
+use crate::fault::{Fault, quoted};
+use crate::model::{Id, Types};
+use crate::parse::Parser;
+use crate::print::Form;
+
+/// A parsed Avro schema with the types of its dependencies.
+#[derive(Debug)]
+pub struct AvroSchema {
+    types: Types,
+    root: Id,
+    /// The top-level type of each dependency. The canonical text refers to these by name.
+    referenced: Vec<Id>,
+    /// Lower ids belong to the dependencies.
+    first_own: Id,
+    origin: Origin,
+    canonical: String,
+}
+
+impl AvroSchema {
+    /// The text with the definitions of all referenced types, for `format=resolved`.
+    pub fn resolved(&self) -> Result<String, SchemaError> {
+        Ok(print::text(&self.types, self.root, &[], TOTAL_BYTES)?)
+    }
+}
+
+impl Schema for AvroSchema {
+    fn parse(text: &str, dependencies: &[Dependency<'_>], origin: Origin) -> Result<Self, SchemaError> {
+        check_size(text, dependencies)?;
+        let mut parser = Parser::new(Types::default(), origin);
+        let mut referenced = Vec::new();
+        for dependency in dependencies {
+            let root = parser.text(dependency.text);
+            referenced.push(root.map_err(|error| in_dependency(error, dependency.name))?);
+        }
+        let first_own = parser.types.nodes.len();
+        let root = parser.text(text)?;
+        let types = parser.types;
+        let canonical = print::text(&types, root, &referenced, SCHEMA_BYTES)?;
+        Ok(Self { types, root, referenced, first_own, origin, canonical })
+    }
+
+    fn canonical(&self) -> &str {
+        &self.canonical
+    }
+
+    fn normalized(&self) -> Result<String, SchemaError> {
+        // As in Confluent's registry, the normal form is parsed again, and the canonical text of that is stored.
+        let normal = print::tree(&self.types, self.root, &self.referenced, Form::Normal)?;
+        let mut parser = Parser::new(self.types.before(self.first_own), self.origin);
+        let root = parser.document(&normal)?;
+        Ok(print::text(&parser.types, root, &self.referenced, SCHEMA_BYTES)?)
+    }
+
+    fn can_read(&self, writer: &Self, _: Policy) -> Result<Vec<Incompatibility>, SchemaError> {
+        compatibility::check((&self.types, self.root), (&writer.types, writer.root))
+    }
+
+    fn validate(&self, payload: &[u8]) -> Result<(), RecordError> {
+        Ok(record::read(&self.types, self.root, payload, None)?)
+    }
+
+    fn decode(&self, payload: &[u8]) -> Result<String, RecordError> {
+        let mut json = String::new();
+        record::read(&self.types, self.root, payload, Some(&mut json))?;
+        Ok(json)
+    }
+
+    fn encode(&self, json: &str) -> Result<Vec<u8>, RecordError> {
+        let value = Json::parse(json, Dialect::Standard);
+        let value = value.map_err(|error| Fault::new(format!("the record is {error}")))?;
+        Ok(record::write(&self.types, self.root, &value, json.len())?)
+    }
+}
+
+fn check_size(text: &str, dependencies: &[Dependency<'_>]) -> Result<(), SchemaError> {
+    let total = text.len() + dependencies.iter().map(|dependency| dependency.text.len()).sum::<usize>();
+    Err(SchemaError::TooLarge(if text.len() > SCHEMA_BYTES {
+        format!("the schema has more than {SCHEMA_BYTES} bytes; move types into referenced schemas")
+    } else if dependencies.len() > DEPENDENCIES {
+        format!("the schema has more than {DEPENDENCIES} direct and indirect references; merge some")
+    } else if total > TOTAL_BYTES {
+        format!("the schema and its references have more than {TOTAL_BYTES} bytes; refer to fewer")
+    } else {
+        return Ok(());
+    }))
+}
+
+fn in_dependency(mut error: SchemaError, name: &str) -> SchemaError {
+    let (SchemaError::Invalid(message) | SchemaError::TooLarge(message)) = &mut error;
+    *message = format!("in the reference {}: {message}", quoted(name));
+    error
+}

@@ -9,7 +9,7 @@ use super::Dialect;
 pub struct Number(pub(super) Box<str>);
 
 impl Number {
-    /// A JSON number, or in [`Dialect::JsonSchema`] also `NaN`, `Infinity` or `-Infinity`.
+    /// A JSON number, or from a double or [`Dialect::JsonSchema`] also `NaN`, `Infinity` or `-Infinity`.
     pub fn literal(&self) -> &str {
         &self.0
     }
@@ -44,6 +44,12 @@ impl Number {
 impl From<i64> for Number {
     fn from(value: i64) -> Self {
         Self(value.to_string().into())
+    }
+}
+
+impl From<f64> for Number {
+    fn from(value: f64) -> Self {
+        Self(java_double(value).trim_matches('"').into())
     }
 }
 

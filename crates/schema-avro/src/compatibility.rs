@@ -1,0 +1,317 @@
+//! Whether a reader's schema can resolve all data of a writer's, with the verdicts of Avro Java.
+//!
+//! Each pair of types is compared once. The search keeps its own stack, as named types form chains of any length.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_schema::limits::{COMPARISON_STEPS, DEPTH};
+use klamm_schema::{Incompatibility, SchemaError};
+
+use crate::fault::{clipped, listed, quoted};
+use crate::model::{Body, Field, Id, Kind, Named, Primitive, Record, Types};
+
+/// Findings in one answer.
+const REPORTED: usize = 100;
+/// What a pair or a field costs in steps, as it takes memory. Ruling out a branch of a union costs one.
+const STEPS_PER_ENTRY: usize = 8;
+const NAME_BYTES_PER_STEP: usize = 64;
+
+/// The reader's type and the writer's.
+type Pair = (Id, Id);
+
+pub fn check(reader: (&Types, Id), writer: (&Types, Id)) -> Result<Vec<Incompatibility>, SchemaError> {
+    let (failures, misnamed) = Default::default();
+    let mut search = Search { reader: reader.0, writer: writer.0, failures, misnamed, steps: 0 };
+    let root = (reader.1, writer.1);
+    match search.run(root) {
+        Ok(()) => Ok(search.report(root)),
+        Err(Stop::Ambiguous(finding)) => Ok(vec![finding]),
+        Err(Stop::Limit) => Err(SchemaError::TooLarge(format!(
+            "comparing the schemas takes more than {COMPARISON_STEPS} steps; use smaller unions or fewer types"
+        ))),
+    }
+}
+
+enum Stop {
+    Limit,
+    Ambiguous(Incompatibility),
+}
+
+/// How a pair is reached from the one that contains it.
+#[derive(Clone, Copy)]
+enum Step<'a> {
+    Field(&'a str),
+    Item,
+    Branch,
+}
+
+/// Why a pair is incompatible.
+#[derive(Clone, Copy)]
+enum Failure<'a> {
+    Type,
+    Name,
+    Size,
+    Symbols,
+    NoDefault(&'a Field),
+    /// No branch of the reader's union can read this type of the writer.
+    NoBranch(Id),
+    Within(Step<'a>, Pair),
+}
+
+/// A pair whose parts are being compared.
+struct Frame<'a> {
+    pair: Pair,
+    /// What remains to compare, last first, each with the failure that it would cause.
+    parts: Vec<(Pair, Failure<'a>)>,
+    /// Whether one compatible part is enough.
+    any: bool,
+    failures: Vec<Failure<'a>>,
+}
+
+struct Search<'a> {
+    reader: &'a Types,
+    writer: &'a Types,
+    /// Empty for a compatible pair, and for one in progress: a cycle is no reason to fail.
+    failures: BTreeMap<Pair, Vec<Failure<'a>>>,
+    /// The pairs in progress whose names differ, with the writer's type first.
+    misnamed: BTreeSet<(Id, Id)>,
+    steps: usize,
+}
+
+impl<'a> Search<'a> {
+    fn spend(&mut self, steps: usize) -> Result<(), Stop> {
+        self.steps = self.steps.saturating_add(steps);
+        if self.steps > COMPARISON_STEPS { Err(Stop::Limit) } else { Ok(()) }
+    }
+
+    fn spend_on(&mut self, steps: usize, name: &str) -> Result<(), Stop> {
+        self.spend(steps + name.len() / NAME_BYTES_PER_STEP)
+    }
+
+    fn run(&mut self, root: Pair) -> Result<(), Stop> {
+        let mut stack = vec![self.open(root)?];
+        while let Some(mut frame) = stack.pop() {
+            let Some(&(part, failure)) = frame.parts.last() else {
+                self.misnamed.remove(&(frame.pair.1, frame.pair.0));
+                self.failures.insert(frame.pair, frame.failures);
+                continue;
+            };
+            let Some(is_compatible) = self.failures.get(&part).map(Vec::is_empty) else {
+                stack.extend([frame, self.open(part)?]);
+                continue;
+            };
+            frame.parts.pop();
+            if frame.any && is_compatible {
+                frame.parts.clear();
+                frame.failures.clear();
+            } else if !frame.any && !is_compatible {
+                frame.failures.push(failure);
+            }
+            stack.push(frame);
+        }
+        Ok(())
+    }
+
+    /// Compares the two types themselves, and lists their parts.
+    fn open(&mut self, pair: Pair) -> Result<Frame<'a>, Stop> {
+        self.failures.insert(pair, Vec::new());
+        let (reader, writer) = pair;
+        let mut frame = Frame { pair, parts: Vec::new(), any: false, failures: Vec::new() };
+        match (self.reader.kind(reader), self.writer.kind(writer)) {
+            (Kind::Union(_), Kind::Union(branches)) => {
+                frame
+                    .parts
+                    .extend(branches.iter().map(|&branch| ((reader, branch), Failure::NoBranch(branch))));
+            }
+            (_, Kind::Union(branches)) => {
+                frame.parts.extend(branches.iter().map(|&branch| within(Step::Branch, (reader, branch))));
+            }
+            (Kind::Union(branches), _) => self.open_union(branches, &mut frame)?,
+            (Kind::Array(a), Kind::Array(b)) | (Kind::Map(a), Kind::Map(b)) => {
+                frame.parts.push(within(Step::Item, (*a, *b)));
+            }
+            (Kind::Named(a), Kind::Named(b)) => self.open_named(a, b, &mut frame)?,
+            (Kind::Primitive(a), Kind::Primitive(b)) if promotes(*b, *a) => {}
+            _ => frame.failures.push(Failure::Type),
+        }
+        self.spend(STEPS_PER_ENTRY + 2 * frame.parts.len())?;
+        frame.parts.reverse();
+        Ok(frame)
+    }
+
+    fn open_union(&mut self, branches: &[Id], frame: &mut Frame<'a>) -> Result<(), Stop> {
+        let writer = frame.pair.1;
+        frame.any = true;
+        frame.failures.push(Failure::NoBranch(writer));
+        self.spend(branches.len().saturating_mul(1 + self.writer.label(writer).len() / NAME_BYTES_PER_STEP))?;
+        let named = self.writer.named(writer);
+        for &branch in branches {
+            // A branch of another name fails without a look at its fields, unless that pair is in progress.
+            let may_fit = self.reader.named(branch).zip(named).is_none_or(|(a, b)| same_name(a, b));
+            if may_fit || self.misnamed.contains(&(writer, branch)) {
+                frame.parts.push(((branch, writer), Failure::NoBranch(writer)));
+            }
+        }
+        Ok(())
+    }
+
+    fn open_named(
+        &mut self,
+        reader: &'a Named,
+        writer: &'a Named,
+        frame: &mut Frame<'a>,
+    ) -> Result<(), Stop> {
+        if std::mem::discriminant(&reader.body) != std::mem::discriminant(&writer.body) {
+            frame.failures.push(Failure::Type);
+            return Ok(());
+        }
+        self.spend_on(0, &writer.name.full)?;
+        if !same_name(reader, writer) {
+            frame.failures.push(Failure::Name);
+            self.misnamed.insert((frame.pair.1, frame.pair.0));
+        }
+        match (&reader.body, &writer.body) {
+            (Body::Record(a), Body::Record(b)) => {
+                for field in &a.fields {
+                    match self.source(field, reader, b)? {
+                        Some(id) => frame.parts.push(within(Step::Field(&field.name), (field.type_id, id))),
+                        None if field.default.is_none() => frame.failures.push(Failure::NoDefault(field)),
+                        None => {}
+                    }
+                }
+            }
+            (Body::Enum { symbols: known, default: None }, Body::Enum { symbols, .. }) => {
+                symbols.iter().try_for_each(|symbol| self.spend_on(2, symbol))?;
+                let is_missing = symbols.iter().any(|symbol| known.position(symbol).is_none());
+                frame.failures.extend(is_missing.then_some(Failure::Symbols));
+            }
+            (Body::Fixed(a), Body::Fixed(b)) if a != b => frame.failures.push(Failure::Size),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The type of the writer's field from which `field` is read.
+    fn source(&mut self, field: &Field, owner: &Named, writer: &Record) -> Result<Option<Id>, Stop> {
+        let mut found: Option<&Field> = None;
+        for name in std::iter::once(field.name.as_str()).chain(field.aliases.iter()) {
+            self.spend_on(STEPS_PER_ENTRY, name)?;
+            let Some(source) = writer.field(name) else { continue };
+            if let Some(first) = found.replace(source) {
+                return Err(Stop::Ambiguous(Incompatibility {
+                    kind: "AMBIGUOUS_FIELD_ALIAS",
+                    path: format!("{}.{}", clipped(&owner.name.full), clipped(&field.name)),
+                    description: format!(
+                        "the reader's field {} matches the writer's fields {} and {}; remove the alias {2}",
+                        quoted(&field.name),
+                        quoted(&first.name),
+                        quoted(name)
+                    ),
+                }));
+            }
+        }
+        Ok(found.map(|source| source.type_id))
+    }
+
+    /// The failures below `root`, each at the first path that leads to it.
+    fn report(&self, root: Pair) -> Vec<Incompatibility> {
+        let mut findings = Vec::new();
+        let mut seen = BTreeSet::new();
+        let mut stack = vec![(Step::Branch, root, self.failures[&root].iter())];
+        while findings.len() < REPORTED
+            && let Some((_, pair, failures)) = stack.last_mut()
+        {
+            let pair = *pair;
+            match failures.next() {
+                None => drop(stack.pop()),
+                Some(&Failure::Within(step, part)) => {
+                    // Every field of a wrong primitive type is worth a finding.
+                    if self.reader.named(part.0).is_none() || seen.insert(part) {
+                        stack.push((step, part, self.failures[&part].iter()));
+                    }
+                }
+                Some(&failure) => {
+                    let shown = &stack[stack.len().saturating_sub(DEPTH)..];
+                    let mut path = if shown.len() < stack.len() { "$…" } else { "$" }.to_owned();
+                    for (step, ..) in shown {
+                        match step {
+                            Step::Field(name) => path += &format!(".{}", clipped(name)),
+                            Step::Item => path += "[*]",
+                            Step::Branch => {}
+                        }
+                    }
+                    findings.push(self.explain(failure, pair, path));
+                }
+            }
+        }
+        findings
+    }
+
+    fn explain(&self, failure: Failure<'_>, (reader, writer): Pair, mut path: String) -> Incompatibility {
+        let (reads, written) = (self.reader.describe(reader), self.writer.describe(writer));
+        let bodies = (self.reader.named(reader).map(|a| &a.body), self.writer.named(writer).map(|b| &b.body));
+        let (kind, description) = match (failure, bodies) {
+            (Failure::Name, _) => {
+                let old = quoted(self.writer.label(writer));
+                let fix = format!("keep the name, or add {old} to the reader's \"aliases\"");
+                ("NAME_MISMATCH", format!("the reader has {reads} where the writer has {written}; {fix}"))
+            }
+            (Failure::Size, (Some(Body::Fixed(a)), Some(Body::Fixed(b)))) => (
+                "FIXED_SIZE_MISMATCH",
+                format!("{reads} has {a} bytes for the reader and {b} for the writer; keep the size"),
+            ),
+            (
+                Failure::Symbols,
+                (Some(Body::Enum { symbols: known, .. }), Some(Body::Enum { symbols, .. })),
+            ) => {
+                let missing = listed(symbols.iter().filter(|symbol| known.position(symbol).is_none()));
+                let fix = "keep the same symbols, or give the reader's enum a \"default\"";
+                ("MISSING_ENUM_SYMBOLS", format!("the reader's {reads} lacks the writer's {missing}; {fix}"))
+            }
+            (Failure::NoDefault(field), _) => {
+                path += &format!(".{}", clipped(&field.name));
+                // Java has another kind for this where the field's type is an enum with a default.
+                let body = self.reader.named(field.type_id).map(|named| &named.body);
+                let is_enum = matches!(body, Some(Body::Enum { default: Some(_), .. }));
+                let kind = if is_enum { "TYPE_MISMATCH" } else { "READER_FIELD_MISSING_DEFAULT_VALUE" };
+                let fix = "give the field a \"default\", or an alias if it was renamed";
+                (
+                    kind,
+                    format!("the writer's {written} lacks the reader's field {}; {fix}", quoted(&field.name)),
+                )
+            }
+            (Failure::NoBranch(branch), _) => {
+                let written = self.writer.describe(branch);
+                let fix = "add that branch to the reader's union, or make the existing one compatible";
+                ("MISSING_UNION_BRANCH", format!("no branch of the reader's union can read {written}; {fix}"))
+            }
+            _ => {
+                let fix = "keep the type, give the reader a union of both, or add a new field instead";
+                ("TYPE_MISMATCH", format!("the reader's {reads} cannot read the writer's {written}; {fix}"))
+            }
+        };
+        Incompatibility { kind, path, description }
+    }
+}
+
+fn within(step: Step<'_>, pair: Pair) -> (Pair, Failure<'_>) {
+    (pair, Failure::Within(step, pair))
+}
+
+/// The namespace does not count, except in aliases.
+fn same_name(reader: &Named, writer: &Named) -> bool {
+    reader.name.simple() == writer.name.simple() || reader.aliases.position(&writer.name.full).is_some()
+}
+
+fn promotes(written: Primitive, read: Primitive) -> bool {
+    use Primitive::{Bytes, Double, Float, Int, Long, String};
+    written == read
+        || matches!(
+            (written, read),
+            (Int, Long | Float | Double)
+                | (Long, Float | Double)
+                | (Float, Double)
+                | (String, Bytes)
+                | (Bytes, String)
+        )
+}

@@ -1,0 +1,262 @@
+//! Checks a binary record in one pass, and prints it as JSON if asked to. A check allocates nothing.
+
+use std::sync::LazyLock;
+
+use apache_avro::Schema;
+use apache_avro::reader::datum::GenericDatumReader;
+use apache_avro::types::Value;
+use klamm_schema::json::{java_double, write_string};
+use klamm_schema::limits::{DEPTH, TOTAL_BYTES};
+
+use crate::fault::{Fault, Result};
+use crate::model::{Body, Id, Kind, Primitive, Record, Types};
+
+/// Values that take no bytes, such as `null`, in one record. Any number of them would fit into a few bytes.
+const EMPTY_VALUES: usize = 10_000;
+/// Further such values for each byte of the record.
+const EMPTY_VALUES_PER_BYTE: usize = 8;
+/// The JSON may have [`TOTAL_BYTES`], and so many more for each byte of the record.
+const JSON_BYTES_PER_BYTE: usize = 64;
+
+type Scalar = LazyLock<GenericDatumReader<'static>>;
+
+static BOOLEAN: Scalar = LazyLock::new(|| scalar(&Schema::Boolean));
+static INT: Scalar = LazyLock::new(|| scalar(&Schema::Int));
+static LONG: Scalar = LazyLock::new(|| scalar(&Schema::Long));
+static FLOAT: Scalar = LazyLock::new(|| scalar(&Schema::Float));
+static DOUBLE: Scalar = LazyLock::new(|| scalar(&Schema::Double));
+
+fn scalar(schema: &'static Schema) -> GenericDatumReader<'static> {
+    GenericDatumReader::builder(schema).build().expect("a primitive has no names to resolve")
+}
+
+pub fn read(types: &Types, root: Id, payload: &[u8], out: Option<&mut String>) -> Result<()> {
+    let empty_values = payload.len().saturating_mul(EMPTY_VALUES_PER_BYTE).saturating_add(EMPTY_VALUES);
+    let json_bytes = payload.len().saturating_mul(JSON_BYTES_PER_BYTE).saturating_add(TOTAL_BYTES);
+    let mut reader = Reader { types, rest: payload, out, empty_values, json_bytes };
+    match types.kind(root) {
+        Kind::Primitive(Primitive::Bytes) => reader.bytes(payload.len())?,
+        Kind::Union(branches) => {
+            let branch = reader.branch(branches)?;
+            reader.value(branch, 0)?;
+        }
+        Kind::Primitive(_) | Kind::Array(_) | Kind::Map(_) | Kind::Named(_) | Kind::Forward(_) => {
+            reader.value(root, 0)?;
+        }
+    }
+    match reader.rest.len() {
+        0 => Ok(()),
+        rest => {
+            Err(Fault::new(format!("{rest} bytes follow the value; was it written with another schema?")))
+        }
+    }
+}
+
+struct Reader<'a> {
+    types: &'a Types,
+    rest: &'a [u8],
+    out: Option<&'a mut String>,
+    /// How many more are allowed.
+    empty_values: usize,
+    json_bytes: usize,
+}
+
+impl<'a> Reader<'a> {
+    fn print(&mut self, text: &str) {
+        if let Some(out) = &mut self.out {
+            out.push_str(text);
+        }
+    }
+
+    fn print_string(&mut self, text: &str) {
+        let Some(out) = &mut self.out else { return };
+        let start = out.len();
+        write_string(text, out);
+        // On a byte stream, Jackson escapes the characters that need surrogates.
+        if text.bytes().any(|byte| byte >= 0xF0) {
+            for character in out.split_off(start).chars() {
+                match character.encode_utf16(&mut [0; 2]) {
+                    [high, low] => out.push_str(&format!("\\u{high:04X}\\u{low:04X}")),
+                    _ => out.push(character),
+                }
+            }
+        }
+    }
+
+    fn print_key(&mut self, key: &str) {
+        self.print_string(key);
+        self.print(":");
+    }
+
+    fn open(&mut self, bracket: &str, depth: usize) -> Result<()> {
+        if depth + 1 >= DEPTH {
+            return Err(Fault::limit(format!("the record has {DEPTH} or more levels; nest fewer values")));
+        }
+        self.print(bracket);
+        Ok(())
+    }
+
+    /// `depth` counts the arrays and objects around the value's JSON.
+    fn value(&mut self, id: Id, depth: usize) -> Result<()> {
+        if self.out.as_ref().is_some_and(|out| out.len() > self.json_bytes) {
+            return Err(Fault::limit(format!("the record's JSON has more than {} bytes", self.json_bytes)));
+        }
+        let before = self.rest.len();
+        match self.types.kind(id) {
+            Kind::Primitive(primitive) => self.primitive(*primitive)?,
+            Kind::Array(item) => self.blocks(*item, false, depth)?,
+            Kind::Map(item) => self.blocks(*item, true, depth)?,
+            Kind::Union(branches) => self.union(branches, depth)?,
+            Kind::Named(named) => match &named.body {
+                Body::Record(record) => self.record(record, depth)?,
+                Body::Enum { symbols, .. } => {
+                    let symbol = symbols.get(self.index("symbol", symbols.iter().len())?);
+                    self.print_string(symbol.unwrap_or_default());
+                }
+                Body::Fixed(size) => self.bytes(*size)?,
+            },
+            Kind::Forward(_) => unreachable!("the parser has linked all names"),
+        }
+        if self.rest.len() == before {
+            self.empty_values = self.empty_values.checked_sub(1).ok_or_else(|| {
+                let limit =
+                    format!("{EMPTY_VALUES}, and {EMPTY_VALUES_PER_BYTE} for each byte of the record");
+                Fault::limit(format!("too many values take no bytes; the limit is {limit}"))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, record: &Record, depth: usize) -> Result<()> {
+        self.open("{", depth)?;
+        for (position, field) in record.fields.iter().enumerate() {
+            self.print(if position > 0 { "," } else { "" });
+            self.print_key(&field.name);
+            self.value(field.type_id, depth + 1).map_err(|fault| fault.in_field(&field.name))?;
+        }
+        self.print("}");
+        Ok(())
+    }
+
+    fn union(&mut self, branches: &[Id], depth: usize) -> Result<()> {
+        let branch = self.branch(branches)?;
+        if self.types.primitive(branch) == Some(Primitive::Null) {
+            self.print("null");
+            return Ok(());
+        }
+        self.open("{", depth)?;
+        self.print_key(self.types.label(branch));
+        self.value(branch, depth + 1)?;
+        self.print("}");
+        Ok(())
+    }
+
+    fn blocks(&mut self, item: Id, is_map: bool, depth: usize) -> Result<()> {
+        self.open(if is_map { "{" } else { "[" }, depth)?;
+        let mut index = 0;
+        loop {
+            let count = self.long("the count of a block")?;
+            if count == 0 {
+                break;
+            }
+            let size = if count < 0 { Some(self.length()?) } else { None };
+            let before = self.rest.len();
+            for _ in 0..count.unsigned_abs() {
+                self.print(if index > 0 { "," } else { "" });
+                if is_map {
+                    let key = self.string()?;
+                    self.print_key(key);
+                    self.value(item, depth + 1).map_err(|fault| fault.in_entry(key))?;
+                } else {
+                    self.value(item, depth + 1).map_err(|fault| fault.in_item(index))?;
+                }
+                index += 1;
+            }
+            // A reader that skips the field relies on the size.
+            let actual = before - self.rest.len();
+            if let Some(size) = size.filter(|size| *size != actual) {
+                return Err(Fault::new(format!("a block claims {size} bytes, but its items take {actual}")));
+            }
+        }
+        self.print(if is_map { "}" } else { "]" });
+        Ok(())
+    }
+
+    fn primitive(&mut self, primitive: Primitive) -> Result<()> {
+        let reader = match primitive {
+            Primitive::Null => {
+                self.print("null");
+                return Ok(());
+            }
+            Primitive::Bytes => return self.length().and_then(|length| self.bytes(length)),
+            Primitive::String => return self.string().map(|text| self.print_string(text)),
+            Primitive::Boolean => &BOOLEAN,
+            Primitive::Int => &INT,
+            Primitive::Long => &LONG,
+            Primitive::Float => &FLOAT,
+            Primitive::Double => &DOUBLE,
+        };
+        let before = self.rest;
+        let text = match reader.read_value(&mut self.rest) {
+            Ok(_) if self.out.is_none() => return Ok(()),
+            Ok(Value::Boolean(value)) => value.to_string(),
+            Ok(Value::Int(value)) => value.to_string(),
+            Ok(Value::Long(value)) => value.to_string(),
+            Ok(Value::Float(value)) => java_double(value.into()),
+            Ok(Value::Double(value)) => java_double(value),
+            _ => return Err(unreadable(&format!("`{}`", primitive.name()), before)),
+        };
+        self.print(&text);
+        Ok(())
+    }
+
+    fn long(&mut self, what: &str) -> Result<i64> {
+        let before = self.rest;
+        match LONG.read_value(&mut self.rest) {
+            Ok(Value::Long(value)) => Ok(value),
+            _ => Err(unreadable(what, before)),
+        }
+    }
+
+    fn length(&mut self) -> Result<usize> {
+        let length = self.long("a length")?;
+        usize::try_from(length).map_err(|_| Fault::new(format!("{length} is not a valid length")))
+    }
+
+    fn index(&mut self, what: &str, count: usize) -> Result<usize> {
+        let index = self.long("an index")?;
+        let valid = usize::try_from(index).ok().filter(|index| *index < count);
+        valid
+            .ok_or_else(|| Fault::new(format!("there is no {what} with index {index}; the type has {count}")))
+    }
+
+    fn branch(&mut self, branches: &[Id]) -> Result<Id> {
+        Ok(branches[self.index("branch", branches.len())?])
+    }
+
+    fn take(&mut self, length: usize) -> Result<&'a [u8]> {
+        let left = self.rest.len();
+        let taken = self.rest.split_off(..length);
+        taken.ok_or_else(|| Fault::new(format!("the value needs {length} bytes, but only {left} are left")))
+    }
+
+    fn string(&mut self) -> Result<&'a str> {
+        let length = self.length()?;
+        str::from_utf8(self.take(length)?).map_err(|_| Fault::new("the string is not valid UTF-8"))
+    }
+
+    fn bytes(&mut self, length: usize) -> Result<()> {
+        let bytes = self.take(length)?;
+        if let Some(out) = &mut self.out {
+            write_string(&bytes.iter().copied().map(char::from).collect::<String>(), out);
+        }
+        Ok(())
+    }
+}
+
+fn unreadable(what: &str, rest: &[u8]) -> Box<Fault> {
+    Fault::new(match rest {
+        [] => format!("expected {what}, but the record ends here"),
+        _ => format!("expected {what}, but found the bytes {:02x?}", &rest[..rest.len().min(10)]),
+    })
+}

@@ -1,0 +1,37 @@
+mod limits;
+mod messages;
+mod properties;
+mod recorded;
+
+use klamm_schema::{Dependency, Origin, Policy, Schema, SchemaError};
+use serde_json::{Value, json};
+
+use crate::AvroSchema;
+
+fn parse_with(text: &str, references: &[String], origin: Origin) -> Result<AvroSchema, SchemaError> {
+    let dependencies: Vec<_> =
+        references.iter().map(|text| Dependency { name: "dependency", text }).collect();
+    AvroSchema::parse(text, &dependencies, origin)
+}
+
+fn parse(schema: &Value) -> Result<AvroSchema, SchemaError> {
+    parse_with(&schema.to_string(), &[], Origin::New)
+}
+
+fn record(name: &str, fields: &[(&str, Value)]) -> Value {
+    let fields: Vec<_> = fields.iter().map(|(name, of)| json!({"name": name, "type": of})).collect();
+    json!({"type": "record", "name": name, "fields": fields})
+}
+
+fn array(items: impl Into<Value>) -> Value {
+    json!({"type": "array", "items": items.into()})
+}
+
+/// The distinct kinds of incompatibility, sorted.
+fn kinds(reader: &AvroSchema, writer: &AvroSchema) -> Vec<&'static str> {
+    let mut kinds: Vec<_> =
+        reader.can_read(writer, Policy::Strict).unwrap().iter().map(|found| found.kind).collect();
+    kinds.sort_unstable();
+    kinds.dedup();
+    kinds
+}
