@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # release.sh STEP   The steps of a release, which release.yml calls. Each can be repeated. The files are in KLAMM_DIST (default: dist/release).
-#   build    builds and tests the program and the packages of TARGET; KLAMM_BIN names a program that is built already
+#   build    builds the program and the packages of TARGET, and tests the program; KLAMM_BIN names a program that is built already
 #   files    adds the packages for all platforms and SHA256SUMS, and publishes the GitHub release with `gh`
 #   go       tags the Go module in the remote `origin`
 #   image    pushes the multi-architecture image with `skopeo`, after `files`
@@ -26,7 +26,7 @@ step_build() {
   local packages=python package
   [[ "$PLATFORM" = macos-* ]] || packages="python debian image"
   [ -n "$prebuilt" ] || make dist/klamm TARGET="$TARGET"
-  # Only tested files reach DIST.
+  # Nothing reaches DIST if a test fails.
   export KLAMM_BIN="$PROGRAM" KLAMM_DIST="$WORK/dist"
   for package in $packages; do "scripts/package-$package.sh" build; done
   if [ "$TARGET" = "$HOST_TARGET" ]; then

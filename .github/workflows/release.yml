@@ -75,7 +75,10 @@ jobs:
         with:
           path: dist/release
           merge-multiple: true
-      - run: scripts/release.sh files
-      - run: scripts/release.sh go
+      - id: files
+        run: scripts/release.sh files
       - run: echo "$GH_TOKEN" | docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
       - run: scripts/release.sh image
+      # GitHub refuses this token a tag on a commit whose workflows no branch has any more. That must not block the image.
+      - if: ${{ !cancelled() && steps.files.outcome == 'success' }}
+        run: scripts/release.sh go

@@ -8,6 +8,7 @@ import sys
 import tarfile
 
 import pytest
+import yaml
 from common import ROOT, Failed, run
 
 LINUX = ["linux-aarch64", "linux-x86_64"]
@@ -194,6 +195,15 @@ def test_the_go_module_is_tagged_once(project):
     with pytest.raises(Failed, match="already exists"):
         project.step("go")
     assert project.git("ls-remote", "origin").split() == tagged
+
+
+def test_the_go_tag_and_the_image_do_not_block_each_other():
+    steps = yaml.safe_load((ROOT / ".github/workflows/release.yml").read_text())["jobs"]["publish"]["steps"]
+    (files,) = (step for step in steps if step.get("run") == "scripts/release.sh files")
+    assert steps[-1] == {
+        "if": f"${{{{ !cancelled() && steps.{files['id']}.outcome == 'success' }}}}",
+        "run": "scripts/release.sh go",
+    }
 
 
 def test_a_program_for_another_platform_is_not_packed(tmp_path):
