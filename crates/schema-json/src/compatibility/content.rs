@@ -1,0 +1,354 @@
+//! The rules for objects and arrays, which depend on the content model: what a schema says about the properties or items
+//! that it does not list.
+
+use klamm_schema::SchemaError;
+
+use super::rules::added;
+use super::solver::Solver;
+use super::{Findings, Pair};
+use crate::excerpt;
+use crate::model::{Draft, Form, Id, Model, Node, Shape};
+
+/// What may be beside the listed members.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Rest {
+    Open,
+    Closed,
+    Partial(Id),
+}
+
+impl Rest {
+    fn of(model: &Model, schema: Option<Id>) -> Self {
+        match schema.map(|id| (id, &model.nodes[id].form)) {
+            None | Some((_, Form::Boolean(true))) => Self::Open,
+            Some((_, Form::Boolean(false))) => Self::Closed,
+            Some((id, _)) => Self::Partial(id),
+        }
+    }
+}
+
+/// The words and kinds of error for properties, or for items.
+struct Members {
+    noun: &'static str,
+    listed_in: &'static str,
+    rest_keyword: &'static str,
+    /// How to get a member into an open content model.
+    open_fix: &'static str,
+    added_to_open: &'static str,
+    added_not_covered: &'static str,
+    removed_from_closed: &'static str,
+    removed_not_covered: &'static str,
+    rest_removed: &'static str,
+    rest_narrowed: &'static str,
+}
+
+const PROPERTIES: Members = Members {
+    noun: "property",
+    listed_in: "properties",
+    rest_keyword: "additionalProperties",
+    open_fix: "write schemas with `\"additionalProperties\": false` from their first version on, or use a \
+               compatibility level that does not check this direction",
+    added_to_open: "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    added_not_covered: "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+    removed_from_closed: "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
+    removed_not_covered: "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+    rest_removed: "ADDITIONAL_PROPERTIES_REMOVED",
+    rest_narrowed: "ADDITIONAL_PROPERTIES_NARROWED",
+};
+
+const ITEMS: Members = Members {
+    noun: "item",
+    listed_in: "items",
+    rest_keyword: "additionalItems",
+    open_fix: "forbid additional items from a schema's first version on, or give this one the schema `{}`",
+    added_to_open: "ITEM_ADDED_TO_OPEN_CONTENT_MODEL",
+    added_not_covered: "ITEM_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+    removed_from_closed: "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL",
+    removed_not_covered: "ITEM_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+    rest_removed: "ADDITIONAL_ITEMS_REMOVED",
+    rest_narrowed: "ADDITIONAL_ITEMS_NARROWED",
+};
+
+/// A property or the position of an item.
+#[derive(Clone, Copy)]
+struct Member<'a> {
+    of: &'static Members,
+    name: &'a str,
+    schema: Id,
+}
+
+impl Member<'_> {
+    fn path(self) -> String {
+        format!("{}/{}", self.of.listed_in, excerpt(self.name))
+    }
+
+    /// Reports that only the schema of `owner` has this member.
+    fn report(self, kind: &'static str, owner: &str, rest: impl FnOnce() -> String, out: &mut Findings) {
+        out.add(kind, || {
+            (
+                self.path(),
+                format!(
+                    "only the {owner}'s schema has the {} `{}`, {}",
+                    self.of.noun,
+                    excerpt(self.name),
+                    rest()
+                ),
+            )
+        });
+    }
+}
+
+impl<'a> Solver<'a> {
+    pub fn compare_objects(
+        &mut self,
+        pair: Pair,
+        writer: &'a Node,
+        reader: &'a Node,
+        out: &mut Findings,
+    ) -> Result<(), SchemaError> {
+        let (writers, readers) = self.models(pair);
+        let (written, read) = (writer.named_schemas("properties"), reader.named_schemas("properties"));
+        self.spend_on(written.keys().chain(read.keys()))?;
+        for (name, &schema) in written.iter().filter(|(name, _)| !read.contains_key(*name)) {
+            for rest in self.rests(readers, reader, name)? {
+                self.removed(pair, Member { of: &PROPERTIES, name, schema }, rest, out)?;
+            }
+        }
+        for (name, &schema) in read {
+            let member = Member { of: &PROPERTIES, name, schema };
+            // Confluent does not see a `default` beside a `$ref`.
+            let has_default = readers.nodes[schema].has_default
+                && !matches!(readers.shapes.get(schema), Shape::Reference(_));
+            let is_needed = reader.set("required").contains(name) && !has_default;
+            let fix = "remove it from `required`, or give it a `default`";
+            if let Some(&before) = written.get(name) {
+                if is_needed && !writer.set("required").contains(name) {
+                    out.add("REQUIRED_ATTRIBUTE_ADDED", || {
+                        let name = excerpt(name);
+                        (
+                            format!("required/{name}"),
+                            format!("the reader requires `{name}`, which the writer may omit; {fix}"),
+                        )
+                    });
+                }
+                self.require(pair.with(before, schema), || member.path(), out)?;
+                continue;
+            }
+            let rests = self.rests(writers, writer, name)?;
+            for rest in &rests {
+                self.added(pair, member, *rest, out)?;
+            }
+            if is_needed && rests != [Rest::Open] {
+                let kind = "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL";
+                member.report(kind, "reader", || format!("and requires it; {fix}"), out);
+            }
+        }
+        self.compare_dependencies(pair, writer, reader, out)?;
+        let rest = |model, node: &Node| Rest::of(model, node.schema("additionalProperties"));
+        self.compare_rests(pair, &PROPERTIES, (rest(writers, writer), rest(readers, reader)), out)
+    }
+
+    /// What `node` says about the property `name`, which it does not list. Where a pattern cannot be evaluated, there is
+    /// more than one possibility, and all must be compatible.
+    fn rests(&mut self, model: &Model, node: &'a Node, name: &str) -> Result<Vec<Rest>, SchemaError> {
+        let patterns = node.named_schemas("patternProperties");
+        let mut rests = Vec::new();
+        for (pattern, schema) in patterns {
+            let is_match = self.is_match(pattern, name)?;
+            if is_match != Some(false) {
+                rests.push(Rest::Partial(*schema));
+            }
+            if is_match == Some(true) {
+                return Ok(rests);
+            }
+        }
+        rests.push(match Rest::of(model, node.schema("additionalProperties")) {
+            // For Confluent, any pattern ends the open content model.
+            Rest::Open if !patterns.is_empty() => Rest::Closed,
+            rest @ (Rest::Open | Rest::Closed | Rest::Partial(_)) => rest,
+        });
+        Ok(rests)
+    }
+
+    fn compare_dependencies(
+        &mut self,
+        pair: Pair,
+        writer: &Node,
+        reader: &Node,
+        out: &mut Findings,
+    ) -> Result<(), SchemaError> {
+        let path = |name| format!("dependencies/{}", excerpt(name));
+        for (name, read) in reader.named_sets("dependentRequired") {
+            self.spend_on(read.iter().chain([name]))?;
+            let written = writer.named_sets("dependentRequired").get(name);
+            let Some(extra) = read.iter().find(|each| written.is_none_or(|written| !written.contains(*each)))
+            else {
+                continue;
+            };
+            let kind = match written {
+                None => "DEPENDENCY_ARRAY_ADDED",
+                Some(written) if written.is_subset(read) => "DEPENDENCY_ARRAY_EXTENDED",
+                Some(_) => "DEPENDENCY_ARRAY_CHANGED",
+            };
+            out.add(kind, || {
+                let cause = format!(
+                    "only the reader requires `{}` together with `{}`",
+                    excerpt(extra),
+                    excerpt(name)
+                );
+                (path(name), format!("{cause}; remove that dependency from the reader's schema"))
+            });
+        }
+        for (name, read) in reader.named_schemas("dependentSchemas") {
+            self.spend_on([name])?;
+            if let Some(written) = writer.named_schemas("dependentSchemas").get(name) {
+                self.require(pair.with(*written, *read), || path(name), out)?;
+                continue;
+            }
+            out.add("DEPENDENCY_SCHEMA_ADDED", || {
+                let cause =
+                    format!("only the reader has a schema that applies together with `{}`", excerpt(name));
+                (path(name), format!("{cause}; remove that dependency from the reader's schema"))
+            });
+        }
+        Ok(())
+    }
+
+    pub fn compare_arrays(
+        &mut self,
+        pair: Pair,
+        writer: &Node,
+        reader: &Node,
+        out: &mut Findings,
+    ) -> Result<(), SchemaError> {
+        let (writers, readers) = self.models(pair);
+        let ((every_written, writer_rest), (every_read, reader_rest)) =
+            (items(writers, writer), items(readers, reader));
+        match (every_written, every_read) {
+            (Some(written), Some(read)) => {
+                _ = self.require(pair.with(written, read), || "items".to_owned(), out)?
+            }
+            (None, Some(_)) => added("SCHEMA_ADDED", "items", out),
+            (_, None) => {}
+        }
+        let (written, read) = (writer.schemas("prefixItems"), reader.schemas("prefixItems"));
+        self.spend(written.len().max(read.len()))?;
+        for index in 0..written.len().max(read.len()) {
+            let name = index.to_string();
+            let member = |schema: &Id| Member { of: &ITEMS, name: &name, schema: *schema };
+            match (written.get(index), read.get(index)) {
+                (Some(written), Some(read)) => {
+                    _ = self.require(pair.with(*written, *read), || member(read).path(), out)?
+                }
+                (Some(written), None) => self.removed(pair, member(written), reader_rest, out)?,
+                (None, Some(read)) => self.added(pair, member(read), writer_rest, out)?,
+                (None, None) => {}
+            }
+        }
+        if reader.flag("uniqueItems") && !writer.flag("uniqueItems") {
+            added("UNIQUE_ITEMS_ADDED", "uniqueItems", out);
+        }
+        self.compare_rests(pair, &ITEMS, (writer_rest, reader_rest), out)
+    }
+
+    /// Only the reader lists `member`, and the writer says `rest` about it.
+    fn added(
+        &mut self,
+        pair: Pair,
+        member: Member<'_>,
+        rest: Rest,
+        out: &mut Findings,
+    ) -> Result<(), SchemaError> {
+        let Members { noun, rest_keyword, open_fix, .. } = member.of;
+        match rest {
+            Rest::Open if !matches!(self.models(pair).1.shapes.get(member.schema), Shape::Anything) => {
+                let explain = || {
+                    format!(
+                        "and the writer's has an open content model: as `{rest_keyword}` is not false there, written \
+                         records may already have this {noun} with a value of any type, even if it is optional; {open_fix}"
+                    )
+                };
+                member.report(member.of.added_to_open, "reader", explain, out);
+            }
+            Rest::Partial(written)
+                if !self.require(pair.with(written, member.schema), || member.path(), out)? =>
+            {
+                let explain = || {
+                    format!(
+                        "and rejects values that the writer's allows for a {noun} that it does not list; accept those"
+                    )
+                };
+                member.report(member.of.added_not_covered, "reader", explain, out);
+            }
+            Rest::Open | Rest::Closed | Rest::Partial(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Only the writer lists `member`, and the reader says `rest` about it.
+    fn removed(
+        &mut self,
+        pair: Pair,
+        member: Member<'_>,
+        rest: Rest,
+        out: &mut Findings,
+    ) -> Result<(), SchemaError> {
+        let Members { noun, rest_keyword, .. } = member.of;
+        let fix = || format!("keep the {noun} in the reader's schema, or allow it by `{rest_keyword}`");
+        match rest {
+            Rest::Closed if !matches!(self.models(pair).0.shapes.get(member.schema), Shape::Nothing) => {
+                let explain =
+                    || format!("and the reader's has a closed content model, which rejects it; {}", fix());
+                member.report(member.of.removed_from_closed, "writer", explain, out);
+            }
+            Rest::Partial(read)
+                if !self.require(pair.with(member.schema, read), || member.path(), out)? =>
+            {
+                let explain = || {
+                    format!("and the reader's rejects its values for one that it does not list; {}", fix())
+                };
+                member.report(member.of.removed_not_covered, "writer", explain, out);
+            }
+            Rest::Open | Rest::Closed | Rest::Partial(_) => {}
+        }
+        Ok(())
+    }
+
+    fn compare_rests(
+        &mut self,
+        pair: Pair,
+        of: &Members,
+        rests: (Rest, Rest),
+        out: &mut Findings,
+    ) -> Result<(), SchemaError> {
+        let keyword = of.rest_keyword;
+        let mut report = |kind, verb| {
+            out.add(kind, || {
+                let cause = format!(
+                    "the reader's `{keyword}` {verb} what the writer's schema allows beside its `{}`",
+                    of.listed_in
+                );
+                (keyword.to_owned(), format!("{cause}; keep the writer's `{keyword}`"))
+            });
+        };
+        match rests {
+            (Rest::Closed, _) | (_, Rest::Open) => {}
+            (_, Rest::Closed) => report(of.rest_removed, "forbids"),
+            (Rest::Open, Rest::Partial(_)) => report(of.rest_narrowed, "restricts"),
+            (Rest::Partial(written), Rest::Partial(read)) => {
+                self.require(pair.with(written, read), || keyword.to_owned(), out)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The schema of every item, and what may follow a tuple.
+fn items(model: &Model, node: &Node) -> (Option<Id>, Rest) {
+    let every = node.schema("items");
+    match (node.draft, Rest::of(model, every)) {
+        // In the new drafts, Confluent reads a boolean as being about what follows an empty tuple.
+        (Draft::Modern, rest @ (Rest::Open | Rest::Closed)) if every.is_some() => (None, rest),
+        _ => (every, Rest::of(model, node.schema("additionalItems"))),
+    }
+}

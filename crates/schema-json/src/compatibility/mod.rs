@@ -1,0 +1,158 @@
+//! Whether one schema can read what was written with another, by the rules of Confluent's registry 8.2.
+//!
+//! Those rules compare keyword by keyword, so they refuse some safe changes, and do not look at `format`, `contains`,
+//! `propertyNames`, `if` and `unevaluated…`. klamm differs only where Confluent fails or overlooks a change by accident:
+//! it follows a `$ref` to a `$ref`, compares recursive schemas at every depth, reads a lowered `exclusiveMaximum` as
+//! such, and keeps the fraction of a `multipleOf`.
+
+mod combined;
+mod content;
+mod rules;
+mod solver;
+
+use std::collections::{HashSet, VecDeque};
+
+use klamm_schema::{Incompatibility, Policy, SchemaError};
+
+use self::solver::Solver;
+use crate::model::{Id, Model};
+
+/// Incompatibilities in one answer.
+const REPORTED: usize = 1_000;
+/// Bytes of a path, which grows without bound along references.
+const PATH_BYTES: usize = 1_000;
+/// Levels of branches that are searched for the reason why a combination does not match.
+const CAUSE_DEPTH: usize = 16;
+
+/// What the policy `LENIENT` allows in addition, though not within the branch of a combination.
+const LENIENT: [&str; 5] = [
+    "ADDITIONAL_PROPERTIES_NARROWED",
+    "ADDITIONAL_PROPERTIES_REMOVED",
+    "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+    "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+];
+
+/// The question whether the shape `reader` accepts all that the shape `writer` does.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Pair {
+    writer: Id,
+    reader: Id,
+    /// Below a `not`, the schemas change roles.
+    reversed: bool,
+}
+
+impl Pair {
+    fn with(self, writer: Id, reader: Id) -> Self {
+        Self { writer, reader, ..self }
+    }
+}
+
+/// Why a pair is incompatible. Paths are relative to it.
+enum Finding {
+    Here {
+        kind: &'static str,
+        path: String,
+        description: String,
+        /// The branches that came closest to a match.
+        cause: Option<Pair>,
+    },
+    Below(String, Pair),
+}
+
+/// Collects findings. Most pairs need only a verdict, so texts are built on demand.
+struct Findings {
+    any: bool,
+    explained: Option<Vec<Finding>>,
+}
+
+impl Findings {
+    fn push(&mut self, finding: impl FnOnce() -> Finding) {
+        self.any = true;
+        if let Some(list) = &mut self.explained {
+            list.push(finding());
+        }
+    }
+
+    /// `explain` gives the path and the description.
+    fn add(&mut self, kind: &'static str, explain: impl FnOnce() -> (String, String)) {
+        self.add_with_cause(kind, None, explain);
+    }
+
+    fn add_with_cause(
+        &mut self,
+        kind: &'static str,
+        cause: Option<Pair>,
+        explain: impl FnOnce() -> (String, String),
+    ) {
+        self.push(|| {
+            let (path, description) = explain();
+            Finding::Here { kind, path, description, cause }
+        });
+    }
+}
+
+pub fn check(writer: &Model, reader: &Model, policy: Policy) -> Result<Vec<Incompatibility>, SchemaError> {
+    let mut solver = Solver::new(writer, reader);
+    let root = solver.resolve(Pair { writer: writer.root, reader: reader.root, reversed: false });
+    let mut found = Vec::new();
+    // A definition that is used in many places is reported at the first.
+    let mut seen = HashSet::from([root]);
+    let mut queue = VecDeque::from([("#".to_owned(), root)]);
+    while let Some((base, pair)) = queue.pop_front() {
+        for finding in solver.explain(pair)? {
+            match finding {
+                Finding::Below(path, pair) if seen.insert(pair) => {
+                    queue.push_back((join(&base, &path), pair))
+                }
+                Finding::Below(..) => {}
+                Finding::Here { kind, .. } if policy == Policy::Lenient && LENIENT.contains(&kind) => {}
+                Finding::Here { kind, path, mut description, cause } => {
+                    if LENIENT.contains(&kind) {
+                        description.push_str(". The `compatibilityPolicy` LENIENT allows this");
+                    }
+                    if let Some(cause) = cause {
+                        description.extend(first_cause(&mut solver, cause)?);
+                    }
+                    let path = Some(join(&base, &path))
+                        .filter(|path| path != "#")
+                        .unwrap_or_else(|| "#/".to_owned());
+                    found.push(Incompatibility { kind, path, description });
+                    if found.len() == REPORTED {
+                        return Ok(found);
+                    }
+                }
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// The end of a description: the innermost reason why the closest branches do not match.
+fn first_cause(solver: &mut Solver<'_>, mut pair: Pair) -> Result<Option<String>, SchemaError> {
+    let mut base = String::new();
+    for _ in 0..CAUSE_DEPTH {
+        match solver.explain(pair)?.into_iter().next() {
+            Some(Finding::Below(path, below) | Finding::Here { path, cause: Some(below), .. }) => {
+                base = join(&base, &path);
+                pair = below;
+            }
+            Some(Finding::Here { path, description, .. }) => {
+                let path = join(&base, &path);
+                let place =
+                    if path.is_empty() { path } else { format!(", at {}", path.trim_start_matches('/')) };
+                return Ok(Some(format!(". In the closest branch{place}: {description}")));
+            }
+            None => break,
+        }
+    }
+    Ok(None)
+}
+
+fn join(base: &str, path: &str) -> String {
+    let joined = if path.is_empty() { base.to_owned() } else { format!("{base}/{path}") };
+    match joined.len().checked_sub(PATH_BYTES) {
+        Some(excess) => format!("…{}", &joined[joined.ceil_char_boundary(excess)..]),
+        None => joined,
+    }
+}

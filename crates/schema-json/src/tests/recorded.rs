@@ -1,0 +1,82 @@
+//! Answers of Confluent's registry: see `fixtures/README.md`.
+
+use std::collections::BTreeSet;
+use std::io::read_to_string;
+
+use flate2::read::GzDecoder;
+use klamm_schema::{Dependency, Origin, Policy, Schema, SchemaError};
+use serde_json::{Value, json};
+
+use crate::JsonSchema;
+
+fn cases(set: &str) -> Vec<Value> {
+    let lines =
+        read_to_string(GzDecoder::new(&include_bytes!("../../fixtures/confluent-8.2.0.jsonl.gz")[..]))
+            .unwrap();
+    let marker = format!("{{\"set\":\"{set}\"");
+    lines
+        .lines()
+        .filter(|line| line.starts_with(&marker))
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
+}
+
+fn parse(case: &Value, side: &str, origin: Origin) -> Result<JsonSchema, SchemaError> {
+    let references = case[format!("{side}_references")].as_object().into_iter().flatten();
+    let dependencies: Vec<_> =
+        references.map(|(name, text)| Dependency { name, text: text.as_str().unwrap() }).collect();
+    JsonSchema::parse(case[side].as_str().unwrap(), &dependencies, origin)
+}
+
+fn kinds(reader: &JsonSchema, writer: &JsonSchema, policy: Policy) -> Value {
+    json!(reader.can_read(writer, policy).unwrap().iter().map(|fault| fault.kind).collect::<BTreeSet<_>>())
+}
+
+/// Where klamm's answers differ from the recorded ones.
+fn differences(case: &Value) -> Vec<String> {
+    let mut answers = Vec::new();
+    match parse(case, "old", Origin::New) {
+        Err(_) => answers.push(("invalid", json!(true))),
+        Ok(old) => {
+            answers.extend([("invalid", json!(false)), ("stored", json!(old.canonical()))]);
+            answers.push(("normalized", json!(old.normalized().unwrap())));
+            if case.get("new").is_some() {
+                let (old, new) =
+                    (parse(case, "old", Origin::Stored).unwrap(), parse(case, "new", Origin::New).unwrap());
+                answers.push(("backward", kinds(&new, &old, Policy::Strict)));
+                answers.push(("forward", kinds(&old, &new, Policy::Strict)));
+                answers.push(("lenient", kinds(&new, &old, Policy::Lenient)));
+            }
+        }
+    }
+    let differ = answers.into_iter().filter(|(key, ours)| case.get(key).is_some_and(|theirs| theirs != ours));
+    differ.map(|(key, ours)| format!("{key} is {ours} for {case}")).collect()
+}
+
+#[track_caller]
+fn assert_agreement(set: &str, count: usize) {
+    let cases = cases(set);
+    assert_eq!(cases.len(), count);
+    let differences: Vec<_> = cases.iter().flat_map(differences).collect();
+    assert!(differences.is_empty(), "{} differences:\n{}", differences.len(), differences.join("\n"));
+}
+
+#[test]
+fn random_pairs_agree() {
+    assert_agreement("pairs", 600);
+}
+
+#[test]
+fn named_changes_agree() {
+    assert_agreement("named", 16);
+}
+
+#[test]
+fn pairs_of_all_drafts_agree() {
+    assert_agreement("drafts", 1_496);
+}
+
+#[test]
+fn the_same_texts_are_valid() {
+    assert_agreement("texts", 459);
+}
