@@ -14,11 +14,12 @@ use crate::scan::{Expected, Item, TornTail, scan};
 use crate::segment::is_preallocated;
 use crate::source::{Source, metadata_end};
 use crate::target::{Origin, Target};
+use crate::warnings::Warnings;
 use crate::{Interrupt, megabytes};
 use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
 use klamm_base::types::Offset;
-use klamm_base::{info, platform, warn};
+use klamm_base::{info, platform};
 use klamm_config::TopicConfig;
 use klamm_log::{LogHistory, LogImport, LogManager, LogSettings};
 use klamm_metadata::imported;
@@ -38,7 +39,7 @@ struct Copier<'a> {
     /// Size of the logs that are complete.
     done_bytes: u64,
     reported: Instant,
-    warnings: Vec<String>,
+    warnings: Warnings,
 }
 
 /// Copies what is not in the store yet. Returns the size of all logs, and the warnings.
@@ -62,14 +63,13 @@ pub(crate) fn run(
         total_bytes: sizes.iter().sum(),
         done_bytes: 0,
         reported: Instant::now(),
-        warnings: Vec::new(),
+        warnings: Warnings::open(store.directory())?,
     };
-    plan.warnings.iter().for_each(|warning| copier.warn(warning.clone()));
     let copied = copier.copy_all(plan, &sizes).and_then(|()| copy_node_state(source, &plan.metadata, &store));
     let closed = store.close();
     copied?;
     closed?;
-    Ok((copier.logs.all().iter().map(|log| log.size_bytes()).sum(), copier.warnings))
+    Ok((copier.logs.all().iter().map(|log| log.size_bytes()).sum(), copier.warnings.finish()?))
 }
 
 /// Size of a log's files. A preallocated segment counts as empty, as most of it may be.
@@ -101,6 +101,7 @@ fn snapshot_limit(log: &LogPlan) -> Result<Offset, ImportError> {
 
 impl Copier<'_> {
     fn copy_all(&mut self, plan: &Plan, sizes: &[u64]) -> Result<(), ImportError> {
+        plan.warnings.iter().try_for_each(|warning| self.warnings.add(warning))?;
         let existing: Vec<_> = plan.logs().map_while(|log| self.logs.get(log.topic_id, log.name.1)).collect();
         let complete = existing.len().saturating_sub(1);
         self.done_bytes = sizes[..complete].iter().sum();
@@ -130,15 +131,20 @@ impl Copier<'_> {
         let partition = self.logs.create(topic, plan.topic_id, *number, Arc::clone(&self.config))?;
         let mut log = LogImport::begin(Arc::clone(&partition), history);
         self.step(partition.name(), partition.size_bytes())?;
-        let (mut end, mut gap) = (log.log_end(), None);
+        let (mut end, mut reports_gap) = (log.log_end(), !plan.may_have_gaps);
         // Rereads the last batch, as a torn tail may follow it in its segment.
         let torn = scan(files, Expected { from: expected.from.max(end - 1), ..*expected }, |item| {
             let start = match &item {
                 Item::Segment(segment) => segment.offset,
                 Item::Batch(batch) => batch.base_offset(),
             };
-            if start > end {
-                gap.get_or_insert((end, start - 1));
+            // Only the first gap: a topic that was compacted earlier has any number.
+            if start > end && std::mem::take(&mut reports_gap) {
+                self.warnings.add(&format!(
+                    "{} lacks offsets {end} to {}: unless the topic was compacted, a segment file is lost",
+                    files.directory.display(),
+                    start - 1
+                ))?;
             }
             match item {
                 Item::Segment(LogFile { offset, modified_ms, .. }) => log.roll(*offset, *modified_ms),
@@ -155,28 +161,22 @@ impl Copier<'_> {
             Ok(())
         })?;
         log.finish()?;
-        if let Some((first, last)) = gap.filter(|_| !plan.may_have_gaps) {
-            self.warn(format!(
-                "{} lacks offsets {first} to {last}: unless the topic was compacted, a segment file is lost",
-                files.directory.display()
-            ));
-        }
         if let Some(TornTail { segment, position, problem, offset, later_bytes }) = torn {
-            self.warn(format!(
+            self.warnings.add(&format!(
                 "{} has {problem} at position {position}, which Kafka had not fsynced: as in Kafka's recovery, the log \
                  ends at offset {offset}, without the last {} bytes",
                 segment.path.display(),
                 segment.bytes - position + later_bytes
-            ));
+            ))?;
         }
         let log_end = partition.offsets().log_end;
         if log_end < plan.committed {
-            self.warn(format!(
+            self.warnings.add(&format!(
                 "{} ends at offset {log_end}, below Kafka's high watermark {}: unless the topic was just recreated or \
                  another replica has them, committed records are lost",
                 files.directory.display(),
                 plan.committed
-            ));
+            ))?;
         }
         self.step(partition.name(), partition.size_bytes())
     }
@@ -210,11 +210,6 @@ impl Copier<'_> {
     fn no_space(&self, needed: u64, free: u64) -> ImportError {
         let directory = self.logs.store().directory();
         ImportError::NoSpace { directory: directory.parent().unwrap_or(directory).to_owned(), needed, free }
-    }
-
-    fn warn(&mut self, warning: String) {
-        warn!("{warning}");
-        self.warnings.push(warning);
     }
 }
 

@@ -7,7 +7,7 @@
 //! - `source`: Kafka's directories, which are only read; `text`: their text files; `log_files`: the files of one log;
 //! - `segment`: batches of a segment file; `scan`: batches of a log, with the rules of Kafka's recovery;
 //! - `metadata`: the metadata log; `plan`: the logs to copy, and the replicas that are missing;
-//! - `target`: the data directory, which appears when it is complete; `copy`: writes the logs;
+//! - `target`: the data directory, which appears when it is complete; `copy`: writes the logs; `warnings`: what was amiss;
 //! - [`startup`]: checks and the import before a broker starts.
 
 mod copy;
@@ -24,6 +24,7 @@ mod target;
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests;
 mod text;
+mod warnings;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -47,7 +48,7 @@ pub struct Imported {
     cluster_id: String,
     /// Number of partitions and size of all logs; `None` if an earlier run has imported them.
     copied: Option<(usize, u64)>,
-    /// Warnings that were logged.
+    /// Warnings that were logged, also by interrupted runs.
     warnings: Vec<String>,
 }
 
@@ -59,7 +60,10 @@ impl fmt::Display for Imported {
             return write!(f, "{node} is already imported into {directory}");
         };
         write!(f, "imported {node} into {directory}: {partitions} partition(s), {}", megabytes(*bytes))?;
-        if warnings.is_empty() { Ok(()) } else { write!(f, ", {} warning(s)", warnings.len()) }
+        if warnings.is_empty() {
+            return Ok(());
+        }
+        write!(f, ", {} warning(s) in its file {}", warnings.len(), warnings::FILE)
     }
 }
 

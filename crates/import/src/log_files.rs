@@ -1,6 +1,6 @@
-//! Files of one log, as Kafka's `LogLoader` would leave them. Indexes are not read: klamm builds its own.
+//! Files of one log, as Kafka's `LogLoader` would leave them. Indexes are not read, as klamm builds its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
@@ -32,17 +32,25 @@ pub(crate) struct LogFiles {
     snapshots: Vec<LogFile>,
     /// Compacted segments that were about to replace others, ordered by offset.
     swaps: Vec<LogFile>,
+    /// Offsets of the segments of which only indexes are left, in order. Kafka renames a segment before its indexes.
+    pub lost: Vec<Offset>,
 }
 
 impl LogFiles {
     pub fn list(directory: &Path) -> Result<Self, ImportError> {
         let mut files = Self { directory: directory.to_owned(), ..Self::default() };
         let mut first_cleaned = Offset::MAX;
+        let (mut indexed, mut present) = (BTreeSet::new(), BTreeSet::new());
         for entry in fs::read_dir(directory).at(directory)? {
             let path = entry.at(directory)?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             let Some((stem, suffix)) = name.split_once('.') else { continue };
             let offset = stem.parse::<Offset>().ok().filter(|offset| *offset >= 0);
+            match suffix {
+                "index" | "timeindex" | "txnindex" => indexed.extend(offset),
+                _ if suffix.starts_with("log") => present.extend(offset),
+                _ => {}
+            }
             let (list, offset) = match (suffix, offset) {
                 ("log", Some(offset)) => (&mut files.segments, offset),
                 ("snapshot", Some(offset)) => (&mut files.snapshots, offset),
@@ -59,6 +67,7 @@ impl LogFiles {
             let modified_ms = TimestampMs::try_from(since_epoch.as_millis()).unwrap_or_default();
             list.push(LogFile { path, offset, bytes: metadata.len(), modified_ms });
         }
+        files.lost = indexed.difference(&present).copied().collect();
         // While a `.cleaned` file exists, the swap has not begun to delete the old segments.
         files.swaps.retain(|swap| swap.offset < first_cleaned);
         for list in [&mut files.segments, &mut files.snapshots, &mut files.swaps] {

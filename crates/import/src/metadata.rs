@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use bytes::Bytes;
+
 use crate::error::{ImportError, RESTORE_OR_RECOVER, damaged, refused};
 use crate::log_files::LogFiles;
 use crate::plan::{LogPlan, epoch_max};
@@ -18,8 +20,11 @@ use klamm_protocol::batch::BatchView;
 use klamm_quorum::control::ControlRecord;
 use klamm_quorum::{ElectionState, SnapshotFiles, SnapshotId};
 use klamm_records::features::{self, METADATA_VERSION};
+use klamm_records::metadata_record::Record;
 
 const RESTORE: &str = "restore the metadata log from a backup or another node";
+/// Values of `ZkMigrationState` in which ZooKeeper has no role: `NONE` and `POST_MIGRATION`.
+const WITHOUT_ZOOKEEPER: [i8; 2] = [0, 3];
 
 pub(crate) struct Metadata {
     /// State at the end of the log, whose last records may not be committed.
@@ -39,6 +44,8 @@ struct Replay {
     epoch: LeaderEpoch,
     is_dynamic: bool,
     voters: Vec<NodeId>,
+    /// True during a migration from ZooKeeper, which the image does not record.
+    is_migrating: bool,
 }
 
 impl Metadata {
@@ -49,8 +56,14 @@ impl Metadata {
         let (election, voters) = state.unwrap_or_default();
         let snapshots = SnapshotFiles::of(files.directory.parent().unwrap_or(Path::new("")));
         let snapshot = snapshots.list()?.pop();
-        let mut replay =
-            Replay { loader: Loader::new(), next_offset: 0, epoch: 0, is_dynamic: false, voters };
+        let mut replay = Replay {
+            loader: Loader::new(),
+            next_offset: 0,
+            epoch: 0,
+            is_dynamic: false,
+            voters,
+            is_migrating: false,
+        };
         if let Some(id) = snapshot {
             replay.load(&snapshots, id).map_err(|error| {
                 let StorageError::Damaged(problem) = error else { return error.into() };
@@ -79,6 +92,13 @@ impl Metadata {
         })?;
         if !is_replaced {
             check_end(&files, replay.next_offset)?;
+        }
+        if replay.is_migrating {
+            return Err(refused(format!(
+                "{} is in an unfinished migration from ZooKeeper: finalize it with Kafka 3.9 first, by restarting the \
+                 controllers without zookeeper.metadata.migration.enable",
+                files.directory.display()
+            )));
         }
         let image = replay.loader.image().clone();
         check_features(&image, &files.directory)?;
@@ -120,8 +140,14 @@ fn last_epoch(files: &LogFiles, expected: Expected) -> Result<Option<LeaderEpoch
     Ok(last)
 }
 
-/// Refuses a log that has lost whole batches at its end, by the producer snapshot that Kafka writes when it stops.
+/// Refuses a log that has lost whole batches at its end, by the indexes of a last segment, or by the producer snapshot
+/// that Kafka writes when it stops.
 fn check_end(files: &LogFiles, end: Offset) -> Result<(), ImportError> {
+    let is_last = |lost: &&Offset| files.segments.last().is_none_or(|last| last.offset < **lost);
+    if let Some(lost) = files.lost.iter().find(is_last) {
+        let problem = format!("its segment {lost:020}.log is missing");
+        return Err(damaged(&files.directory, problem, RESTORE));
+    }
     let Some(snapshot) = files.last_snapshot().filter(|snapshot| snapshot.offset > end) else {
         return Ok(());
     };
@@ -134,9 +160,19 @@ impl Replay {
         let contents = snapshots.open(id)?.contents()?;
         let contents = contents.ok_or_else(|| StorageError::Damaged("it is incomplete".to_owned()))?;
         self.loader = Loader::from(load_snapshot(snapshots.open(id)?)?);
+        let mut reader = snapshots.open(id)?;
+        while let Some(values) = reader.next_values()? {
+            values.into_iter().for_each(|value| self.note_migration(value));
+        }
         (self.next_offset, self.epoch, self.is_dynamic) =
             (id.end_offset, id.epoch, contents.voters.is_some());
         Ok(())
+    }
+
+    fn note_migration(&mut self, value: Bytes) {
+        if let Ok((Record::ZkMigrationState(record), _)) = Record::decode(value) {
+            self.is_migrating = !WITHOUT_ZOOKEEPER.contains(&record.zk_migration_state);
+        }
     }
 
     fn missing(&self) -> String {
@@ -155,6 +191,7 @@ impl Replay {
             let record = record.map_err(|error| error.to_string())?;
             let value = record.value.unwrap_or_default();
             if !batch.is_control() {
+                self.note_migration(value.clone());
                 let replayed = self.loader.replay(record.offset, self.epoch, value);
                 replayed.map_err(|error| format!("{error}; a newer Kafka than 4.4 may have written it"))?;
                 continue;

@@ -71,6 +71,7 @@ impl Plan {
                 return Err(tiered(&replica.name.0));
             }
             let files = replica.files.clone().with_swaps_applied()?;
+            warnings.extend(lost_segments(&files));
             let checkpoint = |offsets: &Offsets| offsets.get(&replica.name).copied().unwrap_or(0);
             let expected = Expected {
                 from: checkpoint(&directory.log_starts)
@@ -104,6 +105,16 @@ impl Plan {
 pub(crate) fn epoch_max(files: &LogFiles, current: Option<LeaderEpoch>) -> Result<LeaderEpoch, ImportError> {
     let latest = files.epochs()?.last().map(|(epoch, _)| *epoch);
     Ok(current.map_or(LeaderEpoch::MAX, |current| current.max(latest.unwrap_or(0))))
+}
+
+/// Reports segments that no gap in the offsets may show: the first or last ones, and those of a compacted topic.
+fn lost_segments(files: &LogFiles) -> Option<String> {
+    let first = files.lost.first()?;
+    Some(format!(
+        "{} has the indexes of {} missing segment(s), from {first:020}.log on: their records are lost",
+        files.directory.display(),
+        files.lost.len()
+    ))
 }
 
 /// Returns warnings for the topic settings that the broker ignores, such as those that only Kafka 3 accepts.

@@ -86,10 +86,26 @@ pub fn prepare(
         return Ok(imported.directory);
     }
     check_usable(&directory)?;
-    if *request == Request::Configured && !exists(&directory.join(FILE))? {
-        warn!(data = %data.display(), "{VARIABLE} is set, but there is no data of Apache Kafka: starting empty");
+    if !exists(&directory.join(FILE))?
+        && let Some(warning) = empty_start(configured, request)
+    {
+        warn!(data = %data.display(), "{warning}");
     }
     Ok(directory)
+}
+
+/// Returns a warning if a start on a new data directory was probably meant to have Kafka's data.
+pub(crate) fn empty_start(configured: &[PathBuf], request: &Request) -> Option<String> {
+    // A configured directory that cannot be read does not matter to a start that does not use it.
+    if let Some(kafka) = configured.iter().find(|one| holds_kafka(one).unwrap_or(false)) {
+        return Some(format!(
+            "starting empty, although {} holds data of Apache Kafka: to import it, start klamm on a new data \
+             directory with {VARIABLE}=true",
+            kafka.display()
+        ));
+    }
+    (*request == Request::Configured)
+        .then(|| format!("{VARIABLE} is set, but there is no data of Apache Kafka: starting empty"))
 }
 
 fn unfinished(data: &Path) -> ImportError {

@@ -11,7 +11,7 @@ use crate::scan::{Item, scan};
 use crate::source::Source;
 use klamm_protocol::batch::LEADER_EPOCH_AT;
 use klamm_quorum::SnapshotId;
-use klamm_records::metadata_record::FeatureLevelRecord;
+use klamm_records::metadata_record::{FeatureLevelRecord, ZkMigrationStateRecord};
 
 const FIRST: &str = "t-0/00000000000000000000.log";
 
@@ -251,4 +251,47 @@ fn a_metadata_log_without_its_last_batches_is_refused() {
     kafka.is_refused(&["__cluster_metadata-0 is damaged", "ends at offset 5", "up to 6"]);
     kafka.write_snapshot(4, SnapshotId { epoch: 3, end_offset: 3 });
     assert!(plan(&kafka).is_ok(), "a fetched snapshot has replaced the log");
+}
+
+#[test]
+fn a_segment_of_which_only_indexes_are_left_is_reported() {
+    let kafka = Kafka::new();
+    kafka.segment(2, &[plain(2)]);
+    kafka.write("t-0/00000000000000000000.index", "");
+    fs::rename(kafka.path(FIRST), kafka.path(&format!("{FIRST}.deleted"))).unwrap();
+    assert!(plan(&kafka).unwrap().warnings.is_empty(), "retention was deleting it");
+    kafka.remove(&format!("{FIRST}.deleted"));
+    kafka.write("t-0/00000000000000000004.timeindex", "");
+    let expected = "t-0 has the indexes of 2 missing segment(s), from 00000000000000000000.log on";
+    assert!(kafka.imported().warnings[0].contains(expected));
+}
+
+#[test]
+fn a_metadata_log_without_its_last_segment_is_refused() {
+    let kafka = Kafka::new();
+    kafka.write_snapshot(4, SnapshotId { epoch: 2, end_offset: 5 });
+    kafka.remove(METADATA_SEGMENT);
+    kafka.write("__cluster_metadata-0/00000000000000000000.index", "");
+    kafka.is_refused(&["__cluster_metadata-0 is damaged", "00000000000000000000.log is missing"]);
+    kafka.write("__cluster_metadata-0/00000000000000000005.log", "");
+    assert!(plan(&kafka).is_ok(), "the snapshot has its records");
+    kafka.write("__cluster_metadata-0/00000000000000000009.index", "");
+    kafka.is_refused(&["00000000000000000009.log is missing"]);
+}
+
+#[test]
+fn an_unfinished_migration_from_zookeeper_is_refused() {
+    let mut kafka = Kafka::new();
+    for (zk_migration_state, is_finished) in [(0, true), (2, false), (1, false), (3, true)] {
+        kafka.append_metadata(ZkMigrationStateRecord { zk_migration_state, ..Default::default() }.into());
+        for has_snapshot in [false, true] {
+            if has_snapshot {
+                let end_offset = i64::try_from(kafka.records.len()).unwrap() + 1;
+                kafka.write_snapshot(kafka.records.len(), SnapshotId { epoch: 2, end_offset });
+            }
+            let refusal = plan(&kafka).err().map(|error| error.to_string());
+            let is_named = refusal.as_ref().map(|text| text.contains("unfinished migration from ZooKeeper"));
+            assert_eq!(is_named, (!is_finished).then_some(true), "{zk_migration_state}: {refusal:?}");
+        }
+    }
 }

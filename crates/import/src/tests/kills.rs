@@ -51,7 +51,8 @@ fn a_killed_import_is_not_served_and_continues_to_the_same_result() {
         killed.push(left);
         false
     };
-    import(&kafka.directories, &data, &mut kill).unwrap();
+    let warnings = import(&kafka.directories, &data, &mut kill).unwrap().warnings;
+    assert_eq!(warnings.len(), 3, "two gaps and a torn tail: {warnings:?}");
     let expected = Klamm::open(&data).describe();
     // At the last point only an empty subdirectory is left to remove.
     let last = killed.len() - 1;
@@ -67,7 +68,10 @@ fn a_killed_import_is_not_served_and_continues_to_the_same_result() {
             writes += 1;
             false
         };
-        import(&kafka.directories, data, &mut count).unwrap();
+        let imported = import(&kafka.directories, data, &mut count).unwrap();
+        assert!(imported.copied.is_none() || imported.warnings == warnings, "{point}: {imported:?}");
+        let kept = fs::read_to_string(data.join(crate::warnings::FILE)).unwrap();
+        assert_eq!(kept.lines().collect::<Vec<_>>(), warnings, "{point}");
         assert_eq!(Klamm::open(data).describe(), expected, "{point}");
         assert!(writes <= killed.len() - point + 2, "{writes} writes after point {point}: it started over");
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::kafka::{Kafka, Klamm, METADATA_SEGMENT, TOPIC, batches, disk, files, plain, topic_config};
 use crate::import;
-use crate::startup::{Request, is_only_static_voter, prepare};
+use crate::startup::{Request, empty_start, is_only_static_voter, prepare};
 use crate::target::{BESIDE_KAFKA, COPIED};
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, kafka_id};
 use klamm_config::cluster::Controllers;
@@ -134,6 +134,18 @@ fn the_variable_is_harmless_without_data_of_kafka() {
     for request in [Request::Nothing, Request::Configured] {
         assert!(start(&kafka.directories[0], &[], &request).unwrap_err().contains("ZooKeeper mode"));
     }
+}
+
+#[test]
+fn an_empty_start_with_the_configuration_of_kafkas_data_warns() {
+    let kafka = Kafka::new();
+    let data = kafka.scratch("new");
+    assert_eq!(start(&data, &kafka.directories, &Request::Nothing), Ok(data));
+    let warning = empty_start(&kafka.directories, &Request::Nothing).unwrap();
+    assert!(warning.contains("kafka-0 holds data of Apache Kafka"), "{warning}");
+    let others = [kafka.scratch("other")];
+    assert_eq!(empty_start(&others, &Request::Nothing), None);
+    assert!(empty_start(&others, &Request::Configured).unwrap().contains("no data of Apache Kafka"));
 }
 
 #[test]
