@@ -47,6 +47,12 @@ impl AvroSchema {
     pub fn resolved(&self) -> Result<String, SchemaError> {
         Ok(print::text(&self.types, self.root, &[], TOTAL_BYTES)?)
     }
+
+    /// A text that two schemas share if they differ only in references and in the order of properties and
+    /// aliases. [`Schema::normalized`] cannot tell, as it drops some defaults.
+    pub fn meaning(&self) -> Result<String, SchemaError> {
+        Ok(print::tree(&self.types, self.root, &[], Form::SortedAliases)?.to_sorted_text(Dialect::Avro))
+    }
 }
 
 impl Schema for AvroSchema {

@@ -12,6 +12,8 @@ use crate::normalize;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Form {
     Canonical,
+    /// Otherwise canonical.
+    SortedAliases,
     /// What Confluent's normalization passes to the parser: full names, and sorted aliases and properties.
     Normal,
 }
@@ -94,7 +96,9 @@ impl<'a> Printer<'a> {
         self.properties(&node.properties, &mut members)?;
         if let Kind::Named(named) = &node.kind {
             let alias = |alias: &str| match self.form {
-                Form::Canonical => self.reference(&Name::new(alias, ""), named.name.namespace()),
+                Form::Canonical | Form::SortedAliases => {
+                    self.reference(&Name::new(alias, ""), named.name.namespace())
+                }
                 Form::Normal => string(alias),
             };
             put(&mut members, "aliases", self.aliases(&named.aliases, alias));
@@ -105,12 +109,12 @@ impl<'a> Printer<'a> {
     fn reference(&self, name: &Name, namespace: &str) -> Json {
         let is_keyword = Primitive::named(name.simple()).is_some()
             || ["record", "enum", "array", "map", "union", "fixed"].contains(&name.simple());
-        let is_short = self.form == Form::Canonical && name.namespace() == namespace && !is_keyword;
+        let is_short = self.form != Form::Normal && name.namespace() == namespace && !is_keyword;
         string(if is_short { name.simple() } else { &name.full })
     }
 
     fn definition(&mut self, named: &'a Named, enclosing: &str, depth: usize) -> Result<Members> {
-        let is_canonical = self.form == Form::Canonical;
+        let is_canonical = self.form != Form::Normal;
         let keyword = match &named.body {
             Body::Record(record) if record.is_error && is_canonical => "error",
             Body::Record(_) => "record",
@@ -164,7 +168,7 @@ impl<'a> Printer<'a> {
 
     fn aliases(&self, aliases: &NameList, print: impl Fn(&str) -> Json) -> Option<Json> {
         let mut aliases: Vec<_> = aliases.iter().collect();
-        if self.form == Form::Normal {
+        if self.form != Form::Canonical {
             aliases.sort_by(|a, b| java_order(a, b));
         }
         (!aliases.is_empty()).then(|| Json::Array(aliases.into_iter().map(print).collect()))
@@ -172,7 +176,9 @@ impl<'a> Printer<'a> {
 
     fn properties(&self, properties: &Object, members: &mut Members) -> Result<()> {
         match self.form {
-            Form::Canonical => properties.iter().for_each(|(key, value)| put(members, key, value.clone())),
+            Form::Canonical | Form::SortedAliases => {
+                properties.iter().for_each(|(key, value)| put(members, key, value.clone()))
+            }
             Form::Normal => {
                 for (key, value) in properties.sorted() {
                     put(members, key, normalize::property(value)?);

@@ -1,3 +1,5 @@
+#![expect(clippy::unwrap_used, reason = "a test")]
+
 mod limits;
 mod messages;
 mod properties;
@@ -34,4 +36,16 @@ fn kinds(reader: &AvroSchema, writer: &AvroSchema) -> Vec<&'static str> {
     kinds.sort_unstable();
     kinds.dedup();
     kinds
+}
+
+#[test]
+fn the_meaning_ignores_order_and_references_but_no_default() {
+    let text = |of: &str, rest: &str| {
+        format!(r#"{{"type":"record","name":"R","fields":[{{"name":"a","type":["null",{of}],{rest}}}]}}"#)
+    };
+    let fixed = r#"{"type":"fixed","name":"F","size":1}"#;
+    let meaning = |text: String| parse_with(&text, &[fixed.into()], Origin::New).unwrap().meaning().unwrap();
+    let first = meaning(text(fixed, r#""default":"x","p":1,"q":2,"aliases":["b","c"]"#));
+    assert_eq!(meaning(text("\"F\"", r#""default":"x","q":2,"p":1,"aliases":["c","b"]"#)), first);
+    assert_ne!(meaning(text(fixed, r#""default":"y","p":1,"q":2,"aliases":["b","c"]"#)), first);
 }

@@ -1,3 +1,5 @@
+#![expect(clippy::unwrap_used, reason = "a test")]
+
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
@@ -5,6 +7,8 @@ use super::*;
 use crate::limits::DEPTH;
 
 const DIALECTS: [Dialect; 3] = [Dialect::Avro, Dialect::JsonSchema, Dialect::Standard];
+
+const FRAGMENTS: &str = r#"\[?(\[|\]|\{"a":|\}|,|"|\\|é|/\*|\*/|-|0|1|\.5|e2|true|NaN| ){0,6}\]?"#;
 
 fn rewrite(text: &str, dialect: Dialect) -> Option<String> {
     Json::parse(text, dialect).ok().map(|json| json.to_text(dialect))
@@ -87,7 +91,9 @@ fn nesting_is_limited() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default()
+    })]
 
     #[test]
     fn keys_sort_by_utf16(a in "[a\u{7ff}\u{d7ff}\u{e000}\u{ffff}😀]{0,3}", b in "[a\u{e000}\u{ffff}😀]{0,3}") {
@@ -100,7 +106,7 @@ proptest! {
     }
 
     #[test]
-    fn written_text_is_a_fixed_point(text in r#"\[?(\[|\]|\{"a":|\}|,|"|\\|é|/\*|\*/|-|0|1|\.5|e2|true|NaN| ){0,6}\]?"#) {
+    fn written_text_is_a_fixed_point(text in FRAGMENTS) {
         let valid = serde_json::from_str::<serde::de::IgnoredAny>(&text).is_ok();
         prop_assert_eq!(Json::parse(&text, Dialect::Standard).is_ok(), valid);
         for dialect in DIALECTS {
