@@ -1,1 +1,224 @@
 //! Protobuf schemas: canonical text, compatibility, and records.
+//!
+//! A schema is valid if Confluent's registry accepts it: its syntax is right and its types are known. One that `protoc`
+//! would still reject, say for a field number that occurs twice, fails when it is used for a record.
+
+mod builtin;
+mod compatibility;
+mod descriptor;
+pub mod limits;
+mod normalize;
+mod record;
+mod symbols;
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests;
+mod text;
+mod tree;
+
+use std::collections::HashSet;
+use std::fmt::Display;
+use std::sync::OnceLock;
+
+use base64::Engine;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use klamm_schema::limits::{DEPENDENCIES, SCHEMA_BYTES, TOTAL_BYTES};
+use klamm_schema::{Dependency, Incompatibility, Origin, Policy, RecordError, Schema, SchemaError};
+
+use crate::record::{Fault, Records, indexes};
+use crate::symbols::Symbols;
+use crate::text::Style;
+use crate::tree::File;
+
+type Result<T, E = SchemaError> = std::result::Result<T, E>;
+
+/// Decodes as leniently as Java does.
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::STANDARD,
+    GeneralPurposeConfig::new()
+        .with_decode_padding_mode(DecodePaddingMode::Indifferent)
+        .with_decode_allow_trailing_bits(true),
+);
+
+fn invalid(problem: impl Display) -> SchemaError {
+    SchemaError::Invalid(problem.to_string())
+}
+
+/// The same kind of error, with another text.
+fn reworded(error: SchemaError, reword: impl FnOnce(String) -> String) -> SchemaError {
+    match error {
+        SchemaError::Invalid(problem) => SchemaError::Invalid(reword(problem)),
+        SchemaError::TooLarge(problem) => SchemaError::TooLarge(reword(problem)),
+    }
+}
+
+/// A `.proto` file with its references. It is given as text, or as the base64 of a `FileDescriptorProto`.
+///
+/// A payload starts with the message indexes, which say which of the file's messages follows.
+#[derive(Debug)]
+pub struct ProtobufSchema {
+    file: File,
+    /// By import path.
+    dependencies: Vec<(String, File)>,
+    canonical: String,
+    /// Most schemas are never used for a record.
+    records: OnceLock<Result<Records>>,
+}
+
+impl ProtobufSchema {
+    /// The answer to `format=serialized`: the base64 of a `FileDescriptorProto`.
+    pub fn serialized(&self) -> Result<String> {
+        Ok(BASE64.encode(descriptor::write(&self.symbols()?)?))
+    }
+
+    /// The answer to `format=ignore_extensions`: the canonical text without extensions and custom options.
+    pub fn without_extensions(&self) -> Result<String> {
+        text::print(&self.file, Style::WithoutExtensions)
+    }
+
+    /// Whether a top-level message has this field outside of its oneofs.
+    pub fn has_top_level_field(&self, name: &str) -> bool {
+        self.file.members.messages.iter().flat_map(|message| &message.fields).any(|field| field.name == name)
+    }
+
+    /// The full name of the message that the payload's indexes select.
+    pub fn message_name(&self, payload: &[u8]) -> Result<String, RecordError> {
+        indexes::read(&self.file, payload).map(|(name, _)| name).map_err(Fault::into_error)
+    }
+
+    /// Like [`Schema::encode`], which takes the first message, for the message with this full name.
+    pub fn encode_message(&self, name: &str, json: &str) -> Result<Vec<u8>, RecordError> {
+        let name = name.strip_prefix('.').unwrap_or(name);
+        let encode = || {
+            let mut payload = indexes::write(&self.file, name).ok_or_else(|| {
+                Fault::new(format!(
+                    "the schema declares no message `{name}`; give a full name, with the package"
+                ))
+            })?;
+            payload.extend(self.records()?.encode(name, json)?);
+            Ok(payload)
+        };
+        encode().map_err(Fault::into_error)
+    }
+
+    fn symbols(&self) -> Result<Symbols<'_>> {
+        Symbols::new(&self.file, &self.dependencies)
+    }
+
+    fn records(&self) -> Result<&Records, Fault> {
+        let records = self.records.get_or_init(|| Records::new(&self.symbols()?));
+        records
+            .as_ref()
+            .map_err(|error| Fault::new(format!("the schema cannot be used for records: {error}")))
+    }
+
+    fn with_message<T>(
+        &self,
+        payload: &[u8],
+        run: impl FnOnce(&Records, &str, &[u8]) -> Result<T, Fault>,
+    ) -> Result<T, RecordError> {
+        let message = indexes::read(&self.file, payload);
+        message.and_then(|(name, bytes)| run(self.records()?, &name, bytes)).map_err(Fault::into_error)
+    }
+}
+
+/// Parses a text or a descriptor, and adds its elements to `elements`.
+fn read(source: &str, elements: &mut usize) -> Result<File> {
+    if source.len() > SCHEMA_BYTES {
+        return Err(SchemaError::TooLarge(format!(
+            "the schema has more than {SCHEMA_BYTES} bytes; split it"
+        )));
+    }
+    // Every declaration has a character that base64 lacks.
+    match BASE64.decode(source) {
+        Ok(bytes) if !bytes.is_empty() => {
+            let file = descriptor::read(&bytes).map_err(|error| {
+                reworded(error, |problem| {
+                    format!("neither a .proto file nor the base64 of a valid FileDescriptorProto ({problem})")
+                })
+            })?;
+            read_back(&text::print(&file, Style::Canonical)?, elements)
+        }
+        _ => text::parse(source, elements),
+    }
+}
+
+/// Parses a text that was printed here. Confluent's layout does not quote or escape everything.
+fn read_back(printed: &str, elements: &mut usize) -> Result<File> {
+    let advice = "the `default` of a `bytes` field must be a single word, and names must not need escapes";
+    let file = text::parse(printed, elements).map_err(|error| {
+        reworded(error, |problem| {
+            format!("the form in which the schema is stored is not valid ({problem}); {advice}")
+        })
+    })?;
+    if text::print(&file, Style::Canonical)? != printed {
+        return Err(invalid(format_args!("the schema would change when it is stored; {advice}")));
+    }
+    Ok(file)
+}
+
+impl Schema for ProtobufSchema {
+    fn parse(text: &str, dependencies: &[Dependency<'_>], origin: Origin) -> Result<Self> {
+        let bytes = text.len() + dependencies.iter().map(|dependency| dependency.text.len()).sum::<usize>();
+        if dependencies.len() > DEPENDENCIES || bytes > TOTAL_BYTES {
+            return Err(SchemaError::TooLarge(format!(
+                "the schema has more than {DEPENDENCIES} references, or more than {TOTAL_BYTES} bytes with them; use fewer"
+            )));
+        }
+        let mut elements = 0;
+        let mut files = Vec::new();
+        let mut paths = HashSet::new();
+        for Dependency { name, text } in
+            dependencies.iter().filter(|dependency| paths.insert(dependency.name))
+        {
+            let file = read(text, &mut elements);
+            let file = file.map_err(|error| {
+                reworded(error, |problem| format!("in the reference {name:?}: {problem}"))
+            })?;
+            files.push(((*name).to_owned(), file));
+        }
+        let mut again = elements;
+        let file = read(text, &mut elements)?;
+        let canonical = text::print(&file, Style::Canonical)?;
+        let schema = Self { file, dependencies: files, canonical, records: OnceLock::new() };
+        if origin == Origin::New {
+            if schema.canonical != text {
+                read_back(&schema.canonical, &mut again)?;
+            }
+            schema.normalized()?;
+        }
+        Ok(schema)
+    }
+
+    fn canonical(&self) -> &str {
+        &self.canonical
+    }
+
+    fn normalized(&self) -> Result<String> {
+        let normalized = text::print(&normalize::normalize(&self.symbols()?)?, Style::Normalized)?;
+        text::parse(&normalized, &mut 0).map_err(|error| {
+            reworded(error, |problem| format!("the normalized form of the schema is not valid ({problem})"))
+        })?;
+        Ok(normalized)
+    }
+
+    fn can_read(&self, writer: &Self, _: Policy) -> Result<Vec<Incompatibility>> {
+        compatibility::check(&self.symbols()?, &writer.symbols()?)
+    }
+
+    fn validate(&self, payload: &[u8]) -> Result<(), RecordError> {
+        self.with_message(payload, Records::validate)
+    }
+
+    fn decode(&self, payload: &[u8]) -> Result<String, RecordError> {
+        self.with_message(payload, Records::decode)
+    }
+
+    fn encode(&self, json: &str) -> Result<Vec<u8>, RecordError> {
+        let first = self.message_name(&[0]);
+        self.encode_message(
+            &first.map_err(|_| Fault::new("the schema declares no message").into_error())?,
+            json,
+        )
+    }
+}

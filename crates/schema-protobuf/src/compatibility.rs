@@ -1,0 +1,344 @@
+//! Confluent's compatibility rules. Messages are matched by name and fields by number; enums and services do not count.
+//!
+//! Each pair of messages is compared once, from a queue, so cyclic and long chains of types take neither stack nor
+//! exponential time.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use klamm_schema::limits::{COMPARISON_STEPS, DEPTH};
+use klamm_schema::{Incompatibility, SchemaError};
+use prost_reflect::prost_types::field_descriptor_proto::Type as Scalar;
+
+use crate::Result;
+use crate::symbols::{Declared, Kind, Name, Symbols};
+use crate::tree::{Field, Label, Members, Message, Oneof, Type};
+
+pub fn check<'a>(reader: &'a Symbols<'a>, writer: &'a Symbols<'a>) -> Result<Vec<Incompatibility>> {
+    let (new, old) = (reader.root(), writer.root());
+    let file =
+        Pair { scopes: Scopes { old: old.package, new: new.package }, messages: None, users: Vec::new() };
+    let mut comparison = Comparison {
+        reader,
+        writer,
+        pairs: vec![file],
+        known: HashMap::new(),
+        current: 0,
+        found: Vec::new(),
+        broken: Vec::new(),
+        steps: 0,
+    };
+    if old.file.package != new.file.package {
+        let name =
+            |package: &Option<String>| package.as_ref().map_or("none".to_owned(), |name| format!("`{name}`"));
+        let (old, new) = (name(&old.file.package), name(&new.file.package));
+        let description =
+            format!("the package is {old} for the writer and {new} for the reader; keep the package");
+        comparison.report("PACKAGE_CHANGED", "package".to_owned(), description);
+    }
+    comparison.members(&old.file.members, &new.file.members)?;
+    while let Some(pair) = comparison.pairs.get(comparison.current + 1) {
+        comparison.current += 1;
+        if let Some((old, new)) = pair.messages {
+            comparison.message(old, new)?;
+        }
+    }
+    comparison.finish()
+}
+
+/// Where names are resolved for the writer and for the reader.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Scopes {
+    old: Name,
+    new: Name,
+}
+
+/// Two versions of a message, or of the file itself.
+struct Pair<'a> {
+    scopes: Scopes,
+    messages: Option<(&'a Message, &'a Message)>,
+    /// The pairs that contain this one, or that have a field of its type.
+    users: Vec<(usize, Option<&'a Field>)>,
+}
+
+/// A field's type, as far as the rules distinguish it.
+enum Shape<'a> {
+    /// Types that can replace each other have the same representative.
+    Scalar(Scalar),
+    Map(&'a Type, &'a Type),
+    /// A schema from the log may have unknown types.
+    Message(Option<Declared<'a>>),
+}
+
+fn shape<'a>(symbols: &Symbols<'a>, scope: Name, ty: &'a Type) -> Shape<'a> {
+    match ty {
+        Type::Scalar(Scalar::Int64 | Scalar::Uint32 | Scalar::Uint64 | Scalar::Bool) => {
+            Shape::Scalar(Scalar::Int32)
+        }
+        Type::Scalar(Scalar::Sint64) => Shape::Scalar(Scalar::Sint32),
+        Type::Scalar(Scalar::Bytes) => Shape::Scalar(Scalar::String),
+        Type::Scalar(Scalar::Sfixed32) => Shape::Scalar(Scalar::Fixed32),
+        Type::Scalar(Scalar::Sfixed64) => Shape::Scalar(Scalar::Fixed64),
+        Type::Scalar(scalar) => Shape::Scalar(*scalar),
+        Type::Map(key, value) => Shape::Map(key, value),
+        Type::Named(name) => match symbols.find_type(scope, name) {
+            Some(Declared { kind: Kind::Enum, .. }) => Shape::Scalar(Scalar::Int32),
+            Some(Declared { map: Some((key, value)), .. }) => Shape::Map(key, value),
+            declared => Shape::Message(declared),
+        },
+    }
+}
+
+fn by_number<'a>(fields: impl IntoIterator<Item = &'a Field>) -> BTreeMap<i32, &'a Field> {
+    fields.into_iter().map(|field| (field.number, field)).collect()
+}
+
+struct Comparison<'a> {
+    reader: &'a Symbols<'a>,
+    writer: &'a Symbols<'a>,
+    pairs: Vec<Pair<'a>>,
+    known: HashMap<Scopes, usize>,
+    /// The pair that is being compared.
+    current: usize,
+    found: Vec<Incompatibility>,
+    /// The pairs with an incompatibility.
+    broken: Vec<usize>,
+    steps: usize,
+}
+
+impl<'a> Comparison<'a> {
+    fn scopes(&self) -> Scopes {
+        self.pairs[self.current].scopes
+    }
+
+    fn spend(&mut self, steps: usize) -> Result<()> {
+        self.steps += steps;
+        if self.steps > COMPARISON_STEPS {
+            return Err(SchemaError::TooLarge(format!(
+                "comparing the schemas takes more than {COMPARISON_STEPS} steps; split them"
+            )));
+        }
+        Ok(())
+    }
+
+    fn report(&mut self, kind: &'static str, path: String, description: String) {
+        // What a description takes in time and memory.
+        self.steps += (path.len() + description.len()) / 16;
+        self.found.push(Incompatibility { kind, path, description });
+        self.broken.push(self.current);
+    }
+
+    /// About a member of the writer's message.
+    fn report_old(&mut self, kind: &'static str, name: &str, problem: &str) {
+        let path = self.writer.path(self.scopes().old, name);
+        self.report(kind, path.clone(), format!("`{path}` {problem}"));
+    }
+
+    /// About a member of the reader's message.
+    fn report_new(&mut self, kind: &'static str, name: &str, problem: &str) {
+        let path = self.reader.path(self.scopes().new, name);
+        self.report(kind, path.clone(), format!("`{path}` {problem}"));
+    }
+
+    fn enqueue(&mut self, scopes: Scopes, old: &'a Message, new: &'a Message, field: Option<&'a Field>) {
+        let index = *self.known.entry(scopes).or_insert(self.pairs.len());
+        if index == self.pairs.len() {
+            self.pairs.push(Pair { scopes, messages: Some((old, new)), users: Vec::new() });
+        }
+        self.pairs[index].users.push((self.current, field));
+    }
+
+    /// Adds the fields whose imported type is incompatible, or leads to one that is.
+    fn finish(mut self) -> Result<Vec<Incompatibility>> {
+        let mut done = HashSet::new();
+        while let Some(index) = self.broken.pop() {
+            if !done.insert(index) {
+                continue;
+            }
+            let ty = self.reader.full_name(self.pairs[index].scopes.new);
+            for (user, field) in std::mem::take(&mut self.pairs[index].users) {
+                self.spend(1)?;
+                self.current = user;
+                self.broken.push(user);
+                if let Some(field) = field {
+                    let problem =
+                        format!("has the type `{ty}`, which changed; refer to a compatible version of it");
+                    self.report_new("FIELD_NAMED_TYPE_CHANGED", &field.name, &problem);
+                }
+            }
+        }
+        Ok(self.found)
+    }
+
+    fn members(&mut self, old: &'a Members, new: &'a Members) -> Result<()> {
+        self.spend(1 + old.messages.len() + new.messages.len())?;
+        let by_name = |members: &'a Members| -> BTreeMap<_, _> {
+            members.messages.iter().map(|message| (message.name.as_str(), message)).collect()
+        };
+        let (scopes, new) = (self.scopes(), by_name(new));
+        for (name, old) in by_name(old) {
+            self.spend(old.options.len())?;
+            if let Some(new) = new.get(name) {
+                let inner = Scopes {
+                    old: self.writer.member(scopes.old, name),
+                    new: self.reader.member(scopes.new, name),
+                };
+                self.enqueue(inner, old, new, None);
+            } else if !old.is_map_entry() {
+                self.report_old(
+                    "MESSAGE_REMOVED",
+                    name,
+                    "is a message that only the writer has; declare it in both schemas",
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn message(&mut self, old: &'a Message, new: &'a Message) -> Result<()> {
+        for message in [old, new] {
+            self.spend(
+                message.fields.len()
+                    + message.oneofs.iter().map(|oneof| 1 + oneof.fields.len()).sum::<usize>(),
+            )?;
+        }
+        let (mut old_fields, new_fields) = (by_number(&old.fields), by_number(&new.fields));
+        self.oneofs(&old.oneofs, &new.oneofs, &mut old_fields)?;
+        for (number, old) in &old_fields {
+            if let Some(new) = new_fields.get(number) {
+                self.field(old, new)?;
+            } else if old.label == Some(Label::Required) {
+                let problem = format!(
+                    "(number {number}) is required, and only the writer has it; keep it in both schemas"
+                );
+                self.report_old("REQUIRED_FIELD_REMOVED", &old.name, &problem);
+            }
+        }
+        for (number, new) in &new_fields {
+            if new.label == Some(Label::Required) && !old_fields.contains_key(number) {
+                let problem =
+                    format!("(number {number}) is required, and only the reader has it; make it optional");
+                self.report_new("REQUIRED_FIELD_ADDED", &new.name, &problem);
+            }
+        }
+        self.members(&old.members, &new.members)
+    }
+
+    /// Takes the fields that moved into a oneof out of `plain`: their types are not compared.
+    fn oneofs(
+        &mut self,
+        old: &'a [Oneof],
+        new: &'a [Oneof],
+        plain: &mut BTreeMap<i32, &'a Field>,
+    ) -> Result<()> {
+        let were_in_oneof = by_number(old.iter().flat_map(|oneof| &oneof.fields));
+        for oneof in new {
+            let (moved, others): (Vec<_>, Vec<_>) =
+                oneof.fields.iter().partition(|field| plain.remove(&field.number).is_some());
+            match moved[..] {
+                [first, second, ..] => {
+                    let problem = format!(
+                        "is a oneof of `{}` and `{}`, which the writer can set together; move at most one field into it",
+                        first.name, second.name
+                    );
+                    self.report_new("MULTIPLE_FIELDS_MOVED_TO_ONEOF", &oneof.name, &problem);
+                }
+                [field] if others.iter().any(|other| were_in_oneof.contains_key(&other.number)) => {
+                    let problem = format!(
+                        "is a oneof with `{}`, which the writer can set together with its other fields; leave that field outside",
+                        field.name
+                    );
+                    self.report_new("FIELD_MOVED_TO_EXISTING_ONEOF", &oneof.name, &problem);
+                }
+                _ => {}
+            }
+        }
+        let by_name = |oneofs: &'a [Oneof]| -> BTreeMap<_, _> {
+            oneofs.iter().map(|oneof| (&oneof.name, oneof)).collect()
+        };
+        let new = by_name(new);
+        for (name, old) in by_name(old) {
+            let Some(new) = new.get(name).map(|oneof| by_number(&oneof.fields)) else { continue };
+            for (number, old) in by_number(&old.fields) {
+                if let Some(new) = new.get(&number) {
+                    self.field(old, new)?;
+                } else {
+                    let problem = format!(
+                        "(number {number}) is in the oneof `{name}` only for the writer; keep it there in both schemas"
+                    );
+                    self.report_old("ONEOF_FIELD_REMOVED", &old.name, &problem);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn field(&mut self, old: &'a Field, new: &'a Field) -> Result<()> {
+        self.types((old, new), &old.ty, &new.ty, 0)
+    }
+
+    /// `depth` counts maps, as a map entry can have itself as its value.
+    fn types(
+        &mut self,
+        fields: (&'a Field, &'a Field),
+        old: &'a Type,
+        new: &'a Type,
+        depth: usize,
+    ) -> Result<()> {
+        self.spend(1)?;
+        let scopes = self.scopes();
+        let kind = match (shape(self.writer, scopes.old, old), shape(self.reader, scopes.new, new)) {
+            (Shape::Scalar(old), Shape::Scalar(new)) if old != new => "FIELD_SCALAR_KIND_CHANGED",
+            (Shape::Scalar(scalar), Shape::Scalar(_)) => {
+                if depth == 0 && scalar != Scalar::String {
+                    self.labels(fields.0, fields.1);
+                }
+                return Ok(());
+            }
+            (Shape::Map(..), Shape::Map(..)) if depth >= DEPTH => {
+                let path = self.reader.path(scopes.new, &fields.1.name);
+                return Err(crate::invalid(format_args!(
+                    "`{path}` is a map that contains itself; use a message as its value"
+                )));
+            }
+            (Shape::Map(old_key, old_value), Shape::Map(new_key, new_value)) => {
+                self.types(fields, old_key, new_key, depth + 1)?;
+                return self.types(fields, old_value, new_value, depth + 1);
+            }
+            (Shape::Message(Some(old)), Shape::Message(Some(new))) => {
+                if self.writer.local_name(old) == self.reader.local_name(new) {
+                    self.follow(old, new, fields.1);
+                    return Ok(());
+                }
+                "FIELD_NAMED_TYPE_CHANGED"
+            }
+            (Shape::Message(_), Shape::Message(_)) if old == new => return Ok(()),
+            (Shape::Message(_), Shape::Message(_)) => "FIELD_NAMED_TYPE_CHANGED",
+            _ => "FIELD_KIND_CHANGED",
+        };
+        let problem = format!(
+            "(number {}) has the type `{old}` for the writer and `{new}` for the reader; keep the type, or use a new number",
+            fields.1.number
+        );
+        self.report_new(kind, &fields.1.name, &problem);
+        Ok(())
+    }
+
+    /// A missing label matches any other.
+    fn labels(&mut self, old: &Field, new: &Field) {
+        if let Some((before, after)) = old.label.zip(new.label).filter(|(before, after)| before != after) {
+            let (number, before, after) = (new.number, before.name(), after.name());
+            let problem = format!(
+                "(number {number}) is {before} for the writer and {after} for the reader; keep the label, or use a new number"
+            );
+            self.report_new("FIELD_NUMERIC_LABEL_CHANGED", &new.name, &problem);
+        }
+    }
+
+    /// Compares the messages of a field, unless the schemas themselves declare both.
+    fn follow(&mut self, old: Declared<'a>, new: Declared<'a>, field: &'a Field) {
+        let are_local = old.file == self.writer.root_index() && new.file == self.reader.root_index();
+        if let (false, Kind::Message(before, _), Kind::Message(after, _)) = (are_local, old.kind, new.kind) {
+            self.enqueue(Scopes { old: old.name, new: new.name }, before, after, Some(field));
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! Writes a decoded message as JSON, with the fields that have their default value, unless they track presence.
+//!
+//! prost-reflect's serializer writes maps in a random order, and follows `Any` within `Any` until the stack overflows.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use klamm_schema::json::{java_double, java_float, write_string};
+use prost_reflect::{
+    DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value,
+};
+
+use super::pool::declared_name;
+use super::{ANY, Fault, Records, any_name};
+use crate::limits::DECODED_BYTES;
+
+pub fn to_json(records: &Records, descriptor: MessageDescriptor, bytes: &[u8]) -> Result<String, Fault> {
+    let mut writer = Writer { records, json: String::new(), decoded_bytes: 0, depth: 0 };
+    let message = writer.decode(descriptor, bytes)?;
+    writer.message(&message)?;
+    Ok(writer.json)
+}
+
+/// How a message appears in JSON.
+#[derive(PartialEq)]
+enum Form {
+    Object,
+    /// A string that prost-reflect makes.
+    Formatted,
+    /// The value of its only field.
+    Unwrapped,
+    /// The value of the field that is set.
+    Variant,
+    Any,
+}
+
+fn form(message: &MessageDescriptor) -> Form {
+    match message.full_name().strip_prefix("google.protobuf.") {
+        _ if message.full_name() == ANY => Form::Any,
+        Some("Timestamp" | "Duration" | "FieldMask") => Form::Formatted,
+        Some(
+            "Struct" | "ListValue" | "BoolValue" | "BytesValue" | "DoubleValue" | "FloatValue" | "Int32Value"
+            | "Int64Value" | "StringValue" | "UInt32Value" | "UInt64Value",
+        ) => Form::Unwrapped,
+        Some("Value") => Form::Variant,
+        _ => Form::Object,
+    }
+}
+
+struct Writer<'a> {
+    records: &'a Records,
+    json: String,
+    decoded_bytes: usize,
+    depth: usize,
+}
+
+impl Writer<'_> {
+    fn decode(&mut self, descriptor: MessageDescriptor, bytes: &[u8]) -> Result<DynamicMessage, Fault> {
+        let size = self.records.layout.check(&descriptor, bytes, self.depth)?;
+        self.decoded_bytes = self.decoded_bytes.saturating_add(size);
+        if self.decoded_bytes > DECODED_BYTES {
+            return Err(too_large());
+        }
+        DynamicMessage::decode(descriptor, bytes).map_err(|error| Fault::new(error.to_string()))
+    }
+
+    fn message(&mut self, message: &DynamicMessage) -> Result<(), Fault> {
+        self.depth += 1;
+        let descriptor = message.descriptor();
+        match (form(&descriptor), descriptor.get_field(1)) {
+            (Form::Formatted, _) => {
+                self.json +=
+                    &serde_json::to_string(message).map_err(|error| Fault::new(error.to_string()))?;
+            }
+            (Form::Unwrapped, Some(field)) => self.value(&message.get_field(&field), &field.kind())?,
+            (Form::Variant, _) => match message.fields().next() {
+                Some((_, Value::F64(number))) if !number.is_finite() => {
+                    return Err(Fault::new("JSON has no form for a `Value` that is infinite or NaN"));
+                }
+                Some((field, value)) => self.value(value, &field.kind())?,
+                None => self.json += "null",
+            },
+            (Form::Any, _) if message.fields().next().is_some() => self.any(message)?,
+            _ => {
+                self.json.push('{');
+                self.fields(message)?;
+                self.json.push('}');
+            }
+        }
+        self.depth -= 1;
+        Ok(())
+    }
+
+    fn any(&mut self, any: &DynamicMessage) -> Result<(), Fault> {
+        let (url, value) = (any.get_field_by_number(1), any.get_field_by_number(2));
+        let url = url.as_deref().and_then(Value::as_str).unwrap_or_default();
+        let Some(descriptor) = self.records.pool.get_message_by_name(any_name(url)) else {
+            return Err(Fault::new(format!("the type {url:?} of this `Any` is unknown; import its file")));
+        };
+        let has_fields =
+            form(&descriptor) == Form::Object && descriptor.full_name() != "google.protobuf.Empty";
+        let inner = self
+            .decode(descriptor, value.as_deref().and_then(Value::as_bytes).map_or(&[], |bytes| &bytes[..]))?;
+        self.json.push('{');
+        self.key("@type");
+        write_string(url, &mut self.json);
+        if has_fields {
+            self.depth += 1;
+            self.fields(&inner)?;
+            self.depth -= 1;
+        } else {
+            self.key("value");
+            self.message(&inner)?;
+        }
+        self.json.push('}');
+        Ok(())
+    }
+
+    fn key(&mut self, name: &str) {
+        if !self.json.ends_with('{') {
+            self.json.push(',');
+        }
+        write_string(name, &mut self.json);
+        self.json.push(':');
+    }
+
+    fn fields(&mut self, message: &DynamicMessage) -> Result<(), Fault> {
+        let is_shown = |field: &FieldDescriptor| {
+            let is_extension = field.name().starts_with('[');
+            message.has_field(field) || !(field.supports_presence() || is_extension)
+        };
+        for field in message.descriptor().fields().filter(is_shown) {
+            self.key(field.json_name());
+            self.value(&message.get_field(&field), &field.kind())
+                .map_err(|fault| fault.in_field(declared_name(&field)))?;
+        }
+        Ok(())
+    }
+
+    fn value(&mut self, value: &Value, kind: &Kind) -> Result<(), Fault> {
+        // The estimate has neither the names of enum constants nor the default values within maps.
+        if self.json.len() > DECODED_BYTES {
+            return Err(too_large());
+        }
+        let text = match value {
+            Value::Message(message) => return self.message(message),
+            Value::List(items) => return self.list(items, kind),
+            Value::Map(entries) => return self.map(entries.iter().collect(), kind),
+            Value::String(text) => {
+                write_string(text, &mut self.json);
+                return Ok(());
+            }
+            Value::Bool(flag) => flag.to_string(),
+            Value::I32(number) => number.to_string(),
+            Value::U32(number) => number.to_string(),
+            Value::I64(number) => format!("\"{number}\""),
+            Value::U64(number) => format!("\"{number}\""),
+            Value::F32(number) => java_float(*number),
+            Value::F64(number) => java_double(*number),
+            Value::Bytes(bytes) => format!("\"{}\"", BASE64_STANDARD.encode(bytes)),
+            Value::EnumNumber(number) => kind
+                .as_enum()
+                .and_then(|descriptor| self.constant(descriptor, *number))
+                .unwrap_or_else(|| number.to_string()),
+        };
+        self.json += &text;
+        Ok(())
+    }
+
+    fn constant(&self, descriptor: &EnumDescriptor, number: i32) -> Option<String> {
+        if descriptor.full_name() == "google.protobuf.NullValue" {
+            return Some("null".to_owned());
+        }
+        Some(format!("\"{}\"", self.records.constants.get(descriptor.full_name())?.get(&number)?))
+    }
+
+    fn list(&mut self, items: &[Value], kind: &Kind) -> Result<(), Fault> {
+        self.json.push('[');
+        for (index, item) in items.iter().enumerate() {
+            if index > 0 {
+                self.json.push(',');
+            }
+            self.value(item, kind).map_err(|fault| fault.at(index))?;
+        }
+        self.json.push(']');
+        Ok(())
+    }
+
+    fn map(&mut self, mut entries: Vec<(&MapKey, &Value)>, entry: &Kind) -> Result<(), Fault> {
+        let kind = entry.as_message().map_or(Kind::Bytes, |entry| entry.map_entry_value_field().kind());
+        entries.sort_unstable_by_key(|(key, _)| *key);
+        self.json.push('{');
+        for (key, value) in entries {
+            let key = match key {
+                MapKey::Bool(flag) => flag.to_string(),
+                MapKey::I32(number) => number.to_string(),
+                MapKey::I64(number) => number.to_string(),
+                MapKey::U32(number) => number.to_string(),
+                MapKey::U64(number) => number.to_string(),
+                MapKey::String(text) => text.clone(),
+            };
+            self.key(&key);
+            self.value(value, &kind).map_err(|fault| fault.in_field(&key))?;
+        }
+        self.json.push('}');
+        Ok(())
+    }
+}
+
+fn too_large() -> Fault {
+    Fault::new(format!("decoding takes more than {DECODED_BYTES} bytes; use smaller records"))
+}

@@ -1,0 +1,111 @@
+//! Gives JSON to prost-reflect, with the path of an error. Unlike `serde_json`, it rounds every fraction correctly.
+
+use std::cell::RefCell;
+
+use klamm_schema::json::{Dialect, Json};
+use prost_reflect::{DynamicMessage, MessageDescriptor};
+use serde::de::value::{Error, StrDeserializer};
+use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
+
+use super::Fault;
+
+pub fn from_json(descriptor: MessageDescriptor, text: &str) -> Result<DynamicMessage, Fault> {
+    let json =
+        Json::parse(text, Dialect::Standard).map_err(|error| Fault::new(format!("the record is {error}")))?;
+    let path = RefCell::new(Vec::new());
+    let message = DynamicMessage::deserialize(descriptor, Input { json: &json, path: &path });
+    message.map_err(|error| {
+        path.into_inner().into_iter().fold(Fault::new(error.to_string()), |fault, step| match step {
+            Step::Key(key) => fault.in_field(&key),
+            Step::Index(index) => fault.at(index),
+        })
+    })
+}
+
+enum Step {
+    Key(String),
+    Index(usize),
+}
+
+#[derive(Clone, Copy)]
+struct Input<'a> {
+    json: &'a Json,
+    /// The way out from the value that failed.
+    path: &'a RefCell<Vec<Step>>,
+}
+
+impl<'de> Deserializer<'de> for Input<'_> {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.json {
+            Json::Null => visitor.visit_unit(),
+            Json::Bool(flag) => visitor.visit_bool(*flag),
+            Json::String(text) => visitor.visit_str(text),
+            Json::Number(number) => {
+                let (literal, nearest) = (number.literal(), number.as_f64());
+                // prost-reflect would cut these down to the highest or lowest 64-bit integer.
+                let is_just_outside =
+                    number.is_integer() && [2f64.powi(64), -(2f64.powi(63))].contains(&nearest);
+                match (literal.parse(), literal.parse()) {
+                    (Ok(unsigned), _) => visitor.visit_u64(unsigned),
+                    (_, Ok(signed)) => visitor.visit_i64(signed),
+                    _ if nearest.is_finite() && !is_just_outside => visitor.visit_f64(nearest),
+                    _ => Err(Error::custom("the number is out of range")),
+                }
+            }
+            Json::Array(items) => {
+                visitor.visit_seq(Items { items: items.iter().enumerate(), path: self.path })
+            }
+            Json::Object(object) => {
+                visitor.visit_map(Members { members: object.iter(), current: None, path: self.path })
+            }
+        }
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if matches!(self.json, Json::Null) { visitor.visit_none() } else { visitor.visit_some(self) }
+    }
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit unit_struct newtype_struct seq
+        tuple tuple_struct map struct enum identifier ignored_any
+    }
+}
+
+struct Items<'a, I> {
+    items: I,
+    path: &'a RefCell<Vec<Step>>,
+}
+
+impl<'a, 'de, I: Iterator<Item = (usize, &'a Json)>> SeqAccess<'de> for Items<'a, I> {
+    type Error = Error;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+        let Some((index, json)) = self.items.next() else { return Ok(None) };
+        let item = seed.deserialize(Input { json, path: self.path });
+        item.map(Some).inspect_err(|_| self.path.borrow_mut().push(Step::Index(index)))
+    }
+}
+
+struct Members<'a, I> {
+    members: I,
+    current: Option<(&'a str, &'a Json)>,
+    path: &'a RefCell<Vec<Step>>,
+}
+
+impl<'a, 'de, I: Iterator<Item = (&'a str, &'a Json)>> MapAccess<'de> for Members<'a, I> {
+    type Error = Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+        self.current = self.members.next();
+        self.current.map(|(key, _)| seed.deserialize(StrDeserializer::new(key))).transpose()
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
+        let (key, json) =
+            self.current.take().ok_or_else(|| Error::custom("a value was read before its key"))?;
+        let value = seed.deserialize(Input { json, path: self.path });
+        value.inspect_err(|_| self.path.borrow_mut().push(Step::Key(key.to_owned())))
+    }
+}

@@ -1,0 +1,113 @@
+//! Validates, decodes and encodes records.
+
+mod decode;
+mod encode;
+pub mod indexes;
+mod layout;
+mod pool;
+mod wire;
+
+use std::collections::HashMap;
+
+use klamm_schema::RecordError;
+pub use layout::Layout;
+use prost::Message;
+use prost_reflect::{DescriptorPool, EnumDescriptor, MessageDescriptor};
+
+use crate::limits::RECORD_DEPTH;
+use crate::symbols::Symbols;
+
+const ANY: &str = "google.protobuf.Any";
+
+/// The full name in the type URL of an `Any`.
+fn any_name(url: &str) -> &str {
+    url.rsplit('/').next().unwrap_or_default()
+}
+
+/// An error whose path grows on the way out.
+#[derive(Debug)]
+pub struct Fault {
+    /// The innermost step is first.
+    steps: Vec<String>,
+    description: String,
+}
+
+/// Text from a record, on one line and of limited length.
+fn excerpt(text: &str, characters: usize) -> String {
+    let mut excerpt: String =
+        text.chars().take(characters).map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect();
+    if text.chars().nth(characters).is_some() {
+        excerpt.push('…');
+    }
+    excerpt
+}
+
+impl Fault {
+    pub fn new(description: impl AsRef<str>) -> Self {
+        Self { steps: Vec::new(), description: excerpt(description.as_ref(), 1_000) }
+    }
+
+    fn too_deep() -> Self {
+        Self::new(format!("messages are nested more than {RECORD_DEPTH} levels deep; flatten the record"))
+    }
+
+    fn in_field(mut self, name: &str) -> Self {
+        self.steps.push(format!(".{}", excerpt(name, 100)));
+        self
+    }
+
+    fn at(mut self, index: usize) -> Self {
+        self.steps.push(format!("[{index}]"));
+        self
+    }
+
+    pub fn into_error(self) -> RecordError {
+        let path = ["$".to_owned()].into_iter().chain(self.steps.into_iter().rev()).collect();
+        RecordError { path, description: self.description }
+    }
+}
+
+/// What a schema needs for records. A message is given by its full name, and its bytes are without indexes.
+#[derive(Debug)]
+pub struct Records {
+    pool: DescriptorPool,
+    layout: Layout,
+    /// The first name of each number of each enum. prost-reflect would return any of its aliases.
+    constants: HashMap<String, HashMap<i32, String>>,
+}
+
+impl Records {
+    pub fn new(symbols: &Symbols<'_>) -> crate::Result<Self> {
+        let pool = pool::build(symbols)?;
+        let first_names = |declared: EnumDescriptor| {
+            let values = declared.enum_descriptor_proto().value.iter().rev();
+            (
+                declared.full_name().to_owned(),
+                values.map(|value| (value.number(), value.name().to_owned())).collect(),
+            )
+        };
+        let constants = pool.all_enums().map(first_names).collect();
+        Ok(Self { layout: Layout::new(&pool), constants, pool })
+    }
+
+    pub fn descriptor(&self, name: &str) -> Result<MessageDescriptor, Fault> {
+        self.pool
+            .get_message_by_name(name)
+            .ok_or_else(|| Fault::new(format!("`{name}` is not a valid name for a message")))
+    }
+
+    pub fn validate(&self, name: &str, bytes: &[u8]) -> Result<(), Fault> {
+        self.layout.check(&self.descriptor(name)?, bytes, 0).map(drop)
+    }
+
+    pub fn decode(&self, name: &str, bytes: &[u8]) -> Result<String, Fault> {
+        decode::to_json(self, self.descriptor(name)?, bytes)
+    }
+
+    pub fn encode(&self, name: &str, json: &str) -> Result<Vec<u8>, Fault> {
+        let mut bytes = encode::from_json(self.descriptor(name)?, json)?.encode_to_vec();
+        self.validate(name, &bytes)?;
+        self.layout.sort_maps(name, &mut bytes);
+        Ok(bytes)
+    }
+}

@@ -1,0 +1,345 @@
+//! The syntax tree of a `.proto` file. Unlike a descriptor, it keeps the spelling and grouping that the canonical text keeps.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use prost_reflect::prost_types::field_descriptor_proto::{Label as Cardinality, Type as Scalar};
+
+/// The highest field number, and the value of `max` in a range.
+pub const NUMBER_MAX: i32 = (1 << 29) - 1;
+
+#[derive(Debug, Default)]
+pub struct File {
+    pub syntax: Option<Syntax>,
+    pub package: Option<String>,
+    pub imports: Vec<String>,
+    pub public_imports: Vec<String>,
+    pub options: Vec<Setting>,
+    pub members: Members,
+    pub services: Vec<Service>,
+}
+
+impl File {
+    pub fn is_proto3(&self) -> bool {
+        self.syntax == Some(Syntax::Proto3)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Syntax {
+    Proto2,
+    Proto3,
+}
+
+impl Syntax {
+    pub fn of(name: &str) -> Option<Self> {
+        [Self::Proto2, Self::Proto3].into_iter().find(|syntax| syntax.name() == name)
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Proto2 => "proto2",
+            Self::Proto3 => "proto3",
+        }
+    }
+}
+
+/// What both a file and a message can declare.
+#[derive(Debug, Default)]
+pub struct Members {
+    pub messages: Vec<Message>,
+    pub enums: Vec<Enum>,
+    pub extends: Vec<Extend>,
+}
+
+#[derive(Debug, Default)]
+pub struct Message {
+    pub name: String,
+    /// One list for each `reserved` statement.
+    pub reserved: Vec<Vec<Span>>,
+    pub options: Vec<Setting>,
+    /// Without those in oneofs and groups.
+    pub fields: Vec<Field>,
+    pub oneofs: Vec<Oneof>,
+    pub groups: Vec<Group>,
+    pub extensions: Vec<Extensions>,
+    pub members: Members,
+}
+
+impl Message {
+    /// Whether it stands for a `map`, as in a schema that was registered as a descriptor.
+    pub fn is_map_entry(&self) -> bool {
+        flag(&self.options, "map_entry") == Some(true)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct Field {
+    pub label: Option<Label>,
+    pub ty: Type,
+    pub name: String,
+    pub number: i32,
+    /// `default` and `json_name` are among them.
+    pub options: Vec<Setting>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Label {
+    Optional,
+    Required,
+    Repeated,
+}
+
+impl Label {
+    pub fn of(word: &str) -> Option<Self> {
+        [Self::Optional, Self::Required, Self::Repeated].into_iter().find(|label| label.name() == word)
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Optional => "optional",
+            Self::Required => "required",
+            Self::Repeated => "repeated",
+        }
+    }
+
+    pub fn cardinality(self) -> Cardinality {
+        match self {
+            Self::Optional => Cardinality::Optional,
+            Self::Required => Cardinality::Required,
+            Self::Repeated => Cardinality::Repeated,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Type {
+    Scalar(Scalar),
+    /// A message or an enum, as written.
+    Named(String),
+    Map(Box<Self>, Box<Self>),
+}
+
+const SCALARS: [(&str, Scalar); 15] = [
+    ("string", Scalar::String),
+    ("int32", Scalar::Int32),
+    ("int64", Scalar::Int64),
+    ("bool", Scalar::Bool),
+    ("double", Scalar::Double),
+    ("float", Scalar::Float),
+    ("bytes", Scalar::Bytes),
+    ("uint32", Scalar::Uint32),
+    ("uint64", Scalar::Uint64),
+    ("sint32", Scalar::Sint32),
+    ("sint64", Scalar::Sint64),
+    ("fixed32", Scalar::Fixed32),
+    ("fixed64", Scalar::Fixed64),
+    ("sfixed32", Scalar::Sfixed32),
+    ("sfixed64", Scalar::Sfixed64),
+];
+
+impl Type {
+    pub fn of(name: &str) -> Self {
+        let scalar = SCALARS.iter().find(|(scalar, _)| *scalar == name);
+        scalar.map_or_else(|| Self::Named(name.to_owned()), |(_, scalar)| Self::Scalar(*scalar))
+    }
+
+    pub fn is_map_key(&self) -> bool {
+        matches!(self, Self::Scalar(scalar) if ![Scalar::Bytes, Scalar::Float, Scalar::Double].contains(scalar))
+    }
+
+    /// The `default` of a field of this type. Confluent writes that of `bytes` like a number, without quotes.
+    pub fn default_value(&self, text: String) -> Value {
+        match self {
+            Self::Scalar(Scalar::String) => Value::Text(text),
+            Self::Scalar(Scalar::Bool) | Self::Named(_) | Self::Map(..) => Value::Word(text),
+            Self::Scalar(_) => Value::Number(text),
+        }
+    }
+}
+
+impl fmt::Display for Type {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Scalar(scalar) => {
+                let name = SCALARS.iter().find(|(_, known)| known == scalar).map(|(name, _)| *name);
+                formatter.write_str(name.unwrap_or(scalar.as_str_name()))
+            }
+            Self::Named(name) => formatter.write_str(name),
+            Self::Map(key, value) => write!(formatter, "map<{key}, {value}>"),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Oneof {
+    pub name: String,
+    pub options: Vec<Setting>,
+    pub fields: Vec<Field>,
+    pub groups: Vec<Group>,
+}
+
+#[derive(Debug)]
+pub struct Group {
+    pub label: Option<Label>,
+    pub name: String,
+    pub number: i32,
+    pub fields: Vec<Field>,
+}
+
+#[derive(Debug)]
+pub struct Extend {
+    pub target: String,
+    pub fields: Vec<Field>,
+}
+
+/// An `extensions` statement.
+#[derive(Debug)]
+pub struct Extensions {
+    pub spans: Vec<Span>,
+    /// Shared, as normalization repeats them for each range.
+    pub options: Arc<[Setting]>,
+}
+
+/// An item of a `reserved` or `extensions` statement.
+#[derive(Clone, Debug)]
+pub enum Span {
+    Name(String),
+    Number(i32),
+    /// Both ends are included.
+    Range(i32, i32),
+}
+
+impl Span {
+    pub fn between(first: i32, last: i32) -> Self {
+        if first == last { Self::Number(first) } else { Self::Range(first, last) }
+    }
+
+    pub fn bounds(&self) -> Option<(i32, i32)> {
+        match *self {
+            Self::Name(_) => None,
+            Self::Number(number) => Some((number, number)),
+            Self::Range(first, last) => Some((first, last)),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Enum {
+    pub name: String,
+    pub reserved: Vec<Vec<Span>>,
+    pub options: Vec<Setting>,
+    pub constants: Vec<Constant>,
+}
+
+#[derive(Debug)]
+pub struct Constant {
+    pub name: String,
+    pub number: i32,
+    pub options: Vec<Setting>,
+}
+
+#[derive(Debug, Default)]
+pub struct Service {
+    pub name: String,
+    pub options: Vec<Setting>,
+    pub methods: Vec<Method>,
+}
+
+#[derive(Debug)]
+pub struct Method {
+    pub name: String,
+    pub request: Argument,
+    pub response: Argument,
+    pub options: Vec<Setting>,
+}
+
+#[derive(Debug)]
+pub struct Argument {
+    pub is_stream: bool,
+    pub ty: String,
+}
+
+/// A Protobuf option.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Setting {
+    pub name: String,
+    /// Whether the name is in parentheses.
+    pub is_custom: bool,
+    pub value: Value,
+}
+
+impl Setting {
+    pub fn new(name: &str, value: Value) -> Self {
+        Self { name: name.to_owned(), is_custom: false, value }
+    }
+}
+
+/// The value of the last option with this name, unless it is an aggregate.
+pub fn scalar<'a>(options: &'a [Setting], name: &str) -> Option<&'a str> {
+    options.iter().rfind(|option| option.name == name)?.value.as_scalar()
+}
+
+pub fn flag(options: &[Setting], name: &str) -> Option<bool> {
+    scalar(options, name).map(|text| text.eq_ignore_ascii_case("true"))
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Value {
+    Text(String),
+    /// `true`, `false` or an enum constant.
+    Word(String),
+    /// As written.
+    Number(String),
+    Aggregate(Entries),
+    List(Vec<Self>),
+    /// The `.b = 1` of `(a).b = 1`.
+    Member(Box<Setting>),
+}
+
+impl Value {
+    pub fn as_scalar(&self) -> Option<&str> {
+        match self {
+            Self::Text(text) | Self::Word(text) | Self::Number(text) => Some(text),
+            Self::Aggregate(_) | Self::List(_) | Self::Member(_) => None,
+        }
+    }
+
+    /// The items of a list, or this value alone.
+    pub fn items(&self) -> &[Self] {
+        if let Self::List(items) = self { items } else { std::slice::from_ref(self) }
+    }
+
+    pub fn into_items(self) -> Vec<Self> {
+        if let Self::List(items) = self { items } else { vec![self] }
+    }
+}
+
+/// The fields of an aggregate option. They keep the position of their first occurrence.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Entries(BTreeMap<String, (usize, Value)>);
+
+impl Entries {
+    /// Replaces the value of `key` by what `change` makes of it.
+    pub fn update(&mut self, key: String, change: impl FnOnce(Option<Value>) -> Value) {
+        let (position, old) = self.0.remove(&key).unzip();
+        self.0.insert(key, (position.unwrap_or(self.0.len()), change(old)));
+    }
+
+    pub fn in_order(&self) -> Vec<(&str, &Value)> {
+        let mut entries: Vec<_> = self.0.iter().collect();
+        entries.sort_by_key(|(_, (position, _))| *position);
+        entries.into_iter().map(|(key, (_, value))| (key.as_str(), value)).collect()
+    }
+}
+
+impl<K: Into<String>> FromIterator<(K, Value)> for Entries {
+    fn from_iter<I: IntoIterator<Item = (K, Value)>>(pairs: I) -> Self {
+        let mut entries = Self::default();
+        for (key, value) in pairs {
+            entries.update(key.into(), |_| value);
+        }
+        entries
+    }
+}
