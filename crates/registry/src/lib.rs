@@ -1,1 +1,33 @@
 //! Schema registry: subjects, ids, the records of `_schemas` and the REST API.
+//!
+//! This is a deterministic core. A [`Registry`] is the state after the records that were [applied](Registry::apply)
+//! to it. An HTTP [`Request`] becomes an [`Operation`], which the registry [decides](Registry::decide): the result is a
+//! response and the records to commit before it is sent. A [`Validator`] checks the records that clients produce.
+//!
+//! Records, GUIDs, status codes and error codes are those of Confluent Schema Registry 8.2, so either can continue
+//! the other's topic.
+
+mod api;
+mod config;
+mod contract;
+mod definition;
+mod error;
+mod json;
+pub mod limits;
+mod parsed;
+mod record;
+mod state;
+mod subject;
+#[cfg(test)]
+mod tests;
+mod validate;
+
+pub use api::{Access, Decision, Operation, Request, Response};
+pub use config::Level;
+pub use error::Code;
+pub use record::{Record, Unreadable, check_key};
+pub use state::{Applied, Registry, Settings};
+pub use validate::{Part, Strategy, Validation, Validator, Violation};
+
+/// The topic that holds the registry's state. It has one partition and `cleanup.policy=compact`.
+pub const TOPIC: &str = "_schemas";

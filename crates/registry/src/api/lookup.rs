@@ -1,0 +1,190 @@
+//! Finding a submitted schema among a subject's versions.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use klamm_schema::Origin;
+use klamm_schema::json::java_order;
+
+use super::Decider;
+use super::body::Submission;
+use super::render::{Shown, View};
+use crate::config::Config;
+use crate::contract::Metadata;
+use crate::definition::{Definition, LATEST};
+use crate::error::{Code, Result};
+use crate::parsed::{Dependencies, Parsed};
+use crate::state::Version;
+use crate::subject;
+
+/// A submitted schema in the form that would be stored.
+#[derive(Clone)]
+pub struct Candidate {
+    pub definition: Definition,
+    pub parsed: Arc<Parsed>,
+}
+
+/// A version that has a candidate's schema.
+pub struct Found<'a> {
+    pub version: &'a Version,
+    /// False if it is only equivalent.
+    is_exact: bool,
+}
+
+impl<'a> Found<'a> {
+    pub fn equivalent(version: &'a Version) -> Self {
+        Self { version, is_exact: false }
+    }
+
+    /// Confluent's registry shows `ts` and `deleted` only for an equivalent version.
+    pub fn shown(&self) -> Shown<'a> {
+        if self.is_exact { Shown::brief(self.version) } else { Shown::full(self.version) }
+    }
+}
+
+impl<'a> Decider<'a> {
+    /// Parses a schema for `subject`. Only a [new](Origin::New) one cannot refer to soft-deleted versions.
+    pub(super) fn candidate(
+        &self,
+        subject: &str,
+        given: &Definition,
+        normalize: bool,
+        config: &Config,
+        origin: Origin,
+    ) -> Result<Candidate> {
+        if given.text.is_empty() {
+            return Err(Code::InvalidSchema
+                .because("schema: it is missing or empty. Send the schema's text as a string."));
+        }
+        let deleted = origin == Origin::Stored;
+        let mut references = given.references.clone();
+        for (index, reference) in references.iter_mut().enumerate() {
+            if reference.name.is_empty() || reference.subject.is_empty() || reference.version == 0 {
+                return Err(Code::InvalidSchema
+                    .because(format!("references[{index}]: it needs a name, a subject and a version.")));
+            }
+            self.check_referable(&subject::relative_to(subject, &reference.subject))?;
+            // This turns -1 into the number of the latest version.
+            reference.version = self.registry.referenced(subject, reference, deleted)?.number;
+        }
+        let mut definition = Definition { references: references.clone(), ..given.clone() };
+        let dependencies = Dependencies::of(self.registry, subject, &references, deleted)?;
+        dependencies.subjects().try_for_each(|subject| self.check_referable(subject))?;
+        let dependencies = dependencies.texts();
+        let mut parsed = Parsed::new(&definition, &dependencies, origin)?;
+        if config.validate_fields == Some(true)
+            && !self.registry.mode(subject).is_import()
+            && let Some(name) = parsed.forbidden_property()
+        {
+            return Err(Code::InvalidSchema.because(format!(
+                "schema: with validateFields, the name of property {name:?} cannot start with $$. Rename it."
+            )));
+        }
+        if normalize || config.normalize == Some(true) {
+            definition.text = parsed.normalized()?;
+            if definition.text != parsed.canonical() {
+                parsed = Parsed::new(&definition, &dependencies, Origin::Stored)?;
+            }
+            let references = &mut definition.references;
+            references.sort_by(|a, b| java_order(&a.subject, &b.subject).then(a.version.cmp(&b.version)));
+            let mut seen = HashSet::new();
+            references.retain(|reference| seen.insert(reference.clone()));
+        } else {
+            parsed.canonical().clone_into(&mut definition.text);
+        }
+        Ok(Candidate { definition, parsed: Arc::new(parsed) })
+    }
+
+    /// `format=resolved` and error messages show what a reference contains.
+    fn check_referable(&self, subject: &str) -> Result<()> {
+        if (self.readable)(subject) {
+            return Ok(());
+        }
+        Err(Code::Forbidden
+            .because(format!("references: referring to subject {subject:?} needs permission to read it.")))
+    }
+
+    /// The newest version that is exactly the candidate, else the newest equivalent one.
+    pub(super) fn find(&self, subject: &str, candidate: &Candidate, deleted: bool) -> Option<Found<'a>> {
+        let listed = || self.registry.listed(subject, deleted).map(Arc::as_ref);
+        let guid = candidate.definition.guid();
+        let exact = listed().rfind(|version| version.has(&candidate.definition, guid));
+        let exact = exact.map(|version| Found { version, is_exact: true });
+        exact.or_else(|| {
+            listed().rfind(|version| self.is_equivalent(candidate, version)).map(Found::equivalent)
+        })
+    }
+
+    /// True if the two differ at most in `confluent:version`, in how an older registry wrote the text, and for Avro in
+    /// the order of properties and in references that the candidate has inlined.
+    pub(super) fn is_equivalent(&self, candidate: &Candidate, version: &Version) -> bool {
+        let (new, old) = (&candidate.definition, &*version.definition);
+        let same_text = || {
+            new.text == old.text
+                || self.registry.parsed(version).is_ok_and(|parsed| match parsed.meaning() {
+                    Some(meaning) => candidate.parsed.meaning() == Some(meaning),
+                    None => parsed.canonical() == new.text,
+                })
+        };
+        new.schema_type == old.schema_type
+            && (new.references.is_empty() || new.references == old.references)
+            && new.rule_set == old.rule_set
+            && has_same_metadata(new, version)
+            && same_text()
+    }
+
+    pub(super) fn look_up(
+        &self,
+        subject: &str,
+        schema: &Submission,
+        deleted: bool,
+        view: View,
+    ) -> Result<String> {
+        let normalize = schema.normalize || self.registry.config(subject).normalize == Some(true);
+        let look_in = |subject: &str| self.look_in(subject, &schema.definition, normalize, deleted);
+        let elsewhere = || self.namesakes(subject).iter().find_map(|other| look_in(other).ok()?);
+        if let Some(found) = look_in(subject)?.or_else(elsewhere) {
+            return self.show(found.version, found.shown(), view);
+        }
+        self.check_exists(subject, deleted)?;
+        Err(Code::SchemaNotFound.because(format!(
+            "No version of subject {subject:?} has this schema. Its text, references, metadata and rules must all match: register it, or look it up with the normalize setting that it was registered with."
+        )))
+    }
+
+    fn look_in(
+        &self,
+        subject: &str,
+        given: &Definition,
+        normalize: bool,
+        deleted: bool,
+    ) -> Result<Option<Found<'a>>> {
+        if given.text.is_empty() {
+            return Ok(None);
+        }
+        let config = self.registry.config(subject);
+        let mut candidate = self.candidate(subject, given, normalize, &config, Origin::Stored)?;
+        Ok(self.find(subject, &candidate, deleted).or_else(|| {
+            // The client may not know the metadata and rules that its schema got when it was registered.
+            config.complete(
+                &mut candidate.definition,
+                Some(&self.registry.version(subject, LATEST, false)?.definition),
+            );
+            let is_changed = candidate.definition.metadata != given.metadata
+                || candidate.definition.rule_set != given.rule_set;
+            is_changed.then(|| self.find(subject, &candidate, deleted))?
+        }))
+    }
+}
+
+fn has_same_metadata(new: &Definition, version: &Version) -> bool {
+    let (new, old) = (new.metadata.as_ref(), version.definition.metadata.as_ref());
+    let numbered = |metadata: &&Metadata| metadata.version().is_some();
+    match (new.filter(numbered), old.filter(numbered)) {
+        (None, Some(old)) => old.without_version() == new.cloned().unwrap_or_default(),
+        (Some(new), None) => {
+            new.version() == Some(version.number) && new.without_version() == old.cloned().unwrap_or_default()
+        }
+        _ => new == old,
+    }
+}

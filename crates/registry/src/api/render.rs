@@ -1,0 +1,157 @@
+//! Schemas in responses.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use serde::Serialize;
+use uuid::Uuid;
+
+use super::Decider;
+use super::body::unsupported_tags;
+use super::http::Query;
+use crate::definition::{AVRO, Definition, PROTOBUF};
+use crate::error::{Code, Result};
+use crate::json::to_text;
+use crate::parsed::{Format, Parsed};
+use crate::state::Version;
+use crate::subject;
+
+/// How a request wants a schema shown.
+#[derive(Clone, Copy, Debug)]
+pub struct View {
+    /// Only the text.
+    raw: bool,
+    form: Form,
+    /// References with their context.
+    qualified: bool,
+}
+
+/// The value of `format`. A schema of another type than the form is for is shown as stored, because a client that looks
+/// up an id does not know the type yet.
+#[derive(Clone, Copy, Debug)]
+enum Form {
+    Stored,
+    /// Avro with its references inlined.
+    Resolved,
+    /// Protobuf as a descriptor.
+    Serialized,
+    /// Protobuf without extensions and custom options.
+    IgnoreExtensions,
+}
+
+impl View {
+    pub fn parse(query: &Query, raw: bool) -> Result<Self> {
+        if query.all("findTags").any(|tag| !tag.is_empty()) {
+            return Err(unsupported_tags("findTags"));
+        }
+        let form = match query.text("format").trim().to_ascii_lowercase().as_str() {
+            "" | "default" => Form::Stored,
+            "resolved" => Form::Resolved,
+            "serialized" => Form::Serialized,
+            "ignore_extensions" => Form::IgnoreExtensions,
+            other => {
+                return Err(Code::Unprocessable.because(format!("format: {other:?} is not supported. Use resolved for Avro, or serialized or ignore_extensions for Protobuf.")));
+            }
+        };
+        Ok(Self { raw, form, qualified: query.text("referenceFormat") == "qualified" })
+    }
+}
+
+/// All the fields that responses have for a schema. Each response leaves out some.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Shown<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subject: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<i32>,
+    guid: String,
+    #[serde(flatten)]
+    definition: Cow<'a, Definition>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_id: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ts: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deleted: Option<bool>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub aliases: &'a [&'a str],
+}
+
+impl<'a> Shown<'a> {
+    pub fn new(number: i32, id: i32, guid: Uuid, definition: &'a Definition) -> Self {
+        Self {
+            subject: None,
+            version: Some(number),
+            id: Some(id),
+            guid: guid.to_string(),
+            definition: Cow::Borrowed(definition),
+            max_id: None,
+            ts: None,
+            deleted: None,
+            aliases: &[],
+        }
+    }
+
+    pub fn brief(version: &'a Version) -> Self {
+        Self {
+            subject: Some(&version.subject),
+            ..Self::new(version.number, version.id, version.guid, &version.definition)
+        }
+    }
+
+    /// With the time and the state of the version's record.
+    pub fn full(version: &'a Version) -> Self {
+        Self { ts: Some(version.timestamp), deleted: Some(version.deleted), ..Self::brief(version) }
+    }
+
+    pub fn without_subject(self) -> Self {
+        Self { subject: None, ..self }
+    }
+
+    pub fn without_id(self) -> Self {
+        Self { id: None, ..self }
+    }
+
+    pub fn without_version(self) -> Self {
+        Self { version: None, ..self }
+    }
+
+    /// The body for a schema of subject `home`. `parsed` is called only for a format.
+    pub fn render(
+        mut self,
+        home: &str,
+        view: View,
+        parsed: impl FnOnce() -> Result<Arc<Parsed>>,
+    ) -> Result<String> {
+        if let (Form::Resolved, AVRO) | (Form::Serialized | Form::IgnoreExtensions, PROTOBUF) =
+            (view.form, self.definition.schema_type.as_str())
+        {
+            let parsed = parsed()?;
+            self.definition.to_mut().text = match (&parsed.format, view.form) {
+                (Format::Avro(schema), _) => schema.resolved()?,
+                (Format::Protobuf(schema), Form::Serialized) => schema.serialized()?,
+                (Format::Protobuf(schema), _) => schema.without_extensions()?,
+                (Format::Json(_), _) => parsed.canonical().to_owned(),
+            };
+        }
+        if view.raw {
+            return Ok(self.definition.text.clone());
+        }
+        if view.qualified {
+            for reference in &mut self.definition.to_mut().references {
+                reference.subject = subject::relative_to(home, &reference.subject);
+            }
+        }
+        Ok(to_text(&self))
+    }
+}
+
+impl Decider<'_> {
+    /// The body for a stored version.
+    pub(super) fn show(&self, version: &Version, shown: Shown<'_>, view: View) -> Result<String> {
+        shown.render(&version.subject, view, || self.registry.parsed(version))
+    }
+}

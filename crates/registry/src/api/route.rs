@@ -1,0 +1,327 @@
+//! From a request to an operation.
+
+use super::body::{self, ConfigUpdate, Submission, unsupported_tags};
+use super::http::{self, MEDIA_TYPES, Query, Request, Response};
+use super::render::View;
+use super::{Action, Fact, OnScope, OnSubject, Operation, SchemaFilter, Search};
+use crate::definition::LATEST;
+use crate::error::{Code, Result};
+use crate::limits::{BODY_BYTES, SCHEMAS_PER_PAGE, TARGET_BYTES};
+use crate::state::Registry;
+use crate::subject::{self, ALL_SUBJECTS, DEFAULT_CONTEXT};
+
+impl Registry {
+    /// Translates a request, or gives the response to an invalid one. The state is needed only for aliases: they are
+    /// resolved once, so that the subject which is authorized is the one which is used.
+    pub fn operation(&self, request: &Request<'_>) -> std::result::Result<Operation, Response> {
+        let media_type = http::negotiate(request.accept);
+        let mut allow = None;
+        let action = translate(self, request, &mut allow);
+        let failure = |error| Response {
+            allow: allow.clone(),
+            ..Response::failure(*media_type.as_ref().unwrap_or(&MEDIA_TYPES[0]), &error)
+        };
+        Ok(Operation { action: action.map_err(failure)?, media_type: media_type.clone().map_err(failure)? })
+    }
+}
+
+/// Sets `allow` if the path lacks the request's method.
+fn translate(registry: &Registry, request: &Request<'_>, allow: &mut Option<String>) -> Result<Action> {
+    if request.path.len() + request.query.len() > TARGET_BYTES {
+        return Err(
+            Code::TargetTooLong.because(format!("The URL is longer than the limit of {TARGET_BYTES} bytes."))
+        );
+    }
+    if request.body.len() > BODY_BYTES {
+        return Err(Code::BodyTooLarge.because(format!(
+            "The body is larger than the limit of {BODY_BYTES} bytes. Split the schema with references."
+        )));
+    }
+    let segments = request.path.split('/').filter(|segment| !segment.is_empty()).map(http::decode);
+    let segments = segments.collect::<Result<Vec<_>>>()?;
+    let segments: Vec<&str> = segments.iter().map(AsRef::as_ref).collect();
+    let (context, segments) = match segments.as_slice() {
+        ["contexts", context, rest @ ..] => (Some(context_name(context)?), rest),
+        all => (None, all),
+    };
+    let is_named = context.as_deref().is_some_and(|context| context != DEFAULT_CONTEXT);
+    let path =
+        if is_named && segments.is_empty() { Path::Context } else { Path::parse(segments, request.path)? };
+    let method = if request.method == "HEAD" { "GET" } else { request.method };
+    if !path.methods().contains(&method) {
+        let head = path.methods().contains(&"GET").then_some("HEAD");
+        let methods: Vec<_> =
+            head.into_iter().chain(path.methods().iter().copied()).chain(["OPTIONS"]).collect();
+        let methods = methods.join(", ");
+        if method == "OPTIONS" {
+            return Ok(Action::Server(Fact::Options(methods)));
+        }
+        let error = Code::MethodNotAllowed
+            .because(format!("This path has no method {method:?}. Use one of {methods}."));
+        *allow = Some(methods);
+        return Err(error);
+    }
+    if matches!(method, "POST" | "PUT") {
+        http::check_content_type(request.content_type)?;
+    }
+    Router { registry, context, method, query: Query::parse(request.query)?, body: request.body }.action(path)
+}
+
+/// `c`, `.c` and `:.c:` are the same context.
+fn context_name(segment: &str) -> Result<String> {
+    let name = segment.strip_prefix(':').unwrap_or(segment);
+    let name = name.strip_suffix(':').unwrap_or(name);
+    if name.contains(':') {
+        return Err(Code::BadRequest.because(format!(
+            "The context {segment:?} has a colon in its name. Write it as /contexts/.name."
+        )));
+    }
+    Ok(format!(".{}", name.strip_prefix('.').unwrap_or(name)))
+}
+
+fn version_number(segment: &str) -> Result<i32> {
+    let text = segment.trim();
+    let number = if text.eq_ignore_ascii_case("latest") { Some(LATEST) } else { text.parse().ok() };
+    number.filter(|number| *number > 0 || *number == LATEST).ok_or_else(|| {
+        Code::InvalidVersion
+            .because(format!("{segment:?} is not a version. Use a number from 1 to {}, or latest.", i32::MAX))
+    })
+}
+
+/// The resources of the API.
+enum Path<'a> {
+    Root,
+    Fact(Fact),
+    Contexts,
+    Context,
+    Schemas,
+    Id { id: i32, raw: bool },
+    Users { id: i32, with_versions: bool },
+    Guid(&'a str),
+    Ids(&'a str),
+    Subjects,
+    Subject(&'a str, Below<'a>),
+    Config(&'a str),
+    Mode(&'a str),
+}
+
+/// The resources of a subject.
+enum Below<'a> {
+    Itself,
+    Metadata,
+    Versions,
+    Version(&'a str),
+    Text(&'a str),
+    Referrers(&'a str),
+    Tags,
+    Compatibility(Option<&'a str>),
+}
+
+impl<'a> Path<'a> {
+    fn parse(segments: &[&'a str], raw: &str) -> Result<Self> {
+        let unknown = |cause: String| Code::UnknownPath.because(cause);
+        let id = |text: &str| {
+            text.parse().map_err(|_| unknown(format!("{text:?} is not a schema id. Use a number.")))
+        };
+        Ok(match *segments {
+            [] => Self::Root,
+            ["v1", "metadata", "id"] => Self::Fact(Fact::Id),
+            ["v1", "metadata", "version"] => Self::Fact(Fact::Version),
+            ["v1", "metadata", "deployment"] => Self::Fact(Fact::Deployment),
+            ["contexts"] => Self::Contexts,
+            ["schemas"] => Self::Schemas,
+            ["schemas", "types"] => Self::Fact(Fact::Types),
+            ["schemas", "ids", text] => Self::Id { id: id(text)?, raw: false },
+            ["schemas", "ids", text, "schema"] => Self::Id { id: id(text)?, raw: true },
+            ["schemas", "ids", text, "subjects"] => Self::Users { id: id(text)?, with_versions: false },
+            ["schemas", "ids", text, "versions"] => Self::Users { id: id(text)?, with_versions: true },
+            ["schemas", "guids", guid] => Self::Guid(guid),
+            ["schemas", "guids", guid, "ids"] => Self::Ids(guid),
+            ["subjects"] => Self::Subjects,
+            ["subjects", subject] => Self::Subject(subject, Below::Itself),
+            ["subjects", subject, "metadata"] => Self::Subject(subject, Below::Metadata),
+            ["subjects", subject, "versions"] => Self::Subject(subject, Below::Versions),
+            ["subjects", subject, "versions", version] => Self::Subject(subject, Below::Version(version)),
+            ["subjects", subject, "versions", version, "schema"] => {
+                Self::Subject(subject, Below::Text(version))
+            }
+            ["subjects", subject, "versions", version, "referencedby"] => {
+                Self::Subject(subject, Below::Referrers(version))
+            }
+            ["subjects", subject, "versions", _, "tags"] => Self::Subject(subject, Below::Tags),
+            ["compatibility", "subjects", subject, "versions"] => {
+                Self::Subject(subject, Below::Compatibility(None))
+            }
+            ["compatibility", "subjects", subject, "versions", version] => {
+                Self::Subject(subject, Below::Compatibility(Some(version)))
+            }
+            ["config"] => Self::Config(""),
+            ["config", scope] => Self::Config(scope),
+            ["mode"] => Self::Mode(""),
+            ["mode", scope] => Self::Mode(scope),
+            // Confluent's clients ask for associations first, and take 404 for "none".
+            [first, ..] if first.starts_with("associations") => {
+                return Err(unknown(
+                    "Associations are not supported. Use a subject name strategy.".to_owned(),
+                ));
+            }
+            ["dek-registry", ..] => {
+                return Err(unknown(
+                    "The DEK registry is not supported, so rules cannot encrypt fields.".to_owned(),
+                ));
+            }
+            _ => {
+                return Err(unknown(format!(
+                    "There is no path {raw:?}. Start with /subjects or /schemas, and write a '/' in a subject as %2F."
+                )));
+            }
+        })
+    }
+
+    fn methods(&self) -> &'static [&'static str] {
+        match self {
+            Self::Root | Self::Subject(_, Below::Versions) => &["POST", "GET"],
+            Self::Context => &["DELETE"],
+            Self::Subject(_, Below::Itself) => &["DELETE", "POST"],
+            Self::Subject(_, Below::Version(_)) => &["DELETE", "GET"],
+            Self::Subject(_, Below::Tags | Below::Compatibility(_)) => &["POST"],
+            Self::Config(_) | Self::Mode(_) => &["DELETE", "GET", "PUT"],
+            Self::Fact(_)
+            | Self::Contexts
+            | Self::Schemas
+            | Self::Id { .. }
+            | Self::Users { .. }
+            | Self::Guid(_)
+            | Self::Ids(_)
+            | Self::Subjects
+            | Self::Subject(_, Below::Metadata | Below::Text(_) | Below::Referrers(_)) => &["GET"],
+        }
+    }
+}
+
+struct Router<'a> {
+    registry: &'a Registry,
+    /// From a path that starts with `/contexts/NAME`.
+    context: Option<String>,
+    method: &'a str,
+    query: Query,
+    body: &'a [u8],
+}
+
+impl Router<'_> {
+    /// A subject, scope or prefix in the path's context, unless it names its own.
+    fn qualified(&self, name: &str) -> String {
+        match &self.context {
+            Some(context) if !subject::has_context(name) => subject::join(context, name),
+            _ => subject::normalize(name),
+        }
+    }
+
+    fn subject(&self, name: &str) -> String {
+        let subject = self.qualified(name);
+        self.registry.alias_target(&subject).unwrap_or(subject)
+    }
+
+    fn action(&self, path: Path<'_>) -> Result<Action> {
+        let query = &self.query;
+        let search = match path {
+            Path::Root => return Ok(Action::Server(Fact::Alive)),
+            Path::Fact(fact) => return Ok(Action::Server(fact)),
+            Path::Context => return Ok(Action::Scope(self.qualified(""), OnScope::DeleteContext)),
+            Path::Subject(name, below) => {
+                return Ok(Action::Subject(self.subject(name), self.on_subject(&below)?));
+            }
+            Path::Config(name) => return Ok(Action::Scope(self.qualified(name), self.on_config()?)),
+            Path::Mode(name) => return Ok(Action::Scope(self.qualified(name), self.on_mode()?)),
+            Path::Contexts => Search::Contexts {
+                prefix: query.text("contextPrefix").to_owned(),
+                page: query.page(usize::MAX)?,
+            },
+            Path::Subjects => {
+                let default = if self.context.is_some() { "" } else { ALL_SUBJECTS };
+                let prefix = self.qualified(query.get("subjectPrefix").unwrap_or(default));
+                Search::Subjects { prefix, deleted: query.deleted(), page: query.page(usize::MAX)? }
+            }
+            Path::Schemas => Search::Schemas(SchemaFilter {
+                prefix: self.qualified(query.text("subjectPrefix")),
+                aliases: query.flag("aliases"),
+                deleted: query.flag("deleted"),
+                latest_only: query.flag("latestOnly"),
+                rule_type: query.get("ruleType").filter(|name| !name.is_empty()).map(str::to_owned),
+                page: query.page(SCHEMAS_PER_PAGE)?,
+            }),
+            Path::Id { id, raw } => Search::Id {
+                id,
+                subject: self.subject(query.text("subject")),
+                view: View::parse(query, raw)?,
+                max_id: query.flag("fetchMaxId"),
+            },
+            Path::Users { id, with_versions } => Search::Users {
+                id,
+                subject: self.subject(query.text("subject")),
+                with_versions,
+                deleted: query.flag("deleted"),
+                page: query.page(usize::MAX)?,
+            },
+            Path::Guid(guid) => Search::Guid { guid: guid.parse().ok(), view: View::parse(query, false)? },
+            Path::Ids(guid) => Search::Ids { guid: guid.parse().ok() },
+        };
+        Ok(Action::Search(search))
+    }
+
+    fn on_subject(&self, below: &Below<'_>) -> Result<OnSubject> {
+        let query = &self.query;
+        let (deleted, permanent) = (query.flag("deleted"), query.flag("permanent"));
+        let schema = || Submission::parse(self.body, query.flag("normalize"));
+        let view = |raw| View::parse(query, raw);
+        Ok(match (below, self.method) {
+            (Below::Itself, "DELETE") => OnSubject::Delete { permanent },
+            (Below::Itself, _) => OnSubject::LookUp { schema: schema()?, deleted, view: view(false)? },
+            (Below::Metadata, _) => {
+                let pairs = query.all("key").zip(query.all("value"));
+                let properties = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+                OnSubject::WithProperties { properties, deleted, view: view(false)? }
+            }
+            (Below::Versions, "POST") => OnSubject::Register { schema: schema()?, view: view(false)? },
+            (Below::Versions, _) => OnSubject::Versions {
+                deleted: query.deleted(),
+                negative: query.flag("deletedAsNegative"),
+                page: query.page(usize::MAX)?,
+            },
+            (Below::Version(version), "DELETE") => {
+                OnSubject::DeleteVersion { number: version_number(version)?, permanent }
+            }
+            (Below::Version(version), _) => {
+                OnSubject::Version { number: version_number(version)?, deleted, view: view(false)? }
+            }
+            (Below::Text(version), _) => {
+                OnSubject::Version { number: version_number(version)?, deleted, view: view(true)? }
+            }
+            (Below::Referrers(version), _) => {
+                OnSubject::Referrers { number: version_number(version)?, page: query.page(SCHEMAS_PER_PAGE)? }
+            }
+            (Below::Tags, _) => return Err(unsupported_tags("POST …/tags")),
+            (Below::Compatibility(version), _) => OnSubject::Compatibility {
+                schema: schema()?,
+                number: version.map(version_number).transpose()?,
+                verbose: query.flag("verbose"),
+            },
+        })
+    }
+
+    fn on_config(&self) -> Result<OnScope> {
+        Ok(match self.method {
+            "PUT" => OnScope::SetConfig(ConfigUpdate::parse(self.body)?),
+            "DELETE" => OnScope::DeleteConfig,
+            _ => OnScope::Config { inherited: self.query.flag("defaultToGlobal") },
+        })
+    }
+
+    fn on_mode(&self) -> Result<OnScope> {
+        Ok(match self.method {
+            "PUT" => OnScope::SetMode { mode: body::mode(self.body)?, force: self.query.flag("force") },
+            "DELETE" => OnScope::DeleteMode { recursive: self.query.flag("recursive") },
+            _ => OnScope::Mode { inherited: self.query.flag("defaultToGlobal") },
+        })
+    }
+}

@@ -1,0 +1,257 @@
+//! What the recorded calls do not show: limits, permissions, and where klamm differs from Confluent's registry.
+
+use klamm_schema::limits::DEPENDENCIES;
+use serde_json::{Value, json};
+
+use super::{RECORD_BYTES, Server, assert_error, avro, referring, request, with};
+use crate::limits::{BODY_BYTES, CONTRACT_BYTES, REFERENCE_DEPTH, SUBJECT_BYTES, TARGET_BYTES};
+use crate::{Access, Request};
+
+#[test]
+fn requests_beyond_a_limit_are_refused() {
+    let mut server = Server::new();
+    let long = |bytes| "x".repeat(bytes);
+    let reference = json!({"name": "R", "subject": "r", "version": 1});
+    let documented = json!({"type": "enum", "name": "E", "symbols": ["A"], "doc": long(RECORD_BYTES)});
+    for (subject, body, code, words) in [
+        (long(TARGET_BYTES), avro("R", "a"), 414, "URL"),
+        (long(SUBJECT_BYTES + 1), avro("R", "a"), 42208, "1025 bytes"),
+        (long(1), json!({"schema": long(BODY_BYTES)}), 413, "body"),
+        (long(1), json!({"metadata": {"sensitive": [long(CONTRACT_BYTES)]}}), 42209, "metadata"),
+        (long(1), json!({"references": vec![reference; DEPENDENCIES + 1]}), 42209, "references"),
+        (":.new:s".to_owned(), json!({"schema": documented.to_string()}), 42209, "max.message.bytes"),
+        (long(1), json!({"schema": "[".repeat(100_000)}), 42209, "schema"),
+    ] {
+        assert_error(&server.call(&format!("POST /subjects/{subject}/versions"), &body), code, words);
+    }
+    assert_error(
+        &server.call("PUT /config", &json!({"alias": long(CONTRACT_BYTES)})),
+        42209,
+        "configuration",
+    );
+    assert_eq!(server.log, []);
+    server.register(&long(SUBJECT_BYTES), &avro("R", "a"));
+}
+
+#[test]
+fn chains_of_references_have_a_limit() {
+    let mut server = Server::new();
+    server.register("s0", &avro("R0", "a"));
+    let link = |level: usize| {
+        let reference = json!({"name": format!("R{level}"), "subject": format!("s{level}"), "version": 1});
+        with(avro(&format!("R{}", level + 1), "a"), &json!({"references": [reference]}))
+    };
+    for level in 0..REFERENCE_DEPTH {
+        server.register(&format!("s{}", level + 1), &link(level));
+    }
+    assert_error(
+        &server.call("POST /subjects/last/versions", &link(REFERENCE_DEPTH)),
+        42209,
+        "levels of references",
+    );
+}
+
+#[test]
+fn ids_and_versions_do_not_overflow() {
+    let mut server = Server::new();
+    server.ok("PUT /mode/s", &json!({"mode": "IMPORT"}));
+    server.register("s", &with(avro("R", "a"), &json!({"id": i32::MAX, "version": i32::MAX})));
+    assert_error(
+        &server.call("POST /subjects/s/versions", &with(avro("R", "b"), &json!({"id": 1}))),
+        42205,
+        "highest version",
+    );
+    assert_error(&server.call("POST /subjects/t/versions", &avro("R", "b")), 42205, "highest id");
+}
+
+#[test]
+fn missing_features_are_refused_by_name() {
+    let mut server = Server::new();
+    server.register("s", &avro("R", "a"));
+    let tags = json!([{"schemaEntity": {"entityPath": "R.a"}, "tags": ["PII"]}]);
+    for (line, body, code, name) in [
+        ("POST /subjects/s/versions", json!({"schemaTagsToAdd": tags}), 422, "schemaTagsToAdd"),
+        ("POST /subjects/s/versions", json!({"schemaTagsToRemove": tags}), 422, "schemaTagsToRemove"),
+        ("POST /subjects/s/versions", json!({"propagateSchemaTags": true}), 422, "propagateSchemaTags"),
+        ("POST /subjects/s/versions/1/tags", json!({}), 422, "tags"),
+        ("GET /schemas/ids/1?findTags=PII", Value::Null, 422, "findTags"),
+        ("GET /schemas/ids/1?format=yaml", Value::Null, 422, "yaml"),
+        ("PUT /config", json!({"validateRules": true}), 422, "validateRules"),
+        ("PUT /config", json!({"compatibilityPolicy": "logical"}), 42203, "LOGICAL"),
+        ("GET /associations/resources/-/orders?resourceType=topic", Value::Null, 404, "Associations"),
+        ("GET /contexts/.c/dek-registry/v1/keks", Value::Null, 404, "DEK"),
+    ] {
+        assert_error(&server.call(line, &body), code, name);
+    }
+    assert_eq!(server.log.len(), 1);
+}
+
+#[test]
+fn errors_name_the_field() {
+    let mut server = Server::new();
+    let rule = |rule: Value| with(avro("R", "a"), &json!({"ruleSet": {"domainRules": [rule]}}));
+    for (body, code, words) in [
+        (json!({"schema": {"type": "int"}}), 400, "schema: it must be a string"),
+        (json!({"version": "two"}), 400, "version"),
+        (json!({"metadata": {"properties": {"owner": []}}}), 400, "properties.owner"),
+        (json!([]), 400, "JSON object"),
+        (with(avro("R", "a"), &json!({"references": [{"name": "X"}]})), 42201, "references[0]"),
+        (referring("R", "X", "x"), 42201, "version 1 of subject \"x\""),
+        (rule(json!({"name": "r"})), 42210, "ruleSet.domainRules[0].type"),
+        (rule(json!({"name": "r", "type": "CEL", "mode": "UPGRADE"})), 42210, "ruleSet.domainRules[0].mode"),
+    ] {
+        assert_error(&server.call("POST /subjects/s/versions", &body), code, words);
+    }
+}
+
+#[test]
+fn the_response_has_the_type_that_the_client_prefers() {
+    let server = Server::new();
+    for (accept, status, expected) in [
+        ("*/*", 200, "application/vnd.schemaregistry.v1+json"),
+        ("application/json, text/plain, */*;q=0.8", 200, "application/json"),
+        ("text/html, *; q=.2, */*; q=.2", 200, "application/vnd.schemaregistry.v1+json"),
+        (
+            "application/json;q=0.5, Application/vnd.schemaregistry+json",
+            200,
+            "application/vnd.schemaregistry+json",
+        ),
+        ("text/html, application/json;q=0", 406, "application/vnd.schemaregistry.v1+json"),
+    ] {
+        let response =
+            server.decide(&Request { accept: Some(accept), ..request("GET /", "") }, &|_| true).response;
+        assert_eq!((response.status, response.content_type), (status, Some(expected)), "{accept}");
+    }
+    let response = server.decide(&request("PUT /subjects", ""), &|_| true).response;
+    assert_eq!((response.status, response.allow.as_deref()), (405, Some("HEAD, GET, OPTIONS")));
+}
+
+#[test]
+fn an_operation_names_what_it_uses_after_contexts_and_aliases() {
+    let mut server = Server::new();
+    server.ok("PUT /config/:.c:short", &json!({"alias": "a/b"}));
+    for (line, access) in [
+        ("GET /v1/metadata/id", Access::Public),
+        ("GET /schemas/ids/1?subject=s", Access::Filtered),
+        ("POST /contexts/c/subjects/short", Access::Read(":.c:a/b")),
+        ("POST /compatibility/subjects/:.:s/versions", Access::Read("s")),
+        ("POST /subjects/%3A.c%3Ashort/versions", Access::Register(":.c:a/b")),
+        ("DELETE /contexts/.c/subjects/:.:a%2Fb/versions/1", Access::Delete("a/b")),
+        ("GET /contexts/:.c:/mode", Access::ReadSettings(":.c:")),
+        ("PUT /config/:.c:short", Access::AlterSettings(":.c:short")),
+        ("DELETE /config", Access::AlterSettings("")),
+        ("DELETE /contexts/c", Access::AlterSettings(":.c:")),
+    ] {
+        assert_eq!(server.registry.operation(&request(line, "{}")).unwrap().access(), access, "{line}");
+    }
+}
+
+#[test]
+fn nothing_shows_a_subject_that_is_not_readable() {
+    let mut server = Server::new();
+    let shared = server.register("a-secret", &avro("Shared", "a"));
+    server.register("open", &avro("Shared", "a"));
+    let hidden = server.register("secret", &referring("Hidden", "Shared", "open"));
+    server.register(":.secret:other", &avro("Hidden", "a"));
+    server.register(
+        "open-referrer",
+        &with(
+            avro("R", "a"),
+            &json!({"references": [{"name": "Hidden", "subject": "secret", "version": 1}]}),
+        ),
+    );
+    server.ok("DELETE /subjects/open-referrer", &Value::Null);
+    server.ok("PUT /config/secret-alias", &json!({"alias": "open"}));
+    let guid = server.ask("GET /subjects/secret/versions/1")["guid"].as_str().unwrap().to_owned();
+    let mut call =
+        |line: &str, body: Value| server.call_as(&|subject| !subject.contains("secret"), line, &body);
+
+    for (line, expected) in [
+        ("GET /subjects?limit=1".to_owned(), json!(["open"])),
+        ("GET /contexts".to_owned(), json!(["."])),
+        (format!("GET /schemas/ids/{shared}/subjects"), json!(["open"])),
+        (format!("GET /schemas/guids/{guid}/ids"), json!([])),
+        ("GET /subjects/open/versions/1/referencedby".to_owned(), json!([])),
+    ] {
+        assert_eq!(call(&line, Value::Null), expected, "{line}");
+    }
+    for line in ["GET /schemas?subjectPrefix=:*:&aliases=true", "GET /schemas/ids/1", "DELETE /subjects/open"]
+    {
+        let answer = call(line, Value::Null).to_string();
+        assert!(answer.contains("open") && !answer.contains("secret"), "{line}: {answer}");
+    }
+    assert_error(&call(&format!("GET /schemas/ids/{hidden}"), Value::Null), 40301, "permission");
+    assert_error(&call(&format!("GET /schemas/guids/{guid}"), Value::Null), 40301, "permission");
+    assert_error(&call("GET /subjects/other/versions/1", Value::Null), 40401, "other");
+    assert_error(&call("POST /subjects/other", avro("Hidden", "a")), 40401, "other");
+    assert_error(
+        &call("POST /subjects/new/versions", referring("N", "Hidden", "secret")),
+        40301,
+        "references",
+    );
+    assert_error(&call("POST /subjects/new", referring("N", "R", "open-referrer")), 40301, "references");
+}
+
+#[test]
+fn an_import_replaces_neither_an_id_nor_a_version() {
+    let mut server = Server::new();
+    server.ok("PUT /mode", &json!({"mode": "IMPORT"}));
+    let import =
+        |field, id: i32, version: i32| with(avro("R", field), &json!({"id": id, "version": version}));
+    server.register("s", &import("a", 5, 1));
+    assert_error(&server.call("POST /subjects/s/versions", &import("b", 5, 2)), 42205, "id: 5");
+    assert_error(&server.call("POST /subjects/s/versions", &import("b", 6, 1)), 42205, "version: version 1");
+    assert_eq!(server.register("s", &import("a", 5, 1)), 5);
+    assert_eq!(server.log.len(), 3, "two records for the mode, and one for the schema");
+}
+
+#[test]
+fn a_version_stays_while_a_schema_needs_it() {
+    let mut server = Server::new();
+    server.register("inner", &avro("Inner", "a"));
+    server.register("a", &referring("Outer", "Inner", "inner"));
+    let outer = server.register("b", &referring("Outer", "Inner", "inner"));
+    server.ok("DELETE /subjects/a", &Value::Null);
+    assert_error(&server.ask("DELETE /subjects/inner"), 42206, "subject \"b\"");
+
+    server.ok("DELETE /subjects/b", &Value::Null);
+    server.ok("DELETE /subjects/inner", &Value::Null);
+    server.register("inner", &avro("Inner", "a"));
+    assert_eq!(server.ask("GET /subjects/inner/versions?deleted=true"), json!([1, 2]));
+    let resolved = server.ask(&format!("GET /schemas/ids/{outer}/schema?format=resolved"));
+    assert_eq!(resolved["fields"][0]["type"]["fields"][0]["name"], "a");
+}
+
+#[test]
+fn schemas_that_share_a_guid_have_their_own_ids() {
+    let mut server = Server::new();
+    let owned =
+        |name: &str, value: &str| with(avro("R", "a"), &json!({"metadata": {"properties": {name: value}}}));
+    let first = server.ok("POST /subjects/s/versions", &owned("ab", "c"));
+    let second = server.ok("POST /subjects/s/versions", &owned("a", "bc"));
+    assert_eq!(first["guid"], second["guid"]);
+    assert_eq!((&first["id"], &second["id"]), (&json!(1), &json!(2)));
+}
+
+#[test]
+fn normalization_keeps_metadata() {
+    let mut server = Server::new();
+    server.ok("PUT /config", &json!({"normalize": true, "compatibilityGroup": "major"}));
+    let major = |number: i32, of: &str| json!({"schema": format!("\"{of}\""), "metadata": {"properties": {"major": number}}});
+    server.register("s", &major(1, "int"));
+    assert_error(&server.call("POST /subjects/s/versions", &major(1, "string")), 40901, "TYPE_MISMATCH");
+    assert_eq!(server.register("s", &major(2, "string")), 2);
+}
+
+#[test]
+fn a_parsed_schema_follows_its_references() {
+    let mut server = Server::new();
+    server.register("inner", &avro("Inner", "before"));
+    server.register("outer", &referring("Outer", "Inner", "inner"));
+    server.register(":.c:inner", &avro("Inner", "elsewhere"));
+    server.register(":.c:outer", &referring("Outer", "Inner", "inner"));
+    for (subject, field) in [("outer", "before"), (":.c:outer", "elsewhere")] {
+        let resolved = server.ask(&format!("GET /subjects/{subject}/versions/1/schema?format=resolved"));
+        assert_eq!(resolved["fields"][0]["type"]["fields"][0]["name"], field);
+    }
+}

@@ -1,0 +1,233 @@
+//! Checks that produced records carry a schema of their topic's subject.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use crate::parsed::{Format, Parsed};
+use crate::state::{Registry, Version};
+use crate::subject;
+
+/// Schemas that one validator remembers.
+const REMEMBERED: usize = 64;
+
+/// The part of a record that has a schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    Key,
+    Value,
+}
+
+impl Part {
+    /// The record header that can hold the schema's GUID.
+    pub fn header(self) -> &'static str {
+        match self {
+            Self::Key => "__key_schema_id",
+            Self::Value => "__value_schema_id",
+        }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Key => "key",
+            Self::Value => "value",
+        }
+    }
+}
+
+/// How a record's subject is named.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Strategy {
+    /// `TOPIC-key` and `TOPIC-value`.
+    #[default]
+    TopicName,
+    /// The full name of the Avro record or Protobuf message, or the title of the JSON Schema.
+    RecordName,
+    /// `TOPIC-RECORD`.
+    TopicRecordName,
+}
+
+impl FromStr for Strategy {
+    type Err = String;
+
+    /// Takes the name of Confluent's class, with or without its package.
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.strip_prefix("io.confluent.kafka.serializers.subject.").unwrap_or(text) {
+            "TopicNameStrategy" => Ok(Self::TopicName),
+            "RecordNameStrategy" => Ok(Self::RecordName),
+            "TopicRecordNameStrategy" => Ok(Self::TopicRecordName),
+            _ => Err(format!(
+                "{text:?} is not a subject name strategy. Use TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy."
+            )),
+        }
+    }
+}
+
+/// What to check in the records of a topic.
+#[derive(Clone, Copy, Debug)]
+pub struct Validation<'a> {
+    pub topic: &'a str,
+    /// The context of the topic's subjects: `.` for the default one, else `.name`.
+    pub context: &'a str,
+    pub part: Part,
+    pub strategy: Strategy,
+    /// Whether the payload must also match the schema.
+    pub payload: bool,
+}
+
+/// Why a record is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Violation {
+    /// The subject has no live version with the record's schema. A state that lags behind the log gives this for a
+    /// schema that was just registered, so catch up before refusing the record.
+    #[error("{0}")]
+    Unregistered(String),
+    #[error("{0}")]
+    Invalid(String),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum SchemaId {
+    Id(i32),
+    Guid(Uuid),
+}
+
+impl fmt::Display for SchemaId {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Id(id) => write!(out, "schema id {id}"),
+            Self::Guid(guid) => write!(out, "schema GUID {guid}"),
+        }
+    }
+}
+
+impl SchemaId {
+    /// Splits off a magic byte and what it announces: 0 for an id, 1 for a GUID.
+    fn split(bytes: &[u8]) -> Option<(Self, &[u8])> {
+        match bytes.split_first()? {
+            (0, rest) => rest.split_first_chunk().map(|(id, rest)| (Self::Id(i32::from_be_bytes(*id)), rest)),
+            (1, rest) => {
+                rest.split_first_chunk().map(|(guid, rest)| (Self::Guid(Uuid::from_bytes(*guid)), rest))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Checks the records of one batch against one state. It parses a schema only for a record's name or payload.
+pub struct Validator<'a> {
+    registry: &'a Registry,
+    validation: Validation<'a>,
+    /// The last schema that was accepted without parsing. The records of a batch usually share it.
+    accepted: Option<SchemaId>,
+    /// By subject and version.
+    parsed: HashMap<(&'a str, i32), Arc<Parsed>>,
+}
+
+impl Registry {
+    pub fn validator<'a>(&'a self, validation: Validation<'a>) -> Validator<'a> {
+        Validator { registry: self, validation, accepted: None, parsed: HashMap::new() }
+    }
+}
+
+impl<'a> Validator<'a> {
+    /// Checks a record's key or value, given the value of its last [`Part::header`]. Null is always valid.
+    pub fn check(&mut self, bytes: Option<&[u8]>, header: Option<&[u8]>) -> Result<(), Violation> {
+        let Some(bytes) = bytes else { return Ok(()) };
+        let Validation { topic, part, strategy, payload: checks_payload, .. } = self.validation;
+        let (schema, rest) = SchemaId::split(header.unwrap_or(bytes)).ok_or_else(|| {
+            let place = if header.is_some() { format!("The header {}", part.header()) } else { format!("The {}", part.name()) };
+            Violation::Invalid(format!("{place} does not start with a schema id. Produce with a serializer that uses the schema registry."))
+        })?;
+        if self.accepted == Some(schema) {
+            return Ok(());
+        }
+        // Protobuf's message indexes follow the id, also in a header.
+        let payload = match header {
+            Some(_) if rest.is_empty() => Cow::Borrowed(bytes),
+            Some(_) if checks_payload => Cow::Owned([rest, bytes].concat()),
+            _ => Cow::Borrowed(rest),
+        };
+        let name = match strategy {
+            Strategy::TopicName => format!("{topic}-{}", part.name()),
+            Strategy::RecordName => self.record_name(schema, &payload)?,
+            Strategy::TopicRecordName => format!("{topic}-{}", self.record_name(schema, &payload)?),
+        };
+        let version = self.version(schema, &name)?;
+        if checks_payload {
+            return self.parsed(version)?.validate(&payload).map_err(|error| {
+                Violation::Invalid(format!(
+                    "The {} does not match version {} of subject {:?}: {error}",
+                    part.name(),
+                    version.number,
+                    version.subject
+                ))
+            });
+        }
+        if strategy == Strategy::TopicName {
+            self.accepted = Some(schema);
+        }
+        Ok(())
+    }
+
+    fn users(&self, schema: SchemaId, context: &str) -> &'a [Arc<Version>] {
+        match schema {
+            SchemaId::Id(id) => self.registry.with_id(context, id),
+            SchemaId::Guid(guid) => self.registry.with_guid(guid),
+        }
+    }
+
+    /// The live version with `schema` of the subject `name`, or of the subject that it is an alias of.
+    fn version(&self, schema: SchemaId, name: &str) -> Result<&'a Version, Violation> {
+        let subject = subject::join(self.validation.context, name);
+        let subject = self.registry.alias_target(&subject).unwrap_or(subject);
+        let users = self.users(schema, subject::context(&subject));
+        let start = users.partition_point(|version| version.subject < subject);
+        let mut versions = users[start..].iter().take_while(|version| version.subject == subject).peekable();
+        let state = if versions.peek().is_some() { "is soft-deleted in" } else { "is not a version of" };
+        versions.find(|version| !version.deleted).map(Arc::as_ref).ok_or_else(|| {
+            Violation::Unregistered(format!(
+                "The {}'s {schema} {state} subject {subject:?}. Register the schema there, or correct the producer's subject name strategy.",
+                self.validation.part.name()
+            ))
+        })
+    }
+
+    fn record_name(&mut self, schema: SchemaId, payload: &[u8]) -> Result<String, Violation> {
+        let part = self.validation.part.name();
+        let users = self.users(schema, self.validation.context);
+        let version = users.iter().find(|version| !version.deleted).ok_or_else(|| {
+            Violation::Unregistered(format!(
+                "No subject has the {part}'s {schema}. Check that the producer uses this registry."
+            ))
+        })?;
+        let parsed = self.parsed(version)?;
+        if let Format::Protobuf(file) = &parsed.format {
+            let name = file.message_name(payload);
+            return name.map_err(|error| {
+                Violation::Invalid(format!("The {part} names no message of {schema}: {error}"))
+            });
+        }
+        parsed.name().map(str::to_owned).ok_or_else(|| {
+            Violation::Invalid(format!(
+                "The {part}'s {schema} has no record name. Use an Avro record or a JSON Schema with a title, or TopicNameStrategy."
+            ))
+        })
+    }
+
+    fn parsed(&mut self, version: &'a Version) -> Result<Arc<Parsed>, Violation> {
+        let key = (version.subject.as_str(), version.number);
+        if let Some(parsed) = self.parsed.get(&key) {
+            return Ok(Arc::clone(parsed));
+        }
+        let parsed = self.registry.parsed(version).map_err(|error| Violation::Invalid(error.message))?;
+        if self.parsed.len() < REMEMBERED {
+            self.parsed.insert(key, Arc::clone(&parsed));
+        }
+        Ok(parsed)
+    }
+}
