@@ -221,14 +221,13 @@ def test_import(network: Network, examples: list[Example]) -> None:
     client.round_trip()
     kafka.interrupt()
 
-    def assert_serves(start: Text) -> None:
+    def assert_serves(start: Text) -> str:
         broker = machine.serve(start)
         client.await_record("orders", "round trip")
         broker.stop()
+        return broker.output()
 
-    copy, serve = command.parts
-    assert "imported node 1" in machine.run(copy)
-    assert_serves(serve)
+    assert "imported node 1" in assert_serves(command)
     assert_serves(variable)
     machine.run(cleanup)
     assert machine.run("ls -A /var/lib/kafka/data").split() == ["__cluster_metadata-0.klamm-future"]

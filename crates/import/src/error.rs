@@ -17,11 +17,11 @@ pub enum ImportError {
     /// The input is damaged or unsupported, or the data directory is not usable for it.
     #[error("{0}")]
     Refused(String),
-    /// The disk is too small.
+    /// The disk is too small. The store's reserve is at most 256 MiB, and its unflushed writes take 128 MB.
     #[error(
-        "the import needs {} more in {directory}, where {} are free: free some space and import again, or choose \
-         another data directory",
-        megabytes(*.needed), megabytes(*.free)
+        "{directory} has too little space: {} are free for the {} left to import and a reserve of up to 400 MB: free \
+         some space and import again, or choose another data directory",
+        megabytes(*.free), megabytes(*.needed)
     )]
     NoSpace { directory: PathBuf, needed: u64, free: u64 },
     /// A stop was requested.
@@ -38,6 +38,19 @@ pub(crate) fn refused(message: impl Into<String>) -> ImportError {
 
 pub(crate) fn damaged(path: &Path, problem: impl Display, fix: &str) -> ImportError {
     refused(format!("{} is damaged ({problem}): {fix}", path.display()))
+}
+
+/// Explains an error in opening a metadata snapshot, which Kafka makes readable only for its own user. The usual advice
+/// to change the owner would keep Kafka from starting again.
+pub(crate) fn unreadable_snapshot(path: &Path, error: &io::Error) -> ImportError {
+    if error.kind() != io::ErrorKind::PermissionDenied {
+        return unusable(path, error).into();
+    }
+    refused(format!(
+        "{} is readable only by its owner: import as the user of Apache Kafka or as root, and then give klamm's data \
+         directory to the user that runs klamm (chown -R)",
+        path.display()
+    ))
 }
 
 pub(crate) fn check(interrupt: Interrupt<'_>) -> Result<(), ImportError> {

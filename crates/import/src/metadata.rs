@@ -1,10 +1,11 @@
 //! Kafka's metadata log: its newest snapshot, the records after it, and the election state.
 
+use std::fs::File;
 use std::path::Path;
 
 use bytes::Bytes;
 
-use crate::error::{ImportError, RESTORE_OR_RECOVER, damaged, refused};
+use crate::error::{ImportError, RESTORE_OR_RECOVER, damaged, refused, unreadable_snapshot};
 use crate::log_files::LogFiles;
 use crate::plan::{LogPlan, epoch_max};
 use crate::scan::{Expected, Item, scan};
@@ -65,10 +66,11 @@ impl Metadata {
             is_migrating: false,
         };
         if let Some(id) = snapshot {
+            let path = files.directory.join(format!("{:020}-{:010}.checkpoint", id.end_offset, id.epoch));
+            File::open(&path).map_err(|error| unreadable_snapshot(&path, &error))?;
             replay.load(&snapshots, id).map_err(|error| {
                 let StorageError::Damaged(problem) = error else { return error.into() };
-                let path = format!("{:020}-{:010}.checkpoint", id.end_offset, id.epoch);
-                damaged(&files.directory.join(path), problem, RESTORE)
+                damaged(&path, problem, RESTORE)
             })?;
         }
         let expected = Expected {

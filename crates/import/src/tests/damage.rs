@@ -1,11 +1,14 @@
 //! Every cut and every changed byte of small logs, and input that klamm does not support.
 
 use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
 
 use bytes::Bytes;
 
 use super::kafka::{Kafka, METADATA_SEGMENT, TOPIC, builder, plain, producer_snapshot, topic_config};
 use crate::ImportError;
+use crate::error::unreadable_snapshot;
 use crate::plan::Plan;
 use crate::scan::{Item, scan};
 use crate::source::Source;
@@ -294,4 +297,19 @@ fn an_unfinished_migration_from_zookeeper_is_refused() {
             assert_eq!(is_named, (!is_finished).then_some(true), "{zk_migration_state}: {refusal:?}");
         }
     }
+}
+
+/// Tests may run as root, who can read every file.
+#[test]
+fn a_snapshot_of_another_user_is_explained() {
+    let message =
+        |kind: ErrorKind| unreadable_snapshot(Path::new("1-1.checkpoint"), &kind.into()).to_string();
+    assert!(message(ErrorKind::PermissionDenied).contains("import as the user of Apache Kafka"));
+    assert!(message(ErrorKind::NotFound).contains("1-1.checkpoint cannot be used"));
+}
+
+#[test]
+fn a_lack_of_space_names_the_reserve_that_explains_it() {
+    let error = ImportError::NoSpace { directory: "data".into(), needed: 1_000_000, free: 3_000_000 };
+    assert!(error.to_string().contains("3 MB are free for the 1 MB left to import and a reserve"), "{error}");
 }
