@@ -237,14 +237,16 @@ impl<'a> Comparison<'a> {
             match moved[..] {
                 [first, second, ..] => {
                     let problem = format!(
-                        "is a oneof of `{}` and `{}`, which the writer can set together; move at most one field into it",
+                        "is a oneof of `{}` and `{}`, which the writer can set together; move at most one \
+                         field into it",
                         first.name, second.name
                     );
                     self.report_new("MULTIPLE_FIELDS_MOVED_TO_ONEOF", &oneof.name, &problem);
                 }
                 [field] if others.iter().any(|other| were_in_oneof.contains_key(&other.number)) => {
                     let problem = format!(
-                        "is a oneof with `{}`, which the writer can set together with its other fields; leave that field outside",
+                        "is a oneof with `{}`, which the writer can set together with its other fields; \
+                         leave that field outside",
                         field.name
                     );
                     self.report_new("FIELD_MOVED_TO_EXISTING_ONEOF", &oneof.name, &problem);
@@ -316,7 +318,8 @@ impl<'a> Comparison<'a> {
             _ => "FIELD_KIND_CHANGED",
         };
         let problem = format!(
-            "(number {}) has the type `{old}` for the writer and `{new}` for the reader; keep the type, or use a new number",
+            "(number {}) has the type `{old}` for the writer and `{new}` for the reader; keep the type, \
+             or use a new number",
             fields.1.number
         );
         self.report_new(kind, &fields.1.name, &problem);
@@ -328,7 +331,8 @@ impl<'a> Comparison<'a> {
         if let Some((before, after)) = old.label.zip(new.label).filter(|(before, after)| before != after) {
             let (number, before, after) = (new.number, before.name(), after.name());
             let problem = format!(
-                "(number {number}) is {before} for the writer and {after} for the reader; keep the label, or use a new number"
+                "(number {number}) is {before} for the writer and {after} for the reader; keep the label, \
+                 or use a new number"
             );
             self.report_new("FIELD_NUMERIC_LABEL_CHANGED", &new.name, &problem);
         }

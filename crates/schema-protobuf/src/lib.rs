@@ -162,7 +162,8 @@ impl Schema for ProtobufSchema {
         let bytes = text.len() + dependencies.iter().map(|dependency| dependency.text.len()).sum::<usize>();
         if dependencies.len() > DEPENDENCIES || bytes > TOTAL_BYTES {
             return Err(SchemaError::TooLarge(format!(
-                "the schema has more than {DEPENDENCIES} references, or more than {TOTAL_BYTES} bytes with them; use fewer"
+                "the schema has more than {DEPENDENCIES} references, or more than {TOTAL_BYTES} bytes \
+                 with them; use fewer"
             )));
         }
         let mut elements = 0;

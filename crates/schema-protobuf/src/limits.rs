@@ -6,5 +6,6 @@ pub const ELEMENTS: usize = 200_000;
 pub const NAME_BYTES: usize = 512;
 /// Nesting of the messages of a record. Protobuf's own libraries have the same limit.
 pub const RECORD_DEPTH: usize = 100;
-/// Estimated bytes that decoding one record takes. Its size says little, as the JSON also has the fields that are absent.
+/// Estimated bytes that decoding one record takes. Its size says little, as the JSON also has the fields that
+/// are absent.
 pub const DECODED_BYTES: usize = 256 << 20;

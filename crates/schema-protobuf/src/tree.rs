@@ -1,4 +1,5 @@
-//! The syntax tree of a `.proto` file. Unlike a descriptor, it keeps the spelling and grouping that the canonical text keeps.
+//! The syntax tree of a `.proto` file. Unlike a descriptor, it keeps the spelling and grouping that the
+//! canonical text keeps.
 
 use std::collections::BTreeMap;
 use std::fmt;

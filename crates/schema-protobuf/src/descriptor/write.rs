@@ -1,4 +1,5 @@
-//! From a syntax tree to the descriptor that Confluent returns: types are named as in the text, and groups are left out.
+//! From a syntax tree to the descriptor that Confluent returns: types are named as in the text, and groups
+//! are left out.
 
 use std::collections::{HashMap, HashSet};
 

@@ -1,4 +1,5 @@
-//! Confluent's normalization: full type names, maps instead of their entries, and a fixed order for all but types and services.
+//! Confluent's normalization: full type names, maps instead of their entries, and a fixed order for all but
+//! types and services.
 
 mod number;
 mod options;
@@ -172,7 +173,8 @@ impl Scope<'_> {
                 }
                 Declared { kind: Kind::Message(_, true), .. } => {
                     return Err(invalid(format_args!(
-                        "the map entry `{name}` needs a field `key` (a string, an integer or a bool) and a field `value`"
+                        "the map entry `{name}` needs a field `key` (a string, an integer or a bool) and \
+                         a field `value`"
                     )));
                 }
                 declared => Type::Named(self.symbols.absolute(declared.name)),

@@ -1,4 +1,5 @@
-//! Numbers in a normalized text: decimal, without an exponent, and rounded to three places, as Java formats them by default.
+//! Numbers in a normalized text: decimal, without an exponent, and rounded to three places, as Java formats
+//! them by default.
 
 /// A number with a larger exponent stays as it is written.
 const EXPONENT_MAX: i32 = 400;
@@ -25,8 +26,8 @@ fn integer(text: &str) -> Option<String> {
     Some(u128::from_str_radix(digits, radix).ok()?.to_string())
 }
 
-/// Java takes a float if that has the same digits as the double, else the double if that has the digits of the text, else
-/// the exact value. A suffix `f` or `d` chooses.
+/// Java takes a float if that has the same digits as the double, else the double if that has the digits of
+/// the text, else the exact value. A suffix `f` or `d` chooses.
 fn fraction(text: &str) -> Option<String> {
     let body = text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text);
     if is_digits(text) {

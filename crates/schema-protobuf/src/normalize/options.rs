@@ -39,8 +39,8 @@ fn as_aggregate(value: &Value) -> Value {
     Value::Aggregate([(member.name.as_str(), as_aggregate(&member.value))].into_iter().collect())
 }
 
-/// The value of an option that is set several times. Aggregates are joined, and a field of several becomes a list without
-/// duplicates. Any other value replaces what came before it.
+/// The value of an option that is set several times. Aggregates are joined, and a field of several becomes a
+/// list without duplicates. Any other value replaces what came before it.
 pub fn merged<'a>(values: impl Iterator<Item = &'a Value>) -> Option<Value> {
     let mut aggregates = Vec::new();
     let mut other = None;

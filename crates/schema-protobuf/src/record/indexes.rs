@@ -1,4 +1,5 @@
-//! The message indexes at the start of a payload: the way from the file to the record's message, in the order of the text.
+//! The message indexes at the start of a payload: the way from the file to the record's message, in the order
+//! of the text.
 
 use prost::encoding::encode_varint;
 

@@ -1,7 +1,7 @@
 //! Checks the wire format against a schema without building a message.
 //!
-//! This is all of validation, and it comes before each use of prost-reflect, which names no field in its errors, does not
-//! check `required`, and has no limit on memory.
+//! This is all of validation, and it comes before each use of prost-reflect, which names no field in its
+//! errors, does not check `required`, and has no limit on memory.
 
 use std::collections::HashMap;
 
@@ -157,7 +157,8 @@ impl Layout {
         Ok(content.saturating_add(field.bytes))
     }
 
-    /// Sorts the entries of maps, which prost-reflect writes in a random order: equal keys must go to the same partition.
+    /// Sorts the entries of maps, which prost-reflect writes in a random order: equal keys must go to the
+    /// same partition.
     pub fn sort_maps(&self, message: &str, bytes: &mut [u8]) {
         if let Some(index) = self.by_name.get(message) {
             self.sort_message(*index, bytes, 0);

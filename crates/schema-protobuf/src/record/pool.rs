@@ -1,7 +1,8 @@
 //! The descriptors with which prost-reflect reads and writes records.
 //!
-//! They have only what records need: no services, defaults or ranges, whose checks in prost-reflect are stricter than
-//! Confluent's and take quadratic time. Types are already resolved, and an extension is a field of the extended message.
+//! They have only what records need: no services, defaults or ranges, whose checks in prost-reflect are
+//! stricter than Confluent's and take quadratic time. Types are already resolved, and an extension is a field
+//! of the extended message.
 
 use std::collections::{BTreeSet, HashMap};
 

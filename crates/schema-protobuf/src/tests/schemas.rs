@@ -43,7 +43,8 @@ fn an_incompatibility_names_the_field() {
     assert_eq!((found.kind, found.path.as_str()), ("FIELD_SCALAR_KIND_CHANGED", "p.M.b"));
     assert_eq!(
         found.description,
-        "`p.M.b` (number 1) has the type `int32` for the writer and `string` for the reader; keep the type, or use a new number"
+        "`p.M.b` (number 1) has the type `int32` for the writer and `string` for the reader; keep the \
+         type, or use a new number"
     );
 }
 

@@ -109,7 +109,8 @@ fn block<'a>(
     })
 }
 
-/// Reads an `option` or `reserved` statement if `word` starts one. Confluent takes them anywhere, and drops misplaced ones.
+/// Reads an `option` or `reserved` statement if `word` starts one. Confluent takes them anywhere, and drops
+/// misplaced ones.
 fn common(
     reader: &mut Reader<'_>,
     word: &str,
