@@ -37,8 +37,8 @@ def eventually(condition, what, seconds=120):
 
 
 def helm(*arguments, values):
-    with tempfile.NamedTemporaryFile("w") as file:
-        json.dump(values, file)
+    with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file:
+        json.dump(values, file, ensure_ascii=False)
         file.flush()
         return run("helm", *arguments, "--namespace", "space", "--values", file.name)
 

@@ -23,15 +23,21 @@ def address(node):
     return f"10.244.0.{10 + node}"
 
 
+def ipv6_address(node):
+    return f"fd00:244::{10 + node}"
+
+
 def create_network(directory):
     run("mount", "-t", "tmpfs", "tmpfs", "/run")
     commands = ["link add pods type bridge", f"address add {HOST_IP}/24 dev pods", "link set pods up"]
+    commands.append("address add fd00:244::1/64 dev pods nodad")
     hosts = ["127.0.0.1 localhost"]
     for node in range(MAX_PODS):
         commands += [
             f"netns add pod{node}",
             f"link add pod{node} master pods up type veth peer name eth0 netns pod{node}",
             f"-netns pod{node} address add {address(node)}/24 dev eth0",
+            f"-netns pod{node} address add {ipv6_address(node)}/64 dev eth0 nodad",
             f"-netns pod{node} link set eth0 up",
             f"-netns pod{node} link set lo up",
         ]
@@ -98,9 +104,12 @@ class Pods:
         for mount in pod["containers"][0]["volumeMounts"]:
             if mount["name"] in volumes:
                 volume, directory = volumes[mount["name"]], root / mount["mountPath"][1:]
-                directory.mkdir(parents=True)
+                # The kubelet's layout, in which one rename replaces all files.
+                (directory / "..first").mkdir(parents=True)
+                (directory / "..data").symlink_to("..first")
                 for name, text in self.files(volume).items():
-                    (directory / name).write_text(text)
+                    (directory / name).symlink_to(f"..data/{name}")
+                    (directory / name).write_text(text, encoding="utf-8")
                     (directory / name).chmod(volume.get("secret", {}).get("defaultMode", 0o644))
                     shutil.chown(directory / name, group=pod["securityContext"]["fsGroup"])
             else:
@@ -144,11 +153,11 @@ class Pods:
     def log(self, node):
         return (self.directory / f"log-{node}").read_text()
 
-    def wait(self, node):
+    def wait(self, node, host=None):
         (container,) = self.spec["template"]["spec"]["containers"]
         ports = {one["name"]: one["containerPort"] for one in container["ports"]}
         probes = [container[name]["httpGet"] for name in ("livenessProbe", "readinessProbe")]
-        urls = [f"http://{address(node)}:{ports[one['port']]}{one['path']}" for one in probes]
+        urls = [f"http://{host or address(node)}:{ports[one['port']]}{one['path']}" for one in probes]
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
         def is_ready():
@@ -156,7 +165,11 @@ class Pods:
             with suppress(OSError):
                 return all(direct.open(url, timeout=5).read() is not None for url in urls)
 
-        eventually(is_ready, f"node {node}")
+        try:
+            eventually(is_ready, f"node {node}")
+        finally:
+            # pytest shows it if the test fails.
+            print(self.log(node))
 
     def stop(self, node):
         self.processes[node].terminate()

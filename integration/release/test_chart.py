@@ -103,6 +103,12 @@ def test_values_keep_their_form():
     assert f"a={2**63 - 1}\n" in helm("template", "kafka", CHART, "--set", f"config.a={2**63 - 1}", values={})
 
 
+def test_other_characters_than_ascii_are_escaped():
+    values = USERS | {"authorizer": {"enabled": True, "superUsers": ["User:jürgen"]}, "config": {"a": "€ 𝄞"}}
+    config = properties(render(values))
+    assert (config["super.users"], config["a"]) == (r"User:j\u00fcrgen", r"\u20ac \ud834\udd1e")
+
+
 def test_additions_reach_the_pod():
     additions = {
         "imagePullSecrets": [{"name": "registry"}],
@@ -183,6 +189,10 @@ def external(**values):
 REFUSED = [
     ({"replicas": 2}, "replicas"),
     ({"replica": 3}, "replica"),
+    ({"config": {"log.retention.bytes": 2**63 - 1}}, "put it in quotes"),
+    ({"config": {"a": -(2**53) - 1}}, "put it in quotes"),
+    ({"fullnameOverride": "a" * 53}, "at most 52 characters"),
+    (NODE_PORTS | {"fullnameOverride": "a" * 45}, "at most 44 characters"),
     ({"replicas": 3, "controllers": 5}, "at least that many"),
     ({"replicas": 4, "removedNodes": [3]}, "delete it from removedNodes"),
     ({"tls": {"clientAuth": "required"}}, "needs tls.secretName"),

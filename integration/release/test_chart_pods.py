@@ -4,7 +4,7 @@ import json
 
 import pytest
 from common import KLAMM, SECURED, Failed, eventually, first_chart, render, run
-from pods import HOST_IP, Pods, create_network
+from pods import HOST_IP, Pods, create_network, ipv6_address
 
 INTERNAL = "kafka-0.kafka-nodes.space.svc:9092"
 EXTERNAL = "kafka-0.example.com:9094"
@@ -119,6 +119,11 @@ def test_client_certificates_and_a_configuration_in_a_secret(pods, tls, tmp_path
 def test_the_volume_itself_can_be_the_data_directory(pods):
     pods.apply(render({"config": {"log.dirs": "/var/lib/kafka/data"}}))
     assert list(Client().brokers()) == [0]
+
+
+def test_probes_reach_a_pod_with_an_ipv6_address(pods):
+    pods.apply(render({}))
+    pods.wait(0, f"[{ipv6_address(0)}]")
 
 
 def test_one_node_grows_by_brokers_only(pods):

@@ -127,7 +127,7 @@ def test_the_data_is_not_left_behind(config):
     refused({"config": config | {"log.dirs": "/var/lib/kafka/data/other"}}, "another log.dirs")
 
 
-def test_volumes_of_an_uninstalled_release_count():
+def test_volumes_of_an_uninstalled_or_stopped_release_count():
     def claim(node):
         spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
         metadata = {"name": f"data-kafka-{node}"}
@@ -138,6 +138,8 @@ def test_volumes_of_an_uninstalled_release_count():
     apply(map(claim, range(4)))
     refused({"replicas": 3}, "would remove node 3")
     upgrade({"replicas": 4})
+    kubectl("scale", "statefulset", "kafka", "--replicas", "0")
+    refused({"replicas": 3}, "would remove node 3")
 
 
 def test_the_number_of_controllers_stays_without_helm():

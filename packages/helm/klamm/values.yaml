@@ -19,7 +19,8 @@ image:
 imagePullSecrets: []
 
 # Broker configuration: the keys of Apache Kafka's server.properties. It is stored in a ConfigMap, or in a Secret if a
-# key is about a credential. `advertised.listeners` may contain $(POD) and $(NAMESPACE).
+# key is about a credential. `advertised.listeners` may contain $(POD) and $(NAMESPACE). As in that file, a backslash
+# is an escape character. Numbers above 2^53 need quotes.
 config: {}
 
 # Name of the listener on port 9092. Defaults to its security protocol.

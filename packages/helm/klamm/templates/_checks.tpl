@@ -7,6 +7,11 @@
 {{- if gt $controllers $replicas }}
 {{- fail (printf "controllers=%d needs at least that many replicas" $controllers) }}
 {{- end }}
+{{- /* Labels and the names of Services have 63 characters. Kubernetes accepts a longer StatefulSet, but creates no pod. */}}
+{{- $longest := .Values.external.enabled | default false | ternary 44 52 }}
+{{- if gt (len $name) $longest }}
+{{- fail (printf "the name %s is too long for Kubernetes: set fullnameOverride to at most %d characters" $name $longest) }}
+{{- end }}
 {{- $removed := list }}
 {{- range .Values.removedNodes }}
 {{- if lt (int .) $replicas }}
@@ -23,12 +28,10 @@
 {{- end }}
 {{- end }}
 
-{{- /* Volumes outlive `helm uninstall`, so they count if there is no StatefulSet. */}}
-{{- $nodes := 0 }}
+{{- /* Volumes outlive `helm uninstall`, so they count if the StatefulSet is missing or scaled to zero. */}}
+{{- $nodes := lookup "apps/v1" "StatefulSet" $namespace $name | dig "spec" "replicas" 0 | int }}
 {{- $voters := 0 }}
-{{- with lookup "apps/v1" "StatefulSet" $namespace $name }}
-{{- $nodes = int .spec.replicas }}
-{{- else }}
+{{- if not $nodes }}
 {{- range (lookup "v1" "PersistentVolumeClaim" $namespace "").items }}
 {{- if regexMatch (printf `^data-%s-\d+$` (regexQuoteMeta $name)) .metadata.name }}
 {{- $nodes = splitList "-" .metadata.name | last | atoi | add1 | max $nodes | int }}

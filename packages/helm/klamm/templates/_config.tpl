@@ -90,6 +90,10 @@
 {{- end }}
 {{- /* fromJson would round a large integer. */}}
 {{- range $key, $value := $config }}
+{{- /* Helm reads the numbers of a values file as floats, which are exact below 2^53. */}}
+{{- if and (kindIs "float64" $value) (ge (maxf $value (subf 0 $value)) 9007199254740992.0) }}
+{{- fail (printf "Helm rounds the large number of %s in config: put it in quotes" $key) }}
+{{- end }}
 {{- $_ := set $config $key (kindIs "string" $value | ternary $value (toJson $value)) }}
 {{- end }}
 {{- toJson $config }}
@@ -122,8 +126,23 @@
 {{/* Formats a dict as Java properties. A line break is part of the value, unless a backslash continues the line. */}}
 {{- define "klamm.properties" -}}
 {{- range $key, $value := . }}
-{{- printf "%s=%s\n" $key (trimSuffix "\n" $value | replace "\\\n" "\x00" | replace "\n" "\\n" | replace "\x00" "\\\n") }}
+{{- $value = trimSuffix "\n" $value | replace "\\\n" "\x00" | replace "\n" "\\n" | replace "\x00" "\\\n" }}
+{{- include "klamm.ascii" (printf "%s=%s\n" $key $value) }}
 {{- end }}
+{{- end }}
+
+{{/* Escapes all other characters as UTF-16 code units, as properties are read as ISO-8859-1. */}}
+{{- define "klamm.ascii" -}}
+{{- $text := . }}
+{{- range regexFindAll "[^[:ascii:]]" . -1 | uniq }}
+{{- $escape := printf "%+q" . | trimAll "\"" }}
+{{- if hasPrefix "\\U" $escape }}
+{{- $offset := sub (replace "\\U" "0x" $escape | int) 0x10000 }}
+{{- $escape = printf "\\u%04x\\u%04x" (div $offset 0x400 | add 0xd800) (mod $offset 0x400 | add 0xdc00) }}
+{{- end }}
+{{- $text = replace . $escape $text }}
+{{- end }}
+{{- $text }}
 {{- end }}
 
 {{/* The files of /etc/klamm, as JSON. Nodes beyond the controllers read broker.properties. */}}

@@ -89,8 +89,9 @@ spec:
               value: {{ get .Values.config "advertised.listeners" | default $own | quote }}
             - name: KLAMM_CONFIG
               value: /etc/klamm/server.properties
+            # IPv4 and IPv6, as the probes use the pod's address.
             - name: KLAMM_ADMIN_LISTEN
-              value: 0.0.0.0:9404
+              value: ":9404"
             {{- if .Values.users.secretName }}
             - name: KLAMM_USERS_FILE
               value: /etc/klamm-users/users
