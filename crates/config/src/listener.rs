@@ -178,12 +178,13 @@ pub fn protocol_map(text: &str) -> Result<BTreeMap<String, SecurityProtocol>, Co
 /// Returns the listeners with the APIs that they serve. `controller.listener.names` lists those of the controller.
 ///
 /// # Errors
-/// Conflicting values, or a listener with TLS or SASL, which klamm does not support yet.
+/// Invalid or conflicting values.
 pub fn listeners(config: &BrokerConfig) -> Result<Vec<Listener>, ConfigError> {
     let map = protocol_map(&config.listener_security_protocol_map)?;
     // Without a protocol map, Kafka rejects unknown listener names. klamm assumes PLAINTEXT, unless the configuration
     // is about security: then a forgotten entry must not open a listener.
-    let mapped = config.layers.get("listener.security.protocol.map").is_some() || is_secured(config);
+    let has_map = config.layers.get("listener.security.protocol.map").is_some();
+    let mapped = has_map || is_secured(config);
     let mut advertised: BTreeMap<String, Endpoint> = BTreeMap::new();
     let addresses = config.advertised_listeners.as_deref().unwrap_or_default();
     for endpoint in endpoints("advertised.listeners", addresses)? {
@@ -194,6 +195,7 @@ pub fn listeners(config: &BrokerConfig) -> Result<Vec<Listener>, ConfigError> {
         let Endpoint { name, host, port } = endpoint;
         let protocol = match map.get(&name) {
             Some(protocol) => *protocol,
+            None if !has_map && is_plain_controller(config, &name) => SecurityProtocol::Plaintext,
             None if mapped => {
                 return Err(ConfigError(format!(
                     "No security protocol defined for listener {name}: add {name}:PLAINTEXT to listener.security.protocol.map"
@@ -247,6 +249,19 @@ fn is_secured(config: &BrokerConfig) -> bool {
         prefixes.iter().any(|prefix| name.starts_with(prefix) || name.contains(&format!(".{prefix}")))
     };
     config.layers.statics.keys().any(secures)
+}
+
+/// True for a controller listener that is PLAINTEXT without a protocol map. As in Kafka, no listener may be named after
+/// a protocol with TLS or SASL. Unlike in Kafka, it may not have TLS or SASL keys of its own, which would be ignored.
+fn is_plain_controller(config: &BrokerConfig, name: &str) -> bool {
+    let names = config.listeners.iter().chain(&config.controller_listener_names);
+    let mut protocols = names.filter_map(|item| SecurityProtocol::named(item.split(':').next()?.trim()));
+    let prefix = format!("listener.name.{}.", name.to_ascii_lowercase());
+    let secures =
+        |key: &String| key.starts_with(&prefix) && (key.contains(".ssl.") || key.contains(".sasl."));
+    is_controllers(config, name)
+        && protocols.all(|protocol| protocol == SecurityProtocol::Plaintext)
+        && !config.layers.statics.keys().any(secures)
 }
 
 fn is_controllers(config: &BrokerConfig, name: &str) -> bool {
@@ -503,6 +518,24 @@ mod tests {
         for (values, expected) in cases {
             let kinds: Vec<_> = read(values).unwrap().iter().map(|listener| listener.kind).collect();
             assert_eq!(kinds, *expected, "{values:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_controller_of_a_plaintext_node_needs_no_protocol_map() {
+        let authorizer = ("authorizer.class.name", crate::security::AUTHORIZER);
+        let plain = ("listeners", "PLAINTEXT://:1,CONTROLLER://:2");
+        assert_eq!(read(&[authorizer, plain]).unwrap()[1].protocol, SecurityProtocol::Plaintext);
+        let cases: &[(Pairs<'_>, &str)] = &[
+            (&[authorizer, ("listeners", "sasl_ssl://:1,CONTROLLER://:2")], "CONTROLLER"),
+            (&[authorizer, plain, ("controller.listener.names", "CONTROLLER,SSL")], "CONTROLLER"),
+            (&[authorizer, plain, ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT")], "CONTROLLER"),
+            (&[plain, ("listener.name.controller.ssl.keystore.location", "/k")], "CONTROLLER"),
+            (&[authorizer, ("listeners", "OUT://:1,CONTROLLER://:2")], "OUT"),
+        ];
+        for (values, name) in cases {
+            let error = read(values).unwrap_err();
+            assert!(error.contains(&format!("defined for listener {name}:")), "{values:?}: {error}");
         }
     }
 
