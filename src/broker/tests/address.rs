@@ -3,8 +3,11 @@
 
 use super::cluster::{Cluster, Running, eventually, settings};
 use crate::broker::{Broker, StartError};
+use crate::node::cluster::discovery::{Questions, find};
 use klamm_base::clock::Clock;
 use klamm_base::testing::PATIENCE;
+use klamm_config::BrokerConfig;
+use klamm_config::listener::ListenerKind;
 use klamm_quorum::RoleName;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -56,6 +59,38 @@ async fn a_second_process_with_the_same_node_id_does_not_take_over_its_vote() {
             assert!(matches!(refused, Some(StartError::Registration)), "{refused:?}");
         }
         _ = role.wait_for(|leadership| leadership.role == RoleName::Observer) => panic!("the node lost its vote"),
+    }
+    cluster.stop_all().await;
+}
+
+/// Returns the id that a new node chooses when it joins through this one.
+async fn chosen_id(through: &Broker) -> i32 {
+    let servers = [("127.0.0.1".to_owned(), through.kafka_addr().port())];
+    let questions = Questions { ticket: true, enforces_acls: None };
+    find(&servers, questions, &BrokerConfig::default(), &Clock::system()).await.unwrap().free_id().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_ask_a_controller_before_either_joins_choose_different_ids() {
+    let directory = tempfile::tempdir().unwrap();
+    let roles = [("process.roles", "controller".to_owned())];
+    let mut settings = settings(1, 0, directory.path().to_owned(), &[], &roles);
+    settings.listeners[0].kind = ListenerKind::Controller;
+    let controller = Broker::start(settings, Clock::system()).await.unwrap();
+    assert_ne!(chosen_id(&controller).await, chosen_id(&controller).await);
+    controller.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_node_does_not_choose_the_id_of_a_broker_that_is_down() {
+    let mut cluster = Cluster::three(&[]).await;
+    // After its restart, the only voter has forgotten its observers.
+    for id in [3, 2, 1] {
+        cluster.stop(id).await;
+    }
+    cluster.start(1).await;
+    for _ in 0..8 {
+        assert!(chosen_id(&cluster.nodes[&1].broker).await > 3);
     }
     cluster.stop_all().await;
 }

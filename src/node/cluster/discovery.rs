@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::UdpSocket;
+use std::ops::Range;
 use std::sync::Arc;
 
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
@@ -30,6 +31,8 @@ use klamm_security::principal::NODE_USER;
 const RESPONSE_TIMEOUT_MS: i64 = 3_000;
 /// Number of nodes that can choose an id at the same moment without choosing the same one.
 const CONCURRENT_JOINS: i64 = 8;
+/// Ids of nodes that get no ticket. There are so many that two nodes do not draw the same one.
+const RANDOM_IDS: Range<i32> = 1_000_000..1_000_000_000;
 /// Time between two rounds of requests to all servers.
 const ROUND_MS: i64 = 250;
 /// Time after which a node gives up if every server refuses it. A starting server may refuse for a moment.
@@ -47,8 +50,18 @@ pub(crate) struct Cluster {
     pub(crate) id: String,
     pub(crate) controllers: Vec<(String, u16)>,
     node_ids: BTreeSet<i32>,
-    /// Number that the asked node gives to no other node; `None` if it has none to give.
-    ticket: Option<i64>,
+    /// `None` if this node has an id.
+    ticket: Option<Ticket>,
+}
+
+/// Selects among the free ids, so that nodes that join at the same moment choose different ones: neither is registered
+/// when the other one asks.
+#[derive(Clone, Copy)]
+enum Ticket {
+    /// Number that a broker gives to no other node.
+    Allocated(i64),
+    /// One of [`RANDOM_IDS`]. A controller listener allocates nothing, and does not list the brokers that are down.
+    Drawn(i32),
 }
 
 /// Reason why a server did not describe its cluster.
@@ -84,13 +97,16 @@ pub(crate) struct Questions {
 }
 
 impl Cluster {
-    /// Returns a free node id. The ticket selects among the free ids, so that nodes that join at the same moment
-    /// choose different ones: neither is registered when the other one asks.
+    /// Returns a free node id, if a ticket was asked for.
     pub(crate) fn free_id(&self) -> Option<i32> {
         let remainder = |number: i64| number.rem_euclid(CONCURRENT_JOINS);
-        let mine = self.ticket.map(remainder);
-        let is_mine = |id: &i32| mine.is_none_or(|mine| remainder(i64::from(*id) - 2) == mine);
-        (1..i32::MAX).find(|id| is_mine(id) && !self.node_ids.contains(id))
+        let is_free = |id: &i32| !self.node_ids.contains(id);
+        match self.ticket? {
+            Ticket::Allocated(number) => {
+                (1..i32::MAX).filter(is_free).find(|id| remainder(i64::from(*id) - 2) == remainder(number))
+            }
+            Ticket::Drawn(first) => (first..i32::MAX).find(is_free),
+        }
     }
 }
 
@@ -200,7 +216,7 @@ async fn ask_server(
     let options =
         || PeerOptions { connect_timeout_ms: RESPONSE_TIMEOUT_MS, ..PeerOptions::new("join", clock.clone()) };
     let peer = Peer::new(address.clone(), options().with_security(security));
-    let found = match ask(&peer).await {
+    let mut found = match ask(&peer).await {
         // A plaintext listener closes a TLS connection without a word, as a server does that is not up yet.
         Err(problem) if !problem.is_refusal && security.tls.is_some() => {
             let plaintext = Peer::new(address.clone(), options());
@@ -220,8 +236,22 @@ async fn ask_server(
         };
         return Err(Problem { text: format!("{address} {difference}"), is_refusal: true });
     }
-    let ticket = if questions.ticket { ticket(&peer).await? } else { None };
-    Ok(Cluster { ticket, ..found })
+    if questions.ticket {
+        found.ticket = Some(ticket(&peer).await?);
+        found.node_ids.extend(registered_brokers(&peer).await?);
+    }
+    Ok(found)
+}
+
+/// Ids of the brokers including those that are down, whose partitions a new node with the same id would take over. A
+/// controller listener, and Kafka before 4.0, report none.
+async fn registered_brokers(peer: &Peer) -> Result<Vec<i32>, ClientError> {
+    let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
+    match peer.call(request, 2..=2, RESPONSE_TIMEOUT_MS).await {
+        Ok(answer) => Ok(answer.response.brokers.iter().map(|broker| broker.broker_id.0).collect()),
+        Err(ClientError::Unsupported { .. }) => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
 }
 
 /// True if the server has an authorizer.
@@ -276,17 +306,16 @@ async fn ask(peer: &Peer) -> Result<Cluster, Problem> {
     Ok(Cluster { id, controllers, node_ids, ticket: None })
 }
 
-/// Allocates a producer id as the ticket: no two nodes get the same one. A node that is only a controller allocates
-/// none.
-async fn ticket(peer: &Peer) -> Result<Option<i64>, String> {
+/// Allocates a producer id as the ticket: no two nodes get the same one.
+async fn ticket(peer: &Peer) -> Result<Ticket, String> {
     let request = InitProducerIdRequest::default().with_transaction_timeout_ms(i32::MAX);
     let request = request.with_transactional_id(None).with_producer_id((-1).into()).with_producer_epoch(-1);
     match peer.call(request, 2..=4, RESPONSE_TIMEOUT_MS).await {
         Ok(answer) => match ErrorCode::try_from_code(answer.response.error_code) {
-            None => Ok(Some(answer.response.producer_id.0)),
+            None => Ok(Ticket::Allocated(answer.response.producer_id.0)),
             Some(code) => Err(format!("{} did not allocate a producer id: {code}", peer.address())),
         },
-        Err(ClientError::Unsupported { .. }) => Ok(None),
+        Err(ClientError::Unsupported { .. }) => Ok(Ticket::Drawn(rand::random_range(RANDOM_IDS))),
         Err(error) => Err(error.to_string()),
     }
 }
@@ -335,14 +364,14 @@ mod tests {
             id: String::new(),
             controllers: Vec::new(),
             node_ids: node_ids.iter().copied().collect(),
-            ticket,
+            ticket: Some(ticket),
         };
         let chosen: BTreeSet<i32> =
-            (0..8).filter_map(|ticket| cluster(Some(1_000 + ticket), &[1]).free_id()).collect();
+            (0..8).filter_map(|ticket| cluster(Ticket::Allocated(1_000 + ticket), &[1]).free_id()).collect();
         assert_eq!(chosen, (2..10).collect());
-        assert_eq!(cluster(None, &[1, 2, 4]).free_id(), Some(3));
-        assert_eq!(cluster(Some(0), &[1, 2]).free_id(), Some(10));
-        assert_eq!(cluster(Some(7), &[]).free_id(), Some(1));
+        assert_eq!(cluster(Ticket::Drawn(4), &[1, 2, 4]).free_id(), Some(5));
+        assert_eq!(cluster(Ticket::Allocated(0), &[1, 2]).free_id(), Some(10));
+        assert_eq!(cluster(Ticket::Allocated(7), &[]).free_id(), Some(1));
     }
 
     #[test]
