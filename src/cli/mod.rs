@@ -364,6 +364,7 @@ impl Options {
         }
         let broker = BrokerConfig::from_static(values)?.pinned(overrides.keys());
         warnings.extend(broker.cluster_warnings());
+        warnings.extend(warnings::of_import(&broker, environment));
         let admin_listen = self.admin_listen.as_deref().filter(|address| !address.is_empty());
         let admin_listen = admin_listen.map(listener::parse_host_port).transpose();
         let admin_listen = admin_listen.map_err(|error| ConfigError(format!("--admin-listen: {error}")))?;
@@ -373,7 +374,7 @@ impl Options {
             controllers: broker.controllers(&listeners),
             seed: self.seed.clone().or(environment.text("KLAMM_SEED_FILE")?.map(PathBuf::from)),
             listeners,
-            topics: self.seed_topics(environment, &broker)?,
+            topics: self.seed_topics(environment, &broker, &mut warnings)?,
             users: secured.users,
             acls: secured.acls,
             lab: self.lab,
@@ -464,6 +465,7 @@ impl Options {
         &self,
         environment: &Environment,
         broker: &BrokerConfig,
+        warnings: &mut Vec<String>,
     ) -> Result<Vec<SeedTopic>, ConfigError> {
         let variable = environment.first(&["KLAMM_TOPICS", "TOPICS", "KAFKA_CREATE_TOPICS"])?;
         let listed = variable.as_deref().map(topics::split_list).unwrap_or_default();
@@ -477,7 +479,10 @@ impl Options {
                 dynamic::validate(&resource, &topic.configs, broker)
                     .map_err(|error| ConfigError(format!("--topic {text}: {error}")))?;
                 match found.iter().position(|other| other.name == topic.name) {
-                    None => found.push(topic),
+                    None => {
+                        warnings.extend(topics::replication_warning(text, broker.default_replication_factor));
+                        found.push(topic);
+                    }
                     Some(index) if index < overriding || found[index] == topic => {}
                     Some(_) => {
                         return Err(ConfigError(format!(

@@ -23,8 +23,19 @@ pub(super) fn split_list(text: &str) -> Vec<&str> {
         .collect()
 }
 
+/// Returns a warning if a topic asks for more replicas than `default.replication.factor` gives it.
+pub(super) fn replication_warning(text: &str, default: i32) -> Option<String> {
+    let factor = text.split(':').skip(2).find_map(|part| part.trim().parse::<i32>().ok())?;
+    (factor > default).then(|| {
+        format!(
+            "the replication factor in topic {text} has no effect: it gets default.replication.factor, which is \
+             {default}. In a cluster, set that key to {factor}"
+        )
+    })
+}
+
 /// Reads `name` or `name:partitions`, followed by any of `compact`, `delete`, `key=value`, and a number. That is
-/// the replication factor in lists for other images, and is ignored: a single node has one replica.
+/// the replication factor in lists for other images: see [`replication_warning`].
 pub(crate) fn parse(text: &str) -> Result<SeedTopic, ConfigError> {
     let problem = |what: String| ConfigError(format!("--topic {text}: {what}"));
     let mut parts = text.split(':').map(str::trim);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::Environment;
 use super::invocation::{SECRETS_DIR, USERS_FILE};
 use klamm_config::broker::{self, BROKER_KEYS};
 use klamm_config::key::{ConfigError, ConfigKey};
@@ -9,7 +10,8 @@ use klamm_config::security::SECURITY_KEYS;
 use klamm_config::spelling::nearest;
 use klamm_config::topic::TOPIC_KEYS;
 use klamm_config::unsupported::{self, reason};
-use klamm_config::{file, providers, unused};
+use klamm_config::{BrokerConfig, file, providers, unused};
+use klamm_import::startup;
 
 /// Returns an error if a key is set that must not be ignored.
 pub(super) fn refuse(values: &BTreeMap<String, String>) -> Result<(), ConfigError> {
@@ -72,6 +74,30 @@ pub(super) fn of_variables(variables: &BTreeMap<String, String>) -> Vec<String> 
     };
     let set = variables.iter().filter(|(_, value)| !value.trim().is_empty()).map(|(name, _)| name.as_str());
     set.filter_map(|name| Some(unused::no_effect(&[name], &format!("use {}", meant(name)?)))).collect()
+}
+
+/// Returns a warning if `KLAMM_IMPORT` is set, and the configuration lacks settings that protected Kafka's data.
+pub(super) fn of_import(broker: &BrokerConfig, environment: &Environment) -> Option<String> {
+    // A value that is no boolean names directories.
+    if environment.flag(startup::VARIABLE).is_ok_and(|is_set| !is_set) {
+        return None;
+    }
+    let is_set = |key: &str| broker.layers.statics.get(key).is_some_and(|value| !value.trim().is_empty());
+    let retention = ["log.retention.ms", "log.retention.minutes", "log.retention.hours"];
+    let defaults = [
+        (retention.into_iter().any(is_set), "the default retention of 7 days deletes older records"),
+        (is_set("authorizer.class.name"), "no authorizer enforces the imported ACLs"),
+    ];
+    let effects: Vec<&str> =
+        defaults.iter().filter(|(is_set, _)| !is_set).map(|(_, effect)| *effect).collect();
+    (!effects.is_empty()).then(|| {
+        format!(
+            "{} does not import Kafka's server.properties, so give klamm the same file or variables. With the \
+             present ones, {}",
+            startup::VARIABLE,
+            effects.join(", and ")
+        )
+    })
 }
 
 enum KeyStatus {
