@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::plan::Host as _;
 use crate::status;
+use crate::system::System;
 use klamm_base::process::output;
 
 /// Variable that carries a [`Handover`] as JSON.
@@ -16,6 +18,8 @@ pub struct Handover {
     /// Node id for the lines that Kafka logs when it is ready.
     pub(crate) node_id: Option<String>,
     pub(crate) redpanda: Option<status::Settings>,
+    /// File to create once the data directory is formatted: klamm refuses a new one with other files.
+    pub(crate) mark: Option<String>,
 }
 
 impl Handover {
@@ -29,6 +33,7 @@ impl Handover {
     /// Redpanda's health endpoints cannot be served. The broker works without them.
     pub async fn announce(self, ready_line: &str) -> Result<(), String> {
         let Some(id) = self.node_id else { return Ok(()) };
+        self.mark.inspect(|path| System.mark(path));
         output::stdout().say(&format!(
             "Creating new log file\n\
              Transitioning from RECOVERY to RUNNING\n\

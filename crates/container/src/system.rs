@@ -5,6 +5,8 @@ use std::io::ErrorKind;
 use std::net::{TcpListener, ToSocketAddrs as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::time::Duration;
 
 use crate::plan::{Denial, Host, Mount, Values};
 use klamm_base::platform;
@@ -12,6 +14,9 @@ use klamm_config::{ConfigError, file};
 
 /// Engines name anonymous volumes with this many hexadecimal digits.
 const ANONYMOUS_NAME_DIGITS: usize = 64;
+
+/// An engine's DNS server knows its containers at once. It forwards other names, which takes seconds without a network.
+const LOCAL_LOOKUP: Duration = Duration::from_millis(500);
 
 pub(crate) struct System;
 
@@ -27,6 +32,13 @@ fn shell(arguments: &[&str], variables: &Values) -> Command {
     command
 }
 
+/// Returns the result of a DNS lookup, or the default after [`LOCAL_LOOKUP`].
+fn quickly<T: Default + Send + 'static>(lookup: impl FnOnce() -> T + Send + 'static) -> T {
+    let (sender, receiver) = mpsc::channel();
+    std::thread::spawn(move || drop(sender.send(lookup())));
+    receiver.recv_timeout(LOCAL_LOOKUP).unwrap_or_default()
+}
+
 impl Host for System {
     fn name(&self) -> String {
         platform::host_name().unwrap_or_else(|| "localhost".to_owned())
@@ -34,6 +46,19 @@ impl Host for System {
 
     fn is_own(&self, host: &str) -> bool {
         (host, 0).to_socket_addrs().is_ok_and(|mut all| all.any(|address| TcpListener::bind(address).is_ok()))
+    }
+
+    fn is_neighbour(&self, host: &str) -> bool {
+        let host = host.to_owned();
+        quickly(move || (host.as_str(), 0).to_socket_addrs().is_ok() && !Self.is_own(&host))
+    }
+
+    fn network_names(&self) -> Vec<String> {
+        // The C library would answer from /etc/hosts, which has only the host name.
+        let command =
+            "for address in $(hostname -i); do nslookup -timeout=1 -retry=1 $address; break; done 2>&1";
+        let output = shell(&["-c", command], &Values::new()).output();
+        output.map(|output| parse_names(&String::from_utf8_lossy(&output.stdout))).unwrap_or_default()
     }
 
     fn is_port_taken(&self, port: u16) -> bool {
@@ -86,9 +111,15 @@ impl Host for System {
     }
 
     fn mark(&self, path: &str) {
-        // Without the mark the scripts run again, as they do in a new container without a volume.
+        // The next start then behaves as in a new container without a volume.
         let _ = fs::write(path, "");
     }
+}
+
+/// Returns the first labels of the names in the output of a reverse `nslookup`.
+fn parse_names(output: &str) -> Vec<String> {
+    let names = output.lines().filter_map(|line| line.split_once("name = ")?.1.trim().split('.').next());
+    names.map(str::to_owned).collect()
 }
 
 /// Parses the kernel's `mountinfo`.
@@ -110,6 +141,13 @@ fn parse_mounts(table: &str) -> Vec<Mount> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reverse_lookup_yields_the_names_of_the_container() {
+        let output = "Server:\t\t127.0.0.11\nAddress:\t127.0.0.11:53\n\n\
+                      3.0.18.172.in-addr.arpa\tname = shop-kafka-2.shop_default\n3.0.18.172.in-addr.arpa\tname = kafka\n";
+        assert_eq!(parse_names(output), ["shop-kafka-2", "kafka"]);
+    }
 
     #[test]
     fn anonymous_volumes_are_told_from_named_ones() {

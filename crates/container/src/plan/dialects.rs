@@ -13,6 +13,8 @@ use klamm_config::security::AUTHORIZER;
 enum Meaning {
     /// Former name of the variable of this key. Only in files with one of [`Dialect::marks`].
     Alias(&'static str),
+    /// Former name of this variable.
+    Renamed(&'static str),
     /// Command line whose output is the value of this key.
     Command(&'static str),
     /// Command line whose output replaces `_{NAME}` in other variables.
@@ -23,7 +25,7 @@ enum Meaning {
     Idle(&'static str),
 }
 
-use Meaning::{Alias, Command, Idle, Implied, Placeholder};
+use Meaning::{Alias, Command, Idle, Implied, Placeholder, Renamed};
 
 struct Dialect {
     /// Variables that only files for this image have. Here and below, `*` ends a prefix.
@@ -56,6 +58,10 @@ const CONFLUENT: Dialect = Dialect {
 };
 
 const BITNAMI_MOUNTED: &str = "/bitnami/kafka/config";
+/// Former place of [`BITNAMI_MOUNTED`].
+const BITNAMI_FORMER: &str = "/opt/bitnami/kafka/conf";
+/// Variable that moves [`BITNAMI_MOUNTED`].
+const MOUNTED_CONF_DIR: &str = "KAFKA_MOUNTED_CONF_DIR";
 
 /// File that cp-kafka writes and starts with. Scripts append keys to it.
 const CONFLUENT_FILE: &str = "/etc/kafka/kafka.properties";
@@ -71,6 +77,8 @@ const BITNAMI: Dialect = Dialect {
         ("KAFKA_LOGS_DIRS", Alias("log.dirs")),
         ("KAFKA_SEGMENT_BYTES", Alias("log.segment.bytes")),
         ("KAFKA_MAX_MESSAGE_BYTES", Alias("message.max.bytes")),
+        ("KAFKA_CFG_TLS_TYPE", Renamed("KAFKA_TLS_TYPE")),
+        ("KAFKA_CFG_TLS_CLIENT_AUTH", Renamed("KAFKA_TLS_CLIENT_AUTH")),
         ("KAFKA_NODE_ID_COMMAND", Command("node.id")),
         ("KAFKA_BROKER_ID_COMMAND", Command("broker.id")),
         ("KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND", Command(VOTERS)),
@@ -128,6 +136,7 @@ pub(super) fn run_init_scripts(variables: &Values, host: &dyn Host) -> Result<()
 }
 
 pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
+    use_former_directory(setup)?;
     read_mounted_file(setup)?;
     for dialect in DIALECTS {
         let is_marked = dialect.marks.iter().any(|mark| !matching(&setup.variables, mark).is_empty());
@@ -162,6 +171,10 @@ fn interpret(setup: &mut Setup<'_>, pattern: &str, meaning: Meaning) -> Result<(
         };
         match meaning {
             Alias(key) => setup.fill(key, &value, &name),
+            Renamed(new) if setup.variable(new).is_some_and(|other| other != value) => {
+                return Err(ConfigError(format!("{name} and {new} differ: remove {name}, the former name")));
+            }
+            Renamed(new) => setup.set_variable(new, value),
             Command(key) if setup.key(key).is_some() => setup.warn_unused(&[name], &format!("{key} is set")),
             Command(key) => {
                 let text = output(setup)?;
@@ -187,12 +200,27 @@ fn interpret(setup: &mut Setup<'_>, pattern: &str, meaning: Meaning) -> Result<(
     Ok(())
 }
 
+/// Reads the configuration, certificates and JAAS file of Bitnami's older images from their place.
+fn use_former_directory(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
+    let mounted = setup.variable(MOUNTED_CONF_DIR).unwrap_or(BITNAMI_MOUNTED);
+    if mounted == BITNAMI_FORMER || setup.host.entries(BITNAMI_FORMER).is_empty() {
+        return Ok(());
+    }
+    if !setup.host.entries(mounted).is_empty() {
+        return Err(ConfigError(format!(
+            "{BITNAMI_FORMER} and {mounted} both have files: mount all in {mounted}"
+        )));
+    }
+    setup.set_variable(MOUNTED_CONF_DIR, BITNAMI_FORMER);
+    Ok(())
+}
+
 /// Makes a mounted `server.properties` klamm's configuration file.
 fn read_mounted_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     if setup.config_file().is_some() {
         return Ok(());
     }
-    let moved = setup.variable("KAFKA_MOUNTED_CONF_DIR").unwrap_or(BITNAMI_MOUNTED).to_owned();
+    let moved = setup.variable(MOUNTED_CONF_DIR).unwrap_or(BITNAMI_MOUNTED).to_owned();
     let directories = DIALECTS.iter().flat_map(|dialect| dialect.config_directories);
     let mut found = directories
         .map(|directory| {
@@ -343,7 +371,9 @@ pub(super) fn format_arguments(setup: &mut Setup<'_>) -> Result<Option<Vec<Strin
         return Ok(None);
     }
     // An imported directory keeps the identity that Kafka gave it.
-    if !setup.has_role("controller") || setup.variable("KLAMM_IMPORT").is_some_and(is_true) {
+    let is_imported =
+        setup.variable("KLAMM_IMPORT").is_some_and(is_true) && setup.stored("cluster.id").is_some();
+    if !setup.has_role("controller") || is_imported {
         return Ok(None);
     }
     let id = cluster_id(setup)

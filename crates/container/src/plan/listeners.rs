@@ -15,7 +15,7 @@ pub(super) const VOTERS: &str = "controller.quorum.voters";
 pub(super) const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 pub(super) const CONTROLLER_NAMES: &str = "controller.listener.names";
 pub(super) const KAFKA_PORT: u16 = 9092;
-const ADMIN_PORT: u16 = 9404;
+pub(super) const ADMIN_PORT: u16 = 9404;
 
 /// Entry of [`LISTENERS`] or [`ADVERTISED`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -212,6 +212,7 @@ fn names_no_listener(setup: &Setup<'_>) -> bool {
 /// Listeners for clients on the host, which come through the published port, and for other containers.
 fn open_defaults(setup: &mut Setup<'_>, former: &Former) {
     setup.set_variable("KLAMM_LISTEN", format!("HOST://:{KAFKA_PORT},CONTAINERS://:29092"));
+    map_to_plaintext(setup, ["HOST", "CONTAINERS"]);
     if setup.option("--advertise", "KLAMM_ADVERTISE").is_some() {
         return;
     }
@@ -254,7 +255,23 @@ fn of_advertised(
         advertised.push(Endpoint { name, ..published });
         set_endpoints(setup, ADVERTISED, &advertised);
     }
+    if is_local && open.iter().all(|one| one.name.starts_with("PLAINTEXT")) {
+        map_to_plaintext(setup, open.iter().map(|one| one.name.as_str()));
+    }
     open
+}
+
+/// With an authorizer klamm asks for the protocol of each listener. The original images know that of their own ones.
+fn map_to_plaintext<'a>(setup: &mut Setup<'_>, names: impl IntoIterator<Item = &'a str>) {
+    if setup.key(MAP).is_none()
+        && setup.has_key_with(&["authorizer."])
+        && !setup.has_key_with(&["ssl.", "sasl."])
+    {
+        setup.set(
+            MAP,
+            &names.into_iter().map(|name| format!("{name}:PLAINTEXT")).collect::<Vec<_>>().join(","),
+        );
+    }
 }
 
 /// Listener at which the other keys expect this node's controller.

@@ -59,6 +59,10 @@ pub(crate) trait Host {
     fn name(&self) -> String;
     /// True if a name resolves to an address of this container.
     fn is_own(&self, host: &str) -> bool;
+    /// True if a name resolves, at once, to an address of another container or machine.
+    fn is_neighbour(&self, host: &str) -> bool;
+    /// Names that the engine's DNS server has for this container, such as `shop-kafka-2`.
+    fn network_names(&self) -> Vec<String>;
     fn is_port_taken(&self, port: u16) -> bool;
     fn exists(&self, path: &str) -> bool;
     /// Sorted names in a directory.
@@ -120,8 +124,9 @@ pub(crate) fn make(
     let is_redpanda = start == Start::Redpanda || redpanda::has_variables(&setup);
     let redpanda = is_redpanda.then(|| redpanda::apply(&mut setup, &flags)).transpose()?;
     listeners::apply(&mut setup)?;
-    zookeeper::apply(&mut setup)?;
+    let is_alone = zookeeper::apply(&mut setup)?;
     volumes::apply(&mut setup)?;
+    let mark = zookeeper::guard_directory(&setup, is_alone)?;
     setup.complete_node_id();
     let format = dialects::format_arguments(&mut setup)?;
     let format = scram::add_to_format(&mut setup, format)?.filter(|_| start != Start::Format);
@@ -130,7 +135,7 @@ pub(crate) fn make(
     }
     let node_id = Some(setup.node_id());
     let Setup { arguments, variables, warnings, .. } = setup;
-    Ok(Plan { arguments, variables, format, handover: Handover { warnings, node_id, redpanda } })
+    Ok(Plan { arguments, variables, format, handover: Handover { warnings, node_id, redpanda, mark } })
 }
 
 /// Parses `NAME=VALUE`.

@@ -120,6 +120,14 @@ impl<'a> Setup<'a> {
         self.find(key).map(|(value, _)| value)
     }
 
+    /// True if the name of a key from any source contains one of these parts.
+    pub fn has_key_with(&self, parts: &[&str]) -> bool {
+        let variables = self.variables.keys().map(|name| (name.as_str(), ""));
+        let of_variables = file::from_environment(variables).unwrap_or_default();
+        let mut keys = of_variables.keys().chain(self.overrides.keys()).chain(self.file.keys());
+        keys.any(|key| parts.iter().any(|part| key.contains(part)))
+    }
+
     /// Sets a key, whichever source has it now.
     pub fn set(&mut self, key: &str, value: &str) {
         self.remove_variables(key);

@@ -13,6 +13,8 @@ struct Container {
     /// Directories of root.
     denied: Vec<&'static str>,
     taken_port: u16,
+    neighbour: &'static str,
+    network_name: &'static str,
     ran: std::cell::RefCell<Vec<String>>,
 }
 
@@ -28,6 +30,14 @@ impl Host for Container {
 
     fn is_own(&self, host: &str) -> bool {
         ["box", "kafka"].contains(&host)
+    }
+
+    fn is_neighbour(&self, host: &str) -> bool {
+        host == self.neighbour
+    }
+
+    fn network_names(&self) -> Vec<String> {
+        vec![self.network_name.to_owned()]
     }
 
     fn is_port_taken(&self, port: u16) -> bool {
@@ -260,6 +270,7 @@ fn variables_of_the_scripts_are_applied_or_reported() {
          KAFKA_BROKER_ID=-1\nKAFKA_REST_HOST_NAME=x\nKAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer",
     );
     let expected = "message.max.bytes=5\nnode.id=4\nbroker.rack=r\nlog.dirs=/var/lib/kafka/data
+                    listener.security.protocol.map=HOST:PLAINTEXT,CONTAINERS:PLAINTEXT
                     authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     assert_eq!(started.keys, pairs(expected));
     assert!(started.warnings().starts_with("KAFKA_REST_HOST_NAME has no effect: klamm has no REST proxy"));
@@ -425,6 +436,95 @@ fn several_brokers_with_zookeeper_get_the_line_to_write() {
         (joined.listeners().as_str(), joined.warnings().as_str()),
         ("PLAINTEXT://:9092 as kafka-2:9092", "")
     );
+}
+
+#[test]
+fn an_id_a_name_or_a_neighbour_shows_that_zookeeper_joins_several_brokers() {
+    let outcome = |network_name, neighbour, id: &str, host: &str, zookeeper: &str| {
+        let variables = format!(
+            "KAFKA_BROKER_ID={id}\nKAFKA_ADVERTISED_LISTENERS=PLAINTEXT://{host}:9\nKAFKA_ZOOKEEPER_CONNECT={zookeeper}"
+        );
+        Container { neighbour, network_name, ..Container::default() }
+            .plan(Start::Variables, "", &variables)
+            .err()
+    };
+    for (network_name, neighbour, id, host, zookeeper, expected) in [
+        ("", "", "2", "localhost", "zk", "VOTERS: 1@HOST1:PORT1,2@HOST2:PORT2,3@HOST3:PORT3"),
+        ("", "", "2", "k2.net", "zk/kafka", "VOTERS: 1@k1.net:9,2@k2.net:9,3@k3.net:9"),
+        ("", "", "102", "broker02", "a,b", "VOTERS: 101@broker01:9,102@broker02:9,103@broker03:9"),
+        ("", "", "1", "kafka2", "zk", "VOTERS: 0@kafka1:9,1@kafka2:9,2@kafka3:9"),
+        ("", "", "-1", "kafka-2", "zk", "KAFKA_NODE_ID: 2\n  KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kafka-1:9,2@"),
+        ("", "kafka0", "1", "kafka1", "zk", "VOTERS: 0@kafka0:9,1@kafka1:9,2@kafka2:9"),
+        ("", "kafka1", "0", "kafka0", "zk", "VOTERS: 0@kafka0:9,1@kafka1:9,"),
+        ("shop-kafka-2", "", "-1", "10.0.0.1", "zk", "(its name is shop-kafka-2)"),
+        ("shop-kafka3-1", "", "-1", "0123456789ab", "zk", "2@shop-kafka2-1:9,3@shop-kafka3-1:9"),
+    ] {
+        let error = outcome(network_name, neighbour, id, host, zookeeper).expect(expected);
+        assert!(error.contains(expected), "{error}");
+    }
+    for (network_name, neighbour, id, host, zookeeper) in [
+        ("kafka3-kafka-1", "", "1", "kafka", "zk"),
+        ("", "kafka2", "1", "kafka1", "zk"),
+        ("", "kafka0", "1", "kafka1", "zookeeper1:2181"),
+        ("", "", "2", "kafka2", "zk/cluster2"),
+        ("", "", "1001", "10.0.0.2", "zk"),
+        ("", "", "42", "0123456789ab", "zk"),
+    ] {
+        assert_eq!(outcome(network_name, neighbour, id, host, zookeeper), None, "{id} {host}");
+    }
+    let (shared, zookeeper) =
+        (Container { taken_port: 9404, ..Container::default() }, "KAFKA_ZOOKEEPER_CONNECT=zk");
+    assert!(shared.error(zookeeper).contains("another one has port 9404"));
+    let single = shared.start(&format!("{zookeeper}\nKAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1"));
+    assert!(single.warnings().contains("a cluster of its own"));
+}
+
+#[test]
+fn an_authorizer_works_with_the_listeners_that_the_image_chooses() {
+    let map = |more: &str| {
+        let started =
+            start(&format!("KAFKA_AUTHORIZER_CLASS_NAME={}\n{more}", klamm_config::security::AUTHORIZER));
+        started.key("listener.security.protocol.map").to_owned()
+    };
+    assert_eq!(map(""), "HOST:PLAINTEXT,CONTAINERS:PLAINTEXT");
+    assert_eq!(map("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT_HOST://h:9092"), "PLAINTEXT_HOST:PLAINTEXT");
+    assert_eq!(
+        [map("KAFKA_SASL_ENABLED_MECHANISMS=PLAIN"), map("KAFKA_ADVERTISED_LISTENERS=OUT://h:1")],
+        ["", ""]
+    );
+}
+
+#[test]
+fn the_security_settings_of_older_bitnami_images_are_applied() {
+    let started = start("KAFKA_CFG_TLS_TYPE=PEM\nKAFKA_CFG_TLS_CLIENT_AUTH=required");
+    assert_eq!(
+        ["KAFKA_TLS_TYPE", "KAFKA_TLS_CLIENT_AUTH"].map(|name| started.variable(name)),
+        ["PEM", "required"]
+    );
+    let both = "KAFKA_CFG_TLS_CLIENT_AUTH=required\nKAFKA_TLS_CLIENT_AUTH=none";
+    assert!(Container::default().error(both).contains("differ"));
+    let former =
+        || Container::default().file("/opt/bitnami/kafka/conf/server.properties", "listeners=SSL://:1");
+    let started = former().start("KAFKA_CFG_LISTENERS=A://:2");
+    assert_eq!(started.key("listeners"), "SSL://:1");
+    assert_eq!(started.variable("KAFKA_MOUNTED_CONF_DIR"), "/opt/bitnami/kafka/conf");
+    assert!(former().file("/bitnami/kafka/config/kafka_jaas.conf", "").error("").contains("both have files"));
+}
+
+#[test]
+fn initial_controllers_are_formatted_if_there_is_nothing_to_import() {
+    let variables = "KAFKA_INITIAL_CONTROLLERS=1@kafka:2:x\nKAFKA_CLUSTER_ID=c\nKLAMM_IMPORT=true";
+    assert!(start(variables).plan.format.is_some());
+    let used = Container::default().file("/var/lib/kafka/data/meta.properties", "version=1\ncluster.id=c");
+    assert!(used.start(variables).plan.format.is_none());
+}
+
+#[test]
+fn a_broker_that_ran_alone_does_not_split_the_cluster_that_it_is_told_to_join() {
+    let mark = start("KAFKA_ZOOKEEPER_CONNECT=zk").plan.handover.mark.expect("a mark");
+    let used = Container::default().file(&mark, "");
+    assert!(used.error("KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9092,2@b:9092").contains("formed alone"));
+    assert_eq!(used.start("KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9092").plan.handover.mark, None);
 }
 
 #[test]

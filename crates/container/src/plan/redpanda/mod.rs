@@ -257,7 +257,7 @@ fn join(setup: &mut Setup<'_>, own: &Endpoint, seeds: &[Endpoint]) {
     setup.default_node_id = Some(id_of_address(own, first));
 }
 
-/// Derives a node's id from its address: nodes that ask a controller for a free id at the same moment get the same one.
+/// Derives a node's id from its address: with a random one, each new container without a volume would leave a dead voter.
 /// Numbered host names count on from the first seed, which is node 1. Other addresses are hashed.
 fn id_of_address(own: &Endpoint, first: &Endpoint) -> u32 {
     const FIRST_HASHED: u32 = 1_000;
