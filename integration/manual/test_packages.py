@@ -87,17 +87,34 @@ def test_python(machine: Machine, examples: list[Example]) -> None:
     assert re.fullmatch(r"127\.0\.0\.1:\d+\n", machine.run("python", snippet.use()))
 
 
-@runs("packages/npm", "packages/node")
-def test_node(machine: Machine, examples: list[Example]) -> None:
-    commands, snippet = examples
-    install, serve = commands.parts
+def pack_node(machine: Machine, *other_platforms: str) -> str:
+    """Builds the npm packages into ~/dist, and returns the name of this platform."""
     copy_package(machine, "node")
     machine.path("checkout/packages/node/node_modules").symlink_to(CACHE / "node_modules")
     platform = machine.run("""node -p 'process.platform + "-" + process.arch'""").strip()
     machine.environment["npm_config_offline"] = "true"
-    pack = f"node pack.mjs ~/dist ../../LICENSE {platform}=$HOME/program"
+    programs = " ".join(f"{name}=$HOME/program" for name in (platform, *other_platforms))
+    pack = f"node pack.mjs ~/dist ../../LICENSE {programs}"
     machine.run(f"cd checkout/packages/node; node_modules/.bin/tsc --noCheck; {pack}")
     machine.write("package.json", '{ "type": "module" }')
+    return platform
+
+
+@runs("packages/npm-platforms")
+def test_node_on_several_platforms(machine: Machine, examples: list[Example]) -> None:
+    pack_node(machine, "darwin-arm64")
+    machine.run(examples[0].use())
+    machine.run("npm ci")
+    assert machine.run("npx klamm --version") == f"klamm {VERSION}\n"
+    machine.run("npm ci --os darwin --cpu arm64")
+    assert machine.run("ls node_modules/@klamm") == "darwin-arm64\n"
+
+
+@runs("packages/npm", "packages/node")
+def test_node(machine: Machine, examples: list[Example]) -> None:
+    commands, snippet = examples
+    install, serve = commands.parts
+    platform = pack_node(machine)
     machine.run(install.replace("linux-x64", platform))
     assert machine.path("node_modules/.bin/klamm").exists()
     assert_serves(machine, serve)
@@ -138,12 +155,20 @@ def test_from_git(machine: Machine, repository: Path, examples: list[Example]) -
     machine.run(f"pip install --target other git+file://{repository}#subdirectory=packages/python")
     del machine.environment["KLAMM_BIN"]
     machine.path("program").unlink()
-    assert machine.path("other/bin/klamm").exists()
     program = "import klamm; klamm.Broker().start().stop(); print(klamm.binary())"
+    assert machine.run("PYTHONPATH=~/other python", program).strip() == str(machine.path("other/bin/klamm"))
     assert machine.run("python", program).strip() == str(machine.path("venv/bin/klamm"))
     assert machine.run("npx klamm --version") == f"klamm {VERSION}\n"
     machine.run("node --input-type=commonjs", "require('klamm').startKafka().then((kafka) => kafka.stop())")
     machine.run("node --input-type=module", "import { kafka } from 'klamm/test'; await (await kafka()).close()")
+
+
+def test_cargo_selects_the_broker_among_the_packages(machine: Machine, repository: Path) -> None:
+    toolchain = subprocess.check_output(["rustc", "--print", "sysroot"], cwd=ROOT, text=True).strip()
+    machine.environment["PATH"] = f"{toolchain}/bin:{machine.environment['PATH']}"
+    # Without a network, Cargo stops after it has selected the package.
+    done = machine.attempt(f"CARGO_NET_RETRY=0 cargo install --locked --git file://{repository}")
+    assert f"Installing klamm v{VERSION}" in done.stderr, done.stderr
 
 
 def test_an_installation_that_compiles_runs_neither_apt_nor_sudo(machine: Machine, repository: Path) -> None:

@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 import { spawn } from 'node:child_process'
+import { accessSync, constants as modes, statSync } from 'node:fs'
 import { constants } from 'node:os'
 import { binary } from './binary.js'
 
@@ -8,11 +9,21 @@ type Execve = (file: string, args: string[], env: NodeJS.ProcessEnv) => never
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
 
+/** Node aborts if `execve` fails, whereas `spawn` searches the PATH and reports an error. */
+function isExecutablePath(program: string): boolean {
+  try {
+    accessSync(program, modes.X_OK)
+    return program.includes('/') && statSync(program).isFile()
+  } catch {
+    return false
+  }
+}
+
 function run(): void {
   const program = binary()
   const args = process.argv.slice(2)
   const { execve } = process as { execve?: Execve }
-  if (execve) execve(program, [program, ...args], process.env)
+  if (execve && isExecutablePath(program)) execve(program, [program, ...args], process.env)
   const child = spawn(program, args, { stdio: 'inherit' })
   for (const signal of SIGNALS) process.on(signal, () => child.kill(signal))
   child.on('error', fail)

@@ -1,6 +1,6 @@
 // Tests of the installed package with a real client.
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { test } from 'node:test'
@@ -30,6 +30,13 @@ test('produces and consumes a record', async () => {
 
 test('an error shows the log', async () => {
   await assert.rejects(startKafka({ config: { 'num.partitions': 'many' } }), /exited with code 1:\n.*num\.partitions/)
+})
+
+test('the command names a KLAMM_BIN that is missing, and finds one on the PATH', () => {
+  const run = (KLAMM_BIN) => spawnSync('node_modules/.bin/klamm', ['hello'], { env: { ...process.env, KLAMM_BIN }, encoding: 'utf8' })
+  const { status, stderr } = run('/missing')
+  assert.deepEqual([status, stderr], [1, 'spawn /missing ENOENT\n'])
+  assert.equal(run('echo').stdout, 'hello\n')
 })
 
 test('the broker exits with a killed parent', async () => {

@@ -14,7 +14,9 @@ def binary() -> Path:
     named = os.environ.get("KLAMM_BIN")
     if named:
         return Path(named)
-    for directory in (Path(sysconfig.get_path("scripts")), Path(site.getuserbase(), "bin")):
+    # The first is where `pip install --target` puts it.
+    beside = Path(__file__).parent.parent / "bin"
+    for directory in (beside, Path(sysconfig.get_path("scripts")), Path(site.getuserbase(), "bin")):
         installed = directory / "klamm"
         if installed.exists():
             return installed
