@@ -32,7 +32,7 @@ pub(crate) struct LogFiles {
     snapshots: Vec<LogFile>,
     /// Compacted segments that were about to replace others, ordered by offset.
     swaps: Vec<LogFile>,
-    /// Offsets of the segments of which only indexes are left, in order. Kafka renames a segment before its indexes.
+    /// Offsets of the segments of which only indexes are left, in order.
     pub lost: Vec<Offset>,
 }
 
@@ -40,17 +40,13 @@ impl LogFiles {
     pub fn list(directory: &Path) -> Result<Self, ImportError> {
         let mut files = Self { directory: directory.to_owned(), ..Self::default() };
         let mut first_cleaned = Offset::MAX;
-        let (mut indexed, mut present) = (BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
         for entry in fs::read_dir(directory).at(directory)? {
             let path = entry.at(directory)?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             let Some((stem, suffix)) = name.split_once('.') else { continue };
             let offset = stem.parse::<Offset>().ok().filter(|offset| *offset >= 0);
-            match suffix {
-                "index" | "timeindex" | "txnindex" => indexed.extend(offset),
-                _ if suffix.starts_with("log") => present.extend(offset),
-                _ => {}
-            }
+            names.extend(offset.map(|offset| (offset, suffix.to_owned())));
             let (list, offset) = match (suffix, offset) {
                 ("log", Some(offset)) => (&mut files.segments, offset),
                 ("snapshot", Some(offset)) => (&mut files.snapshots, offset),
@@ -67,7 +63,7 @@ impl LogFiles {
             let modified_ms = TimestampMs::try_from(since_epoch.as_millis()).unwrap_or_default();
             list.push(LogFile { path, offset, bytes: metadata.len(), modified_ms });
         }
-        files.lost = indexed.difference(&present).copied().collect();
+        files.lost = lost_segments(&names);
         // While a `.cleaned` file exists, the swap has not begun to delete the old segments.
         files.swaps.retain(|swap| swap.offset < first_cleaned);
         for list in [&mut files.segments, &mut files.snapshots, &mut files.swaps] {
@@ -123,6 +119,19 @@ impl LogFiles {
         }
         Ok(None)
     }
+}
+
+/// Finds indexes without a segment among the offsets and suffixes of a log's files.
+fn lost_segments(names: &BTreeSet<(Offset, String)>) -> Vec<Offset> {
+    let is_lost = |offset: &Offset| {
+        let has = |suffix: &str| names.contains(&(*offset, suffix.to_owned()));
+        // Kafka renames a segment, then its offset index, then its time index. A complete set is from an earlier
+        // compaction.
+        let is_being_deleted = has("log.deleted") && !has("timeindex.deleted");
+        (has("index") || has("timeindex")) && !has("log") && !has("log.swap") && !is_being_deleted
+    };
+    let offsets: BTreeSet<Offset> = names.iter().map(|(offset, _)| *offset).collect();
+    offsets.into_iter().filter(is_lost).collect()
 }
 
 /// Returns the offset after a segment that was fsynced.

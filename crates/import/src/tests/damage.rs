@@ -263,7 +263,7 @@ fn a_segment_of_which_only_indexes_are_left_is_reported() {
     kafka.write("t-0/00000000000000000000.index", "");
     fs::rename(kafka.path(FIRST), kafka.path(&format!("{FIRST}.deleted"))).unwrap();
     assert!(plan(&kafka).unwrap().warnings.is_empty(), "retention was deleting it");
-    kafka.remove(&format!("{FIRST}.deleted"));
+    kafka.write("t-0/00000000000000000000.timeindex.deleted", "");
     kafka.write("t-0/00000000000000000004.timeindex", "");
     let expected = "t-0 has the indexes of 2 missing segment(s), from 00000000000000000000.log on";
     assert!(kafka.imported().warnings[0].contains(expected));
