@@ -10,12 +10,13 @@ mod content;
 mod rules;
 mod solver;
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, VecDeque};
 
 use klamm_schema::{Incompatibility, Policy, SchemaError};
 
 use self::solver::Solver;
-use crate::model::{Id, Model};
+use crate::model::{Draft, Id, Model};
 
 /// Incompatibilities in one answer.
 const REPORTED: usize = 1_000;
@@ -96,36 +97,61 @@ pub fn check(writer: &Model, reader: &Model, policy: Policy) -> Result<Vec<Incom
     let mut solver = Solver::new(writer, reader);
     let root = solver.resolve(Pair { writer: writer.root, reader: reader.root, reversed: false });
     let mut found = Vec::new();
+    match collect(&mut solver, root, policy, &mut found) {
+        Err(error) if found.is_empty() => Err(error),
+        // The verdict stands even if the steps do not suffice to list all its reasons.
+        Ok(()) | Err(_) => Ok(found),
+    }
+}
+
+fn collect(
+    solver: &mut Solver<'_>,
+    root: Pair,
+    policy: Policy,
+    found: &mut Vec<Incompatibility>,
+) -> Result<(), SchemaError> {
+    let (writer, _) = solver.models(root);
+    let is_old = writer.nodes[writer.root].draft != Draft::Modern;
     // A definition that is used in many places is reported at the first.
-    let mut seen = HashSet::from([root]);
+    let mut parents = HashMap::from([(root, None)]);
     let mut queue = VecDeque::from([("#".to_owned(), root)]);
     while let Some((base, pair)) = queue.pop_front() {
-        for finding in solver.explain(pair)? {
+        let findings = solver.explain(pair)?;
+        // In the old drafts, Confluent does not blame a branch for the faults of an enclosing definition that it leads
+        // back to. It does for those of `#`.
+        let ancestors = std::iter::successors(parents[&pair], |parent| parents[parent]);
+        let definitions = ancestors.filter(|ancestor| ancestor.writer != writer.root);
+        if is_old && pair != root && solver.has_branches(pair) && solver.holds_given(pair, definitions)? {
+            continue;
+        }
+        for finding in findings {
             match finding {
-                Finding::Below(path, pair) if seen.insert(pair) => {
-                    queue.push_back((join(&base, &path), pair))
+                Finding::Below(path, below) => {
+                    if let Entry::Vacant(entry) = parents.entry(below) {
+                        entry.insert(Some(pair));
+                        queue.push_back((join(&base, &path), below));
+                    }
                 }
-                Finding::Below(..) => {}
                 Finding::Here { kind, .. } if policy == Policy::Lenient && LENIENT.contains(&kind) => {}
                 Finding::Here { kind, path, mut description, cause } => {
                     if LENIENT.contains(&kind) {
                         description.push_str(". The `compatibilityPolicy` LENIENT allows this");
                     }
                     if let Some(cause) = cause {
-                        description.extend(first_cause(&mut solver, cause)?);
+                        description.extend(first_cause(solver, cause)?);
                     }
                     let path = Some(join(&base, &path))
                         .filter(|path| path != "#")
                         .unwrap_or_else(|| "#/".to_owned());
                     found.push(Incompatibility { kind, path, description });
                     if found.len() == REPORTED {
-                        return Ok(found);
+                        return Ok(());
                     }
                 }
             }
         }
     }
-    Ok(found)
+    Ok(())
 }
 
 /// The end of a description: the innermost reason why the closest branches do not match.

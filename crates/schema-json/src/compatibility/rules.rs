@@ -118,6 +118,13 @@ impl Solver<'_> {
         Ok(())
     }
 
+    /// Whether the rule for `pair` sums up the findings below it in one.
+    pub fn has_branches(&self, pair: Pair) -> bool {
+        let (writers, readers) = self.models(pair);
+        let shapes = [writers.shapes.get(pair.writer), readers.shapes.get(pair.reader)];
+        shapes.iter().any(|shape| matches!(shape, Shape::Combined { .. } | Shape::Keyword("not", _)))
+    }
+
     /// Whether the shapes are of one kind, so that their findings say more than "the type differs".
     pub fn is_close(&self, pair: Pair) -> bool {
         let ((writers, readers), pair) = (self.models(pair), self.resolve(pair));

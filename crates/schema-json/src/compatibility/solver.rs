@@ -30,6 +30,8 @@ pub struct Solver<'a> {
     models: [&'a Model; 2],
     states: Vec<State>,
     index: HashMap<Pair, usize>,
+    /// The index from before [`Solver::holds_given`]. What held then holds with more assumptions, too.
+    settled: HashMap<Pair, usize>,
     queue: VecDeque<usize>,
     /// The states that are being examined.
     stack: Vec<usize>,
@@ -44,6 +46,7 @@ impl<'a> Solver<'a> {
             models: [writer, reader],
             states: Vec::new(),
             index: HashMap::new(),
+            settled: HashMap::new(),
             queue: VecDeque::new(),
             stack: Vec::new(),
             steps: 0,
@@ -94,6 +97,9 @@ impl<'a> Solver<'a> {
         if is_leaf(writer.shapes.get(pair.writer)) && is_leaf(reader.shapes.get(pair.reader)) {
             return self.verdict(pair);
         }
+        if self.settled.get(&pair).is_some_and(|state| self.states[*state].holds) {
+            return Ok(true);
+        }
         let state = if let Some(state) = self.index.get(&pair) { *state } else { self.add(pair)? };
         let state = &mut self.states[state];
         if state.holds {
@@ -126,18 +132,47 @@ impl<'a> Solver<'a> {
             if self.queue.is_empty() {
                 return Ok(findings);
             }
-            while let Some(state) = self.queue.pop_front() {
-                self.states[state].is_queued = false;
-                self.examine(state)?;
-            }
+            self.settle()?;
         }
+    }
+
+    /// Whether `pair` would hold if all of `given` did. The queue is empty, and the verdicts so far stay.
+    pub fn holds_given(
+        &mut self,
+        pair: Pair,
+        given: impl Iterator<Item = Pair>,
+    ) -> Result<bool, SchemaError> {
+        let first = self.states.len();
+        self.settled = std::mem::take(&mut self.index);
+        for pair in given {
+            self.spend(1)?;
+            self.insert(pair);
+        }
+        let state = self.add(pair)?;
+        self.settle()?;
+        let holds = self.states[state].holds;
+        self.states.truncate(first);
+        self.index = std::mem::take(&mut self.settled);
+        Ok(holds)
+    }
+
+    fn settle(&mut self) -> Result<(), SchemaError> {
+        while let Some(state) = self.queue.pop_front() {
+            self.states[state].is_queued = false;
+            self.examine(state)?;
+        }
+        Ok(())
+    }
+
+    fn insert(&mut self, pair: Pair) -> usize {
+        self.index.insert(pair, self.states.len());
+        self.states.push(State { pair, holds: true, is_queued: false, dependents: Vec::new() });
+        self.states.len() - 1
     }
 
     fn add(&mut self, pair: Pair) -> Result<usize, SchemaError> {
         self.spend(PAIR_STEPS)?;
-        let state = self.states.len();
-        self.states.push(State { pair, holds: true, is_queued: false, dependents: Vec::new() });
-        self.index.insert(pair, state);
+        let state = self.insert(pair);
         if self.stack.len() < RECURSION {
             self.examine(state)?;
         } else {

@@ -29,8 +29,12 @@ impl Draft {
     }
 }
 
-/// The rest of a URI at json-schema.org, where the metaschemas are.
-pub fn standard_path(uri: &str) -> Option<&str> {
+pub fn is_metaschema(uri: &str) -> bool {
+    standard_path(uri).is_some_and(|path| path.starts_with("draft") || path.starts_with("schema"))
+}
+
+/// The rest of a URI at json-schema.org.
+fn standard_path(uri: &str) -> Option<&str> {
     uri.strip_prefix("http://json-schema.org/").or_else(|| uri.strip_prefix("https://json-schema.org/"))
 }
 

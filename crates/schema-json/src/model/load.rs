@@ -10,19 +10,13 @@ use klamm_schema::json::{Dialect, Json, Object};
 use klamm_schema::limits::TOTAL_BYTES;
 use klamm_schema::{Origin, SchemaError};
 
-use super::keywords::{self, Role, Syntax, standard_path};
-use super::resolve::{Place, Resolver, is_uri};
+use super::keywords::{self, Role, Syntax, is_metaschema};
+use super::resolve::{Place, Resolver, check_length, is_uri};
 use super::{Draft, Form, Id, Node, Operand, Type};
 use crate::{excerpt, pattern};
 
 /// Subschemas of a schema with its dependencies.
-pub const SUBSCHEMAS: usize = 250_000;
-
-pub fn too_many_subschemas() -> SchemaError {
-    SchemaError::TooLarge(format!(
-        "the schema has more than {SUBSCHEMAS} subschemas; share equal ones by `$ref`"
-    ))
-}
+const SUBSCHEMAS: usize = 250_000;
 
 /// The nodes, and that of `root`.
 pub fn load(
@@ -110,7 +104,9 @@ impl<'a> Loader<'a> {
 
     fn add(&mut self, node: Node) -> Result<Id, SchemaError> {
         if self.nodes.len() >= SUBSCHEMAS {
-            return Err(too_many_subschemas());
+            let cause =
+                format!("the schema has more than {SUBSCHEMAS} subschemas; share equal ones by `$ref`");
+            return Err(SchemaError::TooLarge(cause));
         }
         self.nodes.push(node);
         Ok(self.nodes.len() - 1)
@@ -119,7 +115,7 @@ impl<'a> Loader<'a> {
     fn link(&mut self, &Reference { from, keyword, text }: &Reference<'a>) -> Result<(), SchemaError> {
         let mut target = self.resolver.resolve(from, text);
         // Confluent knows the metaschemas, and may have fetched the target of a stored schema's `$ref`.
-        if target.is_none() && self.origin == Origin::New && standard_path(text).is_none() {
+        if target.is_none() && self.origin == Origin::New && !is_metaschema(text) {
             let fix = if text.starts_with('#') {
                 "correct it, or add the definition"
             } else {
@@ -308,6 +304,7 @@ impl<'a> Loader<'a> {
         json: &'a Json,
     ) -> Result<(), SchemaError> {
         let text = self.text(json)?;
+        check_length(text)?;
         self.check_uri(text)?;
         self.references.push_back(Reference { from, keyword, text });
         Ok(())

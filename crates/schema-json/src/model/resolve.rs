@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use klamm_schema::SchemaError;
 use klamm_schema::json::Json;
+use klamm_schema::limits::SCHEMA_BYTES;
 use percent_encoding::percent_decode_str;
 use url::Url;
 
@@ -12,7 +13,7 @@ use crate::excerpt;
 
 /// The base URI of a schema without an `$id`.
 const DEFAULT_BASE: &str = "schema://registry/";
-/// Bytes of a base URI, which every `$ref` below it repeats.
+/// Bytes of a `$ref`, or of a base URI, which every `$ref` below it repeats.
 const URI_BYTES: usize = 2_048;
 
 /// A value in one of the documents.
@@ -43,6 +44,8 @@ struct Resource<'a> {
 pub struct Resolver<'a> {
     /// The first is the schema itself.
     resources: Vec<Resource<'a>>,
+    /// Of all resources. A relative `$id` repeats its base.
+    uri_bytes: usize,
     by_address: HashMap<*const Json, usize>,
     /// By document and URI.
     embedded: HashMap<(usize, String), usize>,
@@ -84,15 +87,12 @@ impl<'a> Resolver<'a> {
     }
 
     fn add_resource(&mut self, resource: Resource<'a>) -> Result<usize, SchemaError> {
-        if resource.uri.as_str().len() > URI_BYTES {
-            let uri = excerpt(resource.uri.as_str());
-            return Err(SchemaError::TooLarge(format!(
-                "the URI `{uri}` has more than {URI_BYTES} bytes; shorten it"
-            )));
-        }
+        check_length(resource.uri.as_str())?;
         let index = self.resources.len();
-        if index >= super::load::SUBSCHEMAS {
-            return Err(super::load::too_many_subschemas());
+        self.uri_bytes += resource.uri.as_str().len();
+        if self.uri_bytes > SCHEMA_BYTES {
+            let cause = format!("the `$id`s have more than {SCHEMA_BYTES} bytes as absolute URIs; use fewer");
+            return Err(SchemaError::TooLarge(cause));
         }
         self.by_address.insert(resource.root, index);
         self.embedded.entry((resource.document, resource.uri.to_string())).or_insert(index);
@@ -207,6 +207,14 @@ fn join(base: &Url, reference: &str) -> Option<Url> {
     let mut uri = base.join(reference).or_else(|_| Url::parse(DEFAULT_BASE)?.join(reference)).ok()?;
     uri.set_fragment(None);
     Some(uri)
+}
+
+pub fn check_length(uri: &str) -> Result<(), SchemaError> {
+    if uri.len() > URI_BYTES {
+        let cause = format!("the URI `{}` has more than {URI_BYTES} bytes; shorten it", excerpt(uri));
+        return Err(SchemaError::TooLarge(cause));
+    }
+    Ok(())
 }
 
 /// Whether `text` has only characters that Java allows in a URI.

@@ -2,6 +2,8 @@
 //!
 //! `boon` recurses and backtracks without a limit, and reads files for a `$ref`. So it never sees the user's text, but a
 //! flat equivalent from [`document`], and only records that [`guard`] has found to be affordable.
+//!
+//! Bounds are compared as doubles. So is a `multipleOf`, unless it is 1, 2 or 5 in one of twelve decimal places.
 
 mod document;
 mod guard;

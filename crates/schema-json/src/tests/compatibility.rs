@@ -6,7 +6,7 @@ use super::{faults, kinds, parse, parse_with, reference};
 const NONE: [&str; 0] = [];
 
 fn object(properties: Value) -> Value {
-    json!({"type": "object", "properties": properties})
+    Value::from_iter([("type", "object".into()), ("properties", properties)])
 }
 
 #[test]
@@ -115,4 +115,13 @@ fn a_pattern_that_cannot_be_evaluated_may_or_may_not_match() {
             .contains(&"PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL")
     );
     assert_eq!(kinds(&with("string"), &schema(json!({}))), ["PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL"]);
+}
+
+#[test]
+fn a_recursive_branch_does_not_repeat_the_faults_of_its_parent() {
+    let next = json!({"oneOf": [{"type": "null"}, reference("a")]});
+    let list = |properties| json!({"$ref": "#/definitions/a", "definitions": {"a": object(properties)}});
+    let (old, new) = (list(json!({"next": next})), list(json!({"next": next, "name": {"type": "string"}})));
+    assert_eq!(kinds(&old, &new), ["PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"]);
+    assert_eq!(parse(&new).can_read(&parse(&old), Policy::Lenient), Ok(vec![]));
 }

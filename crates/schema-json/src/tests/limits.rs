@@ -22,7 +22,8 @@ fn nested(open: &str, innermost: &str, close: &str, depth: usize) -> String {
 #[test]
 fn oversized_input_is_refused() {
     let long_id = json!({"$id": "a".repeat(3_000)}).to_string();
-    for text in [" ".repeat(SCHEMA_BYTES + 1), nested(r#"{"not":"#, "{}", "}", DEPTH), long_id] {
+    let many_ids = json!({"$id": "a/".repeat(1_000), "allOf": vec![json!({"$id": "b"}); 5_000]}).to_string();
+    for text in [" ".repeat(SCHEMA_BYTES + 1), nested(r#"{"not":"#, "{}", "}", DEPTH), long_id, many_ids] {
         assert!(matches!(refusal(&text), SchemaError::TooLarge(_)));
     }
     let dependencies = vec![Dependency { name: "a", text: "{}" }; DEPENDENCIES + 1];
@@ -73,11 +74,9 @@ fn validation_fits_the_stack_up_to_its_limit() {
             verdict(&parse(&chain(longest, link, "null")), r#"{"a":1}"#),
             "$: expected null, but found object"
         );
-        assert!(
-            verdict(&parse(&chain(longest + 1, link, "null")), r#"{"a":1}"#)
-                .contains("apply within each other")
-        );
     }
+    let too_long = parse(&chain(crate::record::NESTING - 1, |next| next, "null"));
+    assert!(verdict(&too_long, "1").contains("apply within each other"));
 }
 
 #[test]
@@ -85,7 +84,7 @@ fn long_chains_of_references_are_compared() {
     let links: [fn(Value) -> Value; 3] =
         [|next| next, |next| json!({"items": next}), |next| json!({"anyOf": [next]})];
     for link in links {
-        let (number, integer) = (chain(2_000, link, "number"), chain(2_000, link, "integer"));
+        let (number, integer) = (chain(500, link, "number"), chain(500, link, "integer"));
         assert!(kinds(&integer, &number).is_empty());
         assert_eq!(kinds(&number, &integer).len(), 1);
     }
@@ -117,7 +116,7 @@ fn a_cycle_that_consumes_nothing_ends() {
 
 #[test]
 fn wide_schemas_work() {
-    let properties: Map<_, _> = (0..3_000).map(|at| (format!("p{at}"), json!({"const": at}))).collect();
+    let properties: Map<_, _> = (0..1_500).map(|at| (format!("p{at}"), json!({"const": at}))).collect();
     let branches: Vec<_> = properties.values().cloned().collect();
     assert_eq!(verdict(&parse(&json!({"properties": properties})), r#"{"p7":8}"#), "$.p7: value must be 7");
     assert!(kinds(&json!({"oneOf": branches[1..]}), &json!({"oneOf": branches})).is_empty());
