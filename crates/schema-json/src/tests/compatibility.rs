@@ -71,9 +71,10 @@ fn a_change_behind_two_references_is_found() {
 
 #[test]
 fn a_change_in_a_dependency_is_found() {
-    let schema =
-        |kind| parse_with(&json!({"items": {"$ref": "a"}}), &[("a", json!({"type": kind}))]).unwrap();
-    let found = schema("null").can_read(&schema("string"), Policy::Strict).unwrap();
+    let schema = |kind| {
+        parse_with(&json!({"items": {"$ref": "a"}}), &[("a", json!({"type": kind}))]).expect("a valid schema")
+    };
+    let found = schema("null").can_read(&schema("string"), Policy::Strict).expect("a verdict");
     assert_eq!(
         found.iter().map(|fault| (fault.kind, fault.path.as_str())).collect::<Vec<_>>(),
         [("TYPE_CHANGED", "#/items")]

@@ -39,8 +39,8 @@ fn the_deepest_schemas_work() {
         (r#"{"anyOf":["#, "]}", 2),
         (r#"{"dependencies":{"a":"#, "}}", 2),
     ] {
-        let schema =
-            JsonSchema::parse(&nested(open, "{}", close, (DEPTH - 2) / levels), &[], Origin::New).unwrap();
+        let schema = JsonSchema::parse(&nested(open, "{}", close, (DEPTH - 2) / levels), &[], Origin::New)
+            .expect("a valid schema");
         assert_eq!(schema.can_read(&schema, Policy::Strict), Ok(vec![]));
         assert_eq!(verdict(&schema, &nested("[", "", "]", DEPTH - 1)), "valid");
         assert_eq!(verdict(&schema, r#"{"a":1}"#), "valid");

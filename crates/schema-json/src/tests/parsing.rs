@@ -27,7 +27,7 @@ fn a_file_is_never_read() {
     let text = json!({"properties": {"a": {"$ref": file}}}).to_string();
     assert!(refusal(&text).to_string().contains("klamm fetches nothing"));
 
-    let stored = JsonSchema::parse(&text, &[], Origin::Stored).unwrap();
+    let stored = JsonSchema::parse(&text, &[], Origin::Stored).expect("JSON");
     assert_eq!(stored.can_read(&stored, Policy::Strict), Ok(vec![]));
     assert_eq!(verdict(&stored, r#"{"b":1}"#), "valid");
     assert!(verdict(&stored, r#"{"a":1}"#).starts_with("$.a: cannot be validated: the target of `file:"));
@@ -35,7 +35,7 @@ fn a_file_is_never_read() {
 
 #[test]
 fn a_stored_schema_is_served_even_if_it_is_invalid() {
-    let stored = JsonSchema::parse(r#"{ "type": "text" }"#, &[], Origin::Stored).unwrap();
+    let stored = JsonSchema::parse(r#"{ "type": "text" }"#, &[], Origin::Stored).expect("JSON");
     assert_eq!(stored.canonical(), r#"{"type":"text"}"#);
     assert!(matches!(parse(&json!({})).can_read(&stored, Policy::Strict), Err(SchemaError::Invalid(_))));
     assert!(verdict(&stored, "1").starts_with("$: the schema cannot be used: at #/type"));
@@ -54,7 +54,8 @@ fn references_are_found_by_name_and_by_id() {
     ];
     for id in ["a.json", "https://schemas.invalid/v1/a.json", "urn:example:a"] {
         for target in ["c.json", "./c.json", "dir/b.json#/definitions/x", "com.example.D", "urn:example:d"] {
-            let schema = parse_with(&json!({"$id": id, "items": {"$ref": target}}), &dependencies).unwrap();
+            let schema = parse_with(&json!({"$id": id, "items": {"$ref": target}}), &dependencies)
+                .expect("a valid schema");
             assert_eq!(
                 verdict(&schema, "[1,true]"),
                 "$[1]: expected integer, but found boolean",

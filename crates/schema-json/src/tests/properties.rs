@@ -66,7 +66,7 @@ proptest! {
 
     #[test]
     fn lenient_reports_a_part_of_what_strict_does(writer in recursive(), reader in recursive()) {
-        let faults = |policy| parse(&reader).can_read(&parse(&writer), policy).unwrap();
+        let faults = |policy| parse(&reader).can_read(&parse(&writer), policy).expect("a verdict");
         let strict = faults(Policy::Strict);
         prop_assert!(faults(Policy::Lenient).iter().all(|fault| strict.contains(fault)));
     }
@@ -77,8 +77,8 @@ proptest! {
         records in vec(value(), 8),
     ) {
         let (mut compiler, mut schemas) = (boon::Compiler::new(), boon::Schemas::new());
-        compiler.add_resource("urn:original", schema.clone()).unwrap();
-        let original = compiler.compile("urn:original", &mut schemas).unwrap();
+        compiler.add_resource("urn:original", schema.clone()).expect("a valid URI");
+        let original = compiler.compile("urn:original", &mut schemas).expect("a valid schema");
         let ours = parse(&schema);
         for record in records {
             let verdict = ours.validate(record.to_string().as_bytes());
@@ -98,10 +98,10 @@ proptest! {
             text.replace_range(start..text.floor_char_boundary(start + removed), inserted);
         }
         if let Ok(parsed) = JsonSchema::parse(&text, &[], Origin::New) {
-            let again = JsonSchema::parse(parsed.canonical(), &[], Origin::Stored).unwrap();
+            let again = JsonSchema::parse(parsed.canonical(), &[], Origin::Stored).expect("JSON");
             prop_assert_eq!(again.canonical(), parsed.canonical());
-            let normalized = JsonSchema::parse(&parsed.normalized().unwrap(), &[], Origin::New).unwrap();
-            prop_assert_eq!(normalized.normalized().unwrap(), normalized.canonical());
+            let normalized = JsonSchema::parse(&parsed.normalized().expect("a text"), &[], Origin::New).expect("a valid schema");
+            prop_assert_eq!(normalized.normalized().expect("a text"), normalized.canonical());
             prop_assert_eq!(normalized.can_read(&again, Policy::Strict), Ok(vec![]));
             let record = record.to_string();
             prop_assert_eq!(parsed.validate(record.as_bytes()), again.validate(record.as_bytes()));

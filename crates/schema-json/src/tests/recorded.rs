@@ -12,24 +12,31 @@ use crate::JsonSchema;
 fn cases(set: &str) -> Vec<Value> {
     let lines =
         read_to_string(GzDecoder::new(&include_bytes!("../../fixtures/confluent-8.2.0.jsonl.gz")[..]))
-            .unwrap();
+            .expect("gzipped text");
     let marker = format!("{{\"set\":\"{set}\"");
     lines
         .lines()
         .filter(|line| line.starts_with(&marker))
-        .map(|line| serde_json::from_str(line).unwrap())
+        .map(|line| serde_json::from_str(line).expect("JSON"))
         .collect()
 }
 
 fn parse(case: &Value, side: &str, origin: Origin) -> Result<JsonSchema, SchemaError> {
     let references = case[format!("{side}_references")].as_object().into_iter().flatten();
     let dependencies: Vec<_> =
-        references.map(|(name, text)| Dependency { name, text: text.as_str().unwrap() }).collect();
-    JsonSchema::parse(case[side].as_str().unwrap(), &dependencies, origin)
+        references.map(|(name, text)| Dependency { name, text: text.as_str().expect("a text") }).collect();
+    JsonSchema::parse(case[side].as_str().expect("a text"), &dependencies, origin)
 }
 
 fn kinds(reader: &JsonSchema, writer: &JsonSchema, policy: Policy) -> Value {
-    json!(reader.can_read(writer, policy).unwrap().iter().map(|fault| fault.kind).collect::<BTreeSet<_>>())
+    json!(
+        reader
+            .can_read(writer, policy)
+            .expect("a verdict")
+            .iter()
+            .map(|fault| fault.kind)
+            .collect::<BTreeSet<_>>()
+    )
 }
 
 /// Where klamm's answers differ from the recorded ones.
@@ -39,10 +46,12 @@ fn differences(case: &Value) -> Vec<String> {
         Err(_) => answers.push(("invalid", json!(true))),
         Ok(old) => {
             answers.extend([("invalid", json!(false)), ("stored", json!(old.canonical()))]);
-            answers.push(("normalized", json!(old.normalized().unwrap())));
+            answers.push(("normalized", json!(old.normalized().expect("a text"))));
             if case.get("new").is_some() {
-                let (old, new) =
-                    (parse(case, "old", Origin::Stored).unwrap(), parse(case, "new", Origin::New).unwrap());
+                let (old, new) = (
+                    parse(case, "old", Origin::Stored).expect("JSON"),
+                    parse(case, "new", Origin::New).expect("a valid schema"),
+                );
                 answers.push(("backward", kinds(&new, &old, Policy::Strict)));
                 answers.push(("forward", kinds(&old, &new, Policy::Strict)));
                 answers.push(("lenient", kinds(&new, &old, Policy::Lenient)));

@@ -18,8 +18,8 @@ fn records_keep_their_order_and_digits() {
     let schema = parse(&json!({"type": "object"}));
     let compact = r#"{"b":1.50,"a":[123456789012345678901234567890,"é"]}"#;
     let spaced = "{ \"b\": 1.50,\r\n \"a\": [123456789012345678901234567890, \"\\u00e9\"] }";
-    assert_eq!(schema.encode(spaced).unwrap(), compact.as_bytes());
-    assert_eq!(schema.decode(format!("\u{feff}{spaced}").as_bytes()).unwrap(), compact);
+    assert_eq!(schema.encode(spaced).expect("a valid record"), compact.as_bytes());
+    assert_eq!(schema.decode(format!("\u{feff}{spaced}").as_bytes()).expect("a valid record"), compact);
     assert!(schema.encode("1").is_err() && schema.decode(b"1").is_err());
 }
 
@@ -27,7 +27,7 @@ fn records_keep_their_order_and_digits() {
 fn a_record_is_exactly_one_json_value() {
     let schema = parse(&json!(true));
     for payload in [&b""[..], b"{} {}", b"NaN", b"{", b"\"\xff\""] {
-        let error = schema.validate(payload).unwrap_err();
+        let error = schema.validate(payload).expect_err("an invalid record");
         assert!(error.to_string().starts_with("$: the record is not "), "{error}");
     }
 }
@@ -114,7 +114,7 @@ fn a_dynamic_reference_leads_to_the_outermost_anchor() {
         let tree = [("tree", json!({anchor: value, "items": {keyword: target}}))];
         let schema =
             parse_with(&json!({"$schema": DRAFT_2020, anchor: value, "$ref": "tree", "maxItems": 1}), &tree)
-                .unwrap();
+                .expect("a valid schema");
         assert_eq!(verdict(&schema, "[[1]]"), "valid");
         assert!(verdict(&schema, "[[1,2]]").starts_with("$[0]: maximum 1 items"));
     }
