@@ -107,6 +107,8 @@ test_data_directories() {
   configure log.dirs=/usr/local/kafka
   if restart 2>/dev/null; then fail "the sandbox has no effect"; fi
   has_logged 'add it to ReadWritePaths='
+  # systemd would go on trying, with the next test's configuration.
+  inside systemctl stop klamm
 }
 
 test_upgrade_from_private_tmp() {
@@ -123,6 +125,19 @@ test_upgrade_from_private_tmp() {
   has_record "after an upgrade"
 }
 
+test_port_that_is_taken_for_a_while() {
+  configure log.dirs=/var/lib/klamm
+  inside systemctl stop klamm
+  inside systemd-run --quiet --unit other --property Type=notify /usr/bin/klamm --ephemeral --listen 0.0.0.0:9092
+  if restart 2>/dev/null; then fail "the service starts on a port that is taken"; fi
+  # As often as systemd's default limit allows.
+  prints '=[5-9]' systemctl show --property NRestarts klamm
+  prints auto-restart systemctl show --property SubState klamm
+  inside systemctl stop other
+  prints running systemctl show --property SubState klamm
+  has_record "after the port became free"
+}
+
 test_first_node_of_a_cluster() {
   configure log.dirs=/srv/kafka-1 node.id=1 process.roles=broker,controller controller.listener.names=CONTROLLER \
     listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://localhost:9093 controller.quorum.voters=1@localhost:9093,2@localhost:9094,3@localhost:9095
@@ -131,14 +146,22 @@ test_first_node_of_a_cluster() {
   has_status 'unreachable voters: 2 at localhost:9094'
 }
 
+test_purge_with_a_disk_below_the_data_directory() {
+  inside sh -c 'cd /var/lib && umount klamm && mkdir klamm/disk && mount -t tmpfs tmpfs klamm/disk'
+  install_package
+  inside dpkg --purge klamm >/dev/null 2>&1 || fail "purge fails if a disk is mounted below /var/lib/klamm"
+}
+
 test_package() {
   boot
   test_installation
   test_data_directories
   test_upgrade_from_private_tmp
+  test_port_that_is_taken_for_a_while
   test_first_node_of_a_cluster
   inside dpkg --purge klamm >/dev/null
   [ -z "$(inside ls -A /var/lib/klamm)" ] || fail "the data is still there after purge"
+  test_purge_with_a_disk_below_the_data_directory
 }
 
 main "$@"
