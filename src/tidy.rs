@@ -306,6 +306,7 @@ fn cores_are_deterministic() {
         "crates/metadata/src/controller",
         "crates/metadata/src/image",
         "crates/quorum/src/core",
+        "crates/registry/src",
         "src/quota",
         "crates/replication/src/follower.rs",
         "crates/replication/src/lifecycle.rs",

@@ -226,7 +226,8 @@ impl Rule {
         let has_two_actions = self.on_success.contains(',') || self.on_failure.contains(',');
         let fault = if !is_name {
             format!(
-                ".name: use 1 to {RULE_NAME_CHARACTERS} letters, digits, '_' and '-', starting with a letter or '_'."
+                ".name: use 1 to {RULE_NAME_CHARACTERS} letters, digits, '_' and '-', starting with a \
+                 letter or '_'."
             )
         } else if self.r#type.is_empty() {
             ".type is missing. Name the rule's executor, such as CEL.".to_owned()

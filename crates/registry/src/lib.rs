@@ -19,6 +19,7 @@ mod record;
 mod state;
 mod subject;
 #[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
 mod tests;
 mod validate;
 

@@ -12,7 +12,7 @@ pub const CONTRACT_BYTES: usize = 256 << 10;
 pub const REFERENCE_DEPTH: usize = 100;
 /// Names in `confluent:reserved`, with `validateFields`.
 pub const RESERVED_FIELDS: usize = 1_000;
-/// Entries in one page of `/schemas` or `referencedby`, as in Confluent's registry. Other lists are complete by default.
+/// Entries in one page of `/schemas` or `referencedby`, as in Confluent's registry. Other lists have no limit.
 pub const SCHEMAS_PER_PAGE: usize = 1_000;
 /// Bytes of schema text whose parsed form is kept.
 pub const CACHED_BYTES: usize = 8 << 20;

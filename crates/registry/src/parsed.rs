@@ -218,10 +218,16 @@ impl Registry {
         let Reference { name, version: number, .. } = reference;
         let subject = subject::relative_to(home, &reference.subject);
         self.version(&subject, *number, deleted).map(Arc::as_ref).ok_or_else(|| {
-            let version = if *number == LATEST { "the latest version".to_owned() } else { format!("version {number}") };
-            let state = if self.version(&subject, *number, true).is_some() { "is soft-deleted" } else { "does not exist" };
+            let version =
+                if *number == LATEST { "the latest version".to_owned() } else { format!("version {number}") };
+            let state = if self.version(&subject, *number, true).is_some() {
+                "is soft-deleted"
+            } else {
+                "does not exist"
+            };
             Code::InvalidSchema.because(format!(
-                "references: {name:?} is {version} of subject {subject:?}, which {state}. Register it first, or refer to another version."
+                "references: {name:?} is {version} of subject {subject:?}, which {state}. Register it \
+                 first, or refer to another version."
             ))
         })
     }

@@ -61,7 +61,8 @@ impl FromStr for Strategy {
             "RecordNameStrategy" => Ok(Self::RecordName),
             "TopicRecordNameStrategy" => Ok(Self::TopicRecordName),
             _ => Err(format!(
-                "{text:?} is not a subject name strategy. Use TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy."
+                "{text:?} is not a subject name strategy. Use TopicNameStrategy, RecordNameStrategy or \
+                 TopicRecordNameStrategy."
             )),
         }
     }
@@ -140,8 +141,15 @@ impl<'a> Validator<'a> {
         let Some(bytes) = bytes else { return Ok(()) };
         let Validation { topic, part, strategy, payload: checks_payload, .. } = self.validation;
         let (schema, rest) = SchemaId::split(header.unwrap_or(bytes)).ok_or_else(|| {
-            let place = if header.is_some() { format!("The header {}", part.header()) } else { format!("The {}", part.name()) };
-            Violation::Invalid(format!("{place} does not start with a schema id. Produce with a serializer that uses the schema registry."))
+            let place = if header.is_some() {
+                format!("The header {}", part.header())
+            } else {
+                format!("The {}", part.name())
+            };
+            Violation::Invalid(format!(
+                "{place} does not start with a schema id. Produce with a serializer that uses the schema \
+                 registry."
+            ))
         })?;
         if self.accepted == Some(schema) {
             return Ok(());
@@ -191,7 +199,8 @@ impl<'a> Validator<'a> {
         let state = if versions.peek().is_some() { "is soft-deleted in" } else { "is not a version of" };
         versions.find(|version| !version.deleted).map(Arc::as_ref).ok_or_else(|| {
             Violation::Unregistered(format!(
-                "The {}'s {schema} {state} subject {subject:?}. Register the schema there, or correct the producer's subject name strategy.",
+                "The {}'s {schema} {state} subject {subject:?}. Register the schema there, or correct the \
+                 producer's subject name strategy.",
                 self.validation.part.name()
             ))
         })
@@ -214,7 +223,8 @@ impl<'a> Validator<'a> {
         }
         parsed.name().map(str::to_owned).ok_or_else(|| {
             Violation::Invalid(format!(
-                "The {part}'s {schema} has no record name. Use an Avro record or a JSON Schema with a title, or TopicNameStrategy."
+                "The {part}'s {schema} has no record name. Use an Avro record or a JSON Schema with a \
+                 title, or TopicNameStrategy."
             ))
         })
     }

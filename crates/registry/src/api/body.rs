@@ -30,7 +30,8 @@ fn check_size(field: &str, bytes: usize) -> Result<()> {
 
 pub fn unsupported_tags(what: &str) -> Error {
     Code::Unprocessable.because(format!(
-        "{what}: finding and editing schema tags is not supported. Write the tags into the schema as confluent:tags, or into metadata.tags."
+        "{what}: finding and editing schema tags is not supported. Write the tags into the schema as \
+         confluent:tags, or into metadata.tags."
     ))
 }
 
@@ -88,7 +89,9 @@ fn references(raw: &RawValue) -> Result<Vec<Reference>> {
 
 fn text(raw: &RawValue) -> Result<String> {
     if raw.get().starts_with(['{', '[']) {
-        return Err(Code::BadRequest.because(r#"schema: it must be a string. Escape the schema's JSON, as in {"schema": "{\"type\": \"string\"}"}."#));
+        let example = r#"{"schema": "{\"type\": \"string\"}"}"#;
+        return Err(Code::BadRequest
+            .because(format!("schema: it must be a string. Escape its JSON, as in {example}.")));
     }
     let text = field::<json::Text>("schema", raw)?.0;
     Ok(if text.trim().is_empty() { String::new() } else { text })
@@ -147,7 +150,10 @@ impl ConfigUpdate {
             rule_set.as_ref().map(|rule_set| rule_set.check(name)).transpose()?;
         }
         if config.validate_rules == Some(true) {
-            return Err(Code::Unprocessable.because("validateRules: the registry checks the structure of rules, not their expressions. Leave it out, or set it to false."));
+            return Err(Code::Unprocessable.because(
+                "validateRules: the registry checks the structure of rules, not their expressions. Leave \
+                 it out, or set it to false.",
+            ));
         }
         Ok(update)
     }

@@ -112,12 +112,18 @@ impl Decider<'_> {
             let Some(faults) = reader.can_read(writer, policy) else {
                 let (new, old) = (&candidate.definition.schema_type, &version.definition.schema_type);
                 return Ok(vec![format!(
-                    "schemaType: the new schema is {new} and the old one is {old}. Use {old}, or another subject."
+                    "schemaType: the new schema is {new} and the old one is {old}. Use {old}, or another \
+                     subject."
                 )]);
             };
-            messages.extend(faults?.into_iter().take(LISTED).map(|Incompatibility { kind, path, description }| {
-                format!("{{errorType:'{kind}', description:'{direction}: {description}', additionalInfo:'{path}'}}")
-            }));
+            messages.extend(faults?.into_iter().take(LISTED).map(
+                |Incompatibility { kind, path, description }| {
+                    format!(
+                        "{{errorType:'{kind}', description:'{direction}: {description}', \
+                     additionalInfo:'{path}'}}"
+                    )
+                },
+            ));
         }
         Ok(messages)
     }

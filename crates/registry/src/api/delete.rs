@@ -83,7 +83,8 @@ impl Decider<'_> {
             "another subject".to_owned()
         };
         Err(Code::ReferenceExists.because(format!(
-            "Version {} of subject {:?} is referred to by {referrer}. Delete the schemas that refer to it first; its referencedby path lists their ids.",
+            "Version {} of subject {:?} is referred to by {referrer}. Delete the schemas that refer to it \
+             first; its referencedby path lists their ids.",
             version.number, version.subject
         )))
     }

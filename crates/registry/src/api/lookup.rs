@@ -148,7 +148,9 @@ impl<'a> Decider<'a> {
         }
         self.check_exists(subject, deleted)?;
         Err(Code::SchemaNotFound.because(format!(
-            "No version of subject {subject:?} has this schema. Its text, references, metadata and rules must all match: register it, or look it up with the normalize setting that it was registered with."
+            "No version of subject {subject:?} has this schema. Its text, references, metadata and rules \
+             must all match: register it, or look it up with the normalize setting that it was registered \
+             with."
         )))
     }
 

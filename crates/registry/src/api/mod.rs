@@ -137,18 +137,18 @@ enum OnSubject {
         view: View,
     },
     LookUp {
-        schema: Submission,
+        schema: Box<Submission>,
         deleted: bool,
         view: View,
     },
     /// Without a number, the level decides which versions count.
     Compatibility {
-        schema: Submission,
+        schema: Box<Submission>,
         number: Option<i32>,
         verbose: bool,
     },
     Register {
-        schema: Submission,
+        schema: Box<Submission>,
         view: View,
     },
     Delete {
@@ -284,7 +284,10 @@ impl Decider<'_> {
             Fact::Alive | Fact::Options(_) => json!({}),
             Fact::Types => json!([JSON, PROTOBUF, AVRO]),
             Fact::Id => {
-                let clusters = json!({"kafka-cluster": settings.cluster_id, "schema-registry-cluster": "schema-registry"});
+                let clusters = json!({
+                    "kafka-cluster": settings.cluster_id,
+                    "schema-registry-cluster": "schema-registry",
+                });
                 json!({"scope": {"path": [], "clusters": clusters}})
             }
             Fact::Version => json!({"version": settings.version, "commitId": settings.commit_id}),

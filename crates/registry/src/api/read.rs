@@ -102,7 +102,8 @@ impl<'a> Decider<'a> {
             }
             let place = subject::describe(if context == DEFAULT_CONTEXT { "" } else { subject });
             Code::SchemaNotFound.because(format!(
-                "There is no schema with id {id} in {place}. It was permanently deleted, or it is from another registry or context; ?subject=:.context: selects a context."
+                "There is no schema with id {id} in {place}. It was permanently deleted, or it is from \
+                 another registry or context; ?subject=:.context: selects a context."
             ))
         })
     }
@@ -141,13 +142,15 @@ impl<'a> Decider<'a> {
         let versions = self.with_guid(guid);
         let in_default =
             versions.iter().filter(|version| subject::context(&version.subject) == DEFAULT_CONTEXT);
-        let version = self.choose(in_default).or_else(|| self.choose(versions.iter())).ok_or_else(|| match guid {
-            None => Code::SchemaNotFound.because("The GUID is malformed. Write it as a UUID."),
-            Some(guid) if versions.is_empty() => Code::SchemaNotFound.because(format!(
-                "There is no schema with GUID {guid}. It was permanently deleted, or it is from another registry."
-            )),
-            Some(guid) => forbidden(&format!("GUID {guid}")),
-        })?;
+        let version =
+            self.choose(in_default).or_else(|| self.choose(versions.iter())).ok_or_else(|| match guid {
+                None => Code::SchemaNotFound.because("The GUID is malformed. Write it as a UUID."),
+                Some(guid) if versions.is_empty() => Code::SchemaNotFound.because(format!(
+                    "There is no schema with GUID {guid}. It was permanently deleted, or it is from another \
+                     registry."
+                )),
+                Some(guid) => forbidden(&format!("GUID {guid}")),
+            })?;
         self.show(version, Shown::full(version).without_id().without_subject().without_version(), view)
     }
 
@@ -166,9 +169,15 @@ impl<'a> Decider<'a> {
             return Ok(());
         }
         Err(Code::SubjectNotFound.because(if self.registry.versions(subject).is_empty() {
-            format!("Subject {subject:?} does not exist. Register a schema under it, or check the client's subject name strategy; GET /subjects lists the subjects.")
+            format!(
+                "Subject {subject:?} does not exist. Register a schema under it, or check the client's \
+                 subject name strategy; GET /subjects lists the subjects."
+            )
         } else {
-            format!("Subject {subject:?} is soft-deleted. Register a schema under it, or add deleted=true to read it.")
+            format!(
+                "Subject {subject:?} is soft-deleted. Register a schema under it, or add deleted=true to \
+                 read it."
+            )
         }))
     }
 
@@ -181,7 +190,8 @@ impl<'a> Decider<'a> {
                 "Version {number} of subject {subject:?} is soft-deleted. Add deleted=true to read it."
             ),
             (_, None) => format!(
-                "Subject {subject:?} has no version {number}. GET /subjects/SUBJECT/versions lists its versions."
+                "Subject {subject:?} has no version {number}. GET /subjects/SUBJECT/versions lists its \
+                 versions."
             ),
         };
         Code::VersionNotFound.because(cause)

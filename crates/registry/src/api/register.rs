@@ -84,10 +84,12 @@ impl<'a> Decider<'a> {
         let Mode(name) = self.registry.mode(subject);
         match (Mode(name).is_import(), id) {
             (true, None) => Err(Code::NotPermitted.because(format!(
-                "id: subject {subject:?} is in {name} mode, where a schema must bring its id. Add one, or set the mode to READWRITE."
+                "id: subject {subject:?} is in {name} mode, where a schema must bring its id. Add one, or \
+                 set the mode to READWRITE."
             ))),
             (false, Some(_)) => Err(Code::NotPermitted.because(format!(
-                "id: subject {subject:?} is in {name} mode, where the registry gives the ids. Leave it out, or set the mode to IMPORT."
+                "id: subject {subject:?} is in {name} mode, where the registry gives the ids. Leave it \
+                 out, or set the mode to IMPORT."
             ))),
             (is_import, _) => Ok(is_import),
         }
@@ -132,7 +134,10 @@ impl<'a> Decider<'a> {
             }
             let next = self.next_number(subject)?;
             if number != next {
-                return Err(Code::InvalidSchema.because(format!("version: the next version of subject {subject:?} is {next}, not {number}. Use that, or leave it out.")));
+                return Err(Code::InvalidSchema.because(format!(
+                    "version: the next version of subject {subject:?} is {next}, not {number}. Use that, \
+                     or leave it out."
+                )));
             }
         }
         let id = known_id.or_else(|| registry.highest_id(context).checked_add(1)).ok_or_else(|| {
@@ -140,12 +145,16 @@ impl<'a> Decider<'a> {
                 .because(format!("Context {context:?} has given the highest id. Use another context."))
         })?;
         if registry.with_id(context, id).first().is_some_and(|user| !user.has(definition, guid)) {
-            return Err(Code::NotPermitted.because(format!("id: {id} belongs to another schema in context {context:?}. Use another id or another context.")));
+            return Err(Code::NotPermitted.because(format!(
+                "id: {id} belongs to another schema in context {context:?}. Use another id or another \
+                 context."
+            )));
         }
         // Confluent's registry overwrites the version, after which its old id decodes records with the wrong schema.
         if let Some(taken) = registry.version(subject, number, true).filter(|version| version.id != id) {
             return Err(Code::NotPermitted.because(format!(
-                "version: version {number} of subject {subject:?} exists with id {}. Delete it permanently first, or use another version.",
+                "version: version {number} of subject {subject:?} exists with id {}. Delete it \
+                 permanently first, or use another version.",
                 taken.id
             )));
         }
@@ -163,7 +172,8 @@ impl<'a> Decider<'a> {
 
 fn incompatible(subject: &str, faults: &[String]) -> Error {
     Code::Incompatible.because(format!(
-        "The schema is incompatible with an earlier version of subject {subject:?}. Change it, or change the level with PUT /config/SUBJECT: [{}]",
+        "The schema is incompatible with an earlier version of subject {subject:?}. Change it, or change \
+         the level with PUT /config/SUBJECT: [{}]",
         faults.join(", ")
     ))
 }

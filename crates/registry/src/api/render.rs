@@ -50,7 +50,10 @@ impl View {
             "serialized" => Form::Serialized,
             "ignore_extensions" => Form::IgnoreExtensions,
             other => {
-                return Err(Code::Unprocessable.because(format!("format: {other:?} is not supported. Use resolved for Avro, or serialized or ignore_extensions for Protobuf.")));
+                return Err(Code::Unprocessable.because(format!(
+                    "format: {other:?} is not supported. Use resolved for Avro, or serialized or \
+                     ignore_extensions for Protobuf."
+                )));
             }
         };
         Ok(Self { raw, form, qualified: query.text("referenceFormat") == "qualified" })

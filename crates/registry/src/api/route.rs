@@ -19,7 +19,7 @@ impl Registry {
         let action = translate(self, request, &mut allow);
         let failure = |error| Response {
             allow: allow.clone(),
-            ..Response::failure(*media_type.as_ref().unwrap_or(&MEDIA_TYPES[0]), &error)
+            ..Response::failure(media_type.clone().unwrap_or(MEDIA_TYPES[0]), &error)
         };
         Ok(Operation { action: action.map_err(failure)?, media_type: media_type.clone().map_err(failure)? })
     }
@@ -172,7 +172,8 @@ impl<'a> Path<'a> {
             }
             _ => {
                 return Err(unknown(format!(
-                    "There is no path {raw:?}. Start with /subjects or /schemas, and write a '/' in a subject as %2F."
+                    "There is no path {raw:?}. Start with /subjects or /schemas, and write a '/' in a \
+                     subject as %2F."
                 )));
             }
         })
@@ -272,7 +273,7 @@ impl Router<'_> {
     fn on_subject(&self, below: &Below<'_>) -> Result<OnSubject> {
         let query = &self.query;
         let (deleted, permanent) = (query.flag("deleted"), query.flag("permanent"));
-        let schema = || Submission::parse(self.body, query.flag("normalize"));
+        let schema = || Submission::parse(self.body, query.flag("normalize")).map(Box::new);
         let view = |raw| View::parse(query, raw);
         Ok(match (below, self.method) {
             (Below::Itself, "DELETE") => OnSubject::Delete { permanent },

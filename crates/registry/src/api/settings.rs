@@ -37,7 +37,8 @@ impl<'a> Decider<'a> {
         let own = self.registry.own_config(scope).map(|config| Config::clone(config));
         own.or_else(|| has_defaults(scope).then(Config::default)).ok_or_else(|| {
             missing.because(format!(
-                "There is no configuration for {} itself. GET it with defaultToGlobal=true to see the one that applies.",
+                "There is no configuration for {} itself. GET it with defaultToGlobal=true to see the one \
+                 that applies.",
                 subject::describe(scope)
             ))
         })
@@ -77,12 +78,15 @@ impl<'a> Decider<'a> {
     }
 
     fn own_mode(&self, scope: &str, missing: Code) -> Result<Mode<'a>> {
-        self.registry.own_mode(scope).or_else(|| has_defaults(scope).then_some(Mode::READWRITE)).ok_or_else(|| {
-            missing.because(format!(
-                "There is no mode for {} itself. GET it with defaultToGlobal=true to see the one that applies.",
-                subject::describe(scope)
-            ))
-        })
+        self.registry.own_mode(scope).or_else(|| has_defaults(scope).then_some(Mode::READWRITE)).ok_or_else(
+            || {
+                missing.because(format!(
+                    "There is no mode for {} itself. GET it with defaultToGlobal=true to see the one that \
+                 applies.",
+                    subject::describe(scope)
+                ))
+            },
+        )
     }
 
     pub(super) fn mode(&self, scope: &str, inherited: bool) -> Result<String> {
@@ -113,7 +117,10 @@ impl<'a> Decider<'a> {
     fn prepare_import(&mut self, scope: &str) -> Result<()> {
         let versions = self.registry.versions_within(scope);
         if versions.iter().any(|version| !version.deleted) {
-            return Err(Code::NotPermitted.because("mode: there are live schemas where IMPORT would apply. Delete them, or add force=true to import next to them."));
+            return Err(Code::NotPermitted.because(
+                "mode: there are live schemas where IMPORT would apply. Delete them, or add force=true to \
+                 import next to them.",
+            ));
         }
         versions.iter().try_for_each(|version| self.check_unreferenced(version))?;
         self.records.purge(&versions);

@@ -52,7 +52,8 @@ impl<'a> Records<'a> {
         let (bytes, limit) = (key.encode().len() + value.len(), self.registry.settings.record_bytes);
         if bytes > limit {
             return Err(Code::TooLarge.because(format!(
-                "The {what} needs a record of {bytes} bytes, and the limit is {limit}. Make it smaller, or raise max.message.bytes of topic {}.",
+                "The {what} needs a record of {bytes} bytes, and the limit is {limit}. Make it smaller, \
+                 or raise max.message.bytes of topic {}.",
                 crate::TOPIC
             )));
         }

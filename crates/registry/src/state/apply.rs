@@ -136,7 +136,8 @@ impl Registry {
         let definition = match self.with_id(context, id).first() {
             Some(first) if first.definition.text != definition.text => {
                 return Err(Unreadable(format!(
-                    "version {number} of subject {subject:?} has id {id}, which version {} of subject {:?} has for another schema: two registries wrote to the topic at the same time",
+                    "version {number} of subject {subject:?} has id {id}, which version {} of subject \
+                     {:?} has for another schema: two registries wrote to the topic at the same time",
                     first.number, first.subject
                 )));
             }

@@ -237,7 +237,10 @@ fn schemas_that_share_a_guid_have_their_own_ids() {
 fn normalization_keeps_metadata() {
     let mut server = Server::new();
     server.ok("PUT /config", &json!({"normalize": true, "compatibilityGroup": "major"}));
-    let major = |number: i32, of: &str| json!({"schema": format!("\"{of}\""), "metadata": {"properties": {"major": number}}});
+    let major = |number: i32, of: &str| {
+        let metadata = json!({"properties": {"major": number}});
+        json!({"schema": format!("\"{of}\""), "metadata": metadata})
+    };
     server.register("s", &major(1, "int"));
     assert_error(&server.call("POST /subjects/s/versions", &major(1, "string")), 40901, "TYPE_MISMATCH");
     assert_eq!(server.register("s", &major(2, "string")), 2);

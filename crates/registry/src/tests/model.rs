@@ -130,7 +130,8 @@ proptest! {
                     let mut trial = restarted.clone();
                     prop_assert_eq!(&answer(&mut trial, &line, &body), &expected, "{}", line);
                     let records = trial.log.split_off(restarted.log.len()).into_iter();
-                    restarted.append(records.map(|(offset, record)| if foreign { respell(record, offset) } else { record }).collect());
+                    let spell = |(offset, record)| if foreign { respell(record, offset) } else { record };
+                    restarted.append(records.map(spell).collect());
 
                     if let Some(id) = expected["id"].as_i64().map(|id| i32::try_from(id).unwrap()) {
                         let context = subject::context(line.split('/').nth(2).unwrap());

@@ -105,8 +105,8 @@ fn payloads_are_checked_in_each_format_and_both_forms() {
     let proto =
         json!({"schemaType": "PROTOBUF", "schema": "syntax = \"proto3\"; message M { string amount = 1; }"});
     let schema = json!({"schemaType": "JSON", "schema": r#"{"properties":{"amount":{"type":"integer"}}}"#});
-    let cases: [(Value, &[u8], &[u8], &[u8]); 3] = [
-        (avro("R", "amount"), &[], &[2], &[0x80]),
+    let cases = [
+        (avro("R", "amount"), &[][..], &[2][..], &[0x80][..]),
         (proto, &[0], &[10, 1, b'x'], &[10, 1, 0xff]),
         (schema, &[], br#"{"amount":1}"#, br#"{"amount":"1"}"#),
     ];
