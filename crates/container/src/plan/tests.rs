@@ -439,7 +439,7 @@ fn several_brokers_with_zookeeper_get_the_line_to_write() {
 }
 
 #[test]
-fn an_id_a_name_or_a_neighbour_shows_that_zookeeper_joins_several_brokers() {
+fn a_name_or_a_neighbour_shows_that_zookeeper_joins_several_brokers() {
     let outcome = |network_name, neighbour, id: &str, host: &str, zookeeper: &str| {
         let variables = format!(
             "KAFKA_BROKER_ID={id}\nKAFKA_ADVERTISED_LISTENERS=PLAINTEXT://{host}:9\nKAFKA_ZOOKEEPER_CONNECT={zookeeper}"
@@ -449,7 +449,6 @@ fn an_id_a_name_or_a_neighbour_shows_that_zookeeper_joins_several_brokers() {
             .err()
     };
     for (network_name, neighbour, id, host, zookeeper, expected) in [
-        ("", "", "2", "localhost", "zk", "VOTERS: 1@HOST1:PORT1,2@HOST2:PORT2,3@HOST3:PORT3"),
         ("", "", "2", "k2.net", "zk/kafka", "VOTERS: 1@k1.net:9,2@k2.net:9,3@k3.net:9"),
         ("", "", "102", "broker02", "a,b", "VOTERS: 101@broker01:9,102@broker02:9,103@broker03:9"),
         ("", "", "1", "kafka2", "zk", "VOTERS: 0@kafka1:9,1@kafka2:9,2@kafka3:9"),
@@ -467,6 +466,8 @@ fn an_id_a_name_or_a_neighbour_shows_that_zookeeper_joins_several_brokers() {
         ("", "kafka2", "1", "kafka1", "zk"),
         ("", "kafka0", "1", "kafka1", "zookeeper1:2181"),
         ("", "", "2", "kafka2", "zk/cluster2"),
+        ("", "", "2", "localhost", "zk"),
+        ("", "", "2", "kafka", "zk"),
         ("", "", "1001", "10.0.0.2", "zk"),
         ("", "", "42", "0123456789ab", "zk"),
     ] {

@@ -125,7 +125,7 @@ pub(super) fn guard_directory(setup: &Setup<'_>, is_alone: bool) -> Result<Optio
     Ok(is_alone.then_some(mark))
 }
 
-/// Returns what the id or the name of a broker tells of others. The first of 1, 2, 3 looks like a single broker.
+/// Returns what the name of a broker tells of others. The first of 1, 2, 3 looks like a single broker.
 fn numbering(host: &dyn Host, connect: &str, id: Option<u32>, name: Option<&Numbered>) -> Option<String> {
     let mut numbers = id.into_iter().chain(name.map(|name| name.number));
     // `kafka2` with `zookeeper2` or `zookeeper/kafka2` is the only broker of a second cluster.
@@ -138,9 +138,7 @@ fn numbering(host: &dyn Host, connect: &str, id: Option<u32>, name: Option<&Numb
     if numbers.any(|number| ends_with(server, number) || ends_with(root, number)) {
         return None;
     }
-    if let Some(id) = id.filter(|id| is_later(*id)) {
-        return Some(format!("its id is {id}"));
-    }
+    // An id alone proves nothing: a single broker may have any.
     let name = name?;
     if is_later(name.number) {
         return Some(format!("its name is {}", name.with(name.number)));
