@@ -3,10 +3,10 @@
 use std::sync::LazyLock;
 
 use apache_avro::reader::datum::GenericDatumReader;
+use klamm_base::testing::properties;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
-use proptest::test_runner::RngSeed;
 
 use super::*;
 
@@ -92,9 +92,7 @@ fn numbered(schema: &Value) -> String {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig {
-        cases: 1_000, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default()
-    })]
+    #![proptest_config(properties(1_000))]
 
     #[test]
     fn canonical_text_is_a_fixed_point(text in mutated(), origin in select(&[Origin::New, Origin::Stored][..])) {

@@ -1,7 +1,7 @@
 #![expect(clippy::unwrap_used, reason = "a test")]
 
+use klamm_base::testing::properties;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::*;
 use crate::limits::DEPTH;
@@ -91,9 +91,7 @@ fn nesting_is_limited() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig {
-        rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default()
-    })]
+    #![proptest_config(properties(256))]
 
     #[test]
     fn keys_sort_by_utf16(a in "[a\u{7ff}\u{d7ff}\u{e000}\u{ffff}😀]{0,3}", b in "[a\u{e000}\u{ffff}😀]{0,3}") {
