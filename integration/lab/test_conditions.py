@@ -77,6 +77,15 @@ def test_records_has_all_that_is_acknowledged_or_committed(kafka: Kafka) -> None
         assert len(kafka.records("orders")) == count + 1
 
 
+@pytest.mark.kafka(topics=["orders"], nodes=3)
+def test_the_old_leader_acknowledges_nothing_after_a_move(kafka: Kafka) -> None:
+    sender = producer(kafka, acks=1, linger_ms=0, retry_backoff_ms=10)
+    for number in range(40):
+        assert send(sender, str(number)) is None
+        assert len(kafka.records("orders")) == number + 1
+        kafka.do("move-leader topic=orders")
+
+
 def test_produce_checks_times_against_the_clock_of_the_cluster_before_it_writes(kafka: Kafka) -> None:
     kafka.clock.forward("30d")
     kafka.produce("orders", "a", time="+30m")

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::cluster::VirtualCluster;
 use super::poll;
 use klamm_coordinator::transaction::core::TransactionFilter;
+use klamm_metadata::controller::Decision;
 
 /// Timeout for each step, which may never finish if the test has stopped nodes or filled their disks.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -19,6 +20,14 @@ impl VirtualCluster {
         self.metadata_applied().await;
         let _ = tokio::time::timeout(STEP_TIMEOUT, self.transactions_ended()).await;
         self.replicated().await;
+    }
+
+    /// Waits until the active controller's node has applied all that it has decided. It responds to some requests, such
+    /// as an election, before that.
+    pub(super) async fn decisions_applied(&self) {
+        for broker in self.running().await.iter().filter(|broker| broker.metadata.is_active()) {
+            let _ = tokio::time::timeout(STEP_TIMEOUT, broker.metadata.ask(|_| Decision::reply(()))).await;
+        }
     }
 
     /// Waits until all running nodes have applied the newest metadata that any of them has now.

@@ -154,6 +154,9 @@ impl VirtualCluster {
             }
             other => Err(format!("unknown event {other}")),
         };
+        if done.is_ok() && matches!(event.name, "move-coordinator" | "move-leader") {
+            self.decisions_applied().await;
+        }
         self.metadata_applied().await;
         done
     }
