@@ -134,6 +134,25 @@ def test_a_consumer_without_offsets_gets_the_first_record_after_a_reset(
         assert read_until(reader, "first") - {"probe"} == {"first"}
 
 
+def test_clients_outlive_the_reset_of_a_stopped_cluster(kafka: Kafka) -> None:
+    kafka.snapshot()
+    producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "transactional.id": "payments"})
+    producer.init_transactions(30)
+    settings = {"bootstrap.servers": kafka.bootstrap_servers, "group.id": "billing", "heartbeat.interval.ms": 500}
+    with closing(Consumer(settings)) as reader:
+        reader.subscribe(["orders"])
+        for _ in range(300):
+            commit(producer, "probe")
+            if read_until(reader, "probe", timeout=0.2):
+                break
+        kafka.do("stop-node node=1")
+        kafka.reset()
+        kafka.produce("orders", "first")
+        assert read_until(reader, "first") - {"probe"} == {"first"}
+    commit(producer, "second")
+    assert contents(kafka) == ["first", "second"]
+
+
 def test_a_reset_waits_for_a_member_that_has_not_asked_for_its_start(kafka: Kafka) -> None:
     kafka.produce("orders", "seeded")
     kafka.snapshot()

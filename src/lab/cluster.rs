@@ -26,6 +26,7 @@ use klamm_client::cluster::Cluster;
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
 use klamm_config::listener::{Listener, ListenerKind, SecurityProtocol};
+use klamm_coordinator::transaction::state::Transaction;
 use klamm_metadata::command::NewTopic;
 use klamm_metadata::controller::rewind::Known;
 use klamm_security::caller::Caller;
@@ -72,6 +73,8 @@ pub struct VirtualCluster {
     /// changes.
     pub(super) known: Mutex<Known>,
     pub(super) readers: Mutex<Readers>,
+    /// Transactional ids as they were when all nodes last ran, for a reset while none runs.
+    pub(super) producers_before_stop: Mutex<Vec<(Arc<str>, Transaction)>>,
 }
 
 pub(super) struct Node {
@@ -247,6 +250,7 @@ impl VirtualCluster {
             clock: broker.story(),
             config: BTreeMap::new(),
             readers: Mutex::default(),
+            producers_before_stop: Mutex::default(),
             known: Mutex::default(),
         });
         cluster.faults.set_events(Some(Arc::new(Arc::downgrade(&cluster))));
@@ -309,6 +313,7 @@ impl VirtualCluster {
             clock: place.clock,
             config: plan.config,
             readers: Mutex::default(),
+            producers_before_stop: Mutex::default(),
             known: Mutex::default(),
         });
         cluster.faults.set_events(Some(Arc::new(Arc::downgrade(&cluster))));

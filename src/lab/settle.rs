@@ -9,7 +9,7 @@ use klamm_coordinator::transaction::core::TransactionFilter;
 use klamm_metadata::controller::Decision;
 
 /// Timeout for each step, which may never finish if the test has stopped nodes or filled their disks.
-const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// States of a transaction whose markers are being written.
 const ENDING: [&str; 2] = ["PrepareCommit", "PrepareAbort"];
 

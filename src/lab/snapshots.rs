@@ -12,6 +12,7 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::cluster::{DATA_BYTES_MAX, NODES_MAX, Node, VirtualCluster, stop};
+use super::settle::STEP_TIMEOUT;
 use super::{poll, voters};
 use crate::faults::{Faults, Gate};
 use klamm_base::clock::StoryClock;
@@ -113,7 +114,10 @@ impl VirtualCluster {
             Ok(homes)
         })
         .await?;
-        let mut producers = Vec::new();
+        let mut producers = std::mem::take(&mut *self.producers_before_stop.lock().await);
+        if nodes.values().any(|node| node.handles.upgrade().is_some()) {
+            producers.clear();
+        }
         for broker in nodes.values().filter_map(|node| node.handles.upgrade()).filter(|_| !like_a_restore) {
             producers.extend(broker.transactions.known().await);
         }
@@ -157,10 +161,20 @@ impl VirtualCluster {
         Ok(())
     }
 
-    /// Notes the topic ids and leader epochs that clients know, as no node may be running at the next reset.
-    pub(super) async fn note_metadata(&self) {
+    /// Notes the clients, and the topic ids and leader epochs that they know, as no node may be running at the next
+    /// reset.
+    pub(super) async fn note_clients(&self) {
         let mut known = self.known.lock().await;
-        self.running().await.iter().for_each(|broker| known.add(&broker.metadata.image()));
+        let running = self.running().await;
+        running.iter().for_each(|broker| known.add(&broker.metadata.image()));
+        // With a node down, the coordinators may not respond.
+        if running.len() < self.nodes.lock().await.len() {
+            return;
+        }
+        self.note_readers(&mut *self.readers.lock().await).await;
+        let producers = join_all(running.iter().map(|broker| broker.transactions.known()));
+        let producers = tokio::time::timeout(STEP_TIMEOUT, producers).await.unwrap_or_default();
+        *self.producers_before_stop.lock().await = producers.concat();
     }
 
     /// Restores a transactional id for a producer that outlived the reset.

@@ -149,7 +149,7 @@ impl VirtualCluster {
             "recreate-topic" => self.recreate(&*client().await?, event.value("topic")).await,
             "start-node" => self.start_node(node.unwrap_or_default()).await,
             "stop-node" => {
-                self.note_metadata().await;
+                self.note_clients().await;
                 self.stop_node(node.unwrap_or_default()).await
             }
             other => Err(format!("unknown event {other}")),
