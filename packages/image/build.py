@@ -43,6 +43,8 @@ CONFIG: dict[str, Any] = {
     "Env": [
         "PATH=/usr/local/sbin:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin:/opt/kafka/bin",
         "KAFKA_HOME=/opt/kafka",
+        # Edited copies of cp-kafka's scripts build paths and commands from it.
+        "COMPONENT=kafka",
         "KLAMM_ADMIN_LISTEN=0.0.0.0:9404",
         # klamm keeps its data in the directory `klamm` of this one, which is a link to `data`.
         "XDG_DATA_HOME=/var/lib/kafka",

@@ -1,5 +1,4 @@
-//! Commands that wait for a service: Confluent's `ub`, with its predecessors `cub` and `dub`, and Bitnami's
-//! `wait-for-port`.
+//! Utilities of start scripts: Confluent's `ub`, with its predecessors `cub` and `dub`, and Bitnami's `wait-for-port`.
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;
@@ -53,6 +52,11 @@ enum Action {
         #[arg(required = true)]
         variables: Vec<String>,
     },
+    /// Print advertised listeners with all interfaces as their host
+    Listeners { advertised: String },
+    /// Render one of cp-kafka's own templates
+    #[command(alias = "render-template")]
+    Template { template: String, output: Option<PathBuf> },
     /// Check a file or directory
     Path {
         path: PathBuf,
@@ -115,6 +119,15 @@ pub(crate) fn run(words: &[String]) -> Result<(), Failure> {
         Action::Ensure { variables } => {
             let is_set = variables.iter().any(|name| std::env::var_os(name).is_some());
             require(is_set, format!("{} is required", variables.join(" or ")))
+        }
+        Action::Listeners { advertised } => {
+            Ok(writeln!(io::stdout(), "{}", plan::bound_listeners(&advertised)?)?)
+        }
+        Action::Template { template, output } => {
+            let text = plan::render(&template, &system::variables(), &System)?;
+            let Some(path) = output else { return Ok(write!(io::stdout(), "{text}")?) };
+            std::fs::write(&path, text)
+                .map_err(|error| Failure::Failed(format!("cannot write {}: {error}", path.display())))
         }
         Action::Path { path, check } => {
             require(path.exists(), format!("{} does not exist", path.display()))?;

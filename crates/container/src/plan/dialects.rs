@@ -121,11 +121,18 @@ const CONFLUENT_RUN: &str = "/etc/confluent/docker/run";
 const FORMER_AUTHORIZERS: [&str; 2] =
     ["kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"];
 
+fn matches(name: &str, pattern: &str) -> bool {
+    pattern.strip_suffix('*').map_or(name == pattern, |start| name.starts_with(start))
+}
+
 /// Names of the variables that match a pattern.
 fn matching(variables: &Values, pattern: &str) -> Vec<String> {
-    let matches =
-        |name: &&String| pattern.strip_suffix('*').map_or(*name == pattern, |start| name.starts_with(start));
-    variables.keys().filter(matches).cloned().collect()
+    variables.keys().filter(|name| matches(name, pattern)).cloned().collect()
+}
+
+/// True for a variable of cp-kafka that is not a key of klamm.
+pub(super) fn is_for_confluents_scripts(name: &str) -> bool {
+    APACHE.variables.iter().chain(CONFLUENT.variables).any(|(pattern, _)| matches(name, pattern))
 }
 
 impl Dialect {

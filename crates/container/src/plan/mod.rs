@@ -10,6 +10,7 @@ mod redpanda;
 mod registry;
 pub(crate) mod scram;
 mod setup;
+mod templates;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -23,6 +24,7 @@ pub(crate) use dialects::{CUSTOM_SCRIPT, custom_script_line, program, script_var
 use klamm_config::ConfigError;
 pub(crate) use redpanda::{SETTINGS_FILE, Translation, translate_property};
 use setup::Setup;
+pub(crate) use templates::{bound_listeners, render};
 pub(crate) use zookeeper::broker_behind;
 
 /// Variables or keys with their values.

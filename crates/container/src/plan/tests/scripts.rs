@@ -131,3 +131,32 @@ fn redpandas_settings_for_an_object_store_protect_no_listener() {
         redpanda(flags, "").expect("a plan").warnings().starts_with("cloud_storage_disable_tls, iceberg_")
     );
 }
+
+#[test]
+fn what_a_copy_of_confluents_configure_exports_reaches_the_broker() {
+    let template = "/etc/confluent/docker/kafka.properties.template";
+    let own = "KAFKA_ADVERTISED_LISTENERS=A://kafka:1, B://[::1]:2\nKAFKA_JMX_PORT=3\nKAFKA_CONFLUENT_X=4";
+    let listeners = bound_listeners(&pairs(own)["KAFKA_ADVERTISED_LISTENERS"]).expect("listeners");
+    assert_eq!(listeners, "A://0.0.0.0:1,B://0.0.0.0:2");
+    assert!(bound_listeners("kafka:1").is_err());
+
+    let exported = pairs(&format!("{own}\nKAFKA_LISTENERS={listeners}\nKAFKA_BROKER_RACK=a\\\\b\\nc"));
+    let text = render(template, &exported, &Container::default()).expect("the keys");
+    let keys = format!(
+        "advertised.listeners=A://kafka:1, B://[::1]:2\nbroker.rack=a\\\\b\\nc\nlisteners={listeners}\n"
+    );
+    assert_eq!(text, keys);
+    let started = Container::default().file("/etc/kafka/kafka.properties", &text).start(own);
+    assert_eq!(started.key("listeners"), listeners);
+}
+
+#[test]
+fn a_users_template_is_refused() {
+    let render = |name: &str, container: &Container| {
+        render(&format!("/etc/confluent/docker/{name}.template"), &pairs("KAFKA_X=1"), container).ok()
+    };
+    let mounted = Container::default().file("/etc/confluent/docker/kafka.properties.template", "x={{ y }}");
+    assert_eq!(render("kafka.properties", &mounted), None);
+    assert_eq!(render("kafka_jaas.conf", &mounted), None);
+    assert_eq!(render("log4j2.yaml", &mounted), Some(String::new()));
+}
