@@ -8,6 +8,7 @@ use uuid::Uuid;
 
 use super::context::Context;
 use super::handlers::produce::{count_append, in_sync, record_count};
+use super::schemas::topic::check_keys;
 use crate::node::resolve::{self, TopicRef};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::Offset;
@@ -92,7 +93,7 @@ impl RegistryAppend {
             }
             Command::Append { offset, epoch, batch } => {
                 let counts = (batch.len(), record_count(&batch));
-                let pending = partition.append_at(batch, offset, epoch);
+                let pending = check_keys(&batch).and_then(|()| partition.append_at(batch, offset, epoch));
                 turns.end(writer);
                 count_append(&broker.metrics, TOPIC, pending.is_ok().then_some(counts));
                 Ok(in_sync(pending?, &broker.clock, deadline_ms).await?.base_offset)
