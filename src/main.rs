@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm::broker::{
-    AdminListen, Broker, DataDirectory, Extension, RegistryListener, Service, Settings, StartError,
+    Additions, AdminListen, Broker, DataDirectory, Extension, RegistryListener, Service, Settings, StartError,
 };
 use klamm::cli::{self, ClientSettings, Command, FormatOptions, Formatting, Invocation, LogFormat};
 use klamm::faults::Faults;
@@ -283,15 +283,11 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
     } else {
         None
     };
-    // A registration during the seed could take one of its schema ids.
-    let (registry, after_seed) = if seed.is_some() { (None, registry) } else { (registry, None) };
-    let service = Service::start();
-    match Broker::start_as(&service, stopping.cancelled(), settings, extension, registry, clock).await {
+    let (service, additions) = (Service::start(), Additions { seed, registry });
+    match Broker::start_as(&service, stopping.cancelled(), settings, extension, additions, clock).await {
         Err(StartError::Stopped) => {}
         started => {
             let broker = started?;
-            // A client that waits for the health check would create or fill a topic before the seed does.
-            broker.set_started(seed.is_none());
             if offers_registry && let Err(error) = broker.offer_schema_registry() {
                 broker.shutdown().await;
                 return Err(format!("--schema-registry: {error}").into());
@@ -299,27 +295,6 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
             if let Some((lab, faults)) = lab {
                 lab.adopt(&broker, faults);
             }
-            if let Some(file) = seed {
-                match stopping.run_until_cancelled(broker.seed(&file)).await {
-                    Some(Ok(filled)) => tracing::info!(file = %file.display(), %filled, "cluster filled"),
-                    Some(Err(error)) => {
-                        broker.shutdown().await;
-                        return Err(format!("--seed: {error}").into());
-                    }
-                    None => {
-                        broker.shutdown().await;
-                        tracing::info!("stopped");
-                        return Ok(());
-                    }
-                }
-            }
-            if let Some(listener) = after_seed
-                && let Err(error) = broker.serve_schema_registry(listener).await
-            {
-                broker.shutdown().await;
-                return Err(error.into());
-            }
-            broker.set_started(true);
             output::stdout().say(&broker.ready_line());
             if let Some(clients) = clients {
                 output::stdout()

@@ -36,6 +36,7 @@ use klamm_base::clock::{Clock, StoryClock};
 use klamm_base::error::StorageError;
 use klamm_base::process::temporary::Temporary;
 use klamm_base::types::NodeId;
+use klamm_config::ConfigError;
 use klamm_config::meta_properties::StoreOptions;
 use klamm_metadata::command::NewTopic;
 use klamm_replication::registration::BrokerLifecycle;
@@ -47,7 +48,7 @@ use listeners::{Bound, Endpoints};
 pub use crate::node::{Service, StartError};
 pub(crate) use node::Node;
 pub use registry::RegistryListener;
-pub use settings::{AdminListen, DataDirectory, Extension, Settings};
+pub use settings::{Additions, AdminListen, DataDirectory, Extension, Settings};
 
 /// Running broker. It runs until [`Broker::shutdown`], even if this value is dropped. Soon after the shutdown
 /// another broker can open its data directory.
@@ -133,11 +134,10 @@ impl Broker {
         extension: Extension,
         clock: Clock,
     ) -> Result<Self, StartError> {
-        Self::start_as(&Service::default(), stopped, settings, extension, None, clock).await
+        Self::start_as(&Service::default(), stopped, settings, extension, Additions::default(), clock).await
     }
 
-    /// Starts a broker like [`Self::start_with`], and tells the service of its progress. With a `registry`, the start
-    /// includes the load of the schemas.
+    /// Starts a broker like [`Self::start_with`], with further steps, and tells the service of its progress.
     ///
     /// # Errors
     /// See [`Self::start_unless`].
@@ -146,7 +146,7 @@ impl Broker {
         stopped: impl Future<Output = ()>,
         settings: Settings,
         extension: Extension,
-        registry: Option<RegistryListener>,
+        additions: Additions,
         clock: Clock,
     ) -> Result<Self, StartError> {
         let began = Instant::now();
@@ -164,13 +164,13 @@ impl Broker {
             biased;
             () = &mut stopped => Err(StartError::Stopped),
             error = broken => Err(error.into()),
-            joined = broker.join(topics, grants, registry) => joined,
+            joined = broker.join(topics, grants, additions) => joined,
         };
         if let Err(error) = joined {
             broker.shutdown().await;
             return Err(error);
         }
-        broker.progress.set_started(true);
+        broker.progress.set_started();
         broker.started_in = began.elapsed();
         Ok(broker)
     }
@@ -265,13 +265,13 @@ impl Broker {
         Ok((broker, topics, grants))
     }
 
-    /// Waits until this node has loaded the metadata and is registered, then creates the missing topics and
-    /// serves the schema registry.
+    /// Waits until this node has loaded the metadata and is registered, then creates the missing topics, applies the
+    /// seed and serves the schema registry.
     async fn join(
         &mut self,
         topics: Vec<NewTopic>,
         grants: Option<Grants>,
-        registry: Option<RegistryListener>,
+        additions: Additions,
     ) -> Result<(), StartError> {
         let handles = &self.handles;
         handles.metadata.loaded().await?;
@@ -294,7 +294,11 @@ impl Broker {
             handles.metadata.remember_registration(lifecycle.broker_epoch()).await?;
         }
         topics::create_in_cluster(handles, topics).await?;
-        if let Some(listener) = registry {
+        // A registration during the seed could take one of its schema ids.
+        if let Some(file) = additions.seed {
+            Box::pin(self.seed(&file)).await?;
+        }
+        if let Some(listener) = additions.registry {
             self.node.serve_schema_registry(listener).await?;
         }
         Ok(())
@@ -311,27 +315,18 @@ impl Broker {
         self.kafka[0]
     }
 
-    /// Keeps `/readyz` at 503 while the caller completes the start, as with a seed.
-    pub fn set_started(&self, is_started: bool) {
-        self.progress.set_started(is_started);
-    }
-
-    /// Applies a seed file as this node's own principal, and returns a summary. Warnings are logged.
-    ///
-    /// # Errors
-    /// A message with the line of the file, or the error of a broker.
-    pub async fn seed(&self, file: &Path) -> Result<String, Box<dyn std::error::Error>> {
-        topics::wait_for_voters(&self.handles).await;
+    /// Applies a seed file as this node's own principal.
+    async fn seed(&self, file: &Path) -> Result<(), ConfigError> {
+        topics::wait_for_brokers(&self.handles).await;
         let filled = seed::fill(file, self.node.client(Caller::Node, seed::CLIENT_ID)).await;
         let BrokerHandles { access, principal, .. } = &*self.handles;
         let is_restricted = access.as_ref().is_some_and(|access| !access.is_super_user(principal));
-        filled.map_err(|failure| {
-            if is_restricted {
-                format!("{failure}\nThe seed acts as {principal}, which is not in super.users.").into()
-            } else {
-                failure.into()
-            }
-        })
+        let filled = filled.map_err(|failure| {
+            let hint = format!("\nThe seed acts as {principal}, which is not in super.users.");
+            ConfigError(format!("--seed: {failure}{}", if is_restricted { &hint } else { "" }))
+        })?;
+        klamm_base::info!(file = %file.display(), %filled, "cluster filled");
+        Ok(())
     }
 
     /// Entry point for in-process clients.

@@ -163,14 +163,6 @@ impl Node {
 }
 
 impl Broker {
-    /// Serves the schema registry from now on, for a broker that was started without it.
-    ///
-    /// # Errors
-    /// The node has stopped, or is not a broker.
-    pub async fn serve_schema_registry(&self, listener: RegistryListener) -> Result<(), StartError> {
-        self.node.serve_schema_registry(listener).await.map(drop)
-    }
-
     /// Opens a free port of 127.0.0.1 for the schema registry, which starts when the first client connects. It does nothing
     /// on a node that serves the registry already, or is only a controller.
     ///

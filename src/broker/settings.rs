@@ -55,6 +55,16 @@ pub struct Extension {
     pub story: Option<StoryClock>,
 }
 
+/// Last steps of a start. The broker is ready only after them, so that a client which waits for the health check finds
+/// their results.
+#[derive(Debug, Default)]
+pub struct Additions {
+    /// Seed file to load into the cluster.
+    pub seed: Option<PathBuf>,
+    /// Port on which to serve the schema registry.
+    pub registry: Option<super::RegistryListener>,
+}
+
 /// Address of the HTTP server for metrics and health.
 #[derive(Clone, Debug)]
 pub enum AdminListen {

@@ -3,6 +3,7 @@
 use crate::node::cluster::auto_create;
 use crate::node::{BrokerHandles, StartError};
 use klamm_base::error::ErrorCode;
+use klamm_base::types::CONSUMER_OFFSETS_TOPIC;
 use klamm_config::BrokerConfig;
 use klamm_metadata::Image;
 use klamm_metadata::command::NewTopic;
@@ -59,15 +60,27 @@ pub(super) async fn create_in_cluster(
     create(handles, topics).await
 }
 
-/// Waits until the voters of a new cluster, up to three, are registered as brokers, or the time is up. Topics that a seed
-/// creates would otherwise keep too few replicas.
-pub(super) async fn wait_for_voters(handles: &BrokerHandles) {
-    let is_voter = handles.metadata.broker_config().roles().controller;
-    let voters = handles.metadata.quorum().status().filter(|_| is_voter).map_or(0, |status| status.voters);
-    let has_enough = |image: &Image| image.brokers.len() >= voters.min(3);
-    if !handles.metadata.wait_until(&handles.clock, BROKERS_TIMEOUT_MS, has_enough).await {
-        klamm_base::warn!(voters, "seeding before all voters are brokers: new topics may get fewer replicas");
+/// Waits until the brokers of a new cluster are registered, or the time is up. Topics that a seed creates would otherwise
+/// keep too few replicas.
+pub(super) async fn wait_for_brokers(handles: &BrokerHandles) {
+    let voters = handles.metadata.quorum().status().map_or(0, |status| status.voters);
+    let expected = expected_brokers(&handles.metadata.broker_config(), voters);
+    // Fenced brokers get replicas too, so a restart does not wait for those that are down.
+    let has_enough = |image: &Image| image.brokers.len() >= expected;
+    if has_enough(&handles.metadata.image()) {
+        return;
     }
+    klamm_base::info!(expected, "waiting for more brokers to apply the seed");
+    if !handles.metadata.wait_until(&handles.clock, BROKERS_TIMEOUT_MS, has_enough).await {
+        klamm_base::warn!(expected, "seeding with too few brokers: new topics may get fewer replicas");
+    }
+}
+
+/// Least number of brokers that the configuration implies. The voters are brokers if this broker is a voter.
+fn expected_brokers(config: &BrokerConfig, voters: usize) -> usize {
+    let of_offsets = auto_create::topic(config, 1, CONSUMER_OFFSETS_TOPIC).replication_factor;
+    let of_keys = usize::try_from(config.default_replication_factor.max(of_offsets.into())).unwrap_or(1);
+    of_keys.max(if config.roles().controller { voters.min(3) } else { 1 })
 }
 
 fn replicas(topic: &NewTopic, default: i32) -> usize {
@@ -109,6 +122,23 @@ mod tests {
         assert!(need_other_brokers(&dynamic, &[topic(1), topic(3)]));
         assert!(!need_other_brokers(&dynamic, &[topic(1), topic(-1)]));
         assert!(!need_other_brokers(&BrokerConfig::default(), &[topic(3)]));
+    }
+
+    #[test]
+    fn a_seed_expects_the_brokers_that_the_voters_or_the_replication_factors_imply() {
+        let expected = |keys: &[(&str, &str)], voters| {
+            let keys = keys.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+            expected_brokers(
+                &BrokerConfig::from_static(keys.collect()).expect("a valid configuration"),
+                voters,
+            )
+        };
+        let broker = [("process.roles", "broker"), ("controller.quorum.voters", "7@a:1")];
+        assert_eq!([1, 2, 5].map(|voters| expected(&[], voters)), [1, 2, 3]);
+        assert_eq!(expected(&broker, 3), 1);
+        for key in ["offsets.topic.replication.factor", "default.replication.factor"] {
+            assert_eq!(expected(&[broker[0], broker[1], (key, "3")], 1), 3);
+        }
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

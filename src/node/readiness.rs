@@ -29,9 +29,9 @@ impl Progress {
         *self.lifecycle.lock() = lifecycle;
     }
 
-    /// Marks the start as complete, or as continuing.
-    pub(crate) fn set_started(&self, is_started: bool) {
-        self.is_started.store(is_started, Ordering::Relaxed);
+    /// Marks the start as complete.
+    pub(crate) fn set_started(&self) {
+        self.is_started.store(true, Ordering::Relaxed);
     }
 
     /// Kafka's `BrokerState`: 3 for a running controller, 1 for a node that waits for the metadata.

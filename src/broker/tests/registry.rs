@@ -18,7 +18,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::cluster::{Cluster, Running, settings};
-use crate::broker::{Broker, RegistryListener, StartError};
+use crate::broker::{Additions, Broker, Extension, RegistryListener, Service, StartError};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::testing::PATIENCE;
@@ -150,14 +150,13 @@ async fn three_nodes_give_each_id_once_through_failover_and_compaction() {
 }
 
 #[tokio::test]
-async fn the_leader_rejects_a_stale_append() {
+async fn the_leader_rejects_a_stale_or_unreadable_append() {
     let (broker, _directory) = one(&[], None).await;
     let url = serve(broker.node()).await.unwrap();
     assert_eq!(register(&url, "s", "a").await["id"], 1);
     create(&broker, "other", 1, "compact").await;
     let client = broker.node().client(Caller::Node, "test").await.unwrap();
-    let append = async |topic: &str, offset, epoch| {
-        let key = br#"{"keytype":"MODE","magic":0}"#;
+    let append_key = async |topic: &str, offset, epoch, key: &[u8]| {
         let batch = BatchBuilder::new().record(Clock::system().now_ms(), Some(key), None).build();
         let topic = TopicProduceData::default()
             .with_topic_id(broker.handles.metadata.image().topics.get(topic).unwrap().id)
@@ -170,12 +169,44 @@ async fn the_leader_rejects_a_stale_append() {
         let response = client.ask(request).await.unwrap();
         ErrorCode::try_from_code(response.responses[0].partition_responses[0].error_code)
     };
+    let append = |topic, offset, epoch| append_key(topic, offset, epoch, br#"{"keytype":"MODE","magic":0}"#);
+    assert_eq!(append_key(TOPIC, 1, 0, b"other").await, Some(ErrorCode::InvalidRecord));
     assert_eq!(append(TOPIC, 0, -1).await, Some(ErrorCode::OffsetOutOfRange));
     assert_eq!(append(TOPIC, 1, 7).await, Some(ErrorCode::OffsetOutOfRange));
     assert_eq!(append("other", 0, -1).await, Some(ErrorCode::InvalidRequest));
     assert_eq!(append(TOPIC, 1, 0).await, None);
     assert_eq!(append(TOPIC, 1, 0).await, Some(ErrorCode::OffsetOutOfRange), "a duplicate");
     broker.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_start_includes_the_seed_and_serves_the_registry_after_it() {
+    let directory = TempDir::new().unwrap();
+    let start = async |seed: &str, registry| {
+        let file = directory.path().join("seed.yaml");
+        std::fs::write(&file, seed).unwrap();
+        let settings = settings(1, 0, directory.path().join(seed.len().to_string()), &[], &[]);
+        let (service, stopped) = (Service::default(), std::future::pending());
+        let additions = Additions { seed: Some(file), registry };
+        Box::pin(Broker::start_as(
+            &service,
+            stopped,
+            settings,
+            Extension::default(),
+            additions,
+            Clock::system(),
+        ))
+        .await
+    };
+    assert!(start("topics: 7", None).await.err().unwrap().to_string().starts_with("--seed: "));
+
+    let registry = RegistryListener::bind("127.0.0.1", 0).await.unwrap();
+    let url = format!("http://127.0.0.1:{}", registry.port());
+    // The client is first, and yet the seed gets the id that it names.
+    let seed = r#"schemas: { seeded: { id: 1, schema: '"int"' } }"#;
+    let (registered, broker) = tokio::join!(register(&url, "s", "a"), start(seed, Some(registry)));
+    assert_eq!(registered["id"], 2);
+    broker.unwrap().shutdown().await;
 }
 
 #[tokio::test]
