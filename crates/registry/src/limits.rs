@@ -16,3 +16,5 @@ pub const RESERVED_FIELDS: usize = 1_000;
 pub const SCHEMAS_PER_PAGE: usize = 1_000;
 /// Bytes of schema text whose parsed form is kept.
 pub const CACHED_BYTES: usize = 8 << 20;
+/// Bytes of the compiled patterns of JSON Schemas that are kept.
+pub const CACHED_PATTERN_BYTES: usize = if cfg!(test) { 1 << 20 } else { 256 << 20 };

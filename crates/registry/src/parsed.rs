@@ -1,6 +1,7 @@
 //! Schemas of any format, parsed on demand with their references.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use klamm_schema::json::{Dialect, Json};
@@ -14,7 +15,7 @@ use uuid::Uuid;
 
 use crate::definition::{AVRO, Definition, JSON, LATEST, PROTOBUF, Reference};
 use crate::error::{Code, Error, Result};
-use crate::limits::{CACHED_BYTES, REFERENCE_DEPTH};
+use crate::limits::{CACHED_BYTES, CACHED_PATTERN_BYTES, REFERENCE_DEPTH};
 use crate::state::{Registry, Version};
 use crate::subject;
 
@@ -67,6 +68,8 @@ pub struct Parsed {
     pub format: AnySchema,
     meaning: OnceLock<Option<String>>,
     name: OnceLock<Option<String>>,
+    /// True once the cache has counted the compiled patterns.
+    is_charged: AtomicBool,
 }
 
 impl Parsed {
@@ -82,7 +85,12 @@ impl Parsed {
                 )));
             }
         };
-        Ok(Self { format, meaning: OnceLock::new(), name: OnceLock::new() })
+        Ok(Self {
+            format,
+            meaning: OnceLock::new(),
+            name: OnceLock::new(),
+            is_charged: AtomicBool::new(false),
+        })
     }
 
     pub fn canonical(&self) -> &str {
@@ -219,6 +227,25 @@ struct Entries {
     /// By the type and GUID of a schema, after the names and GUIDs of its dependencies.
     parsed: HashMap<Vec<(String, Uuid)>, Result<Arc<Parsed>>>,
     bytes: usize,
+    pattern_bytes: usize,
+}
+
+impl Cache {
+    /// Counts the patterns that a schema compiles for its first record, and evicts all schemas if they take too much.
+    pub(crate) fn charge_patterns(&self, parsed: &Parsed) {
+        if let AnySchema::Json(schema) = &parsed.format
+            && !parsed.is_charged.load(Ordering::Relaxed)
+            && let Some(bytes) = schema.pattern_bytes()
+            && !parsed.is_charged.swap(true, Ordering::Relaxed)
+        {
+            let mut entries = self.0.lock();
+            entries.pattern_bytes += bytes;
+            let evicted =
+                (entries.pattern_bytes > CACHED_PATTERN_BYTES).then(|| std::mem::take(&mut *entries));
+            drop(entries);
+            drop(evicted);
+        }
+    }
 }
 
 impl Registry {

@@ -132,7 +132,9 @@ impl<'a> Validator<'a> {
         if checks_payload {
             let parsed = self.parsed(version)?;
             let payload = header.map_or(Ok(rest.into()), |_| parsed.format.join_indexes(part, rest, bytes));
-            return payload.and_then(|payload| parsed.validate(&payload)).map_err(|error| {
+            let checked = payload.and_then(|payload| parsed.validate(&payload));
+            self.registry.cache.charge_patterns(&parsed);
+            return checked.map_err(|error| {
                 Violation::Invalid(format!(
                     "The {} does not match version {} of subject {:?}: {error}",
                     part.name(),

@@ -30,6 +30,12 @@ pub struct JsonSchema {
 }
 
 impl JsonSchema {
+    /// Memory of the compiled patterns, which can be thousands of times that of the text. `None` until the first record
+    /// is checked.
+    pub fn pattern_bytes(&self) -> Option<usize> {
+        self.validator.get().map(|validator| validator.as_ref().map_or(0, Validator::pattern_bytes))
+    }
+
     fn tree(&self) -> Result<Json, SchemaError> {
         Ok(Json::parse(&self.canonical, Dialect::JsonSchema)?)
     }

@@ -130,3 +130,20 @@ fn payloads_are_checked_in_each_format_and_both_forms() {
         }
     }
 }
+
+#[test]
+fn compiled_patterns_count_towards_the_cache() {
+    let mut server = Server::new();
+    let mut stays_cached = |pattern: &str| {
+        let schema = json!({"schemaType": "JSON", "schema": json!({"pattern": pattern}).to_string()});
+        let subject = format!("t{}-value", pattern.len());
+        let id = server.register(&subject, &schema);
+        let version = server.registry.version(&subject, 1, false).unwrap();
+        let before = server.registry.parsed(version).unwrap();
+        let validation = Validation { topic: subject.trim_end_matches("-value"), payload: true, ..ORDERS };
+        assert_eq!(check(&server, validation, &framed(id, b"1")), Ok(()));
+        std::sync::Arc::ptr_eq(&before, &server.registry.parsed(version).unwrap())
+    };
+    assert!(stays_cached("^a+$"));
+    assert!(!stays_cached("^(?:[a-z]{100}){200}$"));
+}

@@ -58,6 +58,11 @@ impl Validator {
         Ok(Self { schemas, root, patterns })
     }
 
+    /// Memory of the compiled patterns. `boon` has a copy of each.
+    pub fn pattern_bytes(&self) -> usize {
+        self.patterns.values().flatten().map(|pattern| 2 * pattern.regex.memory_usage()).sum()
+    }
+
     /// `bytes` is the length of the record's text.
     pub fn check(&self, model: &Model, record: &Json, bytes: usize) -> Result<(), RecordError> {
         let value = to_value(record);
