@@ -19,6 +19,9 @@ python3 -c 'import ensurepip' 2>/dev/null || missing="$missing python3-venv"
 command -v curl >/dev/null || missing="$missing curl"
 command -v openssl >/dev/null || missing="$missing openssl"
 command -v ip >/dev/null || missing="$missing iproute2"
+# For the schema registry's clients.
+command -v protoc >/dev/null || missing="$missing protobuf-compiler"
+[ -f /usr/include/google/protobuf/timestamp.proto ] || missing="$missing libprotobuf-dev"
 # For compiling clients that wrap librdkafka.
 command -v pkg-config >/dev/null || missing="$missing pkg-config"
 [ -f /usr/include/zlib.h ] || missing="$missing zlib1g-dev"
