@@ -84,11 +84,17 @@ fn estimated_size(log: &LogPlan) -> Result<u64, ImportError> {
 
 /// Returns the largest offset at which a producer snapshot describes the log: one may outlast records that were not
 /// fsynced. Only then is the end of the log read twice.
-fn snapshot_limit(log: &LogPlan) -> Result<Offset, ImportError> {
+fn snapshot_limit(log: &LogPlan, interrupt: Interrupt<'_>) -> Result<Offset, ImportError> {
     let from = log.expected.from.max(log.expected.recovery_point);
     let mut end = from;
     if log.files.last_snapshot().is_some_and(|snapshot| snapshot.offset > from) {
+        let mut reported = Instant::now();
         scan(&log.files, Expected { from, ..log.expected }, |item| {
+            if reported.elapsed() >= PROGRESS_INTERVAL {
+                check(interrupt)?;
+                reported = Instant::now();
+                info!(directory = %log.files.directory.display(), offset = end, "checking records that Kafka had not fsynced");
+            }
             end = match item {
                 Item::Segment(segment) => end.max(segment.offset),
                 Item::Batch(batch) => batch.last_offset() + 1,
@@ -126,7 +132,7 @@ impl Copier<'_> {
             log_start: expected.from,
             high_watermark: plan.high_watermark,
             epochs: files.epochs()?,
-            producers: files.producers(expected.from, snapshot_limit(plan)?)?,
+            producers: files.producers(expected.from, snapshot_limit(plan, self.interrupt)?)?,
         };
         let partition = self.logs.create(topic, plan.topic_id, *number, Arc::clone(&self.config))?;
         let mut log = LogImport::begin(Arc::clone(&partition), history);
