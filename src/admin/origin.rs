@@ -40,9 +40,10 @@ impl Sender {
         // where the certificate prevents rebinding.
         let is_proxied = headers.contains_key(header::VIA)
             || matches!(value("sec-fetch-site"), Some("none" | "same-origin"));
+        let is_browser = |agent: &str| agent.starts_with("Mozilla") && !agent.contains("PowerShell/");
         if is_fixed || is_proxied {
             Self::Direct
-        } else if origin.is_some() || value("user-agent").is_some_and(|agent| agent.starts_with("Mozilla")) {
+        } else if origin.is_some() || value("user-agent").is_some_and(is_browser) {
             Self::NamedBrowser
         } else {
             Self::Named
@@ -71,6 +72,7 @@ mod tests {
             (&[NAME, BROWSER, ("via", "1.1 proxy")], Sender::Direct),
             (&[NAME, BROWSER, ("sec-fetch-site", "none")], Sender::Direct),
             (&[NAME, ("user-agent", "Prometheus/3.0")], Sender::Named),
+            (&[NAME, ("user-agent", "Mozilla/5.0 (Linux) PowerShell/7.5")], Sender::Named),
             (&[NAME, BROWSER], Sender::NamedBrowser),
             (&[NAME, BROWSER, ("x-forwarded-for", "127.0.0.1")], Sender::NamedBrowser),
             (&[NAME, ("origin", "http://other.example:9404")], Sender::NamedBrowser),

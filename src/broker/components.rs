@@ -124,6 +124,7 @@ pub(super) async fn open(
         streams_topics: StreamsTopics::default(),
         schema_checks: Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from))),
         schemas: Schemas::default(),
+        is_seeding: false.into(),
         caught_up: SetOnce::new(),
         stopping,
     });

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
-use super::node::Node;
+use super::node::{HttpSecurity, Node};
 use super::registry;
 use super::settings::AdminListen;
 use crate::admin::HttpUsers;
@@ -172,44 +172,76 @@ impl Bound {
         }
     }
 
+    fn asks_for_certificates(&self) -> bool {
+        self.protection().client_auth != ClientAuth::None
+    }
+
+    fn has_login(&self) -> bool {
+        self.config.protocol.has_sasl() || self.asks_for_certificates()
+    }
+
+    /// True if a login takes both SASL and a client certificate.
+    fn needs_both(&self) -> bool {
+        self.config.protocol.has_sasl() && self.protection().client_auth == ClientAuth::Required
+    }
+
+    fn has_signed_tokens(&self) -> bool {
+        let security = &self.listener.security;
+        security.mechanisms.contains(&Mechanism::OAuthBearer) && !security.bearer.is_unsecured()
+    }
+
     fn has_passwords(&self) -> bool {
         self.listener.security.mechanisms.iter().any(|mechanism| mechanism.has_passwords())
     }
 }
 
-/// Listeners whose users can log in over HTTP. With `is_as_listeners` a login takes all that it takes on its listener.
-/// Otherwise a SASL_SSL listener's certificate or SASL credentials suffice alone.
-fn http_users(bound: &[Bound], is_as_listeners: bool) -> HttpUsers {
-    let asks_for_certificates = |one: &Bound| one.protection().client_auth != ClientAuth::None;
-    let has_signed_tokens = |one: &&Bound| {
-        let security = &one.listener.security;
-        security.mechanisms.contains(&Mechanism::OAuthBearer) && !security.bearer.is_unsecured()
-    };
+/// Logins of an HTTP port: of each kind, those of the first listener that has it. A certificate alone counts if
+/// `by_certificate` asks for one.
+fn http_users(listeners: &[&Bound], by_certificate: Option<&Bound>) -> HttpUsers {
     let security = |one: &Bound| Arc::clone(&one.listener.security);
-    let needs_both = |one: &Bound| is_as_listeners && one.protection().client_auth == ClientAuth::Required;
-    let admits_certificates =
-        |one: &&Bound| asks_for_certificates(one) && !(is_as_listeners && one.config.protocol.has_sasl());
-    let (passwords, tokens) =
-        (bound.iter().find(|one| one.has_passwords()), bound.iter().find(has_signed_tokens));
+    let first = |has: fn(&Bound) -> bool| listeners.iter().copied().find(|one| has(one));
     HttpUsers {
-        passwords: passwords.map(security),
-        tokens: tokens.map(security),
-        certificates: for_https(bound).filter(admits_certificates).map(security),
-        passwords_need_certificate: passwords.is_some_and(needs_both),
-        tokens_need_certificate: tokens.is_some_and(needs_both),
-        is_secured: bound.iter().any(|one| one.config.protocol.has_sasl() || asks_for_certificates(one)),
+        passwords: first(Bound::has_passwords).map(security),
+        tokens: first(Bound::has_signed_tokens).map(security),
+        certificates: by_certificate.filter(|one| one.asks_for_certificates()).map(security),
+        passwords_need_certificate: false,
+        tokens_need_certificate: false,
+        is_secured: first(Bound::has_login).is_some(),
     }
 }
 
-/// Listener whose TLS settings HTTPS uses: one with passwords, or else the first.
-fn for_https(bound: &[Bound]) -> Option<&Bound> {
-    let with_tls = || bound.iter().filter(|one| one.tls.is_some());
-    with_tls().find(|one| one.has_passwords()).or_else(|| with_tls().next())
+/// First listener with TLS that is preferred, or else the first with TLS.
+fn for_https<'a>(listeners: &[&'a Bound], is_preferred: fn(&Bound) -> bool) -> Option<&'a Bound> {
+    let with_tls = || listeners.iter().copied().filter(|one| one.tls.is_some());
+    with_tls().find(|one| is_preferred(one)).or_else(|| with_tls().next())
 }
 
-/// Certificates for HTTPS.
-fn certificates(bound: &[Bound]) -> Option<Arc<ListenerTls>> {
-    for_https(bound)?.tls.clone()
+/// On the admin port, a SASL_SSL listener's certificate or SASL credentials suffice alone.
+fn admin_security(bound: &[Bound]) -> HttpSecurity {
+    let listeners: Vec<_> = bound.iter().collect();
+    let https = for_https(&listeners, Bound::has_passwords);
+    HttpSecurity {
+        users: Arc::new(http_users(&listeners, https)),
+        tls: https.and_then(|one| one.tls.clone()),
+    }
+}
+
+/// The registry serves applications, so their listeners come before those of the nodes, and the strictest is first.
+fn registry_security(bound: &[Bound], inter_broker: &str) -> HttpSecurity {
+    let mut listeners: Vec<_> = bound.iter().collect();
+    listeners.sort_by_key(|one| {
+        (!one.config.kind.serves_broker(), one.config.name == inter_broker, !one.needs_both())
+    });
+    let https = for_https(&listeners, Bound::has_login);
+    let first_needs_both =
+        |has: fn(&Bound) -> bool| listeners.iter().find(|one| has(one)).is_some_and(|one| one.needs_both());
+    let is_strict = first_needs_both(Bound::has_login);
+    let users = HttpUsers {
+        passwords_need_certificate: is_strict || first_needs_both(Bound::has_passwords),
+        tokens_need_certificate: is_strict || first_needs_both(Bound::has_signed_tokens),
+        ..http_users(&listeners, https.filter(|one| !one.config.protocol.has_sasl()))
+    };
+    HttpSecurity { users: Arc::new(users), tls: https.and_then(|one| one.tls.clone()) }
 }
 
 /// Creates the entry for in-process clients. It has the name of the inter-broker listener, so the metadata lists the
@@ -236,10 +268,8 @@ fn node(
         broker: Arc::downgrade(handles),
         options,
     };
-    let [users, registry_users] =
-        [false, true].map(|is_as_listeners| Arc::new(http_users(all, is_as_listeners)));
-    let (security, tls) = (Arc::clone(&handles.broker_security), certificates(all));
-    Node { local: Arc::new(local), address, security, users, registry_users, tls }
+    let (admin, registry) = (admin_security(all), registry_security(all, &bound.config.name));
+    Node { local: Arc::new(local), address, security: Arc::clone(&handles.broker_security), admin, registry }
 }
 
 /// Starts accepting connections. Returns the local addresses, the first one that of a broker listener, and the entry

@@ -16,6 +16,7 @@ mod topics;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -44,6 +45,7 @@ use klamm_security::caller::Caller;
 use klamm_storage::Store;
 use klamm_tools::seed;
 use listeners::{Bound, Endpoints};
+use node::HttpSecurity;
 
 pub use crate::node::{Service, StartError};
 pub(crate) use node::Node;
@@ -157,7 +159,8 @@ impl Broker {
             prepared = Prepared::new(settings, &clock) => prepared?,
         };
         service.opens_store();
-        let (mut broker, topics, grants) = Self::open(prepared, extension, clock).await?;
+        let (mut broker, topics, grants) =
+            Self::open(prepared, extension, additions.seed.is_some(), clock).await?;
         service.opened(&broker.handles, &broker.progress);
         let broken = broker.broken();
         let joined = tokio::select! {
@@ -180,6 +183,7 @@ impl Broker {
     async fn open(
         prepared: Prepared,
         extension: Extension,
+        has_seed: bool,
         clock: Clock,
     ) -> Result<(Self, Vec<NewTopic>, Option<Grants>), StartError> {
         let Prepared { settings, is_new, listeners, admin, certificates } = prepared;
@@ -209,6 +213,7 @@ impl Broker {
         let store = Store::open_in(&data, &options, memory)?;
         let address = endpoints.address.clone();
         let handles = components::open(store, &config, endpoints, environment).await?;
+        handles.is_seeding.store(has_seed, Ordering::Relaxed);
         let leads_alone = handles.metadata.is_active();
         let mut topics = settings.topics;
         // With other controllers, topics are created once this node is serving: only then is the active controller
@@ -239,7 +244,7 @@ impl Broker {
         let admin = admin.map(|sockets| {
             let local = sockets.local();
             let (broker, progress) = (Arc::clone(&handles), Arc::clone(&progress));
-            let (users, tls) = (Arc::clone(&node.users), node.tls.clone());
+            let HttpSecurity { users, tls } = node.admin.clone();
             let exporter = Exporter::new(&broker, &progress);
             tasks.spawn(admin::run(sockets, Admin { broker, users, routes, tls, progress, exporter }));
             local
@@ -297,6 +302,7 @@ impl Broker {
         // A registration during the seed could take one of its schema ids.
         if let Some(file) = additions.seed {
             Box::pin(self.seed(&file)).await?;
+            handles.is_seeding.store(false, Ordering::Relaxed);
         }
         if let Some(listener) = additions.registry {
             self.node.serve_schema_registry(listener).await?;

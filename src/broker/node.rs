@@ -31,10 +31,14 @@ pub(crate) struct Node {
     pub(super) address: Address,
     /// Credentials of this node at other brokers.
     pub(super) security: Arc<PeerSecurity>,
-    /// Logins and certificates of the HTTP ports.
+    pub(super) admin: HttpSecurity,
+    pub(super) registry: HttpSecurity,
+}
+
+/// Logins and certificates of an HTTP port.
+#[derive(Clone)]
+pub(super) struct HttpSecurity {
     pub(super) users: Arc<HttpUsers>,
-    /// Users of the schema registry, whose logins are as strict as those of their listeners.
-    pub(super) registry_users: Arc<HttpUsers>,
     pub(super) tls: Option<Arc<ListenerTls>>,
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 
 use super::listeners::bind_one;
-use super::{Broker, Node};
+use super::{Broker, HttpSecurity, Node};
 use crate::admin::registry::{self, Port};
 use crate::net::sockets::{SocketOptions, Sockets};
 use crate::node::cluster::auto_create;
@@ -106,7 +106,7 @@ impl Node {
             let text = "--schema-registry: this node is only a controller: serve the registry on a broker";
             return Err(ConfigError(text.to_owned()).into());
         }
-        if self.registry_users.admits_nobody() {
+        if self.registry.users.admits_nobody() {
             let text = "--schema-registry: clients must log in, and no listener has credentials that HTTP can carry: \
                         add PLAIN, SCRAM or signed OAUTHBEARER tokens to one, or client certificates to one without SASL";
             return Err(ConfigError(text.to_owned()).into());
@@ -140,9 +140,9 @@ impl Node {
     ) -> String {
         let url = broker.schemas.url.get_or_init(|| {
             let (RegistryListener(mut sockets), options) = (listener, &self.local.options);
-            let url = format!("{}://{}", if self.tls.is_some() { "https" } else { "http" }, sockets.local());
-            let (broker, users) = (Arc::clone(broker), Arc::clone(&self.registry_users));
-            let (tls, quota) = (self.tls.clone(), Arc::clone(&options.quota));
+            let HttpSecurity { users, tls } = self.registry.clone();
+            let url = format!("{}://{}", if tls.is_some() { "https" } else { "http" }, sockets.local());
+            let (broker, quota) = (Arc::clone(broker), Arc::clone(&options.quota));
             options.tasks.spawn(async move {
                 if on_demand.is_some()
                     && broker.stopping.run_until_cancelled(sockets.wait_for_client()).await.is_none()

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
 
 use tokio::sync::{Semaphore, SetOnce};
@@ -85,6 +86,8 @@ pub(crate) struct BrokerHandles {
     /// Limits the threads and the memory that decode produced records for schema validation.
     pub(crate) schema_checks: Arc<Semaphore>,
     pub(crate) schemas: Schemas,
+    /// True until the seed of the start is applied.
+    pub(crate) is_seeding: AtomicBool,
     /// Rules of a test about requests; `None` outside of the lab.
     pub(crate) faults: Option<Arc<Faults>>,
     /// Set once the broker has loaded the metadata up to its own registration. Clients are not served before: they would

@@ -38,9 +38,9 @@ impl Schemas {
         self.server.get()
     }
 
-    /// True if the topic is that of a registry which this node serves.
+    /// True if the topic is that of a registry which this node serves. One on demand counts from its first use.
     pub(crate) fn owns(&self, topic: &str) -> bool {
-        topic == klamm_registry::TOPIC && self.url.get().is_some()
+        topic == klamm_registry::TOPIC && self.url.get().is_some() && self.started().is_some()
     }
 
     /// URL of the REST API, if this node serves it.

@@ -11,6 +11,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::metadata_response::{
@@ -143,7 +144,9 @@ async fn create_missing(context: &Context, names: &mut BTreeSet<StrBytes>) -> BT
     // The registry creates its topic itself: with the broker's defaults, retention would delete schemas.
     let missing = missing.filter(|name| !context.broker.schemas.owns(name));
     let missing: Vec<_> = missing.filter(|name| invalid_topic_name(name).is_none()).collect();
-    if missing.is_empty() || !metadata.broker_config().auto_create_topics_enable {
+    // A topic of the seed would get the broker's defaults.
+    let is_seeding = context.broker.is_seeding.load(Ordering::Relaxed);
+    if missing.is_empty() || is_seeding || !metadata.broker_config().auto_create_topics_enable {
         return BTreeSet::new();
     }
     let mut missing: BTreeSet<StrBytes> = missing.into_iter().map(|name| name.to_owned().into()).collect();

@@ -2,6 +2,9 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -17,7 +20,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::cluster::{Cluster, Running, settings};
+use super::cluster::{Cluster, Running, eventually, settings};
 use crate::broker::{Additions, Broker, Extension, RegistryListener, Service, StartError};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
@@ -149,6 +152,28 @@ async fn three_nodes_give_each_id_once_through_failover_and_compaction() {
     cluster.stop_all().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_is_not_confirmed_while_a_replica_outside_the_isr_may_replace_it() {
+    let mut cluster = Cluster::three(&[]).await;
+    let configs = [("cleanup.policy", "compact"), ("min.insync.replicas", "3")];
+    let configs = configs.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).into();
+    let handles = Arc::clone(&cluster.nodes[&1].broker.handles);
+    let topic = NewTopic { partitions: 1, replication_factor: 3, configs, ..NewTopic::with_defaults(TOPIC) };
+    handles.metadata.create_topics(vec![topic], false, PartitionQuota::NONE).await.remove(0).unwrap();
+    assert_eq!(register(&serve_on(&cluster.nodes[&1]).await, "s", "a").await["id"], 1);
+
+    cluster.stop(3).await;
+    let has_shrunk =
+        || handles.metadata.image().topics.get(TOPIC).unwrap().partition(0).unwrap().isr.len() == 2;
+    eventually("the ISR shrinks", has_shrunk).await;
+    let server = handles.schemas.server().unwrap();
+    assert!(server.caught_up(Duration::from_millis(500)).await.is_err_and(|error| error.is_temporary));
+    cluster.start(3).await;
+    assert!(server.caught_up(PATIENCE).await.is_ok());
+    drop((server, handles));
+    cluster.stop_all().await;
+}
+
 #[tokio::test]
 async fn the_leader_rejects_a_stale_or_unreadable_append() {
     let (broker, _directory) = one(&[], None).await;
@@ -206,7 +231,32 @@ async fn a_start_includes_the_seed_and_serves_the_registry_after_it() {
     let seed = r#"schemas: { seeded: { id: 1, schema: '"int"' } }"#;
     let (registered, broker) = tokio::join!(register(&url, "s", "a"), start(seed, Some(registry)));
     assert_eq!(registered["id"], 2);
-    broker.unwrap().shutdown().await;
+    let broker = broker.unwrap();
+    assert!(!broker.handles.is_seeding.load(Ordering::Relaxed));
+    broker.shutdown().await;
+}
+
+#[tokio::test]
+async fn no_topic_is_created_automatically_during_the_seed() {
+    let (broker, _directory) = one(&[], None).await;
+    let client = broker.node().client(Caller::Node, "test").await.unwrap();
+    for is_seeding in [true, false] {
+        broker.handles.is_seeding.store(is_seeding, Ordering::Relaxed);
+        client.metadata(Some(vec!["t".to_owned()]), true).await.unwrap();
+        assert_eq!(broker.handles.metadata.image().topics.get("t").is_none(), is_seeding);
+    }
+    broker.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_registry_on_demand_protects_its_topic_from_its_first_use() {
+    let (broker, _directory) = one(&[], None).await;
+    broker.offer_schema_registry().unwrap();
+    let schemas = &broker.handles.schemas;
+    assert!(!schemas.owns(TOPIC));
+    assert_eq!(ask(schemas.url().unwrap(), "GET /subjects").await, json!([]));
+    assert!(schemas.owns(TOPIC));
+    broker.shutdown().await;
 }
 
 #[tokio::test]
@@ -373,9 +423,22 @@ async fn a_login_takes_both_credentials_where_its_listener_does() {
     let year = i32::try_from(1970 + Clock::system().now_ms() / (36_525 * 864_000)).unwrap();
     let made = DevelopmentCertificates::make(secrets.path(), &["localhost".to_owned()], year).unwrap();
     let module = r#"org.apache.kafka.common.security.plain.PlainLoginModule required user_bob="two";"#;
-    for (client_auth, status) in [("required", "401"), ("requested", "200")] {
+    let other = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="bob" password="one" user_bob="one";"#;
+    let alone = "PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0";
+    let second = "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0";
+    let after_nodes = "SASL_PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0";
+    for (listeners, client_auth, password, status) in [
+        (alone, "required", "two", "401"),
+        (alone, "requested", "two", "200"),
+        (second, "required", "one", "401"),
+        (second, "requested", "one", "200"),
+        (after_nodes, "required", "two", "401"),
+        (after_nodes, "none", "two", "200"),
+    ] {
         let keys = [
-            ("listeners", "PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0"),
+            ("listeners", listeners),
+            ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
+            ("listener.name.sasl_plaintext.plain.sasl.jaas.config", other),
             ("sasl.enabled.mechanisms", "PLAIN"),
             ("listener.name.sasl_ssl.plain.sasl.jaas.config", module),
             ("listener.name.sasl_ssl.ssl.client.auth", client_auth),
@@ -386,10 +449,10 @@ async fn a_login_takes_both_credentials_where_its_listener_does() {
         ];
         let (broker, _directory) = one(&keys, None).await;
         let url = serve(broker.node()).await.unwrap().replace("https", "http");
-        let login = format!("Authorization: Basic {}\r\n", BASE64_STANDARD.encode("bob:two"));
+        let login = format!("Authorization: Basic {}\r\n", BASE64_STANDARD.encode(format!("bob:{password}")));
         let (head, body) = send(&url, "GET /subjects", &login, "").await;
-        assert!(head.starts_with(&format!("HTTP/1.1 {status}")), "{body}");
-        assert!(broker.node().registry_users.certificates.is_none(), "a certificate alone is no login");
+        assert!(head.starts_with(&format!("HTTP/1.1 {status}")), "{listeners}, {client_auth}: {body}");
+        assert!(broker.node().registry.users.certificates.is_none(), "a certificate alone is no login");
         broker.shutdown().await;
     }
 }
