@@ -9,13 +9,14 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, DescribeConfigsRequest, FetchRequest, ListGroupsRequest,
-    ListOffsetsRequest, MetadataRequest, ProduceRequest, TopicName,
+    BrokerId, CreateTopicsRequest, DescribeConfigsRequest, DescribeTopicPartitionsRequest, FetchRequest,
+    ListGroupsRequest, ListOffsetsRequest, MetadataRequest, ProduceRequest, TopicName,
 };
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
@@ -184,6 +185,15 @@ impl KafkaLog {
         check(found.error_code, None).map(|()| found.offset)
     }
 
+    /// True if a replica outside the ISR may be elected, which is so while the ISR is below `min.insync.replicas`.
+    async fn has_eligible_replicas(&self) -> Result<bool, Failure> {
+        let request = DescribeTopicPartitionsRequest::default()
+            .with_topics(vec![TopicRequest::default().with_name(name())]);
+        let topic = only(self.cluster().await?.ask(request).await?.topics)?;
+        check(topic.error_code, None)?;
+        Ok(only(topic.partitions)?.eligible_leader_replicas.is_some_and(|replicas| !replicas.is_empty()))
+    }
+
     /// Returns the base offset of the response.
     async fn command(&self, topic: Topic, command: Command) -> Result<Offset, Failure> {
         let data = TopicProduceData::default()
@@ -297,6 +307,11 @@ impl Log for KafkaLog {
             let partition = only(described.partitions)?;
             if partition.leader_epoch != topic.leader_epoch {
                 return refuse(ErrorCode::FencedLeaderEpoch);
+            }
+            if partition.isr_nodes.len() < partition.replica_nodes.len()
+                && self.has_eligible_replicas().await?
+            {
+                return refuse(ErrorCode::NotEnoughReplicas);
             }
             let followers = partition.isr_nodes.into_iter().filter(|node| node.0 != topic.leader);
             try_join_all(followers.map(|node| self.offset(topic, node.0, EARLIEST))).await.map(drop)

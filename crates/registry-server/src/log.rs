@@ -76,7 +76,7 @@ pub trait Log: Send + Sync {
     fn committed_end(&self, topic: Topic) -> Reply<'_, Offset>;
 
     /// Fails unless all in-sync replicas still follow this leader. One that was paused or cut off may not know of its
-    /// successor, but that was one of them.
+    /// successor, but that was one of them. Also fails while an eligible leader replica could be the successor.
     fn confirm_leader(&self, topic: Topic) -> Reply<'_, ()>;
 
     /// Committed batches from the one that holds `offset`, after a short wait if there are none. `None` if the offset is

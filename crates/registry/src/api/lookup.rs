@@ -96,7 +96,7 @@ impl<'a> Decider<'a> {
     }
 
     /// `format=resolved` and error messages show what a reference contains.
-    fn check_referable(&self, subject: &str) -> Result<()> {
+    pub(super) fn check_referable(&self, subject: &str) -> Result<()> {
         if (self.readable)(subject) {
             return Ok(());
         }

@@ -63,11 +63,15 @@ impl<'a> Decider<'a> {
         }))
     }
 
-    /// The subjects of other contexts in which a read looks if the default context has nothing.
+    /// The readable subjects of other contexts in which a read looks if the default context has nothing.
     pub(super) fn namesakes(&self, subject: &str) -> Vec<String> {
+        self.all_namesakes(subject).into_iter().filter(|other| (self.readable)(other)).collect()
+    }
+
+    fn all_namesakes(&self, subject: &str) -> Vec<String> {
         let (DEFAULT_CONTEXT, name) = subject::split(subject) else { return Vec::new() };
         let others = self.registry.contexts().skip(1).map(|context| subject::join(context, name));
-        others.filter(|other| !self.registry.versions(other).is_empty() && (self.readable)(other)).collect()
+        others.filter(|other| !self.registry.versions(other).is_empty()).collect()
     }
 
     /// The version to show of several that have the same schema: a live one if possible.
@@ -88,7 +92,8 @@ impl<'a> Decider<'a> {
         };
         let mut versions = if name.is_empty() { registry.with_id(context, id) } else { of_subject(subject) };
         if versions.is_empty() && !name.is_empty() {
-            let mut elsewhere = self.namesakes(subject).into_iter().map(|other| of_subject(&other));
+            // Also those that are not readable: the id must not mean another schema for a user with fewer permissions.
+            let mut elsewhere = self.all_namesakes(subject).into_iter().map(|other| of_subject(&other));
             versions = elsewhere.find(|versions| !versions.is_empty()).unwrap_or_default();
         }
         if versions.is_empty() && context == DEFAULT_CONTEXT {

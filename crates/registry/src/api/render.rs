@@ -12,7 +12,7 @@ use super::http::Query;
 use crate::definition::{AVRO, Definition, PROTOBUF};
 use crate::error::{Code, Result};
 use crate::json::to_text;
-use crate::parsed::{AnySchema, Parsed};
+use crate::parsed::{AnySchema, Dependencies, Parsed};
 use crate::state::Version;
 use crate::subject;
 
@@ -160,6 +160,13 @@ impl<'a> Shown<'a> {
 impl Decider<'_> {
     /// The body for a stored version.
     pub(super) fn show(&self, version: &Version, shown: Shown<'_>, view: View) -> Result<String> {
-        shown.render(&version.subject, view, || self.registry.parsed(version))
+        shown.render(&version.subject, view, || {
+            if matches!(view.form, Form::Resolved) {
+                let all =
+                    Dependencies::of(self.registry, &version.subject, &version.definition.references, true)?;
+                all.subjects().try_for_each(|subject| self.check_referable(subject))?;
+            }
+            self.registry.parsed(version)
+        })
     }
 }

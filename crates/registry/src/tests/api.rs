@@ -182,6 +182,9 @@ fn nothing_shows_a_subject_that_is_not_readable() {
     }
     assert_error(&call(&format!("GET /schemas/ids/{hidden}"), Value::Null), 40301, "permission");
     assert_error(&call(&format!("GET /schemas/guids/{guid}"), Value::Null), 40301, "permission");
+    assert_error(&call("GET /schemas/ids/1?subject=other", Value::Null), 40301, "permission");
+    let resolved = "GET /subjects/open-referrer/versions/1?deleted=true&format=resolved";
+    assert_error(&call(resolved, Value::Null), 40301, "permission");
     assert_error(&call("GET /subjects/other/versions/1", Value::Null), 40401, "other");
     assert_error(&call("POST /subjects/other", avro("Hidden", "a")), 40401, "other");
     assert_error(
