@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 
 from klamm import Kafka, Lab, LabError, binary
@@ -113,3 +114,14 @@ def test_seeds_and_dumps_have_schemas(kafka_lab: Lab, kafka: Kafka, tmp_path: Pa
     with kafka_lab.kafka() as other:
         other.seed(tmp_path / "dump/seed.yaml")
         assert (register(other, "c"), subjects(other)) == (3, ["a", "b", "c"])
+
+
+def test_aborted_records_of_the_registry_are_read_as_it_applies_them(kafka: Kafka) -> None:
+    register(kafka, "a")
+    producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "transactional.id": "t"})
+    producer.init_transactions()
+    producer.begin_transaction()
+    producer.produce("_schemas", key='{"keytype":"MODE","magic":0}', value='{"mode":"READONLY"}')
+    producer.flush()
+    producer.abort_transaction()
+    assert len(kafka.records("_schemas")) == 2

@@ -1,4 +1,4 @@
-//! Reads the committed records of a partition up to a fixed offset.
+//! Reads the committed records of a partition up to a fixed offset. Of `_schemas` it reads all, as registries do.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,11 +27,16 @@ pub struct Extent {
     pub end: Offset,
 }
 
+/// False for a topic whose aborted records count too.
+fn has_transactions(topic: &str) -> bool {
+    topic != klamm_registry::TOPIC
+}
+
 /// Offsets of all partitions of a topic, in their order.
 pub async fn extents(cluster: &Cluster, topic: &str) -> Result<Vec<Extent>, Failure> {
     let ends = cluster.retry(|| ends(cluster, vec![topic.to_owned()])).await?;
     let wanted: Vec<_> = ends.keys().map(|partition| (partition.clone(), LATEST)).collect();
-    let mut stable = list_offsets_with(cluster, wanted, true).await?;
+    let mut stable = list_offsets_with(cluster, wanted, has_transactions(topic)).await?;
     let extent = |(partition, (start, end)): (TopicPartition, (Offset, Offset))| {
         let missing = || Failure::Failed("a response is missing partitions".to_owned());
         let stable = stable.remove(&partition).ok_or_else(missing)??.offset.min(end);
@@ -54,8 +59,9 @@ impl Reader {
     pub async fn open(cluster: &Arc<Cluster>, extent: &Extent) -> Result<Self, Failure> {
         let mut consumer = None;
         if extent.start < extent.stable {
+            let is_committed = has_transactions(&extent.partition.topic);
             let properties = [
-                ("isolation.level", "read_committed"),
+                ("isolation.level", if is_committed { "read_committed" } else { "read_uncommitted" }),
                 // Retention may delete the first records meanwhile.
                 ("auto.offset.reset", "earliest"),
                 // A fetch that waits at the end of the log delays the next request on its connection.

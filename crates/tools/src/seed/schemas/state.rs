@@ -153,12 +153,50 @@ impl State {
                 }
                 _ => {}
             }
-            for version in versions {
-                let added = self.add(name, &segment, version, &mut log, warnings);
+            let is_superseded = self.superseded(name, &segment, versions)?;
+            for (index, version) in versions.iter().enumerate() {
+                let added = self.add(name, &segment, version, is_superseded(index), &mut log, warnings);
                 added.map_err(|problem| version.node.at(format!("subject {name}: {problem}")))?;
             }
         }
         Ok(log)
+    }
+
+    /// The version of the subject that has this schema, also if it is soft-deleted, or if the subject's `normalize` has
+    /// changed since it was registered.
+    fn find(&self, name: &str, segment: &str, body: &str) -> Option<Value> {
+        let look_up = |state: &Self, query: &str| {
+            let (found, _) =
+                state.decide("POST", &format!("/subjects/{segment}?deleted=true{query}"), body).ok()?;
+            // A lookup also searches the other contexts.
+            (found["subject"] == name.trim_start_matches(":.:")).then_some(found)
+        };
+        look_up(self, "").or_else(|| look_up(self, "&normalize=true")).or_else(|| {
+            let mut verbatim = Self { registry: self.registry.clone() };
+            let key = json!({"keytype": "CONFIG", "subject": name.trim_start_matches(":.:"), "magic": 0});
+            verbatim.apply(Some(key.to_string().as_bytes()), Some(br#"{"normalize":false}"#));
+            look_up(&verbatim, "")
+        })
+    }
+
+    /// Tells by its index whether a missing version may have been deleted permanently after the subject had moved on. It
+    /// would come back as the latest.
+    fn superseded(
+        &self,
+        name: &str,
+        segment: &str,
+        versions: &[Version<'_>],
+    ) -> Result<impl Fn(usize) -> bool + use<>, String> {
+        let listed = self.decide("GET", &format!("/subjects/{segment}/versions?deleted=true"), "");
+        let numbers = listed.ok().and_then(|(numbers, _)| numbers.as_array().cloned()).unwrap_or_default();
+        let has_gap = numbers.last().is_some_and(|last| *last != numbers.len());
+        let mut found = Vec::new();
+        for version in versions.iter().filter(|_| has_gap) {
+            found.push(self.find(name, segment, &body(version)?).map(|found| found["version"].clone()));
+        }
+        let is_latest_foreign = !found.contains(&numbers.last().cloned());
+        let last_found = found.iter().rposition(Option::is_some);
+        Ok(move |index| has_gap && (is_latest_foreign || last_found.is_some_and(|last| index < last)))
     }
 
     fn add(
@@ -166,13 +204,14 @@ impl State {
         name: &str,
         segment: &str,
         version: &Version<'_>,
+        is_superseded: bool,
         log: &mut Vec<Record>,
         warnings: &mut Vec<String>,
     ) -> Result<(), String> {
-        let body = serde_json::to_string(&version.definition).map_err(|error| error.to_string())?;
-        // A soft-deleted version would come back as the latest. A lookup also searches the other contexts.
-        let found = match self.decide("POST", &format!("/subjects/{segment}?deleted=true"), &body) {
-            Ok((found, _)) if found["subject"] == name.trim_start_matches(":.:") => {
+        let body = body(version)?;
+        let found = match self.find(name, segment, &body) {
+            // A soft-deleted version would come back as the latest.
+            Some(found) => {
                 let number = &found["version"];
                 if self.decide("GET", &format!("/subjects/{segment}/versions/{number}"), "").is_err() {
                     warnings.push(version.node.at(format!(
@@ -181,7 +220,14 @@ impl State {
                 }
                 found
             }
-            _ => self.change("POST", &format!("/subjects/{segment}/versions"), &body, log)?,
+            None if is_superseded => {
+                warnings.push(version.node.at(format!(
+                    "this schema is not registered, as subject {name} has lost a version to a permanent deletion and has a \
+                     later one: remove it from the file, or register it through the REST API"
+                )));
+                return Ok(());
+            }
+            None => self.change("POST", &format!("/subjects/{segment}/versions"), &body, log)?,
         };
         version.id.filter(|id| found["id"] != *id).map_or(Ok(()), |id| {
             Err(format!(
@@ -191,4 +237,8 @@ impl State {
             ))
         })
     }
+}
+
+fn body(version: &Version<'_>) -> Result<String, String> {
+    serde_json::to_string(&version.definition).map_err(|error| error.to_string())
 }

@@ -55,6 +55,40 @@ fn a_rerun_adds_nothing_and_keeps_later_changes() {
 }
 
 #[test]
+fn a_rerun_does_not_make_a_permanently_deleted_version_the_latest() {
+    let purged = |is_evolved: bool, version: u8| {
+        let mut state = seeded(ORDERS);
+        if is_evolved {
+            call(&mut state, "POST /subjects/orders-value/versions", r#"{"schema":"\"long\""}"#);
+        }
+        for query in ["", "?permanent=true"] {
+            call(&mut state, &format!("DELETE /subjects/orders-value/versions/{version}{query}"), "");
+        }
+        state
+    };
+    for (is_evolved, version) in [(false, 1), (true, 1), (true, 2)] {
+        let (records, warnings) =
+            seed_in(Path::new("."), &mut purged(is_evolved, version), ORDERS).expect("a rerun");
+        assert!(records == 0 && warnings.concat().contains("permanent deletion"), "{warnings:?}");
+    }
+    let longer = format!("{ORDERS}      - {{ schema: {{ type: long }} }}");
+    assert_eq!(seed(&mut purged(false, 1), &longer), Ok(1), "the file's new version follows its latest");
+}
+
+#[test]
+fn a_rerun_finds_its_schemas_after_normalize_has_changed() {
+    let text = "schemas: { s: { type: JSON, schema: { type: string, description: d } } }";
+    for settings in [[false, true], [true, false]] {
+        let mut state = State::default();
+        let records = settings.map(|normalize| {
+            call(&mut state, "PUT /config", &json!({"normalize": normalize}).to_string());
+            seed(&mut state, text)
+        });
+        assert_eq!(records, [Ok(1), Ok(0)], "{settings:?}");
+    }
+}
+
+#[test]
 fn files_references_and_contexts_are_registered() {
     let folder = tempfile::tempdir().expect("a directory");
     std::fs::write(folder.path().join("a.proto"), "message A {}").expect("a file");
