@@ -88,7 +88,10 @@ impl Entry {
 fn entrypoint(arguments: &[OsString]) -> Result<(), Failure> {
     let Some((first, rest)) = arguments.split_first() else { return dispatch("start", arguments) };
     match Entry::of(&first.to_string_lossy()) {
-        Entry::Start => dispatch("start", arguments),
+        Entry::Start => match plan::script_for_options(&System)? {
+            Some(script) => Err(commands::replace_with(std::process::Command::new(script).args(arguments))),
+            None => dispatch("start", arguments),
+        },
         Entry::Rpk => {
             // Redpanda's script splits its arguments again, so Compose files have items such as `--smp 1`.
             let line = arguments.join(" ".as_ref());

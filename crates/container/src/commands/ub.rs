@@ -60,7 +60,7 @@ enum Action {
     /// Check a file or directory
     Path {
         path: PathBuf,
-        #[arg(value_parser = ["existence", "exists", "writable"])]
+        #[arg(value_parser = ["existence", "exists", "readable", "writable"])]
         check: String,
     },
 }
@@ -131,8 +131,9 @@ pub(crate) fn run(words: &[String]) -> Result<(), Failure> {
         }
         Action::Path { path, check } => {
             require(path.exists(), format!("{} does not exist", path.display()))?;
-            let is_denied = check == "writable" && platform::is_write_denied(&path);
-            require(!is_denied, format!("{} is not writable", path.display()))
+            let is_denied = check == "writable" && platform::is_write_denied(&path)
+                || check == "readable" && std::fs::File::open(&path).is_err();
+            require(!is_denied, format!("{} is not {check}", path.display()))
         }
     }
 }

@@ -117,6 +117,9 @@ pub(crate) const CUSTOM_SCRIPT: &str = "CUSTOM_INIT_SCRIPT";
 /// The image's default command.
 const APACHE_RUN: &str = "/etc/kafka/docker/run";
 const CONFLUENT_RUN: &str = "/etc/confluent/docker/run";
+const CONFLUENT_LAUNCH: &str = "/etc/confluent/docker/launch";
+/// Sourced by cp-kafka's scripts.
+const CONFLUENT_VARIABLES: &str = "/etc/confluent/docker/bash-config";
 /// Authorizers of clusters with ZooKeeper. They enforce the same ACLs as that of KRaft.
 const FORMER_AUTHORIZERS: [&str; 2] =
     ["kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"];
@@ -163,9 +166,41 @@ pub(crate) fn script_variables(program: &str, variables: Values) -> Values {
 /// Returns the program to run for the container's command. The default one also stands for that of cp-kafka, whose steps
 /// users replace, and a directory that is mounted at `/etc/kafka` hides it.
 pub(crate) fn program<'a>(command: &'a str, host: &dyn Host) -> &'a str {
-    let is_changed = |text: String| text.lines().count() != 2 || !text.contains("klamm container start");
-    let is_default = command == APACHE_RUN && !host.read(APACHE_RUN).is_ok_and(is_changed);
+    let is_default = command == APACHE_RUN && !host.read(APACHE_RUN).is_ok_and(|text| is_changed(&text));
     if is_default && host.exists(CONFLUENT_RUN) { CONFLUENT_RUN } else { command }
+}
+
+/// Returns the script that passes the container's arguments to the broker after cp-kafka's steps; `None` if it is hidden.
+///
+/// # Errors
+/// An edited copy of a script would drop the options.
+pub(crate) fn script_for_options(host: &dyn Host) -> Result<Option<&'static str>, ConfigError> {
+    let passes_on =
+        |path| host.read(path).is_ok_and(|text| text.contains(r#"launch "$@""#) || !is_changed(&text));
+    match [CONFLUENT_RUN, CONFLUENT_LAUNCH].into_iter().find(|path| !passes_on(path)) {
+        None => Ok(Some(CONFLUENT_RUN)),
+        Some(path) if host.exists(path) => Err(ConfigError(format!(
+            "{path} is replaced, and would not pass the command's arguments to klamm: set them as variables"
+        ))),
+        Some(_) => Ok(None),
+    }
+}
+
+/// False for the text of the image's own script that starts the broker.
+fn is_changed(text: &str) -> bool {
+    text.lines().count() != 2 || !text.contains("klamm container start")
+}
+
+/// Keeps the id of the data directory if a script exports one, which is usually a new random id at each start.
+pub(super) fn keep_cluster_id(setup: &mut Setup<'_>) {
+    let name = "CLUSTER_ID";
+    if setup.host.read(CONFLUENT_VARIABLES).is_ok_and(|text| text.contains(name))
+        && let Some(stored) = setup.stored("cluster.id")
+        && setup.variable(name).is_some_and(|id| id != stored)
+    {
+        setup.set_variable(name, stored);
+        setup.warn_unused(&[format!("{name} in {CONFLUENT_VARIABLES}")], "the data directory has an id");
+    }
 }
 
 /// Returns a line for `bash -c` that evaluates [`CUSTOM_SCRIPT`], and then runs its arguments with what the script exports.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::listeners::{ADVERTISED, LISTENERS, MAP};
 use super::setup::{Setup, items};
-use super::{Host, Values};
+use super::{Host, Values, templates};
 use klamm_config::ConfigError;
 
 const APACHE_MOUNTED: &str = "/mnt/shared/config";
@@ -28,7 +28,38 @@ const GRANTS: [&str; 2] = ["allow.everyone.if.no.acl.found", "super.users"];
 pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     use_former_directory(setup)?;
     link_mounted_files(setup);
-    read_mounted_file(setup)
+    match setup.config_file() {
+        Some(path)
+            if [CONFLUENT_FILE, BITNAMI_FILE].contains(&path.as_str()) && !is_mounted(setup, &path) =>
+        {
+            let keys = std::mem::take(&mut setup.file);
+            check_conflicts(setup, &path, &keys)?;
+            setup.file = keys;
+        }
+        Some(_) => {}
+        None => read_mounted_file(setup)?,
+    }
+    templates::check_mounted(setup)
+}
+
+fn is_mounted(setup: &Setup<'_>, path: &str) -> bool {
+    setup.host.mounts().iter().any(|mount| mount.point != "/" && Path::new(path).starts_with(&mount.point))
+}
+
+/// Warns of a file that is not read, unless its keys are set anyway. For a security key the container exits.
+pub(super) fn report_unread(
+    setup: &mut Setup<'_>,
+    path: &str,
+    mut keys: Values,
+    fix: &str,
+) -> Result<(), ConfigError> {
+    keys.retain(|key, value| setup.key(key).is_none_or(|set| set != value.trim()));
+    let text = format!("{path} is not read: {fix}");
+    if keys.iter().any(is_for_security) {
+        return Err(ConfigError(text));
+    }
+    setup.warnings.extend((!keys.is_empty()).then_some(text));
+    Ok(())
 }
 
 /// Serves keys and health checks that name Bitnami's copy of a mounted file. Unlike a copy, a link follows a renewed one.
@@ -80,9 +111,6 @@ fn use_former_directory(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
 
 /// Makes a mounted `server.properties` klamm's configuration file.
 fn read_mounted_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
-    if setup.config_file().is_some() {
-        return Ok(());
-    }
     let moved = setup.variable(MOUNTED_CONF_DIR).unwrap_or(BITNAMI_MOUNTED);
     let [of_apache, of_bitnami] =
         [APACHE_MOUNTED, moved].map(|directory| format!("{directory}/server.properties"));
@@ -95,12 +123,7 @@ fn read_mounted_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     };
     setup.warn_unused(others, &format!("{path} is read instead"));
     let keys = setup.host.properties(path)?;
-    let is_mounted = setup
-        .host
-        .mounts()
-        .iter()
-        .any(|mount| mount.point != "/" && Path::new(path).starts_with(&mount.point));
-    if path == BITNAMI_FILE && *path != of_bitnami && !is_mounted {
+    if path == BITNAMI_FILE && *path != of_bitnami && !is_mounted(setup, path) {
         check_conflicts(setup, path, &keys)?;
     }
     setup.file = keys;
@@ -120,7 +143,8 @@ fn read_mounted_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     if *path != of_apache {
         setup.preferred_directory = setup.file.remove("log.dirs");
     }
-    Ok(())
+    let hidden = setup.host.properties(CONFLUENT_FILE).unwrap_or_default();
+    report_unread(setup, CONFLUENT_FILE, hidden, &format!("move its keys to {path}"))
 }
 
 /// Reads a file that belongs to the scripts of an image, if the user has put keys there.
@@ -145,6 +169,9 @@ fn read_internal_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
 /// Reports keys that a script has added to a file, and that variables override. In the images, the order of the steps
 /// decides which of the two wins.
 fn check_conflicts(setup: &mut Setup<'_>, path: &str, keys: &Values) -> Result<(), ConfigError> {
+    if templates::prefer_rendered(setup, path, keys) {
+        return Ok(());
+    }
     for entry @ (key, value) in keys {
         if setup.key(key).is_none_or(|set| set == value.trim()) {
             continue;

@@ -20,7 +20,7 @@ mod zookeeper;
 use std::collections::BTreeMap;
 
 use crate::Handover;
-pub(crate) use dialects::{CUSTOM_SCRIPT, custom_script_line, program, script_variables};
+pub(crate) use dialects::{CUSTOM_SCRIPT, custom_script_line, program, script_for_options, script_variables};
 use klamm_config::ConfigError;
 pub(crate) use redpanda::{SETTINGS_FILE, Translation, translate_property};
 use setup::Setup;
@@ -143,6 +143,7 @@ pub(crate) fn make(
     listeners::apply(&mut setup)?;
     let is_alone = zookeeper::apply(&mut setup)?;
     volumes::apply(&mut setup)?;
+    dialects::keep_cluster_id(&mut setup);
     let mark = zookeeper::guard_directory(&setup, is_alone)?;
     setup.complete_node_id();
     setup.warn_of_hidden_variables();

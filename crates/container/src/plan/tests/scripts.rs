@@ -1,6 +1,6 @@
 //! Start commands and scripts that rely on the internals of an image.
 
-use super::super::files::BITNAMI_FILE;
+use super::super::files::{BITNAMI_FILE, CONFLUENT_FILE};
 use super::*;
 
 #[test]
@@ -140,23 +140,67 @@ fn what_a_copy_of_confluents_configure_exports_reaches_the_broker() {
     assert_eq!(listeners, "A://0.0.0.0:1,B://0.0.0.0:2");
     assert!(bound_listeners("kafka:1").is_err());
 
-    let exported = pairs(&format!("{own}\nKAFKA_LISTENERS={listeners}\nKAFKA_BROKER_RACK=a\\\\b\\nc"));
+    let more = "KAFKA_BROKER_RACK=a\\\\b\\nä\nKAFKA_LOG_DIRS=/var/lib/kafka/data";
+    let exported = pairs(&format!("{own}\nKAFKA_LISTENERS={listeners}\n{more}"));
     let text = render(template, &exported, &Container::default()).expect("the keys");
-    let keys = format!(
-        "advertised.listeners=A://kafka:1, B://[::1]:2\nbroker.rack=a\\\\b\\nc\nlisteners={listeners}\n"
+    let (advertised, bound) =
+        ("advertised.listeners=A://kafka:1, B://[::1]:2", format!("listeners={listeners}"));
+    assert_eq!(
+        text.lines().skip(1).collect::<Vec<_>>(),
+        [advertised, r"broker.rack=a\\b\u000a\u00e4", &bound]
     );
-    assert_eq!(text, keys);
-    let started = Container::default().file("/etc/kafka/kafka.properties", &text).start(own);
-    assert_eq!(started.key("listeners"), listeners);
+
+    let container = Container::default().file(CONFLUENT_FILE, &text);
+    for (start, arguments) in [(Start::Variables, ""), (Start::File, CONFLUENT_FILE)] {
+        let started = container.plan(start, arguments, &own.replace("kafka", "PLACEHOLDER")).expect("a plan");
+        assert_eq!(started.key("listeners"), listeners);
+        assert_eq!(started.variable("KAFKA_ADVERTISED_LISTENERS"), "", "the script has changed it");
+    }
 }
 
 #[test]
-fn a_users_template_is_refused() {
-    let render = |name: &str, container: &Container| {
-        render(&format!("/etc/confluent/docker/{name}.template"), &pairs("KAFKA_X=1"), container).ok()
+fn a_template_with_keys_of_its_own_is_reported() {
+    let path = |name: &str| format!("/etc/confluent/docker/{name}.template");
+    let render = |name: &str, text: &str| {
+        render(&path(name), &pairs("KAFKA_X=1"), &Container::default().file(&path(name), text)).ok()
     };
-    let mounted = Container::default().file("/etc/confluent/docker/kafka.properties.template", "x={{ y }}");
-    assert_eq!(render("kafka.properties", &mounted), None);
-    assert_eq!(render("kafka_jaas.conf", &mounted), None);
-    assert_eq!(render("log4j2.yaml", &mounted), Some(String::new()));
+    assert!(render("kafka.properties", "{% set a = 1 %}\n{{name}}={{value}}").is_some());
+    assert_eq!(render("kafka.properties", "x={{ y }}"), None);
+    assert_eq!(render("kafka_jaas.conf", ""), None);
+    assert_eq!(render("log4j2.yaml", "x=1"), Some(String::new()));
+
+    let mounted = |text| Container::default().file(&path("kafka.properties"), text);
+    assert!(mounted("num.partitions=2").start("").warnings().contains("is not read"));
+    assert!(mounted("authorizer.class.name=a").error("").contains("is not read"));
+}
+
+#[test]
+fn security_keys_that_a_script_appends_are_never_dropped() {
+    let appended = || Container::default().file(CONFLUENT_FILE, "listeners=SSL://:1");
+    let named = appended().plan(Start::File, CONFLUENT_FILE, "KAFKA_LISTENERS=A://:1");
+    assert!(named.is_err_and(|error| error.contains("different values")));
+    assert!(appended().file("/mnt/shared/config/server.properties", "").error("").contains("is not read"));
+}
+
+#[test]
+fn options_follow_the_steps_of_cp_kafka_or_are_refused() {
+    let (run, launch) = ("/etc/confluent/docker/run", "/etc/confluent/docker/launch");
+    let own_run = include_str!("../../../../../packages/image/root/etc/confluent/docker/run");
+    let own_launch = "#!/bin/bash\nexec /usr/bin/klamm container start \"$@\"\n";
+    let with = |of_run, of_launch| {
+        script_for_options(&Container::default().file(run, of_run).file(launch, of_launch))
+    };
+    assert_eq!(with(own_run, own_launch).ok(), Some(Some(run)));
+    assert!(with("exec launch", own_launch).is_err() && with(own_run, "exec kafka-server-start x").is_err());
+    assert_eq!(script_for_options(&Container::default()).ok(), Some(None));
+}
+
+#[test]
+fn a_random_cluster_id_of_a_script_yields_to_the_stored_one() {
+    let stored = Container::default()
+        .file("/var/lib/kafka/data/meta.properties", "cluster.id=old")
+        .file("/var/lib/kafka/data/db/CURRENT", "");
+    assert_eq!(stored.start("CLUSTER_ID=new").variable("CLUSTER_ID"), "new");
+    let exported = stored.file("/etc/confluent/docker/bash-config", "export CLUSTER_ID=new");
+    assert_eq!(exported.start("CLUSTER_ID=new").variable("CLUSTER_ID"), "old");
 }
