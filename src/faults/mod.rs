@@ -55,6 +55,8 @@ pub struct Faults {
     events: Mutex<Option<Arc<dyn Events>>>,
     gate: watch::Sender<Gate>,
     fetches: Mutex<Fetches>,
+    /// Requests of [`SESSION_APIS`] that have passed the gate.
+    renewals: TaskTracker,
 }
 
 /// Fetches that arrived since the last rule about fetches was added.
@@ -92,6 +94,7 @@ impl Faults {
             events: Mutex::default(),
             gate: watch::Sender::new(Gate::Open),
             fetches: Mutex::default(),
+            renewals: TaskTracker::new(),
         }
     }
 
@@ -105,6 +108,25 @@ impl Faults {
         let mut gate = self.gate.subscribe();
         // The sender lives in `self`.
         gate.wait_for(|gate| *gate != Gate::Closed).await.is_ok_and(|gate| *gate == Gate::Open)
+    }
+
+    /// Like [`Self::enter`]. A request that renews a session also gets a guard, to hold while it is served.
+    pub(crate) async fn enter_as(&self, api: &str) -> Result<Option<TaskTrackerToken>, Gate> {
+        while self.enter().await {
+            let guard = SESSION_APIS.contains(&api).then(|| self.renewals.token());
+            // If the gate has closed meanwhile, `drain_renewals` may have missed the guard.
+            if *self.gate.borrow() == Gate::Open {
+                return Ok(guard);
+            }
+        }
+        Err(Gate::Cut)
+    }
+
+    /// With the gate closed, waits for the requests in flight that renew a session.
+    pub(crate) async fn drain_renewals(&self) {
+        self.renewals.close();
+        // A commit may be waiting for a stopped replica.
+        let _ = tokio::time::timeout(INTERRUPT_TIMEOUT, self.renewals.wait()).await;
     }
 
     /// Sets the handler that runs events.
@@ -255,6 +277,28 @@ impl Faults {
 
 /// APIs that wait for records.
 const WAITING_APIS: [&str; 2] = ["Fetch", "ShareFetch"];
+/// Requests that renew the session of a group's member, and wait for no other client.
+const SESSION_APIS: [&str; 5] =
+    ["Heartbeat", "ConsumerGroupHeartbeat", "ShareGroupHeartbeat", "StreamsGroupHeartbeat", "OffsetCommit"];
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum time that `hang` withholds a response.
 const HANG_MAX: Duration = Duration::from_secs(600);
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_jump_waits_for_heartbeats_that_have_passed_the_gate() {
+        let faults = Faults::new(0);
+        let [heartbeat, fetch] = [faults.enter_as("Heartbeat").await, faults.enter_as("Fetch").await];
+        assert!(matches!((&heartbeat, fetch), (Ok(Some(_)), Ok(None))));
+        faults.set_gate(Gate::Closed);
+        assert!(faults.enter_as("Heartbeat").now_or_never().is_none());
+        assert!(faults.drain_renewals().now_or_never().is_none());
+        drop(heartbeat);
+        assert!(faults.drain_renewals().now_or_never().is_some());
+    }
+}

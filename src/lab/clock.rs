@@ -95,6 +95,9 @@ impl VirtualCluster {
             self.faults.set_gate(Gate::Closed);
             Opening(&self.faults)
         });
+        if sessions_expire {
+            self.faults.drain_renewals().await;
+        }
         let before = poll(|| self.facts()).await?;
         let by_ms = match change {
             ClockChange::Forward { by_ms, .. } => by_ms,

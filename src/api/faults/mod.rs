@@ -69,9 +69,11 @@ async fn run(
 ) -> Result<Option<Encoded>, Disconnect> {
     // Nodes say in this request what they are.
     let passes = request.header.api_key == API_VERSIONS || is_of_klamm(&context);
-    if !passes && !faults.enter().await {
-        return Err(Disconnect::Injected);
-    }
+    let renewal = if passes {
+        None
+    } else {
+        faults.enter_as(request.api.name).await.map_err(|_| Disconnect::Injected)?
+    };
     let began = Instant::now();
     let (api, header) = (request.api, request.header.clone());
     let broker = Arc::clone(&context.broker);
@@ -97,8 +99,8 @@ async fn run(
     let context = Context { interrupt, ..context };
     // Only the response shows whether there are records to damage.
     let mut decision = faults.decide_among(|action| *action != Action::Corrupt, &call, &targets);
-    // A new rule does not wait for a fetch that another rule may hold for any time.
-    let running = running.filter(|_| decision.is_none());
+    // A new rule or a jump does not wait for a request that a rule may hold for any time.
+    let running = running.or(renewal).filter(|_| decision.is_none());
     let mut outcome = match &decision {
         None => serve(request, context)?.await,
         Some(decision) => act(request, context, &faults, decision, &names, serve).await,
