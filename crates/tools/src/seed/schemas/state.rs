@@ -153,50 +153,52 @@ impl State {
                 }
                 _ => {}
             }
-            let is_superseded = self.superseded(name, &segment, versions)?;
-            for (index, version) in versions.iter().enumerate() {
-                let added = self.add(name, &segment, version, is_superseded(index), &mut log, warnings);
+            let (found, first_new) = self.find_all(name, &segment, versions)?;
+            for (index, (version, found)) in versions.iter().zip(found).enumerate() {
+                let added = if found.is_none() && index < first_new {
+                    skip(name, version, warnings)
+                } else {
+                    self.add(name, &segment, version, found, &mut log, warnings)
+                };
                 added.map_err(|problem| version.node.at(format!("subject {name}: {problem}")))?;
             }
         }
         Ok(log)
     }
 
-    /// The version of the subject that has this schema, also if it is soft-deleted, or if the subject's `normalize` has
-    /// changed since it was registered.
-    fn find(&self, name: &str, segment: &str, body: &str) -> Option<Value> {
-        let look_up = |state: &Self, query: &str| {
-            let (found, _) =
-                state.decide("POST", &format!("/subjects/{segment}?deleted=true{query}"), body).ok()?;
-            // A lookup also searches the other contexts.
-            (found["subject"] == name.trim_start_matches(":.:")).then_some(found)
-        };
-        look_up(self, "").or_else(|| look_up(self, "&normalize=true")).or_else(|| {
-            let mut verbatim = Self { registry: self.registry.clone() };
-            let key = json!({"keytype": "CONFIG", "subject": name.trim_start_matches(":.:"), "magic": 0});
-            verbatim.apply(Some(key.to_string().as_bytes()), Some(br#"{"normalize":false}"#));
-            look_up(&verbatim, "")
-        })
-    }
-
-    /// Tells by its index whether a missing version may have been deleted permanently after the subject had moved on. It
-    /// would come back as the latest.
-    fn superseded(
+    /// Returns the subject's version for each of the file, and the index from which missing ones may be added: after the
+    /// subject's latest. An earlier one would displace it.
+    fn find_all(
         &self,
         name: &str,
         segment: &str,
         versions: &[Version<'_>],
-    ) -> Result<impl Fn(usize) -> bool + use<>, String> {
-        let listed = self.decide("GET", &format!("/subjects/{segment}/versions?deleted=true"), "");
-        let numbers = listed.ok().and_then(|(numbers, _)| numbers.as_array().cloned()).unwrap_or_default();
-        let has_gap = numbers.last().is_some_and(|last| *last != numbers.len());
-        let mut found = Vec::new();
-        for version in versions.iter().filter(|_| has_gap) {
-            found.push(self.find(name, segment, &body(version)?).map(|found| found["version"].clone()));
+    ) -> Result<(Vec<Option<Value>>, usize), String> {
+        let subject = name.trim_start_matches(":.:");
+        let look_up = |state: &Self, query: &str, body: &str| {
+            let (found, _) =
+                state.decide("POST", &format!("/subjects/{segment}?deleted=true{query}"), body).ok()?;
+            // A lookup also searches the other contexts.
+            (found["subject"] == subject).then_some(found)
+        };
+        let bodies = versions.iter().map(body).collect::<Result<Vec<_>, _>>()?;
+        let mut found: Vec<_> = bodies.iter().map(|body| look_up(self, "", body)).collect();
+        // The subject's `normalize` may have changed since a version was registered.
+        let mut verbatim = Self { registry: self.registry.clone() };
+        let key = json!({"keytype": "CONFIG", "subject": subject, "magic": 0});
+        verbatim.apply(Some(key.to_string().as_bytes()), Some(br#"{"normalize":false}"#));
+        let taken: Vec<_> = found.iter().flatten().map(|found| found["version"].clone()).collect();
+        for (found, body) in found.iter_mut().zip(&bodies).filter(|(found, _)| found.is_none()) {
+            let other = look_up(&verbatim, "", body).or_else(|| look_up(self, "&normalize=true", body));
+            *found = other.filter(|other| !taken.contains(&other["version"]));
         }
-        let is_latest_foreign = !found.contains(&numbers.last().cloned());
-        let last_found = found.iter().rposition(Option::is_some);
-        Ok(move |index| has_gap && (is_latest_foreign || last_found.is_some_and(|last| index < last)))
+        let listed = self.decide("GET", &format!("/subjects/{segment}/versions"), "").unwrap_or_default().0;
+        let first_new = listed.as_array().and_then(|numbers| numbers.last()).map_or(0, |latest| {
+            let is_latest =
+                |found: &Option<Value>| found.as_ref().is_some_and(|found| found["version"] == *latest);
+            found.iter().position(is_latest).unwrap_or(versions.len())
+        });
+        Ok((found, first_new))
     }
 
     fn add(
@@ -204,12 +206,11 @@ impl State {
         name: &str,
         segment: &str,
         version: &Version<'_>,
-        is_superseded: bool,
+        found: Option<Value>,
         log: &mut Vec<Record>,
         warnings: &mut Vec<String>,
     ) -> Result<(), String> {
-        let body = body(version)?;
-        let found = match self.find(name, segment, &body) {
+        let found = match found {
             // A soft-deleted version would come back as the latest.
             Some(found) => {
                 let number = &found["version"];
@@ -220,14 +221,7 @@ impl State {
                 }
                 found
             }
-            None if is_superseded => {
-                warnings.push(version.node.at(format!(
-                    "this schema is not registered, as subject {name} has lost a version to a permanent deletion and has a \
-                     later one: remove it from the file, or register it through the REST API"
-                )));
-                return Ok(());
-            }
-            None => self.change("POST", &format!("/subjects/{segment}/versions"), &body, log)?,
+            None => self.change("POST", &format!("/subjects/{segment}/versions"), &body(version)?, log)?,
         };
         version.id.filter(|id| found["id"] != *id).map_or(Ok(()), |id| {
             Err(format!(
@@ -237,6 +231,19 @@ impl State {
             ))
         })
     }
+}
+
+/// Warns of a version that is not registered. It fails if records may have its id.
+fn skip(name: &str, version: &Version<'_>, warnings: &mut Vec<String>) -> Result<(), String> {
+    let text = format!(
+        "this schema is not registered, as it would displace the latest version of subject {name}: list it after that \
+         one under versions, or remove it"
+    );
+    if version.id.is_some() {
+        return Err(text);
+    }
+    warnings.push(version.node.at(text));
+    Ok(())
 }
 
 fn body(version: &Version<'_>) -> Result<String, String> {

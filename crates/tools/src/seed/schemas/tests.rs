@@ -55,24 +55,37 @@ fn a_rerun_adds_nothing_and_keeps_later_changes() {
 }
 
 #[test]
-fn a_rerun_does_not_make_a_permanently_deleted_version_the_latest() {
-    let purged = |is_evolved: bool, version: u8| {
+fn a_rerun_does_not_displace_the_latest_version() {
+    let without_ids = ORDERS.replace("id: 1, ", "").replace("id: 2, ", "");
+    let purged = |path: &str, is_evolved: bool| {
         let mut state = seeded(ORDERS);
-        if is_evolved {
-            call(&mut state, "POST /subjects/orders-value/versions", r#"{"schema":"\"long\""}"#);
-        }
         for query in ["", "?permanent=true"] {
-            call(&mut state, &format!("DELETE /subjects/orders-value/versions/{version}{query}"), "");
+            call(&mut state, &format!("DELETE /subjects/orders-value{path}{query}"), "");
+        }
+        if is_evolved {
+            call(&mut state, "PUT /config/orders-value", r#"{"compatibility":"NONE"}"#);
+            call(&mut state, "POST /subjects/orders-value/versions", r#"{"schema":"\"long\""}"#);
         }
         state
     };
-    for (is_evolved, version) in [(false, 1), (true, 1), (true, 2)] {
-        let (records, warnings) =
-            seed_in(Path::new("."), &mut purged(is_evolved, version), ORDERS).expect("a rerun");
-        assert!(records == 0 && warnings.concat().contains("permanent deletion"), "{warnings:?}");
+    for (path, is_evolved) in
+        [("/versions/1", false), ("/versions/1", true), ("/versions/2", true), ("", true)]
+    {
+        let mut state = purged(path, is_evolved);
+        let (records, warnings) = seed_in(Path::new("."), &mut state, &without_ids).expect("a rerun");
+        assert!(records == 0 && warnings.concat().contains("would displace"), "{path}: {warnings:?}");
+        assert!(seed(&mut state, ORDERS).is_err(), "records may have the id of the skipped version");
     }
-    let longer = format!("{ORDERS}      - {{ schema: {{ type: long }} }}");
-    assert_eq!(seed(&mut purged(false, 1), &longer), Ok(1), "the file's new version follows its latest");
+    let longer = format!("{without_ids}      - {{ schema: {{ type: long }} }}");
+    assert_eq!(seed(&mut purged("/versions/1", false), &longer), Ok(1), "it follows the latest");
+}
+
+#[test]
+fn versions_that_differ_only_before_normalization_are_distinct() {
+    let first =
+        "schemas:\n  s:\n    versions:\n      - { type: JSON, schema: { description: d, type: string } }\n";
+    let both = format!("{first}      - {{ type: JSON, schema: {{ type: string, description: d }} }}");
+    assert_eq!((seed(&mut State::default(), &both), seed(&mut seeded(first), &both)), (Ok(2), Ok(1)));
 }
 
 #[test]
