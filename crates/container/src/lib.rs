@@ -89,7 +89,12 @@ fn entrypoint(arguments: &[OsString]) -> Result<(), Failure> {
     let Some((first, rest)) = arguments.split_first() else { return dispatch("start", arguments) };
     match Entry::of(&first.to_string_lossy()) {
         Entry::Start => match plan::script_for_options(&System)? {
-            Some(script) => Err(commands::replace_with(std::process::Command::new(script).args(arguments))),
+            Some(script) => {
+                let variables = arguments.iter().map_while(|word| plan::assignment(word.to_str()?));
+                Err(commands::replace_with(
+                    std::process::Command::new(script).args(arguments).envs(variables),
+                ))
+            }
             None => dispatch("start", arguments),
         },
         Entry::Rpk => {

@@ -166,29 +166,28 @@ pub(crate) fn script_variables(program: &str, variables: Values) -> Values {
 /// Returns the program to run for the container's command. The default one also stands for that of cp-kafka, whose steps
 /// users replace, and a directory that is mounted at `/etc/kafka` hides it.
 pub(crate) fn program<'a>(command: &'a str, host: &dyn Host) -> &'a str {
-    let is_default = command == APACHE_RUN && !host.read(APACHE_RUN).is_ok_and(|text| is_changed(&text));
+    let is_changed = |text: String| text.lines().count() != 2 || !text.contains("klamm container start");
+    let is_default = command == APACHE_RUN && !host.read(APACHE_RUN).is_ok_and(is_changed);
     if is_default && host.exists(CONFLUENT_RUN) { CONFLUENT_RUN } else { command }
 }
 
-/// Returns the script that passes the container's arguments to the broker after cp-kafka's steps; `None` if it is hidden.
+/// Returns the script that passes the container's arguments to the broker, after the steps of the default command. `None`
+/// if a mount hides it.
 ///
 /// # Errors
-/// An edited copy of a script would drop the options.
+/// A replaced script would drop the arguments.
 pub(crate) fn script_for_options(host: &dyn Host) -> Result<Option<&'static str>, ConfigError> {
-    let passes_on =
-        |path| host.read(path).is_ok_and(|text| text.contains(r#"launch "$@""#) || !is_changed(&text));
-    match [CONFLUENT_RUN, CONFLUENT_LAUNCH].into_iter().find(|path| !passes_on(path)) {
-        None => Ok(Some(CONFLUENT_RUN)),
-        Some(path) if host.exists(path) => Err(ConfigError(format!(
+    let steps: &[(&str, &str)] = match program(APACHE_RUN, host) {
+        CONFLUENT_RUN => &[(CONFLUENT_RUN, r#"launch "$@""#), (CONFLUENT_LAUNCH, r#""$@""#)],
+        _ => &[(APACHE_RUN, r#""$@""#)],
+    };
+    match steps.iter().find(|(path, call)| !host.read(path).is_ok_and(|text| text.contains(call))) {
+        None => Ok(Some(steps[0].0)),
+        Some((path, _)) if host.exists(path) => Err(ConfigError(format!(
             "{path} is replaced, and would not pass the command's arguments to klamm: set them as variables"
         ))),
         Some(_) => Ok(None),
     }
-}
-
-/// False for the text of the image's own script that starts the broker.
-fn is_changed(text: &str) -> bool {
-    text.lines().count() != 2 || !text.contains("klamm container start")
 }
 
 /// Keeps the id of the data directory if a script exports one, which is usually a new random id at each start.

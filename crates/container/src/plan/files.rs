@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::listeners::{ADVERTISED, LISTENERS, MAP};
-use super::setup::{Setup, items};
-use super::{Host, Values, templates};
+use super::setup::{Setup, Source, items};
+use super::{Host, Mount, Values, templates};
 use klamm_config::ConfigError;
 
 const APACHE_MOUNTED: &str = "/mnt/shared/config";
@@ -30,7 +30,7 @@ pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     link_mounted_files(setup);
     match setup.config_file() {
         Some(path)
-            if [CONFLUENT_FILE, BITNAMI_FILE].contains(&path.as_str()) && !is_mounted(setup, &path) =>
+            if [CONFLUENT_FILE, BITNAMI_FILE].contains(&path.as_str()) && is_generated(setup.host, &path) =>
         {
             let keys = std::mem::take(&mut setup.file);
             check_conflicts(setup, &path, &keys)?;
@@ -39,11 +39,19 @@ pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
         Some(_) => {}
         None => read_mounted_file(setup)?,
     }
+    if let Some(path) = setup.config_file().filter(|path| path != CONFLUENT_FILE)
+        && is_generated(setup.host, CONFLUENT_FILE)
+    {
+        let keys = setup.host.properties(CONFLUENT_FILE)?;
+        report_unread(setup, CONFLUENT_FILE, keys, &format!("move its keys to {path}"))?;
+    }
     templates::check_mounted(setup)
 }
 
-fn is_mounted(setup: &Setup<'_>, path: &str) -> bool {
-    setup.host.mounts().iter().any(|mount| mount.point != "/" && Path::new(path).starts_with(&mount.point))
+/// True for a file that scripts have written, as it is not mounted.
+pub(super) fn is_generated(host: &dyn Host, path: &str) -> bool {
+    let holds = |mount: &Mount| mount.point != "/" && Path::new(path).starts_with(&mount.point);
+    host.exists(path) && !host.mounts().iter().any(holds)
 }
 
 /// Warns of a file that is not read, unless its keys are set anyway. For a security key the container exits.
@@ -123,7 +131,7 @@ fn read_mounted_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     };
     setup.warn_unused(others, &format!("{path} is read instead"));
     let keys = setup.host.properties(path)?;
-    if path == BITNAMI_FILE && *path != of_bitnami && !is_mounted(setup, path) {
+    if path == BITNAMI_FILE && *path != of_bitnami && is_generated(setup.host, path) {
         check_conflicts(setup, path, &keys)?;
     }
     setup.file = keys;
@@ -143,8 +151,7 @@ fn read_mounted_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     if *path != of_apache {
         setup.preferred_directory = setup.file.remove("log.dirs");
     }
-    let hidden = setup.host.properties(CONFLUENT_FILE).unwrap_or_default();
-    report_unread(setup, CONFLUENT_FILE, hidden, &format!("move its keys to {path}"))
+    Ok(())
 }
 
 /// Reads a file that belongs to the scripts of an image, if the user has put keys there.
@@ -173,7 +180,7 @@ fn check_conflicts(setup: &mut Setup<'_>, path: &str, keys: &Values) -> Result<(
         return Ok(());
     }
     for entry @ (key, value) in keys {
-        if setup.key(key).is_none_or(|set| set == value.trim()) {
+        if setup.find(key).is_none_or(|(set, source)| set == value.trim() || source == Source::Override) {
             continue;
         }
         if is_for_security(entry) {

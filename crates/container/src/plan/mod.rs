@@ -125,6 +125,10 @@ pub(crate) fn make(
                 "usage: kafka-server-start [-daemon] FILE [--override KEY=VALUE]…".to_owned(),
             ));
         }
+        // A copy of cp-kafka's `launch` names this file, and must not hide the user's own.
+        Start::File if arguments[0] == files::CONFLUENT_FILE && files::is_generated(host, &arguments[0]) => {
+            arguments.remove(0);
+        }
         Start::File => drop(variables.insert("KLAMM_CONFIG".to_owned(), arguments.remove(0))),
         Start::Format => {}
         Start::Redpanda => flags = std::mem::take(&mut arguments),
@@ -163,7 +167,7 @@ pub(crate) fn make(
 }
 
 /// Parses `NAME=VALUE`.
-fn assignment(argument: &str) -> Option<(String, String)> {
+pub(crate) fn assignment(argument: &str) -> Option<(String, String)> {
     let (name, value) = argument.split_once('=')?;
     let is_name = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     is_name.then(|| (name.to_owned(), value.to_owned()))

@@ -180,6 +180,13 @@ fn security_keys_that_a_script_appends_are_never_dropped() {
     let named = appended().plan(Start::File, CONFLUENT_FILE, "KAFKA_LISTENERS=A://:1");
     assert!(named.is_err_and(|error| error.contains("different values")));
     assert!(appended().file("/mnt/shared/config/server.properties", "").error("").contains("is not read"));
+    assert!(appended().file("/own", "").error("KLAMM_CONFIG=/own").contains("is not read"));
+    let overridden = format!("{CONFLUENT_FILE} --override listeners=SSL://:2");
+    assert!(appended().plan(Start::File, &overridden, "").is_ok());
+
+    let launched = Container::default().file(CONFLUENT_FILE, "").file("/own", "");
+    let started = launched.plan(Start::File, CONFLUENT_FILE, "KLAMM_CONFIG=/own").expect("a plan");
+    assert_eq!(started.variable("KLAMM_CONFIG"), "/own");
 }
 
 #[test]
@@ -193,6 +200,10 @@ fn options_follow_the_steps_of_cp_kafka_or_are_refused() {
     assert_eq!(with(own_run, own_launch).ok(), Some(Some(run)));
     assert!(with("exec launch", own_launch).is_err() && with(own_run, "exec kafka-server-start x").is_err());
     assert_eq!(script_for_options(&Container::default()).ok(), Some(None));
+    let apache = "/etc/kafka/docker/run";
+    let replaced =
+        |text| script_for_options(&Container::default().file(run, own_run).file(apache, text)).ok();
+    assert_eq!([r#"exec klamm "$@""#, "exec klamm"].map(replaced), [Some(Some(apache)), None]);
 }
 
 #[test]
