@@ -210,37 +210,48 @@ fn http_users(listeners: &[&Bound], by_certificate: Option<&Bound>) -> HttpUsers
     }
 }
 
-/// First listener with TLS that is preferred, or else the first with TLS.
-fn for_https<'a>(listeners: &[&'a Bound], is_preferred: fn(&Bound) -> bool) -> Option<&'a Bound> {
-    let with_tls = || listeners.iter().copied().filter(|one| one.tls.is_some());
-    with_tls().find(|one| is_preferred(one)).or_else(|| with_tls().next())
-}
-
 /// On the admin port, a SASL_SSL listener's certificate or SASL credentials suffice alone.
 fn admin_security(bound: &[Bound]) -> HttpSecurity {
     let listeners: Vec<_> = bound.iter().collect();
-    let https = for_https(&listeners, Bound::has_passwords);
+    let with_tls = || bound.iter().filter(|one| one.tls.is_some());
+    let https = with_tls().find(|one| one.has_passwords()).or_else(|| with_tls().next());
     HttpSecurity {
         users: Arc::new(http_users(&listeners, https)),
         tls: https.and_then(|one| one.tls.clone()),
     }
 }
 
-/// The registry serves applications, so their listeners come before those of the nodes, and the strictest is first.
+/// The registry serves applications, so it follows the listener that they are most likely to use.
 fn registry_security(bound: &[Bound], inter_broker: &str) -> HttpSecurity {
+    let has_secrets = |one: &Bound| one.has_passwords() || one.has_signed_tokens();
+    let admits_certificates = |one: &Bound| one.asks_for_certificates() && !one.config.protocol.has_sasl();
     let mut listeners: Vec<_> = bound.iter().collect();
     listeners.sort_by_key(|one| {
-        (!one.config.kind.serves_broker(), one.config.name == inter_broker, !one.needs_both())
+        let is_private = (one.sockets.local().ip().is_loopback(), one.config.name == inter_broker);
+        (
+            !one.config.kind.serves_broker(),
+            is_private,
+            !one.needs_both(),
+            !has_secrets(one),
+            one.tls.is_none(),
+        )
     });
-    let https = for_https(&listeners, Bound::has_login);
-    let first_needs_both =
-        |has: fn(&Bound) -> bool| listeners.iter().find(|one| has(one)).is_some_and(|one| one.needs_both());
-    let is_strict = first_needs_both(Bound::has_login);
-    let users = HttpUsers {
-        passwords_need_certificate: is_strict || first_needs_both(Bound::has_passwords),
-        tokens_need_certificate: is_strict || first_needs_both(Bound::has_signed_tokens),
-        ..http_users(&listeners, https.filter(|one| !one.config.protocol.has_sasl()))
+    let first = |has: &dyn Fn(&Bound) -> bool| listeners.iter().copied().find(|one| has(one));
+    let main = first(&|one| has_secrets(one) || admits_certificates(one));
+    // The handshake of another listener must not lock out the users of the main one.
+    let https = main
+        .filter(|one| one.tls.is_some())
+        .or_else(|| first(&|one| one.tls.is_some() && one.protection().client_auth != ClientAuth::Required));
+    let needs_both = |has: fn(&Bound) -> bool| first(&has).is_some_and(Bound::needs_both);
+    let is_strict = needs_both(Bound::has_login);
+    let mut users = HttpUsers {
+        passwords_need_certificate: is_strict || needs_both(Bound::has_passwords),
+        tokens_need_certificate: is_strict || needs_both(Bound::has_signed_tokens),
+        ..http_users(&listeners, https.filter(|one| admits_certificates(one)))
     };
+    if main.is_some_and(|one| !has_secrets(one) && one.protection().client_auth == ClientAuth::Required) {
+        (users.passwords, users.tokens) = (None, None);
+    }
     HttpSecurity { users: Arc::new(users), tls: https.and_then(|one| one.tls.clone()) }
 }
 

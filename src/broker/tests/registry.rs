@@ -422,7 +422,7 @@ async fn a_login_takes_both_credentials_where_its_listener_does() {
     let secrets = TempDir::new().unwrap();
     let year = i32::try_from(1970 + Clock::system().now_ms() / (36_525 * 864_000)).unwrap();
     let made = DevelopmentCertificates::make(secrets.path(), &["localhost".to_owned()], year).unwrap();
-    let module = r#"org.apache.kafka.common.security.plain.PlainLoginModule required user_bob="two";"#;
+    let module = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="bob" password="two" user_bob="two";"#;
     let other = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="bob" password="one" user_bob="one";"#;
     let alone = "PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0";
     let second = "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0";
@@ -431,12 +431,16 @@ async fn a_login_takes_both_credentials_where_its_listener_does() {
         (alone, "required", "two", "401"),
         (alone, "requested", "two", "200"),
         (second, "required", "one", "401"),
-        (second, "requested", "one", "200"),
+        (second, "requested", "two", "200"),
+        ("SASL_SSL://0.0.0.0:0,SASL_PLAINTEXT://127.0.0.1:0", "required", "one", "401"),
+        ("PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0,SASL_SSL://127.0.0.1:0", "none", "two", "200"),
+        ("SSL://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "none", "one", "200"),
         (after_nodes, "required", "two", "401"),
         (after_nodes, "none", "two", "200"),
     ] {
         let keys = [
             ("listeners", listeners),
+            ("listener.name.ssl.ssl.client.auth", "required"),
             ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
             ("listener.name.sasl_plaintext.plain.sasl.jaas.config", other),
             ("sasl.enabled.mechanisms", "PLAIN"),
@@ -453,6 +457,7 @@ async fn a_login_takes_both_credentials_where_its_listener_does() {
         let (head, body) = send(&url, "GET /subjects", &login, "").await;
         assert!(head.starts_with(&format!("HTTP/1.1 {status}")), "{listeners}, {client_auth}: {body}");
         assert!(broker.node().registry.users.certificates.is_none(), "a certificate alone is no login");
+        assert_eq!(broker.node().registry.tls.is_some(), listeners.contains("SASL_SSL"), "{listeners}");
         broker.shutdown().await;
     }
 }
