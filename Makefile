@@ -215,6 +215,10 @@ lab-repeat: $(if $(KLAMM_BIN),,test-build) ## Run the lab's Python and Go tests 
 bench-lab: dist/klamm ## Measure what clusters of the lab cost, with their snapshots, clocks and seeds
 	KLAMM_BIN=$(CURDIR)/dist/klamm integration/lab/bench
 
+.PHONY: bench-registry
+bench-registry: dist/klamm setup-bench ## Measure the schema registry, its lookups next to Apicurio's, and schema validation
+	KLAMM_BIN=$(CURDIR)/dist/klamm integration/frameworks/registry/bench
+
 .PHONY: setup-bench
 setup-bench:
 	@scripts/setup-bench.sh
