@@ -295,6 +295,8 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
             if let Some((lab, faults)) = lab {
                 lab.adopt(&broker, faults);
             }
+            // Whoever waits for the ready line then finds the startup's log complete.
+            output::flush();
             output::stdout().say(&broker.ready_line());
             if let Some(clients) = clients {
                 output::stdout()
