@@ -21,7 +21,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("broker", &["admin", "api", "exporter", "faults", "logging", "net", "node", "quota", "telemetry"]),
     ("embedded", &["broker", "cli", "logging"]),
     ("cli", &["faults", "net"]),
-    ("lab", &["admin", "broker", "cli", "faults", "logging", "node"]),
+    ("lab", &["admin", "broker", "cli", "faults", "logging", "net", "node"]),
     ("deprecated", &["broker", "logging"]),
     ("released", &["deprecated"]),
 ];

@@ -73,10 +73,10 @@ pub(super) async fn bind_admin(
     }
 }
 
-/// Binds all listeners.
+/// Binds all listeners, except for the first one if its sockets are given.
 pub(super) async fn bind(
     listeners: Vec<ListenerConfig>,
-    options: SocketOptions,
+    mut first: Option<Sockets>,
     broker: &BrokerConfig,
     certificates: &Certificates,
 ) -> Result<Vec<Bound>, StartError> {
@@ -86,7 +86,10 @@ pub(super) async fn bind(
         let security = settings::of_listener(broker, &config)?;
         let tls = certificates.source(&config.name).map(|source| Arc::new(ListenerTls(source)));
         security.bearer.load().await.map_err(|problem| invalid(&config, problem))?;
-        let sockets = bind_one(&config.host, config.port, options).await?;
+        let sockets = match first.take() {
+            Some(sockets) => sockets,
+            None => bind_one(&config.host, config.port, SocketOptions::of(broker)).await?,
+        };
         if let Some((_, port @ 0)) = &mut config.advertised {
             *port = sockets.local().port();
         }

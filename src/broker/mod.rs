@@ -81,17 +81,13 @@ struct Prepared {
 }
 
 impl Prepared {
-    async fn new(settings: Settings, clock: &Clock) -> Result<Self, StartError> {
+    async fn new(settings: Settings, first: Option<Sockets>, clock: &Clock) -> Result<Self, StartError> {
         let owner = match &settings.data {
             DataDirectory::Kept(path) => Store::owner(path)?,
             DataDirectory::Temporary(_) => None,
         };
         let settings = join::resolve(settings, owner.as_ref(), clock).await?;
-        let sockets = SocketOptions {
-            backlog: settings.config.socket_listen_backlog_size,
-            receive_buffer_bytes: settings.config.socket_receive_buffer_bytes,
-            send_buffer_bytes: settings.config.socket_send_buffer_bytes,
-        };
+        let sockets = SocketOptions::of(&settings.config);
         let directory = match &settings.data {
             DataDirectory::Kept(path) => Some(path.as_path()),
             DataDirectory::Temporary(_) => None,
@@ -99,7 +95,7 @@ impl Prepared {
         let certificates =
             outbound::open_certificates(&settings.config, &settings.listeners, directory, clock)?;
         let listeners =
-            listeners::bind(settings.listeners.clone(), sockets, &settings.config, &certificates).await?;
+            listeners::bind(settings.listeners.clone(), first, &settings.config, &certificates).await?;
         let admin = listeners::bind_admin(settings.admin.clone(), sockets).await?;
         Ok(Self { settings, is_new: owner.is_none(), listeners, admin, certificates })
     }
@@ -151,12 +147,25 @@ impl Broker {
         additions: Additions,
         clock: Clock,
     ) -> Result<Self, StartError> {
+        Self::start_on(None, service, stopped, settings, extension, additions, clock).await
+    }
+
+    /// Starts a broker like [`Self::start_as`]. Its first listener accepts on `sockets`, if any, instead of binding.
+    pub(crate) async fn start_on(
+        sockets: Option<Sockets>,
+        service: &Service,
+        stopped: impl Future<Output = ()>,
+        settings: Settings,
+        extension: Extension,
+        additions: Additions,
+        clock: Clock,
+    ) -> Result<Self, StartError> {
         let began = Instant::now();
         let mut stopped = pin!(stopped);
         let prepared = tokio::select! {
             biased;
             () = &mut stopped => return Err(StartError::Stopped),
-            prepared = Prepared::new(settings, &clock) => prepared?,
+            prepared = Prepared::new(settings, sockets, &clock) => prepared?,
         };
         service.opens_store();
         let (mut broker, topics, grants) =

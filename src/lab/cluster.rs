@@ -17,9 +17,10 @@ use super::readers::Readers;
 use super::registry::Endpoint;
 use super::snapshots::{ClusterSnapshot, STOPPED_AT};
 use super::voters;
-use crate::broker::{self, AdminListen, Broker, DataDirectory, Extension, Settings, StartError};
+use crate::broker::{self, Additions, AdminListen, Broker, DataDirectory, Extension, Service, Settings};
 use crate::faults::{Faults, OWN_CLIENT_ID};
 use crate::logging::LogLevels;
+use crate::net::sockets::{SocketOptions, Sockets};
 use crate::node::BrokerHandles;
 use klamm_base::clock::{Clock, StoryClock};
 use klamm_base::types::{NodeId, kafka_id, random_kafka_id};
@@ -107,12 +108,22 @@ impl Starting {
 impl Node {
     pub(super) fn new(home: Home, broker: Option<Broker>) -> Self {
         let handles = broker.as_ref().map(Broker::handles).unwrap_or_default();
-        Self { home: Some(home), broker, handles, starting: None, full_until: None }
+        let mut node = Self { home: Some(home), broker, handles, starting: None, full_until: None };
+        if !node.is_started() {
+            node.close_port();
+        }
+        node
+    }
+
+    /// Lets the port close with the broker.
+    fn close_port(&mut self) {
+        self.home.iter_mut().for_each(|home| home.listening = None);
     }
 
     /// Takes the broker, cancelling any startup in progress.
     async fn take_broker(&mut self) -> Option<Broker> {
         self.handles = Weak::new();
+        self.close_port();
         let Some(starting) = self.starting.take() else { return self.broker.take() };
         starting.cancel.cancel();
         starting.finish().await.ok()
@@ -129,6 +140,9 @@ pub(super) struct Home {
     pub(super) settings: Settings,
     pub(super) directory: PathBuf,
     pub(super) memory: Memory,
+    /// Open from the node's start until it is stopped, also during a reset: after a refused connection, clients take
+    /// the cluster for down and bootstrap again.
+    listening: Option<Arc<Sockets>>,
     /// See [`reserve_port`].
     _port: Option<Arc<TcpSocket>>,
 }
@@ -143,6 +157,28 @@ fn reserve_port() -> Option<(u16, Arc<TcpSocket>)> {
 }
 
 impl Home {
+    /// Listens on the node's port, unless it does already.
+    async fn listen(&mut self) -> Result<&Sockets, String> {
+        let (options, port) =
+            (SocketOptions::of(&self.settings.config), &mut self.settings.listeners[0].port);
+        let mut attempts = 0;
+        let sockets = loop {
+            if let Some(sockets) = self.listening.take() {
+                break sockets;
+            }
+            attempts += 1;
+            match Sockets::bind(HOST, *port, options).await {
+                Ok(sockets) => break Arc::new(sockets),
+                // A reconnecting client may briefly hold the port as its ephemeral port.
+                Err(_) if attempts < BIND_ATTEMPTS => tokio::time::sleep(BIND_AGAIN).await,
+                Err(error) => return Err(format!("cannot listen on {HOST}:{port}: {error}")),
+            }
+        };
+        // Keep the same address across restarts.
+        *port = sockets.local().port();
+        Ok(self.listening.insert(sockets))
+    }
+
     /// Starts the node on a blocking thread, because opening a store blocks. `is_rewound` means that its data was reset
     /// to an earlier state.
     pub(super) async fn start(
@@ -152,6 +188,7 @@ impl Home {
         is_rewound: bool,
         cancel: CancellationToken,
     ) -> Result<Broker, String> {
+        let sockets = self.listen().await?.try_clone().map_err(|error| error.to_string())?;
         let extension = Extension {
             faults: Some(Arc::clone(faults)),
             memory: Some(self.memory.clone()),
@@ -161,25 +198,14 @@ impl Home {
         };
         let settings =
             Settings { data: DataDirectory::Kept(self.directory.clone()), ..self.settings.clone() };
-        let mut attempts = 0;
-        let broker = loop {
-            let (settings, extension) = (settings.clone(), extension.clone());
-            let (runtime, pace) = (Handle::current(), clock.pace().clone());
-            let broker = Broker::start_with(cancel.clone().cancelled_owned(), settings, extension, pace);
-            let started = tokio::task::spawn_blocking(move || runtime.block_on(broker)).await;
-            attempts += 1;
-            match started.map_err(|error| error.to_string())? {
-                // A reconnecting client may briefly hold the port as its ephemeral port.
-                Err(StartError::Bind { .. }) if attempts < BIND_ATTEMPTS => {
-                    tokio::time::sleep(BIND_AGAIN).await
-                }
-                started => break started.map_err(|error| error.to_string())?,
-            }
+        let (runtime, pace) = (Handle::current(), clock.pace().clone());
+        let start = async move {
+            let (service, stopped, additions) =
+                (Service::default(), cancel.cancelled(), Additions::default());
+            Broker::start_on(Some(sockets), &service, stopped, settings, extension, additions, pace).await
         };
-        // Keep the same address across restarts.
-        let port = broker.kafka_addr().port();
-        self.settings.listeners.iter_mut().for_each(|listener| listener.port = port);
-        Ok(broker)
+        let started = tokio::task::spawn_blocking(move || runtime.block_on(Box::pin(start))).await;
+        started.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
     }
 }
 
@@ -383,7 +409,7 @@ impl VirtualCluster {
             admin: AdminListen::Off,
             levels: place.levels.clone(),
         };
-        let mut home = Home { settings, directory, memory, _port: reserved };
+        let mut home = Home { settings, directory, memory, listening: None, _port: reserved };
         let broker = home.start(faults, &place.clock, from.is_some(), CancellationToken::new()).await?;
         Ok(Node::new(home, Some(broker)))
     }
@@ -440,8 +466,10 @@ impl VirtualCluster {
     pub(super) async fn start_node(&self, id: NodeId) -> Result<(), String> {
         let mut nodes = self.nodes.lock().await;
         let node = own_node(&mut nodes, id)?;
-        let mut home =
-            node.home.clone().filter(|_| !node.is_started()).ok_or_else(|| format!("node {id} runs"))?;
+        let is_started = node.is_started();
+        let home = node.home.as_mut().filter(|_| !is_started).ok_or_else(|| format!("node {id} runs"))?;
+        home.listen().await?;
+        let mut home = home.clone();
         let (faults, clock, cancel) =
             (Arc::clone(&self.faults), self.clock.clone(), CancellationToken::new());
         let cancelled = cancel.clone();
@@ -453,7 +481,8 @@ impl VirtualCluster {
         }
         for (id, node) in nodes.iter_mut() {
             if let Some(starting) = node.starting.take() {
-                let broker = starting.finish().await.map_err(|error| format!("node {id}: {error}"))?;
+                let started = starting.finish().await.inspect_err(|_| node.close_port());
+                let broker = started.map_err(|error| format!("node {id}: {error}"))?;
                 node.handles = broker.handles();
                 node.broker = Some(broker);
             }

@@ -9,6 +9,7 @@ use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 
 use klamm_base::platform;
+use klamm_config::BrokerConfig;
 
 /// Pause after an accept error that another attempt would meet again, such as no file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
@@ -24,6 +25,16 @@ pub(crate) struct SocketOptions {
     pub(crate) receive_buffer_bytes: i32,
     /// `socket.send.buffer.bytes`; if negative, the kernel's default applies.
     pub(crate) send_buffer_bytes: i32,
+}
+
+impl SocketOptions {
+    pub(crate) fn of(config: &BrokerConfig) -> Self {
+        Self {
+            backlog: config.socket_listen_backlog_size,
+            receive_buffer_bytes: config.socket_receive_buffer_bytes,
+            send_buffer_bytes: config.socket_send_buffer_bytes,
+        }
+    }
 }
 
 /// Sockets of one listener: one port on every address of its host.
