@@ -7,7 +7,8 @@ import socket
 import struct
 import subprocess
 import time
-from contextlib import closing
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
 from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -186,6 +187,21 @@ def test_a_share_consumer_gets_the_first_record_after_a_reset(kafka: Kafka, has_
         while not (received := member.poll(0.1)):
             assert time.monotonic() < deadline
         assert [record.value() for record in received] == [b"first"]
+
+
+def test_a_reset_refuses_no_connection_and_a_stopped_node_does(kafka: Kafka) -> None:
+    kafka.snapshot()
+    host, port = kafka.bootstrap_servers.split(":")
+    with ThreadPoolExecutor(1) as pool:
+        reset = pool.submit(kafka.reset)
+        while not reset.done():
+            # A full backlog drops the connection attempt, but does not refuse it.
+            with suppress(TimeoutError):
+                socket.create_connection((host, int(port)), timeout=0.05).close()
+        reset.result()
+    kafka.do("stop-node node=1")
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection((host, int(port)))
 
 
 def test_a_reset_does_not_skip_the_snapshot_for_a_group_that_starts_at_the_earliest_offset(kafka: Kafka) -> None:
