@@ -33,12 +33,25 @@ pub struct Decoder {
     validates: bool,
     /// By id and subject.
     schemas: HashMap<(SchemaId, Option<String>), Schema>,
+    /// Schemas that the registry lacks or that cannot be parsed; `None` to ask for them again.
+    unusable: Option<HashMap<(SchemaId, Option<String>), Error>>,
+}
+
+async fn fetch(client: &Client, id: SchemaId, subject: Option<&str>) -> Result<Schema, Error> {
+    let found = client.by_id(id, subject).await?;
+    let schema = client.resolve(found.definition, found.subject.as_deref(), Origin::Stored).await;
+    schema.map_err(|error| error.map(|text| format!("schema {id}: {text}")))
 }
 
 impl Decoder {
     /// Unless it `validates`, JSON that does not match its schema is accepted.
     pub fn new(client: Arc<Client>, validates: bool) -> Self {
-        Self { client, validates, schemas: HashMap::new() }
+        Self { client, validates, schemas: HashMap::new(), unusable: None }
+    }
+
+    /// For records that may have no schema, but start like those that do: asks for each unknown id only once.
+    pub fn guessing(client: Arc<Client>) -> Self {
+        Self { unusable: Some(HashMap::new()), ..Self::new(client, false) }
     }
 
     pub async fn decode(&mut self, source: Source<'_>, bytes: &[u8]) -> Result<Decoded, Error> {
@@ -61,9 +74,19 @@ impl Decoder {
         let schema = match self.schemas.entry((id, subject)) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
-                let found = self.client.by_id(id, entry.key().1.as_deref()).await?;
-                let schema = self.client.resolve(found.definition, found.subject.as_deref(), Origin::Stored);
-                entry.insert(schema.await.map_err(|error| error.map(|text| format!("schema {id}: {text}")))?)
+                if let Some(error) = self.unusable.as_ref().and_then(|unusable| unusable.get(entry.key())) {
+                    return Err(error.clone());
+                }
+                let schema = fetch(&self.client, id, entry.key().1.as_deref()).await;
+                if let (Some(unusable), Err(error @ (Error::NotFound(_) | Error::Invalid(_)))) =
+                    (&mut self.unusable, &schema)
+                {
+                    if unusable.len() > CACHED_SCHEMAS {
+                        unusable.clear();
+                    }
+                    unusable.insert(entry.key().clone(), error.clone());
+                }
+                entry.insert(schema?)
             }
         };
         schema.check_rules("READ")?;

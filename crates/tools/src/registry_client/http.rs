@@ -1,10 +1,13 @@
 //! Requests to a registry, with failover between its URLs.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use futures_util::future::BoxFuture;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{StatusCode, Url};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use super::{Definition, Error, SchemaId, Settings};
@@ -12,11 +15,26 @@ use klamm_http_client::Failure;
 use klamm_schema::limits::TOTAL_BYTES;
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+/// Name of an [`InProcess`] registry in messages.
+const IN_PROCESS_URL: &str = "klamm://registry/";
 /// Characters of a registry's error message that are repeated. It may quote whole schemas.
 const MESSAGE_CHARS_MAX: usize = 2_000;
 
 /// Client of one registry.
-pub struct Client {
+pub struct Client(Backend);
+
+enum Backend {
+    Http(Box<Http>),
+    InProcess(Arc<dyn InProcess>),
+}
+
+/// Registry in this process.
+pub trait InProcess: Send + Sync {
+    /// Status and body of the response to a request of the REST API: a POST if it has a body.
+    fn respond(&self, path: &str, query: &str, body: Option<Vec<u8>>) -> BoxFuture<'_, (u16, Vec<u8>)>;
+}
+
+struct Http {
     settings: Settings,
     http: reqwest::Client,
     /// Index of the server that answered last.
@@ -62,7 +80,17 @@ impl Client {
         let http = settings.options.client().await;
         let http =
             http.map_err(|error| Error::Unavailable(format!("TLS to the schema registry: {error}")))?;
-        Ok(Self { settings, http, current: AtomicUsize::new(0) })
+        Ok(Self(Backend::Http(Box::new(Http { settings, http, current: AtomicUsize::new(0) }))))
+    }
+
+    pub fn in_process(registry: Arc<dyn InProcess>) -> Self {
+        Self(Backend::InProcess(registry))
+    }
+
+    /// Sends any GET request of the REST API. `path` has the segments, not yet percent-encoded.
+    pub async fn get<T: DeserializeOwned>(&self, path: &[&str], query: &[(&str, &str)]) -> Result<T, Error> {
+        let (url, status, body) = self.send(&Call { path, query, body: None }).await?;
+        interpret(&url, status, &body)
     }
 
     /// `subject` selects the context, as each has its own ids.
@@ -120,8 +148,53 @@ impl Client {
             .await
     }
 
-    /// Tries each server in turn, and all of them again after a pause. Every call is idempotent.
     async fn call(&self, call: &Call<'_>) -> Result<Found, Error> {
+        let (url, status, body) = self.send(call).await?;
+        let found: Found = interpret(&url, status, &body)?;
+        let is_schema = found.id.is_some() || !found.definition.text.is_empty();
+        if is_schema { Ok(found) } else { Err(foreign(&url, "the response has no schema")) }
+    }
+
+    /// Returns the server that responded, and its response.
+    async fn send(&self, call: &Call<'_>) -> Result<(Url, StatusCode, Vec<u8>), Error> {
+        let registry = match &self.0 {
+            Backend::Http(http) => return http.send(call).await,
+            Backend::InProcess(registry) => registry,
+        };
+        let unavailable =
+            |reason: String| Error::Unavailable(format!("the schema registry is unavailable: {reason}"));
+        let server = Url::parse(IN_PROCESS_URL).map_err(|error| unavailable(error.to_string()))?;
+        let body = call.body().map_err(|failure| unavailable(failure.reason))?;
+        let url = call.url(&server);
+        let (status, body) = registry.respond(url.path(), url.query().unwrap_or_default(), body).await;
+        let status = StatusCode::from_u16(status).map_err(|error| unavailable(error.to_string()))?;
+        if status.is_server_error() {
+            return Err(unavailable(explain(status, &body)));
+        }
+        Ok((server, status, body))
+    }
+}
+
+impl Call<'_> {
+    fn url(&self, server: &Url) -> Url {
+        let mut url = server.clone();
+        if let Ok(mut path) = url.path_segments_mut() {
+            path.pop_if_empty().extend(self.path);
+        }
+        if !self.query.is_empty() {
+            url.query_pairs_mut().extend_pairs(self.query);
+        }
+        url
+    }
+
+    fn body(&self) -> Result<Option<Vec<u8>>, Failure> {
+        self.body.map(serde_json::to_vec).transpose().map_err(|error| Failure::permanent(error.to_string()))
+    }
+}
+
+impl Http {
+    /// Tries each server in turn, and all of them again after a pause. Every call is idempotent.
+    async fn send(&self, call: &Call<'_>) -> Result<(Url, StatusCode, Vec<u8>), Error> {
         let Settings { servers, retries, first_pause, longest_pause, .. } = &self.settings;
         let (mut left, mut pause) = (*retries, *first_pause);
         loop {
@@ -131,7 +204,7 @@ impl Client {
                 match self.attempt(index, call).await {
                     Ok((status, body)) => {
                         self.current.store(index, Ordering::Relaxed);
-                        return interpret(&servers[index].0, status, &body);
+                        return Ok((servers[index].0.clone(), status, body));
                     }
                     Err(failure) => {
                         is_permanent &= failure.is_permanent;
@@ -153,18 +226,10 @@ impl Client {
 
     /// Returns a response that another server would give too.
     async fn attempt(&self, server: usize, call: &Call<'_>) -> Result<(StatusCode, Vec<u8>), Failure> {
-        let (mut url, headers) = self.settings.servers[server].clone();
-        if let Ok(mut path) = url.path_segments_mut() {
-            path.pop_if_empty().extend(call.path);
-        }
-        if !call.query.is_empty() {
-            url.query_pairs_mut().extend_pairs(call.query);
-        }
-        let request = match call.body {
-            Some(body) => {
-                let body = serde_json::to_vec(body).map_err(|error| Failure::permanent(error.to_string()))?;
-                self.http.post(url).header(CONTENT_TYPE, MEDIA_TYPE).body(body)
-            }
+        let (url, headers) = &self.settings.servers[server];
+        let (url, headers) = (call.url(url), headers.clone());
+        let request = match call.body()? {
+            Some(body) => self.http.post(url).header(CONTENT_TYPE, MEDIA_TYPE).body(body),
             None => self.http.get(url),
         };
         let request = request.header(ACCEPT, format!("{MEDIA_TYPE}, application/json")).headers(headers);
@@ -193,16 +258,15 @@ fn explain(status: StatusCode, body: &[u8]) -> String {
     format!("{} (error {error_code})", printable.take(MESSAGE_CHARS_MAX).collect::<String>())
 }
 
-fn interpret(url: &Url, status: StatusCode, body: &[u8]) -> Result<Found, Error> {
-    let foreign = |what: String| {
-        Error::Unavailable(format!(
-            "{url} does not answer as a schema registry ({what}). Check schema.registry.url"
-        ))
-    };
+fn foreign(url: &Url, what: &str) -> Error {
+    Error::Unavailable(format!(
+        "{url} does not answer as a schema registry ({what}). Check schema.registry.url"
+    ))
+}
+
+fn interpret<T: DeserializeOwned>(url: &Url, status: StatusCode, body: &[u8]) -> Result<T, Error> {
     if status.is_success() {
-        let found = serde_json::from_slice::<Found>(body).map_err(|error| foreign(error.to_string()))?;
-        let is_schema = found.id.is_some() || !found.definition.text.is_empty();
-        return if is_schema { Ok(found) } else { Err(foreign("the response has no schema".to_owned())) };
+        return serde_json::from_slice(body).map_err(|error| foreign(url, &error.to_string()));
     }
     let text = explain(status, body);
     let code = serde_json::from_slice::<Refusal>(body).map(|refusal| refusal.error_code);
@@ -214,6 +278,6 @@ fn interpret(url: &Url, status: StatusCode, body: &[u8]) -> Result<Found, Error>
         // A plain 404 is an unknown path.
         (404, Ok(40_400..)) => Error::NotFound(text),
         (400 | 409 | 413 | 422, Ok(_)) => Error::Invalid(text),
-        _ => foreign(text),
+        _ => foreign(url, &text),
     })
 }

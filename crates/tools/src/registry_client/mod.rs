@@ -17,7 +17,7 @@ use std::io;
 
 pub use decoder::{Decoded, Decoder, Source};
 pub use encoder::{Choice, Encoded, Encoder, Target, part_name};
-pub use http::Client;
+pub use http::{Client, InProcess};
 use klamm_client::failure::Failure;
 use klamm_registry::SchemaId;
 pub use schema::{Definition, Format, Reference, Schema};
