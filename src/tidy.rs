@@ -27,11 +27,13 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
 ];
 
 /// Crates that build and run their tests without RocksDB.
-const WITHOUT_ROCKSDB: [&str; 16] = [
+const WITHOUT_ROCKSDB: [&str; 19] = [
+    "activity",
     "assignor",
     "base",
     "client",
     "config",
+    "console",
     "container",
     "http-client",
     "protocol",
@@ -43,6 +45,7 @@ const WITHOUT_ROCKSDB: [&str; 16] = [
     "schema-json",
     "schema-protobuf",
     "security",
+    "sql",
     "tools",
 ];
 

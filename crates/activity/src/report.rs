@@ -1,0 +1,147 @@
+//! The query and the report. Nodes of different versions exchange them, so fields may be added but not changed.
+
+use serde::{Deserialize, Serialize};
+
+use klamm_base::types::{NodeId, TimestampMs};
+
+/// Tag of the field in DescribeCluster.
+pub const TAG: u16 = u16::from_be_bytes(*b"ka");
+/// `client.id` of the console's own requests, which are not reported.
+pub const CONSOLE_CLIENT_ID: &str = "klamm-console";
+
+/// Parts of the report to fill.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Query {
+    pub clients: bool,
+    pub refusals: bool,
+    pub history: bool,
+    /// Groups whose events and lag history are wanted.
+    pub groups: Vec<String>,
+}
+
+/// State and recent history of one node, as far as the user may see it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    pub node: NodeId,
+    pub version: String,
+    pub started_ms: TimestampMs,
+    /// Needs DESCRIBE on the cluster.
+    pub problems: Vec<Problem>,
+    /// True if the user has ALTER on the cluster. Other users get only their own clients and refusals.
+    pub sees_all_users: bool,
+    pub clients: Vec<Client>,
+    /// Clients that did not fit into the report: the least active ones.
+    pub clients_omitted: usize,
+    /// The latest first.
+    pub refusals: Vec<Refusal>,
+    /// The oldest first. Needs DESCRIBE on the cluster.
+    pub history: Vec<Sample>,
+    /// The wanted groups that this node has a history of. Needs DESCRIBE on each.
+    pub groups: Vec<GroupHistory>,
+}
+
+/// Condition of the node that an operator should act on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Problem {
+    /// True if clients fail now.
+    pub is_critical: bool,
+    pub cause: String,
+    pub fix: String,
+}
+
+/// Open connections with the same client id, host, user, listener and software.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Client {
+    pub client_id: String,
+    /// IP address.
+    pub host: String,
+    pub principal: String,
+    pub listener: String,
+    /// Name and version of the library (KIP-511); empty if it has not sent them.
+    pub software: String,
+    pub software_version: String,
+    pub connections: usize,
+    pub connected_ms: TimestampMs,
+    pub last_request_ms: TimestampMs,
+    pub requests_per_second: f64,
+    pub bytes_in_per_second: f64,
+    pub bytes_out_per_second: f64,
+    /// The last time that a quota throttled it.
+    pub throttle: Option<Throttle>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Throttle {
+    pub at_ms: TimestampMs,
+    pub time_ms: i32,
+    /// Key of the quota, such as `consumer_byte_rate`.
+    pub quota: String,
+}
+
+/// Refused requests or connections of one client with the same error and resource.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Refusal {
+    pub first_ms: TimestampMs,
+    pub last_ms: TimestampMs,
+    pub count: u64,
+    pub client_id: String,
+    /// IP address.
+    pub host: String,
+    /// Empty before a login.
+    pub principal: String,
+    /// Name of the API; empty if there was no valid request.
+    pub api: String,
+    /// Kafka's name of the error code, or a name in the same style where the client gets no code.
+    pub error: String,
+    pub topic: Option<String>,
+    pub group: Option<String>,
+    pub cause: String,
+    pub fix: String,
+}
+
+/// Rates of a node in the interval that ends at `at_ms`. All nodes sample at multiples of [`SAMPLE_INTERVAL_MS`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Sample {
+    pub at_ms: TimestampMs,
+    pub records_in_per_second: f64,
+    /// From producers, without replication.
+    pub bytes_in_per_second: f64,
+    /// To consumers, without replication.
+    pub bytes_out_per_second: f64,
+    /// Sum over the groups that the node coordinates; `None` if it is not known.
+    pub lag: Option<i64>,
+}
+
+pub const SAMPLE_INTERVAL_MS: i64 = 5_000;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupHistory {
+    pub group: String,
+    /// The oldest first.
+    pub events: Vec<GroupEvent>,
+    /// Time and lag, summed over the topics that the user may describe; the oldest first.
+    pub lag: Vec<(TimestampMs, i64)>,
+    /// Topics that the members subscribe to by name, whether or not they exist, if the user may describe them.
+    pub subscriptions: Vec<String>,
+}
+
+/// Step of a rebalance, such as a member that joins or leaves, or a new generation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupEvent {
+    pub at_ms: TimestampMs,
+    /// Member id, if the event is about one member.
+    pub member: Option<String>,
+    /// For example `Member left`.
+    pub event: String,
+    /// For example `no heartbeat within the session timeout of 45 s`; may be empty.
+    pub cause: String,
+}
