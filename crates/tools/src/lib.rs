@@ -58,6 +58,7 @@ use clap::{Command, Parser as _};
 use doctor::Doctor;
 use dump::Dump;
 use klamm_client::failure::Failure;
+pub use options::Connect;
 use schema_tools::{AVRO, JSON, PROTOBUF, SchemaConsumer, SchemaProducer};
 use seed::Seed;
 
@@ -342,6 +343,11 @@ fn parse_and_run<T: Tool>(entry: &Entry, arguments: &[OsString]) -> i32 {
 }
 
 fn execute<T: Tool>(name: &str, tool: T) -> i32 {
+    execute_with(name, async |output| tool.run(output).await)
+}
+
+/// Runs a command in a runtime of its own, reports its failure, and returns its exit code.
+pub fn execute_with(name: &str, command: impl AsyncFnOnce(Output<'_>) -> Result<(), Failure>) -> i32 {
     // One thread for connections and heartbeats, beside this one, which may wait for whoever reads the output.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let runtime = match runtime {
@@ -349,7 +355,7 @@ fn execute<T: Tool>(name: &str, tool: T) -> i32 {
         Err(error) => return report(name, &error.into()),
     };
     let mut output = io::BufWriter::new(io::stdout());
-    let ended = runtime.block_on(Box::pin(tool.run(&mut output)));
+    let ended = runtime.block_on(Box::pin(command(&mut output)));
     let flushed = output.flush().map_err(Failure::from);
     runtime.shutdown_background();
     match ended.and(flushed) {

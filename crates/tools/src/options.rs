@@ -19,7 +19,7 @@ const CLIENT_ID: &str = "klamm-tools";
 
 /// The cluster to connect to.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Connect {
+pub struct Connect {
     /// Bootstrap brokers, comma-separated
     #[arg(long, value_name = "HOST:PORT,…")]
     bootstrap_server: String,

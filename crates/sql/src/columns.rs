@@ -1,0 +1,191 @@
+//! The columns of a topic's table, and how a record's bytes become their values.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+
+use crate::error::Error;
+use crate::table::hex;
+use klamm_protocol::batch::RecordView;
+use klamm_registry::{Part, SchemaId, Strategy};
+use klamm_tools::registry_client::{self, Client, Decoder, Source};
+
+/// Declared type of the columns that hold JSON. It has the affinity of text.
+pub(crate) const JSON_TYPE: &str = "JSON TEXT";
+/// `SQLITE_JSON_MAX_DEPTH`: SQLite calls deeper JSON malformed.
+const JSON_DEPTH_MAX: usize = 1_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Column {
+    Partition,
+    Offset,
+    Timestamp,
+    Key,
+    Value,
+    Headers,
+    ValueText,
+    RawKey,
+    RawValue,
+}
+
+impl Column {
+    pub const ALL: [Self; 9] = [
+        Self::Partition,
+        Self::Offset,
+        Self::Timestamp,
+        Self::Key,
+        Self::Value,
+        Self::Headers,
+        Self::ValueText,
+        Self::RawKey,
+        Self::RawValue,
+    ];
+
+    fn name_and_type(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Partition => ("partition", "INTEGER"),
+            Self::Offset => ("offset", "INTEGER"),
+            Self::Timestamp => ("timestamp", "INTEGER"),
+            Self::Key => ("key", "TEXT"),
+            Self::Value => ("value", JSON_TYPE),
+            Self::Headers => ("headers", JSON_TYPE),
+            Self::ValueText => ("value_text", "TEXT"),
+            Self::RawKey => ("raw_key", "BLOB"),
+            Self::RawValue => ("raw_value", "BLOB"),
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        self.name_and_type().0
+    }
+
+    pub fn definition(self) -> String {
+        let (name, declared) = self.name_and_type();
+        format!("\"{name}\" {declared}")
+    }
+
+    /// True for a column that exists only if the query names it, so that `*` does not show a record three times.
+    pub fn is_optional(self) -> bool {
+        matches!(self, Self::ValueText | Self::RawKey | Self::RawValue)
+    }
+}
+
+/// A key or value that is not null.
+#[derive(Debug)]
+pub(crate) enum Content<'a> {
+    /// JSON that was decoded with a schema.
+    Decoded(String),
+    /// Text, which may be JSON.
+    Text(&'a str),
+    /// With the reason.
+    Undecoded(Cow<'static, str>),
+}
+
+impl Content<'_> {
+    /// The text as people write it: a decoded string has no quotes.
+    pub fn text(&self) -> Option<Cow<'_, str>> {
+        match self {
+            Self::Decoded(json) if json.starts_with('"') => {
+                Some(serde_json::from_str(json).map_or(Cow::Borrowed(json), Cow::Owned))
+            }
+            Self::Decoded(json) => Some(Cow::Borrowed(json)),
+            Self::Text(text) => Some(Cow::Borrowed(text)),
+            Self::Undecoded(_) => None,
+        }
+    }
+
+    /// Valid JSON: the content itself, or an owned JSON string with any other text.
+    pub fn json(&self) -> Option<Cow<'_, str>> {
+        let text = match self {
+            Self::Decoded(json) => json.as_str(),
+            Self::Text(text) => text,
+            Self::Undecoded(_) => return None,
+        };
+        Some(if is_json(text) { Cow::Borrowed(text) } else { Cow::Owned(Value::from(text).to_string()) })
+    }
+}
+
+/// Decodes keys and values, with a registry if there is one.
+pub(crate) struct Contents(Option<Decoder>);
+
+impl Contents {
+    pub fn new(registry: Option<Arc<Client>>) -> Self {
+        Self(registry.map(Decoder::guessing))
+    }
+
+    /// # Errors
+    /// The registry is unavailable.
+    pub async fn decode<'a>(
+        &mut self,
+        topic: &str,
+        record: &'a RecordView,
+        part: Part,
+    ) -> Result<Option<Content<'a>>, Error> {
+        let bytes = match part {
+            Part::Key => &record.key,
+            Part::Value => &record.value,
+        };
+        let Some(bytes) = bytes else { return Ok(None) };
+        let header = record.headers().filter(|(name, _)| name == part.header()).last().and_then(|(_, id)| id);
+        let text = as_text(bytes);
+        // The magic byte of a GUID is a character too.
+        if header.is_none() && (SchemaId::split(bytes).is_none() || text.is_some() && self.0.is_none()) {
+            return Ok(Some(text.map_or(Content::Undecoded("it is binary".into()), Content::Text)));
+        }
+        let Some(decoder) = &mut self.0 else {
+            return Ok(Some(Content::Undecoded("it is binary or needs a schema registry".into())));
+        };
+        let source = Source { topic, part, strategy: Strategy::TopicName, header: header.as_deref() };
+        Ok(Some(match (decoder.decode(source, bytes).await, text) {
+            (Ok(decoded), _) => Content::Decoded(decoded.json),
+            (Err(registry_client::Error::Unavailable(reason)), _) => return Err(Error::Failed(reason)),
+            (Err(_), Some(text)) if header.is_none() => Content::Text(text),
+            (Err(error), _) => Content::Undecoded(error.to_string().into()),
+        }))
+    }
+}
+
+/// SQLite's functions take NUL for the end of a text, and serialized integers are often valid UTF-8.
+fn as_text(bytes: &[u8]) -> Option<&str> {
+    str::from_utf8(bytes).ok().filter(|_| !bytes.contains(&0))
+}
+
+/// True if SQLite's JSON functions accept the text, and it is standard JSON.
+pub(crate) fn is_json(text: &str) -> bool {
+    serde_json::from_str::<IgnoredAny>(text).is_ok()
+        && (text.len() <= 2 * JSON_DEPTH_MAX || !is_too_deep(text))
+}
+
+fn is_too_deep(json: &str) -> bool {
+    let (mut depth, mut is_in_string, mut bytes) = (0, false, json.bytes());
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' => drop(bytes.next()),
+            b'[' | b'{' if !is_in_string => depth += 1,
+            b']' | b'}' if !is_in_string => depth -= 1,
+            _ => {}
+        }
+        if depth > JSON_DEPTH_MAX {
+            return true;
+        }
+    }
+    false
+}
+
+/// The headers as a JSON object. A repeated name has an array of its values.
+pub(crate) fn headers(record: &RecordView) -> String {
+    let mut headers: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+    for (name, value) in record.headers() {
+        let value =
+            value.map(|bytes| as_text(&bytes).map_or_else(|| json!({"hex": hex(&bytes)}), Value::from));
+        headers.entry(String::from_utf8_lossy(&name).into_owned()).or_default().push(value.into());
+    }
+    let entry = |(name, values): (String, Vec<Value>)| {
+        (name, <[Value; 1]>::try_from(values).map_or_else(Value::Array, |[value]| value))
+    };
+    Value::Object(headers.into_iter().map(entry).collect()).to_string()
+}

@@ -1,0 +1,240 @@
+//! The command `klamm sql`.
+
+use std::ffi::OsString;
+use std::io::{self, BufWriter, Stdout, Write as _};
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::{CommandFactory as _, Parser as _};
+
+use crate::engine::{Job, Sink};
+use crate::error::Error;
+use crate::output::{Format, Writer, printable};
+use crate::read::Range;
+use crate::supervisor::{self, Limits};
+use crate::table::{Cell, Input};
+use klamm_base::clock::Clock;
+use klamm_base::types::{TimestampMs, datetime};
+use klamm_client::client_config::merged;
+use klamm_client::failure::Failure;
+use klamm_tools::Connect;
+use klamm_tools::registry_client::{Client, Settings};
+
+const NAME: &str = "sql";
+/// Exit code after a result for which some keys or values could not be decoded.
+const UNDECODED: i32 = 3;
+const MEMORY_MIN: u64 = 32 << 20;
+
+const EXAMPLES: &str = "\
+Columns:
+  partition, offset, timestamp   integers; the timestamp is in milliseconds
+  key                            text
+  value, headers                 JSON
+  value_text                     the value as plain text
+  raw_key, raw_value             the bytes
+  latest.TOPIC has the newest record of each key, without tombstones.
+
+Examples:
+  klamm sql --bootstrap-server localhost:9092 \\
+        \"select value->>'country', count(*) from orders group by 1\"
+  klamm sql --bootstrap-server localhost:9092 --since 1h --format jsonl \\
+        'select key, value from latest.\"shop.customers\"'
+
+Exit codes:
+  0 success, 1 failure, 2 invalid options, 3 some keys or values were not decoded";
+
+/// Query topics with SQL
+///
+/// Runs one SELECT statement in SQLite's dialect, in which each topic is a table. It reads the committed records up to the end
+/// offsets at its start, and reports on standard error what it has read. Works with Apache Kafka too.
+#[derive(Debug, clap::Parser)]
+#[command(name = NAME, bin_name = "klamm sql", after_long_help = EXAMPLES)]
+struct Options {
+    /// A SELECT statement. Topic names with dots or hyphens need double quotes
+    #[arg(value_name = "QUERY")]
+    query: String,
+    #[command(flatten)]
+    connect: Connect,
+    /// Schema registry that decodes Avro, Protobuf and JSON Schema records
+    #[arg(long, value_name = "URL")]
+    schema_registry: Option<String>,
+    /// Properties file of the registry client, with credentials and TLS settings
+    #[arg(long, value_name = "FILE", requires = "schema_registry")]
+    registry_config: Option<PathBuf>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Table)]
+    format: Format,
+    /// Read only records since a time (2026-01-31T12:00, in UTC by default), or of the last 15m, 2h, 7d
+    #[arg(long, value_name = "TIME", value_parser = since)]
+    since: Option<TimestampMs>,
+    /// Read only these partitions of each topic
+    #[arg(long, value_name = "N,…", value_delimiter = ',')]
+    partition: Vec<i32>,
+    /// Read at most this much of each topic, such as 500K, 100M or 2G
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    max_bytes: Option<u64>,
+    /// Exit with 0 even if some keys or values cannot be decoded
+    #[arg(long)]
+    allow_undecoded: bool,
+    /// Fail if the query takes longer
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration)]
+    timeout: Duration,
+    /// Fail if SQLite needs more memory
+    #[arg(long, value_name = "SIZE", default_value = "1G", value_parser = memory)]
+    max_memory: u64,
+    /// Fail if the temporary files in $TMPDIR grow larger
+    #[arg(long, value_name = "SIZE", default_value = "8G", value_parser = size)]
+    max_temp_bytes: u64,
+}
+
+fn since(text: &str) -> Result<TimestampMs, String> {
+    let ago = || datetime::parse_duration_ms(text).ok().map(|ms| (Clock::system().now_ms() - ms).max(0));
+    let expected = "expected a time such as 2026-01-31T12:00, or a duration such as 15m";
+    datetime::parse_date_time(text).or_else(ago).ok_or_else(|| expected.to_owned())
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    datetime::parse_duration_ms(text).map(|ms| Duration::from_millis(ms.unsigned_abs()))
+}
+
+fn size(text: &str) -> Result<u64, String> {
+    let upper = text.to_ascii_uppercase();
+    let mut units = ["K", "M", "G", "T"].into_iter().zip(1..);
+    let scaled = units.find_map(|(unit, power)| Some((upper.strip_suffix(unit)?, 1024_i64.pow(power))));
+    let (digits, factor) = scaled.unwrap_or((&upper, 1));
+    let bytes =
+        digits.parse::<i64>().ok().and_then(|number| number.checked_mul(factor)).filter(|bytes| *bytes > 0);
+    bytes
+        .map(i64::unsigned_abs)
+        .ok_or_else(|| "expected a positive size such as 4096, 500K, 100M or 2G".to_owned())
+}
+
+fn memory(text: &str) -> Result<u64, String> {
+    Some(size(text)?)
+        .filter(|bytes| *bytes >= MEMORY_MIN)
+        .ok_or_else(|| format!("expected at least {}M", MEMORY_MIN >> 20))
+}
+
+/// The command line of `klamm sql`.
+pub fn command() -> clap::Command {
+    Options::command()
+}
+
+/// Runs `klamm sql` or `klamm help sql` and returns the exit code, or `None` for any other command line.
+pub fn run(arguments: &[OsString]) -> Option<i32> {
+    let line = arguments.get(1..)?;
+    match line {
+        [name, ..] if name == NAME => {
+            let options = Options::parse_from(line);
+            Some(klamm_tools::execute_with(NAME, async |_| options.run().await))
+        }
+        [help, name, ..] if help == "help" && name == NAME => {
+            // A closed standard output has no reader.
+            let _ = command().print_long_help();
+            Some(0)
+        }
+        _ => None,
+    }
+}
+
+impl Options {
+    async fn run(self) -> Result<(), Failure> {
+        let registry = self.registry().await?;
+        let range = Range {
+            since_ms: self.since,
+            partitions: self.partition,
+            bytes: self.max_bytes.unwrap_or(u64::MAX),
+        };
+        let job = Job { cluster: self.connect.open().await?, registry, sql: self.query, range };
+        let (limits, format) = (Limits { memory: self.max_memory, space: self.max_temp_bytes }, self.format);
+        let inputs = supervisor::alone(limits, self.timeout, move |context| {
+            let mut printer = Printer(Writer::new(format, BufWriter::new(io::stdout())));
+            let inputs = job.run(context, &mut printer)?;
+            until_closed(printer.0.finish()).map(drop)?;
+            Ok(inputs)
+        });
+        let inputs = inputs.await.map_err(|error| Failure::Failed(explain(&error)))?;
+        let mut lines: Vec<_> = inputs.iter().map(Input::summary).collect();
+        lines.extend(inputs.iter().flat_map(Input::warnings).map(|warning| format!("Warning: {warning}")));
+        let is_refused = !self.allow_undecoded && inputs.iter().any(|input| input.undecoded > 0);
+        if is_refused {
+            let registry = if self.schema_registry.is_none() { "add --schema-registry URL, " } else { "" };
+            lines.push(format!(
+                "The result may be wrong: {registry}use raw_key and raw_value, or accept it with --allow-undecoded"
+            ));
+        }
+        for line in lines {
+            // A closed standard error must not change the exit code.
+            let _ = writeln!(io::stderr(), "{}", printable(&line));
+        }
+        if is_refused { Err(Failure::Reported(UNDECODED)) } else { Ok(()) }
+    }
+
+    async fn registry(&self) -> Result<Option<Arc<Client>>, Failure> {
+        let Some(url) = &self.schema_registry else { return Ok(None) };
+        let mut properties = merged(self.registry_config.as_ref(), &[])?;
+        properties.insert("schema.registry.url".to_owned(), url.clone());
+        let settings = Settings::take(&mut properties)?;
+        if let Some(name) = properties.keys().next() {
+            return Err(Failure::Failed(format!(
+                "--registry-config: {name} is no property of a registry client: remove it"
+            )));
+        }
+        Ok(Some(Arc::new(Client::new(settings).await?)))
+    }
+}
+
+/// The message of an error, which may quote a record, with the option that raises its limit.
+fn explain(error: &Error) -> String {
+    let text = printable(&error.to_string());
+    let option = match error {
+        Error::Time(_) => "--timeout",
+        Error::Memory | Error::Size => "--max-memory",
+        Error::Space => "--max-temp-bytes",
+        Error::Failed(_) => return text,
+    };
+    format!("{text}. {option} raises the limit")
+}
+
+struct Printer(Writer<BufWriter<Stdout>>);
+
+/// A reader that has seen enough ends the rows, but not the account of what was read.
+fn until_closed(written: io::Result<()>) -> io::Result<ControlFlow<()>> {
+    match written {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(ControlFlow::Break(())),
+        written => written.map(ControlFlow::Continue),
+    }
+}
+
+impl Sink for Printer {
+    fn begin(&mut self, columns: Vec<String>) -> io::Result<()> {
+        until_closed(self.0.begin(&columns)).map(drop)
+    }
+
+    fn row(&mut self, row: Vec<Cell>) -> io::Result<ControlFlow<()>> {
+        until_closed(self.0.row(&row))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_have_binary_units() {
+        assert_eq!(["4096", "500k", "2G"].map(size), [Ok(4096), Ok(512_000), Ok(2 << 30)]);
+        for text in ["", "0", "-1", "1.5G", "G", "1GB", "9999999999T"] {
+            assert!(size(text).is_err(), "{text}");
+        }
+        assert_eq!(memory("1M"), Err("expected at least 32M".to_owned()));
+    }
+
+    #[test]
+    fn since_takes_a_time_or_a_duration() {
+        assert_eq!(since("1970-01-02"), Ok(86_400_000));
+        assert_eq!(since("50000d"), Ok(0));
+        assert!(since("yesterday").is_err());
+    }
+}

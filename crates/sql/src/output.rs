@@ -1,0 +1,172 @@
+//! Results as a table for terminals, JSON lines or CSV.
+
+use std::io::{self, Write};
+use std::mem;
+
+use serde::Serializer as _;
+
+use crate::table::{Cell, Table};
+
+/// Rows, and their bytes, from which a table takes the widths of its columns. Later rows are not held back.
+const SAMPLE_ROWS: usize = 1_000;
+const SAMPLE_BYTES: usize = 1 << 20;
+/// A longer cell is printed in full, but does not widen its column.
+const WIDTH_MAX: usize = 100;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Format {
+    /// Aligned columns, with control characters escaped
+    Table,
+    /// A JSON object for each row
+    Jsonl,
+    /// With a header; text that looks like a formula gets a leading '
+    Csv,
+}
+
+/// Writes a header and the rows. Text that a spreadsheet would run as a formula gets a leading `'`.
+pub fn write_csv(table: &Table, output: impl Write) -> io::Result<()> {
+    write(table, Format::Csv, output)
+}
+
+/// Writes a JSON object for each row.
+pub fn write_json_lines(table: &Table, output: impl Write) -> io::Result<()> {
+    write(table, Format::Jsonl, output)
+}
+
+pub(crate) fn write(table: &Table, format: Format, output: impl Write) -> io::Result<()> {
+    let mut writer = Writer::new(format, output);
+    writer.begin(&table.columns)?;
+    table.rows.iter().try_for_each(|row| writer.row(row))?;
+    writer.finish()
+}
+
+/// Writes rows as they come.
+pub(crate) enum Writer<W: Write> {
+    Table(Aligned<W>),
+    JsonLines(W, Vec<String>),
+    Csv(Box<csv::Writer<W>>),
+}
+
+impl<W: Write> Writer<W> {
+    pub fn new(format: Format, output: W) -> Self {
+        match format {
+            Format::Table => Self::Table(Aligned { output, sample: Vec::new(), bytes: 0, layout: None }),
+            Format::Jsonl => Self::JsonLines(output, Vec::new()),
+            Format::Csv => Self::Csv(Box::new(csv::Writer::from_writer(output))),
+        }
+    }
+
+    pub fn begin(&mut self, columns: &[String]) -> io::Result<()> {
+        if let Self::JsonLines(_, names) = self {
+            *names = columns.to_vec();
+            return Ok(());
+        }
+        self.row(&columns.iter().cloned().map(Cell::Text).collect::<Vec<_>>())
+    }
+
+    pub fn row(&mut self, row: &[Cell]) -> io::Result<()> {
+        match self {
+            Self::Table(aligned) => aligned.row(row),
+            Self::JsonLines(output, names) => {
+                serde_json::Serializer::new(&mut *output).collect_map(names.iter().zip(row))?;
+                output.write_all(b"\n")
+            }
+            Self::Csv(writer) => writer.write_record(row.iter().map(csv_field)).map_err(|error| {
+                // The crate's own conversion would hide a broken pipe.
+                if let csv::ErrorKind::Io(cause) = error.kind() {
+                    io::Error::new(cause.kind(), error)
+                } else {
+                    error.into()
+                }
+            }),
+        }
+    }
+
+    pub fn finish(&mut self) -> io::Result<()> {
+        match self {
+            Self::Table(aligned) => aligned.release().and_then(|()| aligned.output.flush()),
+            Self::JsonLines(output, _) => output.flush(),
+            Self::Csv(writer) => writer.flush(),
+        }
+    }
+}
+
+fn csv_field(cell: &Cell) -> String {
+    match cell {
+        Cell::Null => String::new(),
+        Cell::Text(text) | Cell::Json(text) if is_formula(text) => format!("'{text}"),
+        Cell::Text(_) | Cell::Json(_) | Cell::Integer(_) | Cell::Real(_) | Cell::Blob(_) => cell.to_string(),
+    }
+}
+
+fn is_formula(text: &str) -> bool {
+    let is_number = || text.parse::<f64>().is_ok_and(f64::is_finite);
+    text.starts_with(['\t', '\r']) || text.trim_start().starts_with(['=', '+', '-', '@']) && !is_number()
+}
+
+/// Escapes what could move a terminal's cursor, change its state or reorder a line.
+pub(crate) fn printable(text: &str) -> String {
+    let mut printable = String::with_capacity(text.len());
+    for character in text.chars() {
+        let is_directional = matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if character.is_control() || is_directional {
+            printable.extend(character.escape_default());
+        } else {
+            printable.push(character);
+        }
+    }
+    printable
+}
+
+pub(crate) struct Aligned<W> {
+    output: W,
+    /// The header and the first rows, until the layout is known.
+    sample: Vec<Vec<Cell>>,
+    bytes: usize,
+    layout: Option<Vec<Layout>>,
+}
+
+struct Layout {
+    width: usize,
+    is_numeric: bool,
+}
+
+impl<W: Write> Aligned<W> {
+    fn row(&mut self, row: &[Cell]) -> io::Result<()> {
+        if let Some(layout) = &self.layout {
+            return line(&mut self.output, layout, row);
+        }
+        self.bytes += row.iter().map(Cell::size).sum::<usize>();
+        self.sample.push(row.to_vec());
+        if self.sample.len() > SAMPLE_ROWS || self.bytes > SAMPLE_BYTES { self.release() } else { Ok(()) }
+    }
+
+    /// Fixes the layout and writes the sample.
+    fn release(&mut self) -> io::Result<()> {
+        let sample = mem::take(&mut self.sample);
+        let Some((header, rows)) = sample.split_first() else { return Ok(()) };
+        let column = |index: usize| {
+            let cells = || sample.iter().filter_map(|row| row.get(index));
+            let width = cells().map(|cell| printable(&cell.to_string()).chars().count()).max().unwrap_or(0);
+            let is_numeric = cells().any(|cell| matches!(cell, Cell::Integer(_) | Cell::Real(_)));
+            Layout { width: width.min(WIDTH_MAX), is_numeric }
+        };
+        let layout = self.layout.insert((0..header.len()).map(column).collect());
+        let rule: Vec<_> = layout.iter().map(|column| Cell::Text("-".repeat(column.width))).collect();
+        [header, &rule].into_iter().chain(rows).try_for_each(|row| line(&mut self.output, layout, row))
+    }
+}
+
+fn line(output: &mut impl Write, layout: &[Layout], row: &[Cell]) -> io::Result<()> {
+    for (index, (cell, Layout { width, is_numeric })) in row.iter().zip(layout).enumerate() {
+        let (text, gap) = (printable(&cell.to_string()), if index == 0 { "" } else { "  " });
+        if *is_numeric {
+            write!(output, "{gap}{text:>width$}")?;
+        } else if index + 1 < row.len() {
+            write!(output, "{gap}{text:<width$}")?;
+        } else {
+            write!(output, "{gap}{text}")?;
+        }
+    }
+    writeln!(output)
+}

@@ -1,0 +1,176 @@
+//! Finds the offsets to read of a topic, and reads them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::error::Error;
+use crate::load::Loader;
+use crate::supervisor::Context;
+use crate::table::Cut;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{Offset, TimestampMs, TopicPartition};
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::check;
+use klamm_client::offsets::{EARLIEST, LATEST, list_offsets_with};
+use klamm_protocol::batch::RecordView;
+use klamm_tools::seed::read::{Extent, Reader};
+
+/// Time that a partition gets to elect a leader.
+const ELECTION: Duration = Duration::from_secs(3);
+const ELECTION_POLL: Duration = Duration::from_millis(100);
+
+/// The part of each topic that a query reads.
+#[derive(Clone, Debug)]
+pub(crate) struct Range {
+    pub since_ms: Option<TimestampMs>,
+    /// All if empty.
+    pub partitions: Vec<i32>,
+    pub bytes: u64,
+}
+
+/// The offsets to read of a topic.
+pub(crate) struct Snapshot {
+    extents: Vec<Extent>,
+    partition_count: usize,
+}
+
+impl Snapshot {
+    pub async fn take(cluster: &Cluster, topic: &str, range: &Range) -> Result<Self, Error> {
+        let all = partitions(cluster, topic).await?;
+        if let Some(missing) = range.partitions.iter().find(|partition| !all.contains(partition)) {
+            let last = all.last().unwrap_or(&0);
+            return Err(Error::Failed(format!(
+                "topic {topic} has no partition {missing}: choose from 0 to {last}"
+            )));
+        }
+        let chosen =
+            all.iter().filter(|index| range.partitions.is_empty() || range.partitions.contains(index));
+        let chosen: Vec<_> =
+            chosen.map(|index| TopicPartition { topic: topic.into(), partition: *index }).collect();
+        // Negative timestamps have other meanings in ListOffsets.
+        let first = range.since_ms.filter(|ms| *ms >= 0).unwrap_or(EARLIEST);
+        let ends = offsets(cluster, &chosen, LATEST, false).await?;
+        let stables = offsets(cluster, &chosen, LATEST, true).await?;
+        let starts = offsets(cluster, &chosen, first, false).await?;
+        let extents = chosen.into_iter().zip(starts).zip(stables).zip(ends);
+        let extents = extents.map(|(((partition, start), stable), end)| {
+            // -1 if no record is new enough.
+            let start = if start < 0 { end } else { start };
+            Extent { partition, start, stable: stable.min(end), end }
+        });
+        Ok(Self { extents: extents.collect(), partition_count: all.len() })
+    }
+
+    /// Passes the records to the loader, and completes its account of the input.
+    pub async fn read(
+        &self,
+        context: &Context,
+        cluster: &Arc<Cluster>,
+        range: &Range,
+        loader: &mut Loader<'_>,
+    ) -> Result<(), Error> {
+        let input = &mut loader.input;
+        (input.partitions, input.partition_count) = (self.extents.len(), self.partition_count);
+        input.since_ms = range.since_ms;
+        let pending = |extent: &Extent| (extent.end - extent.stable.max(extent.start)).max(0).unsigned_abs();
+        input.pending = self.extents.iter().map(pending).sum();
+        for extent in &self.extents {
+            let TopicPartition { topic, partition } = &extent.partition;
+            context.report(format!("reading topic {topic}, partition {partition}"));
+            let failed = |failure| Error::Failed(format!("cannot read topic {topic}: {failure}"));
+            let mut reader = Reader::open(cluster, extent).await.map_err(failed)?;
+            while let Some(record) = reader.next().await.map_err(failed)? {
+                context.check_stop()?;
+                // Timestamps need not rise with the offsets.
+                if range.since_ms.is_some_and(|ms| record.timestamp < ms) {
+                    continue;
+                }
+                let bytes = loader.input.bytes + size(&record);
+                if bytes > range.bytes {
+                    loader.input.cut =
+                        Some(Cut { bytes: range.bytes, partition: *partition, offset: record.offset });
+                    return Ok(());
+                }
+                loader.input.bytes = bytes;
+                loader.add(*partition, &record).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn size(record: &RecordView) -> u64 {
+    let length = |bytes: Option<&bytes::Bytes>| bytes.map_or(0, bytes::Bytes::len);
+    let headers: usize = record.headers().map(|(name, value)| name.len() + length(value.as_ref())).sum();
+    (length(record.key.as_ref()) + length(record.value.as_ref()) + headers) as u64
+}
+
+/// The sorted partitions of a topic.
+async fn partitions(cluster: &Cluster, topic: &str) -> Result<Vec<i32>, Error> {
+    let found = cluster.retry(|| async {
+        let found =
+            cluster.topics(Some(vec![topic.to_owned()])).await?.into_iter().next().unwrap_or_default();
+        check(found.error_code, None).map(|()| found.partitions)
+    });
+    match found.await {
+        Ok(partitions) if !partitions.is_empty() => {
+            let mut indexes: Vec<_> = partitions.iter().map(|partition| partition.partition_index).collect();
+            indexes.sort_unstable();
+            Ok(indexes)
+        }
+        Err(failure) if failure.code() != Some(ErrorCode::UnknownTopicOrPartition) => {
+            Err(Error::Failed(format!("cannot read topic {topic}: {failure}")))
+        }
+        Ok(_) | Err(_) => {
+            let names: Vec<_> =
+                cluster.topics(None).await?.into_iter().filter_map(|topic| topic.name).collect();
+            Err(Error::Failed(unknown_topic(topic, names.iter().map(|name| name.as_str()))))
+        }
+    }
+}
+
+pub(crate) fn unknown_topic<'a>(topic: &str, known: impl Iterator<Item = &'a str>) -> String {
+    let lower = topic.to_ascii_lowercase();
+    let edits_max = (topic.len() / 4).clamp(1, 3);
+    let similar = known.filter(|name| name.len().abs_diff(topic.len()) <= edits_max);
+    let nearest = similar.map(|name| (strsim::osa_distance(&lower, &name.to_ascii_lowercase()), name)).min();
+    match nearest.filter(|(edits, _)| *edits <= edits_max) {
+        Some((_, name)) => format!("topic {topic} does not exist: did you mean \"{name}\"?"),
+        None => format!("topic {topic} does not exist: check the list of topics"),
+    }
+}
+
+/// The offsets of the partitions at a time, in their order.
+async fn offsets(
+    cluster: &Cluster,
+    partitions: &[TopicPartition],
+    time: TimestampMs,
+    reads_committed: bool,
+) -> Result<Vec<Offset>, Error> {
+    let deadline = Instant::now() + ELECTION;
+    loop {
+        let wanted = partitions.iter().map(|partition| (partition.clone(), time));
+        let found = list_offsets_with(cluster, wanted, reads_committed).await?;
+        let is_temporary =
+            found.values().any(|found| found.as_ref().is_err_and(|failure| failure.is_temporary()));
+        if is_temporary && Instant::now() < deadline {
+            sleep(ELECTION_POLL).await;
+            continue;
+        }
+        let offset = |name: &TopicPartition| {
+            let reason = match found.get(name) {
+                Some(Ok(found)) => return Ok(found.offset),
+                Some(Err(failure)) => failure.to_string(),
+                None => "the broker's response lacks it".to_owned(),
+            };
+            let TopicPartition { topic, partition } = name;
+            Err(Error::Failed(format!(
+                "topic {topic}, partition {partition} is unavailable: {} Try again, or select other partitions",
+                format_args!("{}.", reason.trim_end_matches('.'))
+            )))
+        };
+        return partitions.iter().map(offset).collect();
+    }
+}

@@ -1,0 +1,200 @@
+//! The result of a query, with an account of what it has read.
+
+use std::fmt;
+use std::io;
+use std::ops::ControlFlow;
+
+use serde::ser::Error as _;
+use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
+
+use crate::engine::Sink;
+use klamm_base::types::{Offset, TimestampMs, datetime};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Table {
+    /// Distinct names.
+    pub columns: Vec<String>,
+    pub rows: Vec<Vec<Cell>>,
+    /// True if the result has more rows than the bounds allow.
+    pub is_cut: bool,
+    pub inputs: Vec<Input>,
+}
+
+/// A value of a result. `Display` gives its text, without any escaping.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Cell {
+    Null,
+    Integer(i64),
+    Real(f64),
+    Text(String),
+    /// Valid JSON from the columns `value` and `headers`. It is serialized as such, not as a string.
+    Json(String),
+    /// Serialized as `{"hex": "00ff"}`, and displayed as `x'00ff'`.
+    Blob(Vec<u8>),
+}
+
+/// What a query has read of a topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Input {
+    pub topic: String,
+    /// Number of partitions that were selected.
+    pub partitions: usize,
+    /// Number of partitions that the topic has.
+    pub partition_count: usize,
+    pub since_ms: Option<TimestampMs>,
+    pub records: u64,
+    /// Size of the keys, values and headers.
+    pub bytes: u64,
+    /// Set if the limit on bytes ended the reading.
+    pub cut: Option<Cut>,
+    /// Offsets that were not read because they follow the start of an open transaction.
+    pub pending: u64,
+    /// Keys and values that the query uses, but that are neither text nor decoded by a schema.
+    pub undecoded: u64,
+    /// Position of the first of those, and the reason.
+    pub first_undecoded: Option<String>,
+    /// Values that are text, but not JSON.
+    pub plain_text: u64,
+    /// Records that the table of the newest records lacks because they have no key.
+    pub keyless: u64,
+}
+
+/// The first record that was not read. Partitions are read in their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Cut {
+    /// The limit.
+    pub bytes: u64,
+    pub partition: i32,
+    pub offset: Offset,
+}
+
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+}
+
+impl Cell {
+    /// Memory that it takes.
+    pub(crate) fn size(&self) -> usize {
+        size_of::<Self>()
+            + match self {
+                Self::Null | Self::Integer(_) | Self::Real(_) => 0,
+                Self::Text(text) | Self::Json(text) => text.len(),
+                Self::Blob(bytes) => bytes.len(),
+            }
+    }
+}
+
+impl fmt::Display for Cell {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Null => f.write_str("NULL"),
+            Self::Integer(number) => write!(f, "{number}"),
+            Self::Real(number) => write!(f, "{number:?}"),
+            Self::Text(text) | Self::Json(text) => f.write_str(text),
+            Self::Blob(bytes) => write!(f, "x'{}'", hex(bytes)),
+        }
+    }
+}
+
+impl Serialize for Cell {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Null => serializer.serialize_none(),
+            Self::Integer(number) => serializer.serialize_i64(*number),
+            Self::Real(number) if number.is_finite() => serializer.serialize_f64(*number),
+            // JSON has no infinity, and null would hide it.
+            Self::Real(_) => serializer.collect_str(self),
+            Self::Text(text) => serializer.serialize_str(text),
+            // Line breaks in JSON can only be whitespace.
+            Self::Json(json) => RawValue::from_string(json.replace(['\n', '\r'], " "))
+                .map_err(S::Error::custom)?
+                .serialize(serializer),
+            Self::Blob(bytes) => serializer.collect_map([("hex", hex(bytes))]),
+        }
+    }
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+impl Input {
+    /// One line that says what was read.
+    pub fn summary(&self) -> String {
+        let Self { topic, partitions, partition_count, .. } = self;
+        let (records, bytes) = (counted(self.records, "record"), counted(self.bytes, "byte"));
+        let selected = if partitions < partition_count { format!("{partitions} of ") } else { String::new() };
+        let all = counted(*partition_count as u64, "partition");
+        let since =
+            self.since_ms.map(|ms| format!(" since {}", datetime::format_iso(ms))).unwrap_or_default();
+        format!("{topic}: read {records} ({bytes}) from {selected}{all}{since}")
+    }
+
+    /// A line for each reason why the result may not be what the user expects.
+    pub fn warnings(&self) -> Vec<String> {
+        let cut = self.cut.map(|Cut { bytes, partition, offset }| {
+            format!(
+                "the input is incomplete: the limit of {bytes} bytes ended it at partition {partition}, offset {offset}"
+            )
+        });
+        let undecoded = self.first_undecoded.as_ref().map(|first| {
+            let count = self.undecoded;
+            format!("keys or values not decoded: {count}. Such a key is a blob, and such a value NULL. First, {first}")
+        });
+        let count =
+            |count: u64, what: &str, effect: &str| (count > 0).then(|| format!("{what}: {count}. {effect}"));
+        let warnings = [
+            cut,
+            undecoded,
+            count(
+                self.pending,
+                "offsets not read",
+                "They follow the start of a transaction that is still open",
+            ),
+            count(
+                self.plain_text,
+                "values that are not JSON",
+                "They are JSON strings in value, and plain in value_text",
+            ),
+            count(self.keyless, "records without a key", "They are not among the latest records"),
+        ];
+        warnings.into_iter().flatten().map(|warning| format!("{}: {warning}", self.topic)).collect()
+    }
+}
+
+/// Collects rows up to a number and a size.
+pub(crate) struct Collector {
+    table: Table,
+    rows_max: usize,
+    bytes_left: usize,
+}
+
+impl Collector {
+    pub fn new(rows_max: usize, bytes_max: usize) -> Self {
+        Self { table: Table::default(), rows_max, bytes_left: bytes_max }
+    }
+
+    pub fn into_table(self, inputs: Vec<Input>) -> Table {
+        Table { inputs, ..self.table }
+    }
+}
+
+impl Sink for Collector {
+    fn begin(&mut self, columns: Vec<String>) -> io::Result<()> {
+        self.table.columns = columns;
+        Ok(())
+    }
+
+    fn row(&mut self, row: Vec<Cell>) -> io::Result<ControlFlow<()>> {
+        let left = self.bytes_left.checked_sub(row.iter().map(Cell::size).sum());
+        let Some(left) = left.filter(|_| self.table.rows.len() < self.rows_max) else {
+            self.table.is_cut = true;
+            return Ok(ControlFlow::Break(()));
+        };
+        self.bytes_left = left;
+        self.table.rows.push(row);
+        Ok(ControlFlow::Continue(()))
+    }
+}

@@ -1,0 +1,1 @@
+//! Queries on records in memory.
