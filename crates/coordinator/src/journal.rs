@@ -8,6 +8,7 @@ use futures_util::future::try_join_all;
 use klamm_base::error;
 use parking_lot::{Mutex, MutexGuard};
 
+use super::group::timeline::Note;
 use super::{Coordinator, Core, Journal, Loaded, PendingAppend, load};
 use klamm_base::error::{ErrorCode, StorageError};
 use klamm_base::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
@@ -41,6 +42,9 @@ pub trait Persistent: Core {
 
     /// Returns the state of an empty log.
     fn empty(context: &Self::Context) -> Self;
+
+    /// Keeps a note of a decision that was applied. Only groups make notes.
+    fn note(_context: &Self::Context, _now_ms: TimestampMs, _note: Note) {}
 
     /// Returns true if the event is written to the log or the view.
     fn is_written(event: &Self::Event) -> bool;
@@ -219,6 +223,10 @@ impl<C: Persistent> Journal<C> for PartitionJournal<C> {
             return Err(client_error(ErrorCode::KafkaStorageError));
         }
         self.partition.may_append_in_sync().map_err(|refused| client_error(refused.code))
+    }
+
+    fn note(&self, now_ms: TimestampMs, note: Note) {
+        C::note(&self.context, now_ms, note);
     }
 
     fn close(&self) {

@@ -40,6 +40,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
+use self::group::timeline::Note;
 pub use self::journal::{Committed, Generation, Persistent, RecordError, StoredRecord, WriteError, Writer};
 use self::journal::{ID_BYTES_MAX, PartitionJournal};
 pub use self::recent_times::RecentTimes;
@@ -122,6 +123,8 @@ pub struct Decision<C: Core, A = ()> {
     pub timers: Vec<TimerChange<C::Timer>>,
     /// Answers to requests that were waiting.
     replies: Vec<(RequestId, Box<dyn Any + Send>)>,
+    /// Steps for the timelines of groups.
+    notes: Vec<Note>,
 }
 
 impl<C: Core> Default for Decision<C> {
@@ -143,13 +146,14 @@ impl<C: Core> Decision<C> {
         self.events.extend(other.events);
         self.timers.extend(other.timers);
         self.replies.extend(other.replies);
+        self.notes.extend(other.notes);
     }
 }
 
 impl<C: Core, A> Decision<C, A> {
     /// Answers without changing the state.
     pub fn answer(answer: A) -> Self {
-        Self { answer, events: Vec::new(), timers: Vec::new(), replies: Vec::new() }
+        Self { answer, events: Vec::new(), timers: Vec::new(), replies: Vec::new(), notes: Vec::new() }
     }
 
     /// Replaces the answer.
@@ -158,13 +162,13 @@ impl<C: Core, A> Decision<C, A> {
     }
 
     fn map<B>(self, change: impl FnOnce(A) -> B) -> Decision<C, B> {
-        let Self { answer, events, timers, replies } = self;
-        Decision { answer: change(answer), events, timers, replies }
+        let Self { answer, events, timers, replies, notes } = self;
+        Decision { answer: change(answer), events, timers, replies, notes }
     }
 
     fn split(self) -> (Decision<C>, A) {
-        let Self { answer, events, timers, replies } = self;
-        (Decision { answer: (), events, timers, replies }, answer)
+        let Self { answer, events, timers, replies, notes } = self;
+        (Decision { answer: (), events, timers, replies, notes }, answer)
     }
 
     /// Answers a waiting request.
@@ -212,6 +216,8 @@ trait Journal<C: Core>: Send + Sync + 'static {
     fn check(&self, _events: &[C::Event]) -> Result<(), ErrorCode> {
         Ok(())
     }
+    /// Takes a note of a decision that was applied.
+    fn note(&self, _now_ms: TimestampMs, _note: Note) {}
     /// Called when the runtime has ended. Effects of its events that are still pending are dropped.
     fn close(&self) {}
 }

@@ -484,6 +484,9 @@ impl<C: Core> RunningCore<C> {
             self.core.replay(&event);
             self.events.push(event);
         }
+        for note in decision.notes {
+            self.journal.note(now.wall_ms, note);
+        }
         for change in decision.timers {
             self.timers.change(on_steady_clock::<C>(now, change));
         }

@@ -16,6 +16,7 @@
 //! - [`offsets`]: committed offsets, their retention and deletion;
 //! - [`transactions`]: offsets committed in a transaction;
 //! - [`counts`]: number of groups for metrics;
+//! - [`timeline`]: recent steps of rebalances, with their causes;
 //! - [`group_record`]: record formats;
 //! - `scripts/`: golden scripts, one per scenario, with commands and their answers on virtual time.
 
@@ -35,4 +36,5 @@ pub mod share;
 pub mod streams;
 #[cfg(test)]
 pub(crate) mod tests;
+pub mod timeline;
 pub mod transactions;

@@ -6,9 +6,11 @@ use super::coordinator::GroupContext;
 use super::core::{Event, GroupCore};
 use super::group_record::{Record, decode_group, decode_offset, offset_value};
 use super::transactions::{OffsetKey, PendingOffset, TransactionEvent};
+use crate::group::timeline::Note;
 use crate::{Core as _, Persistent, RecordError, StoredRecord, WriteError, Writer};
 use klamm_base::error::StorageError;
 use klamm_base::types::ProducerId;
+use klamm_base::types::TimestampMs;
 use klamm_log::{Marker, Partition};
 use klamm_protocol::wire::EncodeError;
 use klamm_storage::{Key, KeyPrefix, Ops};
@@ -19,6 +21,10 @@ impl Persistent for GroupCore {
 
     fn empty(context: &GroupContext) -> Self {
         Self::new(context.settings.clone(), context.cluster.load_full())
+    }
+
+    fn note(context: &GroupContext, now_ms: TimestampMs, note: Note) {
+        context.timelines.lock().add(now_ms, note);
     }
 
     fn is_written(event: &Event) -> bool {

@@ -526,7 +526,7 @@ impl ClassicGroup {
 
 /// Parses the topics of a consumer's subscription. Reads only the part common to all versions, because third-party
 /// clients encode the rest differently.
-fn parse_subscription(mut metadata: Bytes) -> Option<Vec<Arc<str>>> {
+pub(super) fn parse_subscription(mut metadata: Bytes) -> Option<Vec<Arc<str>>> {
     let version = metadata.try_get_i16().ok()?;
     let count = usize::try_from(metadata.try_get_i32().ok()?).ok()?;
     if version < 0 || count > metadata.remaining() / 2 {

@@ -1,15 +1,17 @@
 //! JoinGroup (KIP-62, KIP-345, KIP-394, KIP-814).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::group::{ClassicGroup, GroupState, Member};
+use super::group::{ClassicGroup, GroupState, Member, parse_subscription};
 use super::rebalance::ClassicUpdate;
 use crate::group::any_group::Group;
 use crate::group::core::GroupCore;
 use crate::group::settings::{GROUP_RECORD_BYTES_MAX, NEW_MEMBER_JOIN_TIMEOUT_MS};
+use crate::group::timeline;
 use crate::{Decision, ID_BYTES_MAX, Token};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TimestampMs;
@@ -180,6 +182,7 @@ impl ClassicUpdate<'_> {
     fn remove_if_member(&mut self, member_id: &Arc<str>) {
         let pending = self.group.pending_members.contains(member_id);
         if pending || self.group.members.contains_key(member_id) {
+            self.note(Some(member_id), timeline::EXPELLED, "the group has reached group.max.size");
             self.cancel_session(member_id);
             self.group.remove(member_id);
         }
@@ -242,6 +245,9 @@ impl ClassicUpdate<'_> {
 
     fn add_member(&mut self, token: JoinToken, request: JoinGroup) {
         let reason = join_reason("member joined", &request);
+        // The Java consumer's first request only gets the member id, and its second one says so.
+        let cause = request.reason.as_deref().filter(|reason| !reason.contains("given member-id"));
+        self.note(Some(&request.member_id), timeline::JOINED, cause.unwrap_or_default());
         let member_id = request.member_id.clone();
         let member = Member {
             member_id: request.member_id,
@@ -264,8 +270,30 @@ impl ClassicUpdate<'_> {
     }
 
     fn update_member(&mut self, token: JoinToken, request: &JoinGroup, reason: &str) {
+        self.note_rejoin(request);
         self.replace_request(&request.member_id, token, request);
         self.rebalance_or_complete_join(&join_reason(reason, request));
+    }
+
+    /// Notes a member that changes its subscription or starts a rebalance, but not one that only follows a rebalance.
+    fn note_rejoin(&mut self, request: &JoinGroup) {
+        let topics = |protocols: &[Protocol]| {
+            parse_subscription(protocols.first()?.metadata.clone()).map(BTreeSet::from_iter)
+        };
+        let before = self.group.members.get(&request.member_id).and_then(|member| topics(&member.protocols));
+        let cause = request.reason.as_deref().unwrap_or_default();
+        if self.group.uses_consumer_protocol() && before != topics(&request.protocols) {
+            self.note(Some(&request.member_id), timeline::SUBSCRIPTION_CHANGED, cause);
+        } else if self.group.state != GroupState::PreparingRebalance {
+            let is_unexplained = cause.is_empty() && self.group.is_leader(&request.member_id);
+            let usual =
+                "the leader asks for a new assignment, usually because topics or partition counts changed";
+            self.note(
+                Some(&request.member_id),
+                timeline::REJOINED,
+                if is_unexplained { usual } else { cause },
+            );
+        }
     }
 
     fn replace_request(&mut self, member_id: &Arc<str>, token: JoinToken, request: &JoinGroup) {
@@ -288,6 +316,7 @@ impl ClassicUpdate<'_> {
         self.answer_held_sync(&old, Err(ErrorCode::FencedInstanceId));
         self.cancel_session(&old);
         self.group.replace(group_instance_id, &old, &new);
+        self.note(Some(&new), timeline::REJOINED, timeline::STATIC_RETURNED);
         self.touch(&new);
         self.replace_request(&new, token, &request);
         match self.group.state {

@@ -9,6 +9,7 @@ use super::rebalance::ClassicUpdate;
 use crate::group::any_group::Group;
 use crate::group::core::{Event, GroupCore, Timer};
 use crate::group::group_record::Record;
+use crate::group::timeline;
 use crate::{Decision, TimerChange};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TimestampMs;
@@ -98,6 +99,10 @@ impl ClassicUpdate<'_> {
         };
         let reason = leaving.reason.as_deref().unwrap_or("not provided");
         info!(group = %self.group.group_id, member = %member_id, reason, "member left");
+        if let Some(member) = self.group.members.get(&member_id) {
+            let cause = timeline::leave_reason(leaving.reason.as_deref(), member.rebalance_timeout_ms);
+            self.note(Some(&member_id), timeline::LEFT, &cause);
+        }
         self.cancel_session(&member_id);
         self.remove_member(member_id);
         Ok(())
@@ -125,6 +130,8 @@ impl ClassicUpdate<'_> {
             return;
         }
         info!(group = %self.group.group_id, member = %member_id, "member session timed out");
+        let cause = timeline::session_timeout(member.session_timeout_ms);
+        self.note(Some(member_id), timeline::EXPELLED, &cause);
         self.remove_member(member_id.clone());
         match self.group.state {
             GroupState::Stable | GroupState::CompletingRebalance => {

@@ -15,6 +15,7 @@ use crate::group::any_group::{Group, GroupCopy};
 use crate::group::core::{Event, GroupCore, Timer};
 use crate::group::group_record::{GroupMetadata, Record};
 use crate::group::settings::GroupSettings;
+use crate::group::timeline::{self, Note};
 use crate::{Decision, TimerChange, Token};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TimestampMs;
@@ -129,6 +130,11 @@ impl<'a> ClassicUpdate<'a> {
         }
     }
 
+    /// Adds a step to the group's timeline.
+    pub(super) fn note(&mut self, member_id: Option<&str>, event: &'static str, cause: &str) {
+        self.decision.notes.push(Note::new(&self.group.group_id, member_id, event, cause));
+    }
+
     pub(super) fn reply<T: Send + 'static>(&mut self, token: Token<T>, answer: T) {
         self.decision.reply(token, answer);
     }
@@ -238,6 +244,8 @@ impl ClassicUpdate<'_> {
         self.cancel_sync();
         let initial_delay = (self.group.state == GroupState::Empty).then(|| self.initial_delay());
         info!(group = %self.group.group_id, generation = self.group.generation_id, reason, "preparing rebalance");
+        // What follows the colon is the client's reason, which the member's own step has.
+        self.note(None, timeline::REBALANCE_STARTED, reason.split_once(':').map_or(reason, |(own, _)| own));
         self.group.prepare_rebalance(self.now_ms, initial_delay);
         match initial_delay {
             Some(initial) => self.arm_join(initial.delay_ms),
@@ -310,7 +318,10 @@ impl ClassicUpdate<'_> {
             |member: &&Arc<Member>| member.awaiting_join.is_none() && member.group_instance_id.is_none();
         let absent: Vec<_> =
             self.group.members.values().filter(absent).map(|m| m.member_id.clone()).collect();
+        let timeout_ms = self.group.rebalance_timeout_ms();
         for member_id in absent {
+            let cause = timeline::rebalance_timeout("rejoin", timeout_ms);
+            self.note(Some(&member_id), timeline::EXPELLED, &cause);
             self.cancel_session(&member_id);
             self.group.remove(&member_id);
         }
@@ -335,7 +346,10 @@ impl ClassicUpdate<'_> {
     fn start_generation(&mut self, protocol_name: Arc<str>) {
         let held: Vec<_> =
             self.group.members.values().map(|m| (m.member_id.clone(), m.awaiting_join)).collect();
-        self.group.start_generation(self.now_ms, protocol_name);
+        self.group.start_generation(self.now_ms, Arc::clone(&protocol_name));
+        let (generation, members) = (self.group.generation_id, timeline::counted(held.len(), "member"));
+        let cause = format!("generation {generation} with {members} and the assignor {protocol_name}");
+        self.note(None, timeline::GENERATION_STARTED, &cause);
         info!(
             group = %self.group.group_id,
             generation = self.group.generation_id,
@@ -372,6 +386,7 @@ impl ClassicUpdate<'_> {
         record.protocol_name = None;
         record.leader = None;
         info!(group = %self.group.group_id, generation = record.generation_id, "group is empty");
+        self.note(None, timeline::EMPTY, "");
         self.record(record);
     }
 
@@ -384,7 +399,10 @@ impl ClassicUpdate<'_> {
         if missing.is_empty() {
             return;
         }
+        let timeout_ms = self.group.rebalance_timeout_ms();
         for member_id in missing {
+            let cause = timeline::rebalance_timeout("sync", timeout_ms);
+            self.note(Some(&member_id), timeline::EXPELLED, &cause);
             self.cancel_session(&member_id);
             self.group.remove(&member_id);
         }

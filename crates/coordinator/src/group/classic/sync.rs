@@ -8,8 +8,10 @@ use bytes::Bytes;
 use super::group::{ClassicGroup, GroupState, Member};
 use super::rebalance::ClassicUpdate;
 use crate::group::any_group::Group;
+use crate::group::consumer::consumer_protocol::count_assigned;
 use crate::group::core::GroupCore;
 use crate::group::settings::GROUP_RECORD_BYTES_MAX;
+use crate::group::timeline;
 use crate::{Decision, Token};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TimestampMs;
@@ -144,6 +146,13 @@ impl ClassicUpdate<'_> {
         }
         self.record(record);
         let members: Vec<Arc<Member>> = self.group.members.values().cloned().collect();
+        if self.group.uses_consumer_protocol()
+            && let Some(sizes) =
+                members.iter().map(|member| count_assigned(&member.assignment)).collect::<Option<Vec<_>>>()
+        {
+            let cause = timeline::assignment("generation", self.group.generation_id, "partition", &sizes);
+            self.note(None, timeline::ASSIGNED, &cause);
+        }
         for member in members {
             let synced = synced_group(&self.group, &member);
             if self.answer_held_sync(&member.member_id, Ok(synced)) {

@@ -15,6 +15,7 @@ use crate::group::classic::leave::{LeaveGroup, LeavingMember, LeftMember};
 use crate::group::classic::sync::{Heartbeat, SyncGroup, SyncedGroup};
 use crate::group::core::GroupCore;
 use crate::group::epoch_group::update::{refused, unknown_member};
+use crate::group::timeline;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::TimestampMs;
 
@@ -210,6 +211,10 @@ impl ConsumerUpdate<'_> {
         for leaving in request.members {
             let error = match self.leaving_member(&leaving) {
                 Ok(member_id) => {
+                    let member = self.group.members.get(&member_id);
+                    let interval_ms = member.map_or(0, |member| member.metadata.rebalance_timeout_ms);
+                    let cause = timeline::leave_reason(leaving.reason.as_deref(), interval_ms);
+                    self.note(Some(&member_id), timeline::LEFT, &cause);
                     gone.insert(member_id);
                     None
                 }

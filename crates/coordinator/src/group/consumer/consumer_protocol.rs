@@ -52,6 +52,17 @@ pub(super) fn read_assignment(
     Ok(by_id(topics.map(|topic| (topic.topic, topic.partitions.into_iter().collect())), cluster))
 }
 
+/// Number of partitions in an assignment; `None` if it is invalid.
+pub(in crate::group) fn count_assigned(assignment: &Bytes) -> Option<usize> {
+    if assignment.is_empty() {
+        return Some(0);
+    }
+    let mut bytes = assignment.clone();
+    let version = version(&mut bytes).ok()?;
+    let read = ConsumerProtocolAssignment::decode(&mut bytes, version).ok()?;
+    Some(read.assigned_partitions.iter().map(|topic| topic.partitions.len()).sum())
+}
+
 /// Maps topic names to ids. Drops topics that do not exist.
 pub(super) fn by_id(
     topics: impl Iterator<Item = (String, BTreeSet<i32>)>,

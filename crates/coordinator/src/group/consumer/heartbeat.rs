@@ -16,6 +16,7 @@ use crate::group::core::GroupCore;
 use crate::group::epoch_group::requests::no_group;
 use crate::group::epoch_group::update::{fenced, known_instance, refused, unknown_member};
 use crate::group::epoch_group::{LEAVE_EPOCH, LEAVE_STATIC_EPOCH};
+use crate::group::timeline;
 use crate::{Decision, ID_BYTES_MAX};
 use klamm_assignor::Partitions;
 use klamm_base::error::{ApiError, ErrorCode};
@@ -196,7 +197,7 @@ impl ConsumerUpdate<'_> {
     }
 
     fn dynamic_member(
-        &self,
+        &mut self,
         member_id: &Arc<str>,
         request: &ConsumerHeartbeat,
     ) -> Result<Arc<ConsumerMember>, ApiError> {
@@ -206,7 +207,7 @@ impl ConsumerUpdate<'_> {
     }
 
     pub(super) fn member_or_new(
-        &self,
+        &mut self,
         member_id: &Arc<str>,
         may_be_new: bool,
     ) -> Result<Arc<ConsumerMember>, ApiError> {
@@ -214,6 +215,7 @@ impl ConsumerUpdate<'_> {
             Some(member) => Ok(member.clone()),
             None if may_be_new => {
                 info!(group = %self.group.group_id, member = %member_id, "consumer group member joined");
+                self.note(Some(member_id), timeline::JOINED, "");
                 Ok(Arc::new(ConsumerMember::new(member_id.clone())))
             }
             None => unknown_member(&self.group.group_id, member_id),
@@ -257,6 +259,7 @@ impl ConsumerUpdate<'_> {
         member.current.epoch = 0;
         member.current.previous_epoch = 0;
         info!(group = %self.group.group_id, member = %member_id, instance = %instance_id, "static member rejoined");
+        self.note(Some(member_id), timeline::REJOINED, timeline::STATIC_RETURNED);
         self.cancel_timers(&before.member_id);
         self.replace_member(&before.member_id, &member);
         Ok(Arc::new(member))
@@ -280,6 +283,9 @@ impl ConsumerUpdate<'_> {
         let names_changed = metadata.topics != before.metadata.topics;
         let old = before.metadata.expression.clone();
         let new = metadata.expression.clone();
+        if (names_changed || old != new) && self.group.members.contains_key(&before.member_id) {
+            self.note(Some(&before.member_id), timeline::SUBSCRIPTION_CHANGED, "");
+        }
         if metadata != before.metadata {
             self.record(Body::Member { member_id: before.member_id.clone(), value: Some(metadata) });
         }

@@ -9,8 +9,9 @@ use super::consumer_record::{Body, CurrentAssignment, Extra};
 use super::heartbeat::{ConsumerHeartbeat, HeartbeatAnswer};
 use super::member::{ConsumerMember, MemberState};
 use super::update::ConsumerUpdate;
-use crate::group::epoch_group::LEAVE_STATIC_EPOCH;
 use crate::group::epoch_group::update::unknown_member;
+use crate::group::epoch_group::{EpochGroup as _, LEAVE_STATIC_EPOCH};
+use crate::group::timeline;
 use klamm_base::error::ApiError;
 
 impl ConsumerUpdate<'_> {
@@ -27,6 +28,7 @@ impl ConsumerUpdate<'_> {
             self.leave_temporarily(&member);
         } else {
             info!(group = %self.group.group_id, member = %member.member_id, "consumer group member left");
+            self.note(Some(&member.member_id), timeline::LEFT, timeline::CLOSED);
             self.fence([member.member_id.clone()].into());
         }
         Ok(HeartbeatAnswer {
@@ -41,6 +43,7 @@ impl ConsumerUpdate<'_> {
     /// epochs are reset, so that they are valid for the member that returns.
     fn leave_temporarily(&mut self, member: &ConsumerMember) {
         info!(group = %self.group.group_id, member = %member.member_id, "static member left temporarily");
+        self.note(Some(&member.member_id), timeline::LEFT, timeline::STATIC_LEFT);
         let mut assigned = (*member.current.assigned).clone();
         assigned.values_mut().flat_map(|partitions| partitions.values_mut()).for_each(|epoch| *epoch = 0);
         let value = CurrentAssignment {
@@ -84,9 +87,17 @@ impl ConsumerUpdate<'_> {
         self.refresh_topics(true);
     }
 
-    /// Removes a member after a timeout.
-    pub(super) fn expire_member(&mut self, member_id: &Arc<str>, reason: &str) {
-        if self.group.members.contains_key(member_id) {
+    /// Removes a member after a timeout. `missed` is what it did not do in a rebalance; `None` if its session expired.
+    pub(super) fn expire_member(&mut self, member_id: &Arc<str>, reason: &str, missed: Option<&str>) {
+        if let Some(member) = self.group.members.get(member_id) {
+            let cause = match (missed, &member.metadata.classic) {
+                (Some(action), _) => {
+                    timeline::rebalance_timeout(action, member.metadata.rebalance_timeout_ms)
+                }
+                (None, Some(classic)) => timeline::session_timeout(classic.session_timeout_ms),
+                (None, None) => timeline::session_timeout(self.group.session_timeout_ms(self.cluster)),
+            };
+            self.note(Some(member_id), timeline::EXPELLED, &cause);
             info!(group = %self.group.group_id, member = %member_id, reason, "consumer group member removed");
             self.fence([member_id.clone()].into());
         }
@@ -96,7 +107,7 @@ impl ConsumerUpdate<'_> {
     pub(super) fn revocation_expired(&mut self, member_id: &Arc<str>) {
         let state = self.group.members.get(member_id).map(|member| member.current.state);
         if state == Some(MemberState::UnrevokedPartitions) {
-            self.expire_member(member_id, "revocation timeout");
+            self.expire_member(member_id, "revocation timeout", Some("give up its partitions"));
         }
     }
 

@@ -33,6 +33,7 @@ impl ConsumerUpdate<'_> {
         let epoch = self.group.epoch;
         let (members, assignor) = (self.record_target(epoch, assignment), assignor.name());
         info!(group = %self.group.group_id, epoch, assignor, members, "consumer group target assignment computed");
+        self.note_target("partition", |target| target.values().map(BTreeSet::len).sum());
     }
 
     fn group_spec(&self) -> GroupSpec {

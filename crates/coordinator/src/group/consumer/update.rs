@@ -9,6 +9,7 @@ use super::group::ConsumerGroup;
 use super::member::MemberState;
 use crate::group::core::Timer;
 use crate::group::epoch_group::update;
+use crate::group::timeline;
 
 /// Changes to one consumer group within a decision.
 pub(in crate::group) type ConsumerUpdate<'a> = update::GroupUpdate<'a, ConsumerGroup>;
@@ -27,13 +28,13 @@ impl ConsumerUpdate<'_> {
     /// Handles an expired timer.
     pub(in crate::group) fn expire(&mut self, timer: &Timer) {
         if let Timer::Session { member_id, .. } = timer {
-            self.expire_member(member_id, "session timeout");
+            self.expire_member(member_id, "session timeout", None);
         } else if let Timer::Revocation { member_id, .. } = timer {
             self.revocation_expired(member_id);
         } else if let Timer::Rejoin { member_id, .. } = timer {
-            self.expire_member(member_id, "rejoin timeout");
+            self.expire_member(member_id, "rejoin timeout", Some("rejoin"));
         } else if let Timer::MemberSync { member_id, .. } = timer {
-            self.expire_member(member_id, "sync timeout");
+            self.expire_member(member_id, "sync timeout", Some("sync"));
         } else if let Timer::Expressions { .. } = timer {
             self.resolve_expressions();
         }
@@ -68,6 +69,9 @@ impl ConsumerUpdate<'_> {
         if members_changed || metadata_hash != self.group.metadata_hash {
             let epoch = self.group.epoch.saturating_add(1);
             info!(group = %self.group.group_id, epoch, "consumer group epoch bumped");
+            if !members_changed {
+                self.note(None, timeline::TOPICS_CHANGED, timeline::OTHER_PARTITIONS);
+            }
             self.record(Body::Epoch(Some(GroupEpoch { epoch, metadata_hash })));
         }
         self.group.seen_topics_version = self.cluster.topics_version;

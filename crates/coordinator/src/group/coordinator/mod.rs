@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 
 use super::any_group::{GroupFilter, ListedGroup};
 use super::cluster::ClusterView;
@@ -10,8 +11,10 @@ use super::core::GroupCore;
 use super::counts::GroupCounts;
 use super::offsets::DeletedTopic;
 use super::settings::GroupSettings;
+use super::timeline::{Note, Timelines};
 use crate::{Coordinator, Decision};
 use klamm_base::error::ErrorCode;
+use klamm_base::types::TimestampMs;
 use klamm_log::Marker;
 
 /// Group coordinator with one core for each partition of `__consumer_offsets` that this broker leads.
@@ -21,11 +24,16 @@ pub type GroupCoordinator = Coordinator<GroupCore>;
 pub struct GroupContext {
     pub settings: Arc<GroupSettings>,
     pub cluster: ArcSwap<ClusterView>,
+    pub(super) timelines: Mutex<Timelines>,
 }
 
 impl From<GroupSettings> for GroupContext {
     fn from(settings: GroupSettings) -> Self {
-        Self { settings: Arc::new(settings), cluster: ArcSwap::from_pointee(ClusterView::empty()) }
+        Self {
+            settings: Arc::new(settings),
+            cluster: ArcSwap::from_pointee(ClusterView::empty()),
+            timelines: Mutex::default(),
+        }
     }
 }
 
@@ -33,6 +41,11 @@ impl Coordinator<GroupCore> {
     /// Returns the view of the cluster.
     pub fn cluster(&self) -> Arc<ClusterView> {
         self.context.cluster.load_full()
+    }
+
+    /// Steps of a group's rebalances that this broker has coordinated, with their times; the oldest first.
+    pub fn timeline(&self, group_id: &str) -> Vec<(TimestampMs, Note)> {
+        self.context.timelines.lock().of(group_id)
     }
 
     /// Sets the view of the cluster for new cores. [`GroupCoordinator::cluster_changed`] passes it to running ones.

@@ -10,6 +10,7 @@ use crate::group::any_group::GroupCopy;
 use crate::group::cluster::ClusterView;
 use crate::group::core::{Event, GroupCore, Timer};
 use crate::group::settings::GroupSettings;
+use crate::group::timeline::{self, Note};
 use crate::{Decision, TimerChange};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::TimestampMs;
@@ -70,6 +71,19 @@ impl<G: EpochGroup> GroupUpdate<'_, G> {
         self.group.replay(&body);
         let group_id = self.group.group_id().clone();
         self.decision.events.push(Event::Record(G::record(GroupRecord { group_id, body })));
+    }
+
+    /// Adds a step to the group's timeline.
+    pub(in crate::group) fn note(&mut self, member_id: Option<&str>, event: &'static str, cause: &str) {
+        self.decision.notes.push(Note::new(self.group.group_id(), member_id, event, cause));
+    }
+
+    /// Notes the target assignment. `size` counts the partitions or tasks of a member.
+    pub(in crate::group) fn note_target(&mut self, unit: &str, size: impl Fn(&G::Target) -> usize) {
+        let target = self.group.target();
+        let sizes: Vec<usize> = self.group.members().keys().map(|id| size(&target.of(id))).collect();
+        let cause = timeline::assignment("epoch", target.epoch, unit, &sizes);
+        self.note(None, timeline::ASSIGNED, &cause);
     }
 
     pub(in crate::group) fn arm(&mut self, timer: Timer, timeout_ms: i32) {

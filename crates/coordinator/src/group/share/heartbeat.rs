@@ -14,6 +14,7 @@ use crate::group::consumer::member::MemberState;
 use crate::group::core::GroupCore;
 use crate::group::epoch_group::LEAVE_EPOCH;
 use crate::group::epoch_group::update::{fenced, refused, unknown_member};
+use crate::group::timeline;
 use crate::{Decision, ID_BYTES_MAX};
 use klamm_assignor::Partitions;
 use klamm_base::error::{ApiError, ErrorCode};
@@ -127,6 +128,7 @@ impl ShareUpdate<'_> {
             return unknown_member(&self.group.group_id, &request.member_id);
         };
         info!(group = %self.group.group_id, member = %member.member_id, "share group member left");
+        self.note(Some(&member.member_id), timeline::LEFT, timeline::CLOSED);
         self.fence(&member.member_id);
         let answer = HeartbeatAnswer {
             member_id: member.member_id.clone(),
@@ -137,7 +139,7 @@ impl ShareUpdate<'_> {
         Ok(ShareHeartbeatAnswer { answer, initialize: None })
     }
 
-    fn known_or_new(&self, member_id: &Arc<str>, may_be_new: bool) -> Result<Arc<ShareMember>, ApiError> {
+    fn known_or_new(&mut self, member_id: &Arc<str>, may_be_new: bool) -> Result<Arc<ShareMember>, ApiError> {
         let max_size = self.settings.share_max_size;
         match self.group.members.get(member_id) {
             Some(member) => Ok(member.clone()),
@@ -147,6 +149,7 @@ impl ShareUpdate<'_> {
             }
             None if may_be_new => {
                 info!(group = %self.group.group_id, member = %member_id, "share group member joined");
+                self.note(Some(member_id), timeline::JOINED, "");
                 Ok(Arc::new(ShareMember::new(member_id.clone())))
             }
             None => unknown_member(&self.group.group_id, member_id),
@@ -163,6 +166,9 @@ impl ShareUpdate<'_> {
             topics: request.topics.clone().map_or_else(|| known.topics.clone(), Arc::new),
         };
         let topics_changed = metadata.topics != known.topics;
+        if topics_changed && self.group.members.contains_key(&before.member_id) {
+            self.note(Some(&before.member_id), timeline::SUBSCRIPTION_CHANGED, "");
+        }
         if metadata != *known {
             self.record(Body::Member { member_id: before.member_id.clone(), value: Some(metadata) });
         }

@@ -10,7 +10,8 @@ use super::group::ShareGroup;
 use super::share_record::{Body, Extra, StatePartitions};
 use crate::group::core::Timer;
 use crate::group::epoch_group::epoch_group_record::GroupEpoch;
-use crate::group::epoch_group::update;
+use crate::group::epoch_group::{EpochGroup as _, update};
+use crate::group::timeline;
 use klamm_assignor::{GroupSpec, MemberSpec, Partitions, simple};
 
 /// Changes to one share group within a decision.
@@ -43,6 +44,9 @@ impl ShareUpdate<'_> {
     /// Checks the subscribed topics. Bumps the group epoch and returns true if they changed, or if `changed`.
     pub(super) fn refresh_topics(&mut self, changed: bool) -> bool {
         let metadata_hash = self.cluster.hash_of(self.group.subscribed_topics());
+        if !changed && metadata_hash != self.group.metadata_hash {
+            self.note(None, timeline::TOPICS_CHANGED, timeline::OTHER_PARTITIONS);
+        }
         let changed = changed || metadata_hash != self.group.metadata_hash;
         if changed {
             let epoch = self.group.epoch.saturating_add(1);
@@ -67,6 +71,7 @@ impl ShareUpdate<'_> {
         let epoch = self.group.epoch;
         let members = self.record_target(epoch, assignment);
         info!(group = %self.group.group_id, epoch, members, "share group target assignment computed");
+        self.note_target("partition assignment", |target| target.values().map(BTreeSet::len).sum());
     }
 
     /// Returns the partitions that can be assigned, because their state is initialized.
@@ -109,6 +114,8 @@ impl ShareUpdate<'_> {
     fn session_expired(&mut self, member_id: &Arc<str>) {
         if self.group.members.contains_key(member_id) {
             info!(group = %self.group.group_id, member = %member_id, "share group member timed out");
+            let cause = timeline::session_timeout(self.group.session_timeout_ms(self.cluster));
+            self.note(Some(member_id), timeline::EXPELLED, &cause);
             self.fence(member_id);
         }
     }

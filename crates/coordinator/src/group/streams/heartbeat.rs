@@ -19,6 +19,7 @@ use crate::group::core::GroupCore;
 use crate::group::epoch_group::requests::no_group;
 use crate::group::epoch_group::update::{fenced, known_instance, refused, unknown_member};
 use crate::group::epoch_group::{LEAVE_EPOCH, LEAVE_STATIC_EPOCH};
+use crate::group::timeline;
 use crate::{Decision, ID_BYTES_MAX};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::TimestampMs;
@@ -144,6 +145,7 @@ impl StreamsUpdate<'_> {
             self.leave_temporarily(&member);
         } else {
             info!(group = %self.group.group_id, member = %member_id, "streams group member left");
+            self.note(Some(member_id), timeline::LEFT, timeline::CLOSED);
             self.fence(member_id);
         }
         let (member_id, member_epoch) = (member_id.clone(), request.member_epoch);
@@ -227,6 +229,7 @@ impl StreamsUpdate<'_> {
             return refused(ErrorCode::GroupMaxSizeReached, text);
         }
         info!(group = %self.group.group_id, member = %member_id, "streams group member joined");
+        self.note(Some(member_id), timeline::JOINED, "");
         Ok(Arc::new(StreamsMember::new(member_id.clone())))
     }
 
@@ -328,6 +331,9 @@ impl StreamsUpdate<'_> {
         if is_new_epoch {
             let epoch = self.group.epoch.saturating_add(1);
             info!(group = %self.group.group_id, epoch, "streams group epoch bumped");
+            if !members_changed && metadata_hash != self.group.metadata_hash {
+                self.note(None, timeline::TOPICS_CHANGED, timeline::OTHER_PARTITIONS);
+            }
             let value = GroupEpoch { epoch, metadata_hash, validated_topology_epoch, assignment_configs };
             self.record(Body::Epoch(Some(value)));
         }

@@ -7,6 +7,8 @@ use klamm_base::info;
 use super::member::MemberState;
 use super::streams_record::{Body, Extra, GroupEpoch};
 use super::update::StreamsUpdate;
+use crate::group::epoch_group::EpochGroup as _;
+use crate::group::timeline;
 
 impl StreamsUpdate<'_> {
     /// Removes a member and bumps the group epoch.
@@ -23,9 +25,14 @@ impl StreamsUpdate<'_> {
         })));
     }
 
-    /// Removes a member after a timeout.
-    pub(super) fn expire_member(&mut self, member_id: &Arc<str>, reason: &str) {
-        if self.group.members.contains_key(member_id) {
+    /// Removes a member after a timeout. `missed` is what it did not do in a rebalance; `None` if its session expired.
+    pub(super) fn expire_member(&mut self, member_id: &Arc<str>, reason: &str, missed: Option<&str>) {
+        if let Some(member) = self.group.members.get(member_id) {
+            let cause = match missed {
+                Some(action) => timeline::rebalance_timeout(action, member.metadata.rebalance_timeout_ms),
+                None => timeline::session_timeout(self.group.session_timeout_ms(self.cluster)),
+            };
+            self.note(Some(member_id), timeline::EXPELLED, &cause);
             info!(group = %self.group.group_id, member = %member_id, reason, "streams group member removed");
             self.fence(member_id);
         }
@@ -35,7 +42,7 @@ impl StreamsUpdate<'_> {
     pub(super) fn revocation_expired(&mut self, member_id: &Arc<str>) {
         let state = self.group.members.get(member_id).map(|member| member.current.state);
         if state == Some(MemberState::UnrevokedTasks) {
-            self.expire_member(member_id, "revocation timeout");
+            self.expire_member(member_id, "revocation timeout", Some("give up its tasks"));
         }
     }
 

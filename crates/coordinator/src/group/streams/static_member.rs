@@ -9,6 +9,7 @@ use super::streams_record::{Body, CurrentAssignment};
 use super::update::StreamsUpdate;
 use crate::group::epoch_group::LEAVE_STATIC_EPOCH;
 use crate::group::epoch_group::update::refused;
+use crate::group::timeline;
 use klamm_base::error::{ApiError, ErrorCode};
 
 impl StreamsUpdate<'_> {
@@ -30,6 +31,7 @@ impl StreamsUpdate<'_> {
         member.current.epoch = 0;
         member.current.previous_epoch = 0;
         info!(group = %self.group.group_id, member = %member_id, "static member rejoined");
+        self.note(Some(member_id), timeline::REJOINED, timeline::STATIC_RETURNED);
         self.cancel(self.session_timer(&before.member_id));
         self.replace_member(&before.member_id, &member);
         Ok(Arc::new(member))
@@ -39,6 +41,7 @@ impl StreamsUpdate<'_> {
     /// are reset, so that they are valid for the member that returns.
     pub(super) fn leave_temporarily(&mut self, member: &StreamsMember) {
         info!(group = %self.group.group_id, member = %member.member_id, "static member left temporarily");
+        self.note(Some(&member.member_id), timeline::LEFT, timeline::STATIC_LEFT);
         let mut assigned = (*member.current.assigned).clone();
         assigned.active.values_mut().flat_map(|tasks| tasks.values_mut()).for_each(|epoch| *epoch = 0);
         let value = CurrentAssignment {

@@ -1,6 +1,6 @@
 //! Target assignment of all members (`TargetAssignmentBuilder`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klamm_base::info;
@@ -45,6 +45,7 @@ impl StreamsUpdate<'_> {
         let epoch = self.group.epoch;
         let members = self.record_target(epoch, assignment);
         info!(group = %self.group.group_id, epoch, members, "streams group target assignment computed");
+        self.note_target("active task", |target| target.active.values().map(BTreeSet::len).sum());
     }
 
     fn assignment(

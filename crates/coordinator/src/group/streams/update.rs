@@ -22,7 +22,7 @@ impl StreamsUpdate<'_> {
     /// Handles an expired timer.
     pub(in crate::group) fn expire(&mut self, timer: &Timer) {
         if let Timer::Session { member_id, .. } = timer {
-            self.expire_member(member_id, "session timeout");
+            self.expire_member(member_id, "session timeout", None);
         } else if let Timer::Revocation { member_id, .. } = timer {
             self.revocation_expired(member_id);
         } else if let Timer::InitialDelay { .. } = timer {

@@ -540,7 +540,7 @@ impl Scripted for GroupCore {
 
     fn context(memory: &Memory) -> GroupContext {
         let cluster = ArcSwap::new(memory.cluster.clone());
-        GroupContext { settings: Arc::new(memory.settings.clone()), cluster }
+        GroupContext { cluster, ..memory.settings.clone().into() }
     }
 
     fn configure(memory: &mut Memory, key: &str, value: &str) -> Outcome<()> {
