@@ -8,6 +8,14 @@ use klamm_base::types::{NodeId, TimestampMs};
 pub const TAG: u16 = u16::from_be_bytes(*b"ka");
 /// `client.id` of the console's own requests, which are not reported.
 pub const CONSOLE_CLIENT_ID: &str = "klamm-console";
+/// Maximum size of a query in JSON.
+pub const QUERY_BYTES_MAX: usize = 64 << 10;
+/// Maximum number of groups in a query.
+pub const QUERY_GROUPS_MAX: usize = 200;
+/// Maximum size of a report in JSON.
+pub const REPORT_BYTES_MAX: usize = 1_000_000;
+/// Maximum number of clients in a report.
+pub const CLIENTS_MAX: usize = 1_000;
 
 /// Parts of the report to fill.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +48,24 @@ pub struct Report {
     pub history: Vec<Sample>,
     /// The wanted groups that this node has a history of. Needs DESCRIBE on each.
     pub groups: Vec<GroupHistory>,
+}
+
+impl Report {
+    /// Drops the older or less active half of each list that can grow. Returns false if nothing was left to drop.
+    pub fn halve(&mut self) -> bool {
+        let has_lists = !self.clients.is_empty() || !self.refusals.is_empty() || !self.groups.is_empty();
+        self.clients_omitted += self.clients.len().div_ceil(2);
+        self.clients.truncate(self.clients.len() / 2);
+        self.refusals.truncate(self.refusals.len() / 2);
+        if self.groups.iter().all(|group| group.events.is_empty() && group.subscriptions.is_empty()) {
+            self.groups.truncate(self.groups.len() / 2);
+        }
+        for group in &mut self.groups {
+            group.events.drain(..group.events.len().div_ceil(2));
+            group.subscriptions.truncate(group.subscriptions.len() / 2);
+        }
+        has_lists
+    }
 }
 
 /// Condition of the node that an operator should act on.
@@ -144,4 +170,28 @@ pub struct GroupEvent {
     pub event: String,
     /// For example `no heartbeat within the session timeout of 45 s`; may be empty.
     pub cause: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn halving_keeps_the_latest_and_ends() {
+        let event = |at_ms| GroupEvent { at_ms, ..GroupEvent::default() };
+        let group = GroupHistory { events: (0..4).map(event).collect(), ..GroupHistory::default() };
+        let mut report =
+            Report { clients: vec![Client::default(); 5], groups: vec![group], ..Report::default() };
+        assert!(report.halve());
+        assert_eq!((report.clients.len(), report.clients_omitted), (2, 3));
+        assert_eq!(report.groups[0].events, [event(2), event(3)]);
+        assert!((0..10).any(|_| !report.halve()));
+        assert_eq!(report, Report { clients_omitted: 5, ..Report::default() });
+    }
+
+    #[test]
+    fn unknown_and_missing_fields_are_accepted() {
+        let query = serde_json::from_str::<Query>(r#"{"clients":true,"later":1}"#).ok();
+        assert_eq!(query, Some(Query { clients: true, ..Query::default() }));
+    }
 }

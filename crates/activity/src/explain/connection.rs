@@ -1,0 +1,159 @@
+//! Connections that were closed without an error code, and failed logins.
+
+use super::Explanation;
+use crate::text::{self, sentence};
+
+/// Listener of a connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Listener<'a> {
+    pub name: &'a str,
+    /// Value of `security.protocol` for its clients.
+    pub protocol: &'a str,
+    /// Its SASL mechanisms, separated by commas.
+    pub mechanisms: &'a str,
+}
+
+/// Stage at which a connection failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    TlsHandshake,
+    Credentials,
+    /// The broker could not check the credentials.
+    Unavailable,
+    /// A frame before or after the login.
+    Frame,
+}
+
+/// Explains a failure, given the reason that the broker logs.
+pub fn closed(listener: Listener<'_>, stage: Stage, reason: &str) -> Explanation {
+    let Listener { name, protocol, mechanisms } = listener;
+    let settings = match mechanisms {
+        "" => format!("Set `security.protocol={protocol}` in the client, or connect to another listener."),
+        _ => format!(
+            "Set `security.protocol={protocol}`, `sasl.mechanism` ({mechanisms}) and credentials in the client."
+        ),
+    };
+    let says = |words: &str| reason.contains(words);
+    let logged = sentence(reason);
+    let (error, cause, fix): (_, _, &str) = match stage {
+        Stage::Credentials => (
+            "SASL_AUTHENTICATION_FAILED",
+            format!("The login failed: {logged}"),
+            "Check the client's user name and its password or token, and that the user exists for this mechanism.",
+        ),
+        Stage::Unavailable => (
+            "AUTHENTICATION_UNAVAILABLE",
+            logged,
+            "The client retries. If this lasts, read the broker's log.",
+        ),
+        Stage::TlsHandshake if says("does not speak TLS") => (
+            "TLS_REQUIRED",
+            format!("The client does not speak TLS, which the listener {name} requires."),
+            &settings,
+        ),
+        Stage::TlsHandshake => {
+            ("SSL_HANDSHAKE_FAILED", format!("The TLS handshake failed: {reason}."), tls_fix(reason))
+        }
+        Stage::Frame if says("the client speaks TLS") => {
+            ("UNEXPECTED_TLS", format!("The client speaks TLS, and the listener {name} does not."), &settings)
+        }
+        Stage::Frame if says("the client speaks HTTP") => (
+            "UNEXPECTED_HTTP",
+            format!("An HTTP request was sent to the Kafka listener {name}."),
+            "Send it to the HTTP port (`--admin-listen`), or to the port of the schema registry.",
+        ),
+        Stage::Frame if says("before authentication is complete") => (
+            "SASL_REQUIRED",
+            format!("The client sent a request without logging in, which the listener {name} requires."),
+            &settings,
+        ),
+        Stage::Frame if reason.starts_with("mechanism ") => ("UNSUPPORTED_SASL_MECHANISM", logged, &settings),
+        Stage::Frame if reason.starts_with("unsupported ") => (
+            "UNSUPPORTED_VERSION",
+            format!("The listener {name} does not serve the request: {reason}."),
+            "Connect to a broker listener, and use a client for Kafka 2.1 or later that negotiates versions. Remove a \
+             fixed broker version, such as `api_version` or `broker.version.fallback`, from its configuration.",
+        ),
+        Stage::Frame if reason.starts_with("session has expired") => (
+            "SESSION_EXPIRED",
+            "The client did not authenticate again before its session expired.".to_owned(),
+            "Use a client that supports re-authentication (KIP-368), or raise `connections.max.reauth.ms`.",
+        ),
+        Stage::Frame if reason.starts_with("cannot authorize") => {
+            ("AUTHORIZER_NOT_READY", logged, "The client retries.")
+        }
+        Stage::Frame => (
+            "INVALID_REQUEST",
+            logged,
+            "Check that a Kafka client connects to this port, and update its library.",
+        ),
+    };
+    Explanation { error, cause, fix: fix.to_owned(), is_fix_private: false }
+}
+
+fn tls_fix(reason: &str) -> &'static str {
+    if reason.contains("alert") {
+        "The client rejected the broker. Add the broker's CA to its truststore (`ssl.truststore.location` or \
+         `ssl.ca.location`), and connect by a name that the broker's certificate has."
+    } else if reason.contains("certificate") || reason.contains("mapp") {
+        "Give the client a valid certificate (`ssl.keystore.location` or `ssl.certificate.location`) from a CA in the \
+         broker's truststore, with a name that `ssl.principal.mapping.rules` accepts."
+    } else {
+        "Check that the client trusts the broker's CA, connects by a name in its certificate, and offers TLS 1.2 or 1.3."
+    }
+}
+
+/// Explains a request above `socket.request.max.bytes`.
+pub fn too_large(bytes: i32, bytes_max: usize) -> Explanation {
+    Explanation {
+        error: "REQUEST_TOO_LARGE",
+        cause: format!(
+            "The client announced a request of {bytes} bytes, and the broker closed the connection."
+        ),
+        fix: format!(
+            "`socket.request.max.bytes` is {bytes_max}. Raise it, or lower `max.request.size` in the producer. If this \
+             is not a Kafka client, it has the wrong port."
+        ),
+        is_fix_private: true,
+    }
+}
+
+/// Explains a connection above the limit of its address.
+pub fn too_many(listener: &str) -> Explanation {
+    Explanation {
+        error: "TOO_MANY_CONNECTIONS",
+        cause: format!("This address has reached its limit of open connections at the listener {}.", text::name(listener)),
+        fix: "Reuse clients and close unused ones, or raise `max.connections.per.ip` or `max.connections.per.ip.overrides`."
+            .to_owned(),
+        is_fix_private: false,
+    }
+}
+
+/// Explains a connection above the rate of its address.
+pub fn too_fast(throttle_ms: i32) -> Explanation {
+    Explanation {
+        error: "CONNECTION_RATE_EXCEEDED",
+        cause: format!("This address opens connections faster than its quota allows. One was closed after {throttle_ms} ms."),
+        fix: "Reuse clients instead of creating one for each record, or raise the quota `connection_creation_rate`."
+            .to_owned(),
+        is_fix_private: false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fix_has_the_settings_of_the_listener() {
+        let listener = Listener { name: "OUT", protocol: "SASL_SSL", mechanisms: "PLAIN, SCRAM-SHA-512" };
+        let explained =
+            closed(listener, Stage::TlsHandshake, "the client does not speak TLS (corrupt message)");
+        assert_eq!(explained.error, "TLS_REQUIRED");
+        assert!(
+            explained.fix.contains("`security.protocol=SASL_SSL`, `sasl.mechanism` (PLAIN, SCRAM-SHA-512)")
+        );
+        let explained = closed(listener, Stage::TlsHandshake, "received fatal alert: UnknownCA");
+        assert!(explained.error == "SSL_HANDSHAKE_FAILED" && explained.fix.contains("truststore"));
+    }
+}
