@@ -69,11 +69,20 @@ impl Context {
 
     /// True if the client may perform the operation on the resource. A denial is recorded.
     pub(crate) fn may(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
-        let Some((access, rule)) = self.check(operation, (kind, name)) else { return true };
+        self.decide(operation, (kind, name), false)
+    }
+
+    /// `is_named` is true if the client is known to have sent the name, so that it may be told of the denial.
+    fn decide(&self, operation: Operation, resource: (ResourceType, &str), is_named: bool) -> bool {
+        let Some((access, rule)) = self.check(operation, resource) else { return true };
         let Requester { principal, host } = self.requester();
         let (host, now_ms) = (&host.to_string(), self.broker.clock.now_ms());
         let at = Circumstances { host, client_id: self.client_id(), api: self.api, now_ms };
-        access.record(&self.broker, &Action::new(principal, operation, (kind, name)), &rule, at);
+        let action = Action::new(principal, operation, resource);
+        access.record(&self.broker, &action, &rule, at);
+        if !access.is_dry_run() {
+            self.note_denial(&action, &rule, is_named);
+        }
         self.waive_checks();
         access.is_dry_run()
     }
@@ -81,6 +90,11 @@ impl Context {
     /// True if the response may show the resource. Hiding it is not recorded as a denial.
     pub(crate) fn may_see(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
         self.check(operation, (kind, name)).is_none_or(|(access, _)| access.is_dry_run())
+    }
+
+    /// Same as [`Self::may_see`] for what the API table does not declare.
+    pub(super) fn may_silently(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
+        self.denial(operation, (kind, name)).is_none_or(|(access, _)| access.is_dry_run())
     }
 
     /// True if the client holds a permission on the cluster that makes a further check unnecessary. A dry run does not grant
@@ -104,6 +118,12 @@ impl Context {
     /// `TOPIC_AUTHORIZATION_FAILED`.
     pub(crate) fn check_topic(&self, operation: Operation, topic: &str) -> Result<(), ErrorCode> {
         let allowed = self.may(operation, ResourceType::Topic, topic);
+        allowed.then_some(()).ok_or(ErrorCode::TopicAuthorizationFailed)
+    }
+
+    /// Same as [`Self::check_topic`] for a name that is in the request.
+    pub(crate) fn check_named_topic(&self, operation: Operation, topic: &str) -> Result<(), ErrorCode> {
+        let allowed = self.decide(operation, (ResourceType::Topic, topic), true);
         allowed.then_some(()).ok_or(ErrorCode::TopicAuthorizationFailed)
     }
 
@@ -137,7 +157,7 @@ impl Context {
         operation: Operation,
     ) -> Result<&'a Arc<TopicImage>, ErrorCode> {
         if let TopicRef::Name(name) = topic {
-            self.check_topic(operation, name)?;
+            self.check_named_topic(operation, name)?;
         }
         let found = resolve::topic(image, topic).map_err(|code| self.reject(code))?;
         if let TopicRef::Id(_) = topic {
@@ -186,8 +206,7 @@ impl Context {
     /// Operations that the client may perform on the resource, one bit each. As in Kafka, those on the cluster are
     /// shown only with DESCRIBE on it.
     pub(crate) fn operations(&self, kind: ResourceType, name: &str) -> i32 {
-        let may =
-            |operation| self.denial(operation, (kind, name)).is_none_or(|(access, _)| access.is_dry_run());
+        let may = |operation| self.may_silently(operation, kind, name);
         if kind == ResourceType::Cluster && !may(Operation::Describe) {
             return 0;
         }
@@ -206,7 +225,7 @@ impl Context {
     /// The error for a topic, a group, or the cluster, to which all other configurations belong.
     pub(crate) fn check_config(&self, operation: Operation, kind: i8, name: &str) -> Result<(), ErrorCode> {
         match ConfigType::from_id(kind) {
-            Some(ConfigType::Topic) => self.check_topic(operation, name),
+            Some(ConfigType::Topic) => self.check_named_topic(operation, name),
             Some(ConfigType::Group) => self.check_group(operation, name),
             // A request with an unknown type fails for another reason.
             None => {
@@ -235,8 +254,8 @@ impl Context {
         &self,
         topics: impl Iterator<Item = &'a str>,
     ) -> Result<(), ApiError> {
-        let (_, hidden) = self.split_topics(Operation::Describe, topics);
-        if hidden.is_empty() { Ok(()) } else { Err(ErrorCode::TopicAuthorizationFailed.into()) }
+        let hidden = topics.filter(|topic| self.check_named_topic(Operation::Describe, topic).is_err());
+        if hidden.count() == 0 { Ok(()) } else { Err(ErrorCode::TopicAuthorizationFailed.into()) }
     }
 
     /// Checks that the client may see all topics of a group that it describes.

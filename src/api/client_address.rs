@@ -81,6 +81,17 @@ impl ContainerNetwork {
         }
     }
 
+    /// True if the client is known to be on another machine or in another container, with no port mapping in between.
+    pub(super) fn is_remote(&self, local: SocketAddr, peer: SocketAddr) -> bool {
+        let (local, peer) = (local.ip().to_canonical(), peer.ip().to_canonical());
+        let is_direct = if self.networks.is_empty() {
+            self.published_port.is_none()
+        } else {
+            peer.is_ipv4() && self.origin(local, peer) == Origin::OtherContainer
+        };
+        is_direct && !peer.is_loopback() && peer != local
+    }
+
     /// Returns host and port for a client that connected from `peer` to `local`.
     pub(crate) fn client_address(&self, local: SocketAddr, peer: SocketAddr) -> (String, u16) {
         let (address, port) = (local.ip().to_canonical(), local.port());
@@ -160,6 +171,17 @@ mod tests {
                 ["172.18.0.1", own, "172.18.0.3", "192.0.2.7"].map(|peer| address_for(&container, peer));
             assert_eq!(found, expected, "{container:?}");
         }
+    }
+
+    #[test]
+    fn a_client_behind_a_port_mapping_is_not_remote() {
+        let address = |ip: &str| SocketAddr::new(ip.parse().expect("an address"), 9_092);
+        let remote = |network: &ContainerNetwork| {
+            ["172.18.0.1", "172.18.0.2", "172.18.0.3", "127.0.0.1"]
+                .map(|peer| network.is_remote(address("172.18.0.2"), address(peer)))
+        };
+        assert_eq!(remote(&container(false, false)), [false, false, true, false]);
+        assert_eq!(remote(&ContainerNetwork::default()), [true, false, true, false]);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::sync::{Arc, LazyLock, OnceLock};
 
 use parking_lot::Mutex;
 
+use super::activity::client::Observed;
 use super::client_address::ContainerNetwork;
 use crate::node::BrokerHandles;
 use crate::node::security::listener::ListenerSecurity;
@@ -72,6 +73,9 @@ pub(crate) struct Connection {
     has_used_token: AtomicBool,
     /// True for requests of this node to itself, which need no authorization.
     is_internal: bool,
+    /// True for a pipe from a client in this process.
+    is_in_process: bool,
+    pub(super) observed: Observed,
     allowed: Mutex<Allowed>,
     /// Time of the last activity on the monotonic clock.
     active_ms: AtomicI64,
@@ -95,6 +99,8 @@ impl Connection {
             session_ends_ms: AtomicI64::new(i64::MAX),
             has_used_token: AtomicBool::new(false),
             is_internal: false,
+            is_in_process: false,
+            observed: Observed::default(),
             allowed: Mutex::default(),
             active_ms: AtomicI64::new(0),
             share_session: Mutex::new(None),
@@ -109,6 +115,24 @@ impl Connection {
     /// True for requests of this node to itself.
     pub(super) fn is_internal(&self) -> bool {
         self.is_internal
+    }
+
+    /// Marks the connection as a pipe from a client in this process.
+    pub(crate) fn in_process(self) -> Self {
+        Self { is_in_process: true, ..self }
+    }
+
+    pub(super) fn is_in_process(&self) -> bool {
+        self.is_in_process
+    }
+
+    /// True after a login, by SASL or by a certificate.
+    pub(super) fn is_authenticated(&self) -> bool {
+        self.session.get().is_some()
+    }
+
+    pub(super) fn is_impersonating(&self) -> bool {
+        self.impersonated.get().is_some()
     }
 
     /// True while a batch waits for schema validation. Later batches must not overtake it.
@@ -215,6 +239,7 @@ impl Connection {
 
     /// Releases what the connection holds in the broker, after it has closed.
     pub(crate) fn release(&self, broker: &BrokerHandles) {
+        self.note_end(broker);
         if let Some(software) = self.software.get() {
             broker.metrics.count_software(software, -1);
         }

@@ -127,6 +127,7 @@ impl LoginState {
         request: Request,
     ) -> LoginReply {
         let name = request.api.name;
+        connection.note_client_id(broker, &request);
         let out_of_place = || {
             LoginFailure::Protocol(format!(
                 "{name} before authentication is complete: the client may not be configured for SASL"

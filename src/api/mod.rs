@@ -4,6 +4,7 @@
 //! table in the manual, and tests that send every version.
 
 mod access;
+mod activity;
 mod api_entry;
 mod chunk;
 mod client_address;
@@ -39,6 +40,8 @@ mod transactional;
 
 use bytes::Bytes;
 
+use activity::refusals;
+use activity::responses::Refusable as _;
 use guard::{Guard, Items as _};
 use klamm_config::listener::ListenerKind;
 use klamm_protocol::header::RequestHeader;
@@ -134,7 +137,7 @@ macro_rules! apis {
                         )),+];
                         guard = Some(Guard::begin(&mut context, api.branches, matches)?);
                     }
-                    apis!(@$mode $module, context, header, request)
+                    apis!(@$mode $module, context, header, request, $request)
                 })*
                 key => Err(Disconnect::Malformed(format!("unknown api key {key}"))),
             };
@@ -142,6 +145,11 @@ macro_rules! apis {
                 Some(guard) => running.map(|running| guard.watch(running)),
                 None => running,
             }
+        }
+
+        /// Notes the errors in the controller's response to a forwarded request.
+        fn note_forwarded(context: &Context, header: &RequestHeader, frame: Bytes) {
+            $(apis!(@note_forwarded $key $request, context, header, frame $(, $forwarded)?);)*
         }
 
         /// Encodes an empty response with a throttle time and decodes it again. Also returns whether the response
@@ -171,19 +179,27 @@ macro_rules! apis {
     (@on both) => { ListenerKind::Both };
     (@forwarded) => { false };
     (@forwarded controller) => { true };
+    (@note_forwarded $key:literal $type:ty, $context:ident, $header:ident, $frame:ident) => {};
+    (@note_forwarded $key:literal $type:ty, $context:ident, $header:ident, $frame:ident, controller) => {
+        if $header.api_key == $key {
+            return refusals::note_forwarded::<$type>($context, $header, $frame);
+        }
+    };
     (@pipelined serial) => { false };
     (@pipelined encoded) => { false };
     (@pipelined pipelined) => { true };
-    (@serial $module:ident, $context:ident, $header:ident, $request:ident) => {
+    (@serial $module:ident, $context:ident, $header:ident, $request:ident, $type:ty) => {
         Ok(Box::pin(async move {
+            let subject = $request.subject();
             let response = handlers::$module::handle(&$context, $request, $header.api_version).await?;
+            refusals::note::<$type>(&$context, &subject, &response);
             Encoded::response(&$header, &response).map(Some)
         }))
     };
-    (@encoded $module:ident, $context:ident, $header:ident, $request:ident) => {
+    (@encoded $module:ident, $context:ident, $header:ident, $request:ident, $type:ty) => {
         Ok(Box::pin(async move { handlers::$module::handle(&$context, $request, &$header).await.map(Some) }))
     };
-    (@pipelined $module:ident, $context:ident, $header:ident, $request:ident) => {
+    (@pipelined $module:ident, $context:ident, $header:ident, $request:ident, $type:ty) => {
         handlers::$module::begin($context, $request, $header)
     };
 }

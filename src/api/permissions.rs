@@ -38,6 +38,8 @@ pub(crate) struct Checks {
     branch: &'static Branch,
     /// One bit for each requirement of the branch.
     pending: AtomicU32,
+    /// Number of denials so far.
+    denials: AtomicU32,
 }
 
 impl Checks {
@@ -46,7 +48,11 @@ impl Checks {
         let requirements = branch.requirements.iter().zip(applies).enumerate();
         let owed =
             requirements.filter(|(_, (requirement, applies))| **applies && requirement.condition.is_empty());
-        Self { branch, pending: AtomicU32::new(owed.fold(0, |bits, (index, _)| bits | 1 << index)) }
+        Self {
+            branch,
+            pending: AtomicU32::new(owed.fold(0, |bits, (index, _)| bits | 1 << index)),
+            denials: AtomicU32::new(0),
+        }
     }
 
     /// Records a check.
@@ -56,6 +62,11 @@ impl Checks {
         let met = met.fold(0, |bits, (index, _)| bits | 1 << index);
         debug_assert!(met != 0, "the API table does not declare {operation} on {kind}: {:?}", self.branch);
         self.pending.fetch_and(!met, Ordering::Relaxed);
+    }
+
+    /// Counts a denial, and returns the number of those before it.
+    pub(super) fn count_denial(&self) -> u32 {
+        self.denials.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Records that the request failed, so that no further check is due.

@@ -95,7 +95,7 @@ impl RegistryAppend {
                 let counts = (batch.len(), record_count(&batch));
                 let pending = check_keys(&batch).and_then(|()| partition.append_at(batch, offset, epoch));
                 turns.end(writer);
-                count_append(&broker.metrics, TOPIC, pending.is_ok().then_some(counts));
+                count_append(broker, TOPIC, pending.is_ok().then_some(counts));
                 Ok(in_sync(pending?, &broker.clock, deadline_ms).await?.base_offset)
             }
         }

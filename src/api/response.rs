@@ -91,7 +91,7 @@ impl Encoded {
     }
 
     /// Number of bytes.
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.head.len() + self.rest.iter().map(Chunk::len).sum::<usize>()
     }
 

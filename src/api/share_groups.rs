@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::node::share_offsets::CONCURRENT_REQUESTS;
 use futures_util::{StreamExt as _, stream};
 use klamm_base::warn;
 use uuid::Uuid;
@@ -16,9 +17,6 @@ use klamm_coordinator::group::core::GroupCore;
 use klamm_coordinator::group::share::heartbeat::InitializeState;
 use klamm_coordinator::share_state::types::SharePartition;
 use klamm_records::features::SHARE_VERSION;
-
-/// Number of concurrent requests to the share coordinators for one client request.
-pub(super) const CONCURRENT_REQUESTS: usize = 64;
 
 /// Failed partitions with their errors.
 pub(super) type Failed = BTreeMap<(Uuid, i32), ApiError>;

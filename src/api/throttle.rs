@@ -15,6 +15,7 @@ use super::metered::Metered;
 use super::response::Encoded;
 use crate::node::BrokerHandles;
 use crate::quota::{Client, QuotaKind};
+use klamm_activity::Throttle;
 use klamm_metadata::command::PartitionQuota;
 
 const PRODUCE: i16 = 0;
@@ -130,6 +131,9 @@ pub(crate) fn throttle_client(
     if throttle_ms > 0 {
         let now_ms = broker.clock.steady_ms();
         broker.quotas.clients.record_throttle(kind, metered.client(connection), throttle_ms, now_ms);
+        let throttle =
+            Throttle { at_ms: broker.clock.now_ms(), time_ms: throttle_ms, quota: kind.key().to_owned() };
+        *connection.observed.throttle.lock() = Some(throttle);
     }
     throttle_ms
 }

@@ -10,6 +10,7 @@ use super::coordinators::{self, Shares, Transactions};
 use super::listeners::Endpoints;
 use crate::faults::Faults;
 use crate::logging::LogLevels;
+use crate::node::activity::Activity;
 use crate::node::cluster::streams_topics::StreamsTopics;
 use crate::node::fetch_bounds::FetchBounds;
 use crate::node::fetch_session::FetchSessions;
@@ -107,6 +108,7 @@ pub(super) async fn open(
         markers: transactions.markers,
         verifier: transactions.verifier,
         metrics: Metrics::new(),
+        activity: Activity::new(clock.now_ms()),
         faults,
         levels,
         telemetry: Arc::new(Telemetry::new(usize::try_from(config.telemetry_max_bytes).unwrap_or(0))),

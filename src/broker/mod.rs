@@ -250,6 +250,7 @@ impl Broker {
         reload::run(&handles, &tasks).await;
         let (kafka, node) = listeners::serve(listeners, address, &handles, &config, &tasks);
         let progress = Arc::new(Progress::default());
+        handles.activity.watch(&progress);
         let admin = admin.map(|sockets| {
             let local = sockets.local();
             let (broker, progress) = (Arc::clone(&handles), Arc::clone(&progress));

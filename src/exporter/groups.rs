@@ -28,7 +28,7 @@ use klamm_metadata::Image;
 /// disks and other brokers.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time that other brokers get to respond.
-const LEADER_TIMEOUT_MS: i64 = 500;
+pub(super) const LEADER_TIMEOUT_MS: i64 = 500;
 /// Time for which a log end offset is used after its leader reported it.
 const END_OFFSET_AGE_MAX_MS: i64 = 30_000;
 /// Number of groups whose offsets are requested at once.
@@ -58,7 +58,7 @@ pub(super) async fn ask(broker: &BrokerHandles, known: &EndOffsets) -> Option<Gr
 }
 
 /// Committed offsets of the groups whose coordinators responded in time, without those of former topics with the same name.
-async fn committed(
+pub(super) async fn committed(
     groups: &Arc<GroupCoordinator>,
     image: Arc<Image>,
     listed: &[ListedGroup],
@@ -184,6 +184,11 @@ impl Groups {
     }
 }
 
+/// Lag in records. An offset can be committed beyond the end.
+pub(super) fn records_behind(end: Offset, committed: Offset) -> Offset {
+    (end - committed).max(0)
+}
+
 /// Lag of a group in a partition.
 struct Lag {
     records: Offset,
@@ -193,7 +198,7 @@ struct Lag {
 
 impl Lag {
     fn new(history: &History, committed: Offset, now_ms: TimestampMs) -> Option<Self> {
-        let records = (history.end_since(now_ms - END_OFFSET_AGE_MAX_MS)? - committed).max(0);
+        let records = records_behind(history.end_since(now_ms - END_OFFSET_AGE_MAX_MS)?, committed);
         let ms =
             if records == 0 { Some(0) } else { history.appended_ms(committed).map(|at_ms| now_ms - at_ms) };
         Some(Self { records, ms })

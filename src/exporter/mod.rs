@@ -5,6 +5,7 @@ mod elections;
 mod groups;
 mod history;
 mod process;
+pub(crate) mod sampler;
 pub(crate) mod scrape;
 mod topics;
 

@@ -20,7 +20,7 @@ use tokio_util::codec::FramedRead;
 use tokio_util::sync::CancellationToken;
 
 use super::admission::TakenMemory;
-use super::codec::{FrameCodec, FrameError, Inbound};
+use super::codec::{FrameCodec, FrameError, Inbound, other_protocol};
 use super::listener::NetOptions;
 use super::login;
 use super::outbox::{ClientWriter, MeasuredRequest, Outbox};
@@ -30,6 +30,7 @@ use crate::api::{
 };
 use crate::node::BrokerHandles;
 use crate::node::failure_log::FailureKind;
+use klamm_activity::explain::connection::{Stage, too_large};
 use klamm_base::clock::Clock;
 use klamm_base::metrics::{LoginEvent, RequestTimes};
 use klamm_security::tls::stream::Stream;
@@ -61,6 +62,7 @@ pub(super) async fn serve(
         connection.release(&broker);
         return;
     };
+    let _listed = broker.activity.list(Arc::<Connection>::clone(&connection));
     let session =
         |is_buffered| Session::new(Arc::clone(&connection), Arc::clone(&broker), options, is_buffered);
     let ended = match stream {
@@ -92,15 +94,22 @@ pub(super) async fn serve_pipe(
 fn finish(connection: &Connection, broker: &BrokerHandles, ended: Result<End, Failure>) {
     let peer = connection.peer;
     connection.release(broker);
-    match ended {
-        Ok(end) => klamm_base::debug!(%peer, ?end, "disconnected"),
-        Err(Failure::Io(error)) => klamm_base::debug!(%peer, %error, "disconnected"),
+    let reason = match ended {
+        Ok(end) => return klamm_base::debug!(%peer, ?end, "disconnected"),
+        Err(Failure::Io(error)) => return klamm_base::debug!(%peer, %error, "disconnected"),
         Err(Failure::Protocol(reason)) => {
-            let now_ms = broker.clock.steady_ms();
-            if let Some(more) = broker.logins.failures.count(FailureKind::Request, peer.ip(), now_ms) {
-                klamm_base::info!(%peer, %reason, more, "connection closed");
-            }
+            connection.note_failure(broker, Stage::Frame, &reason);
+            reason
         }
+        Err(Failure::TooLarge(bytes, bytes_max)) => {
+            connection.note_closed(broker, &too_large(bytes, bytes_max));
+            FrameError::Length(bytes, bytes_max).to_string()
+        }
+        Err(Failure::Unanswered(reason)) => reason.to_string(),
+    };
+    let now_ms = broker.clock.steady_ms();
+    if let Some(more) = broker.logins.failures.count(FailureKind::Request, peer.ip(), now_ms) {
+        klamm_base::info!(%peer, %reason, more, "connection closed");
     }
 }
 
@@ -117,6 +126,10 @@ enum End {
 enum Failure {
     Io(io::Error),
     Protocol(String),
+    /// Size of a request, and its limit.
+    TooLarge(i32, usize),
+    /// A valid request got no response.
+    Unanswered(Disconnect),
 }
 
 impl From<io::Error> for Failure {
@@ -129,6 +142,9 @@ impl From<FrameError> for Failure {
     fn from(error: FrameError) -> Self {
         match error {
             FrameError::Io(error) => Self::Io(error),
+            FrameError::Length(bytes @ 1.., bytes_max) if other_protocol(bytes).is_empty() => {
+                Self::TooLarge(bytes, bytes_max)
+            }
             FrameError::Length(..) => Self::Protocol(error.to_string()),
         }
     }
@@ -136,7 +152,12 @@ impl From<FrameError> for Failure {
 
 impl From<Disconnect> for Failure {
     fn from(reason: Disconnect) -> Self {
-        Self::Protocol(reason.to_string())
+        match reason {
+            Disconnect::Malformed(reason) => Self::Protocol(reason),
+            Disconnect::FailedUnanswered(_) | Disconnect::Unencodable(_) | Disconnect::Injected => {
+                Self::Unanswered(reason)
+            }
+        }
     }
 }
 
@@ -152,6 +173,7 @@ struct InFlight {
     running: Running,
     api: &'static ApiEntry,
     version: i16,
+    frame_bytes: usize,
     received: Instant,
     started: Instant,
     /// Time spent on processing; the rest was spent waiting.
@@ -389,7 +411,8 @@ impl Session {
         let PendingRequest { request, memory, received } = read;
         let metered = Metered::start(&self.broker, &self.connection, &request);
         let context = Context { metered: metered.clone(), ..request.context(&self.broker, &self.connection) };
-        let (api, version) = (request.api, request.header.api_version);
+        let (api, version, frame_bytes) = (request.api, request.header.api_version, request.frame_bytes);
+        self.connection.note_request(&self.broker, &request);
         if api.pipelined {
             // Appends never wait by themselves, so connections wait here while the store is behind.
             self.broker.logs.admit().await;
@@ -407,6 +430,7 @@ impl Session {
             running,
             api,
             version,
+            frame_bytes,
             received,
             started,
             local,
@@ -419,6 +443,7 @@ impl Session {
     fn answered(&mut self, mut response: Option<Encoded>) {
         self.connection.touch(self.broker.clock.steady_ms());
         let Some(answered) = self.in_flight.pop_front() else { return };
+        self.connection.count_request(answered.frame_bytes, response.as_ref().map_or(0, Encoded::bytes));
         if let Some(metered) = &answered.metered {
             let api = (answered.api, answered.version);
             let throttle_ms =

@@ -17,6 +17,8 @@ use crate::api::{Connection, Listener};
 use crate::node::BrokerHandles;
 use crate::node::cluster::broker_checks;
 use crate::node::failure_log::FailureKind;
+use klamm_activity::explain::connection::{too_fast, too_many};
+use klamm_activity::refusals::Refused;
 use klamm_base::metrics::OpenConnection;
 use klamm_config::listener::ListenerKind;
 
@@ -84,9 +86,14 @@ async fn accept(
 ) {
     let limits = || ConnectionLimits::of(&broker.metadata.broker_config(), &listener.name, peer.ip());
     let addresses = broker.quotas.addresses();
+    let refuse = |explanation| {
+        let refused = Refused { host: &peer.ip().to_canonical().to_string(), ..Refused::default() };
+        broker.note_refusal(&refused, &explanation);
+    };
     let admitted = match options.quota.admit(&listener.name, peer.ip(), &addresses, limits).await {
         Admission::Admitted(admitted) => admitted,
         Admission::TooMany => {
+            refuse(too_many(&listener.name));
             let now_ms = broker.clock.steady_ms();
             if let Some(more) = broker.logins.failures.count(FailureKind::ConnectionLimit, peer.ip(), now_ms)
             {
@@ -95,6 +102,7 @@ async fn accept(
             return;
         }
         Admission::TooFast(throttle_ms) => {
+            refuse(too_fast(throttle_ms));
             klamm_base::debug!(listener = %listener.name, %peer, "connection creation rate of this address exceeded");
             close_later(stream, throttle_ms, broker, options);
             return;

@@ -33,7 +33,7 @@ impl LocalListener {
     /// Opens a connection that is authenticated as the caller; `None` if the broker has stopped.
     pub(crate) fn connect(&self, caller: &Caller) -> Option<DuplexStream> {
         let broker = self.broker()?;
-        let connection = Connection::new(Arc::clone(&self.listener), self.address, self.address);
+        let connection = Connection::new(Arc::clone(&self.listener), self.address, self.address).in_process();
         match caller {
             Caller::Node => {
                 connection.identify(Login {

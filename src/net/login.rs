@@ -15,6 +15,7 @@ use crate::api::{Connection, Encoded, LoginReply, LoginState, Request};
 use crate::node::BrokerHandles;
 use crate::node::security::authenticator::{Entrance, LoginFailure, contained};
 use crate::node::security::listener::ListenerSecurity;
+use klamm_activity::explain::connection::Stage;
 use klamm_security::principal::NODE_USER;
 use klamm_security::principal_mapping::PrincipalMapping;
 use klamm_security::sasl::Login;
@@ -44,18 +45,45 @@ pub(super) async fn identify(
     let (security, entrance) = (&connection.listener.security, entrance(connection, broker, false));
     let (mut stream, certificate) = match tls {
         None => (ClientStream::Plain(stream), None),
-        Some(tls) => handshake(stream, tls, entrance).await?,
+        Some(tls) => match try_handshake(stream, tls).await {
+            Ok(accepted) => accepted,
+            Err(failure) => return refuse_tls(connection, entrance, &failure).await,
+        },
     };
     if !security.mechanisms.is_empty() {
         return log_in(&mut stream, connection, broker, None).await.then_some(stream);
     }
     if let Some(name) = certificate {
-        connection.identify(certificate_user(security, &name, entrance).await?);
+        match mapped_user(&security.principals, &name) {
+            Ok(user) => connection.identify(Login::of(&user)),
+            Err(reason) => return refuse_tls(connection, entrance, &LoginFailure::Protocol(reason)).await,
+        }
     }
     if tls.is_some() {
         entrance.succeeded();
     }
     Some(stream)
+}
+
+async fn refuse_tls(
+    connection: &Connection,
+    entrance: Entrance<'_>,
+    failure: &LoginFailure,
+) -> Option<ClientStream> {
+    note(connection, entrance.broker, failure, Stage::TlsHandshake);
+    entrance.failed(failure, 0).await;
+    None
+}
+
+/// Keeps a failure for the console. `stage` is that of a violation of the protocol.
+fn note(connection: &Connection, broker: &BrokerHandles, failure: &LoginFailure, stage: Stage) {
+    let stage = match failure {
+        LoginFailure::Refused(..) => Stage::Credentials,
+        LoginFailure::Protocol(_) => stage,
+        LoginFailure::Unavailable(_) => Stage::Unavailable,
+        LoginFailure::Abandoned(_) => return,
+    };
+    connection.note_failure(broker, stage, &failure.reason());
 }
 
 /// Performs a TLS handshake. Returns the stream and the name in the client's certificate; `None` after a failure.
@@ -64,17 +92,27 @@ pub(crate) async fn handshake(
     tls: &ListenerTls,
     entrance: Entrance<'_>,
 ) -> Option<(ClientStream, Option<String>)> {
-    let failure = if matches!(timeout(FIRST_BYTE, stream.peek(&mut [0])).await, Ok(Ok(1..))) {
-        match contained(Box::pin(tls.accept(stream))).await {
-            Some(Ok((stream, certificate))) => return Some((ClientStream::Tls(stream), certificate)),
-            Some(Err(reason)) => LoginFailure::Protocol(reason),
-            None => LoginFailure::Protocol("unreadable TLS handshake".to_owned()),
+    match try_handshake(stream, tls).await {
+        Ok(accepted) => Some(accepted),
+        Err(failure) => {
+            entrance.failed(&failure, 0).await;
+            None
         }
-    } else {
-        LoginFailure::Abandoned("the client sent nothing".to_owned())
-    };
-    entrance.failed(&failure, 0).await;
-    None
+    }
+}
+
+async fn try_handshake(
+    stream: TcpStream,
+    tls: &ListenerTls,
+) -> Result<(ClientStream, Option<String>), LoginFailure> {
+    if !matches!(timeout(FIRST_BYTE, stream.peek(&mut [0])).await, Ok(Ok(1..))) {
+        return Err(LoginFailure::Abandoned("the client sent nothing".to_owned()));
+    }
+    match contained(Box::pin(tls.accept(stream))).await {
+        Some(Ok((stream, certificate))) => Ok((ClientStream::Tls(stream), certificate)),
+        Some(Err(reason)) => Err(LoginFailure::Protocol(reason)),
+        None => Err(LoginFailure::Protocol("unreadable TLS handshake".to_owned())),
+    }
 }
 
 /// User of a client certificate with this name; `None` after a failure.
@@ -141,6 +179,7 @@ pub(super) async fn log_in(
         Ok(Err(error)) => (state.abandoned(error.to_string()), None),
         Err(_) => (state.abandoned("login timed out".to_owned()), None),
     };
+    note(connection, broker, &failure, Stage::Frame);
     // As in Kafka, a frame that gets no response ends the connection at once.
     let is_dropped = matches!(failure, LoginFailure::Protocol(_)) && response.is_none();
     entrance.failed(&failure, if is_dropped { 0 } else { security.failure_delay_ms }).await;

@@ -9,6 +9,7 @@ use tokio::sync::{Semaphore, SetOnce};
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
+use super::activity::Activity;
 use super::cluster::peers::Peers;
 use super::cluster::streams_topics::StreamsTopics;
 use super::coordinators::producer_ids::ProducerIds;
@@ -63,6 +64,7 @@ pub(crate) struct BrokerHandles {
     /// Client of the transaction coordinators.
     pub(crate) verifier: Verifier,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) activity: Activity,
     pub(crate) levels: LogLevels,
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) clock: Clock,

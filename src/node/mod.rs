@@ -3,6 +3,7 @@
 //! [`BrokerHandles`] holds the components. `broker` creates it; handlers, connections and the HTTP server read it.
 //! Nothing here knows of a client's connection or of the request that is being served.
 
+pub(crate) mod activity;
 pub(crate) mod cluster;
 pub(crate) mod coordinators;
 pub(crate) mod end_offsets;
@@ -10,12 +11,14 @@ pub(crate) mod failure_log;
 pub(crate) mod fetch_bounds;
 pub(crate) mod fetch_session;
 mod handles;
+pub(crate) mod problems;
 pub(crate) mod quotas;
 pub(crate) mod readiness;
 pub(crate) mod resolve;
 pub(crate) mod schemas;
 pub(crate) mod security;
 mod service;
+pub(crate) mod share_offsets;
 mod start_error;
 pub(crate) mod upkeep;
 

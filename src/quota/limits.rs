@@ -20,12 +20,16 @@ impl QuotaKind {
 
     /// Returns the kind for a quota's configuration key.
     pub fn of_key(key: &str) -> Option<Self> {
-        match key {
-            "producer_byte_rate" => Some(Self::Produce),
-            "consumer_byte_rate" => Some(Self::Fetch),
-            "request_percentage" => Some(Self::Request),
-            "controller_mutation_rate" => Some(Self::ControllerMutation),
-            _ => None,
+        Self::ALL.into_iter().find(|kind| kind.key() == key)
+    }
+
+    /// Returns the configuration key of the quota.
+    pub(crate) fn key(self) -> &'static str {
+        match self {
+            Self::Produce => "producer_byte_rate",
+            Self::Fetch => "consumer_byte_rate",
+            Self::Request => "request_percentage",
+            Self::ControllerMutation => "controller_mutation_rate",
         }
     }
 

@@ -1,7 +1,8 @@
 //! DescribeCluster (60): lists the brokers of the cluster, or its controllers (KIP-700).
 //!
 //! Version 1 has the type of endpoints (KIP-919): a controller listener only lists controllers, a broker listener
-//! only brokers. Version 2 can include fenced brokers (KIP-1073).
+//! only brokers. Version 2 can include fenced brokers (KIP-1073). A request for brokers may carry a query for this node's
+//! [activity](klamm_activity) in a tagged field.
 
 use std::sync::Arc;
 
@@ -9,8 +10,10 @@ use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::protocol::StrBytes;
 
 use super::metadata;
+use crate::api::activity::report;
 use crate::api::context::{Context, Disconnect};
 use crate::api::nodes;
+use klamm_activity::TAG;
 use klamm_base::error::ErrorCode;
 use klamm_metadata::image::ControllerImage;
 use klamm_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
@@ -51,7 +54,13 @@ pub(in crate::api) async fn handle(
         refuse(ErrorCode::MismatchedEndpointType, message)
     };
     match request.endpoint_type {
-        BROKERS if kind.serves_broker() => Ok(brokers(context, &request)),
+        BROKERS if kind.serves_broker() => match request.unknown_tagged_fields.get(&TAG.into()) {
+            None => Ok(brokers(context, &request)),
+            Some(query) => match Box::pin(report::answer(context, query)).await {
+                Ok(report) => Ok(brokers(context, &request).with_unknown_tagged_field(TAG.into(), report)),
+                Err(error) => refuse(error.code, error.to_string()),
+            },
+        },
         BROKERS => mismatch("controllers", "brokers"),
         CONTROLLERS if kind.serves_controller() => Ok(controllers(context, &request)),
         CONTROLLERS => mismatch("brokers", "controllers"),

@@ -3,24 +3,19 @@
 //! - A partition whose state is missing or cannot be read has offset -1 and no error, as in OffsetFetch.
 //! - Since version 1 it has the lag (KIP-1226), for which the leader is asked for its end offset.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures_util::{StreamExt as _, stream};
 use uuid::Uuid;
 
 use crate::api::context::{Context, Disconnect};
-use crate::api::share_groups::{CONCURRENT_REQUESTS, check_enabled};
+use crate::api::share_groups::check_enabled;
 use crate::node::BrokerHandles;
 use crate::node::end_offsets::{self, EndOffsets};
-use klamm_assignor::Partitions;
+use crate::node::share_offsets::{Summaries, initialized, position, summaries};
 use klamm_base::error::{ApiError, ErrorCode, sentence};
 use klamm_base::types::TopicPartition;
-use klamm_coordinator::Decision;
-use klamm_coordinator::group::core::GroupCore;
-use klamm_coordinator::share_state::types::{
-    SharePartition, StateSummary, UNINITIALIZED_DELIVERY_COMPLETE_COUNT, UNINITIALIZED_START_OFFSET,
-};
+use klamm_coordinator::share_state::types::{StateSummary, UNINITIALIZED_START_OFFSET};
 use klamm_protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequestGroup as AskedGroup, DescribeShareGroupOffsetsResponseGroup as Group,
     DescribeShareGroupOffsetsResponsePartition as Described, DescribeShareGroupOffsetsResponseTopic as Topic,
@@ -94,7 +89,9 @@ async fn describe(context: &Context, asked: AskedGroup) -> Result<Vec<Topic>, Ap
             }
         }
     }
-    let summaries = summaries(broker, &group_id, &partitions).await;
+    let all =
+        partitions.iter().flat_map(|(id, _, indexes)| indexes.iter().map(|index| (*id, *index))).collect();
+    let summaries = summaries(broker, &group_id, all).await;
     let ends = ends_of(broker, &partitions, &summaries).await;
     let known = partitions.into_iter().map(|(topic_id, name, indexes)| {
         let described = indexes.into_iter().map(|index| {
@@ -107,40 +104,6 @@ async fn describe(context: &Context, asked: AskedGroup) -> Result<Vec<Topic>, Ap
     Ok(known.chain(unknown).collect())
 }
 
-/// Returns the partitions that have a state on the share coordinator.
-async fn initialized(broker: &BrokerHandles, group_id: &Arc<str>) -> Result<Partitions, ApiError> {
-    let id = Arc::clone(group_id);
-    let decide = move |core: &GroupCore, _| Decision::answer(Ok(core.share_initialized_partitions(&id)));
-    broker.groups.ask(group_id, decide).await
-}
-
-type Summaries = BTreeMap<(Uuid, i32), StateSummary>;
-
-/// Returns the states that the share coordinators could read.
-async fn summaries(
-    broker: &BrokerHandles,
-    group_id: &Arc<str>,
-    partitions: &[(Uuid, Arc<str>, BTreeSet<i32>)],
-) -> Summaries {
-    let mut all = Vec::new();
-    for (id, _, indexes) in partitions {
-        all.extend(indexes.iter().map(|index| (*id, *index)));
-    }
-    let asked = stream::iter(all)
-        .map(|(topic_id, partition)| async move {
-            let of = SharePartition { group_id: Arc::clone(group_id), topic_id, partition };
-            ((topic_id, partition), broker.persister.read_summary(of, 0).await)
-        })
-        .buffer_unordered(CONCURRENT_REQUESTS);
-    asked.filter_map(|(key, summary)| async move { Some((key, summary.ok()?)) }).collect().await
-}
-
-/// True if the lag can be computed.
-fn tells_lag(summary: &StateSummary) -> bool {
-    summary.start_offset != UNINITIALIZED_START_OFFSET
-        && summary.delivery_complete_count != UNINITIALIZED_DELIVERY_COMPLETE_COUNT
-}
-
 async fn ends_of(
     broker: &BrokerHandles,
     partitions: &[(Uuid, Arc<str>, BTreeSet<i32>)],
@@ -148,7 +111,8 @@ async fn ends_of(
 ) -> EndOffsets {
     let mut requested = Vec::new();
     for (id, name, indexes) in partitions {
-        let known = indexes.iter().filter(|index| summaries.get(&(*id, **index)).is_some_and(tells_lag));
+        let known =
+            indexes.iter().filter(|index| summaries.get(&(*id, **index)).and_then(position).is_some());
         requested.extend(known.map(|index| TopicPartition { topic: Arc::clone(name), partition: *index }));
     }
     let timeout_ms = broker.metadata.broker_config().request_timeout_ms.into();
@@ -170,7 +134,7 @@ fn described(
     match end {
         None => described,
         Some(Ok(end)) => {
-            Described { lag: end - start_offset - i64::from(summary.delivery_complete_count), ..described }
+            Described { lag: position(summary).map_or(described.lag, |position| end - position), ..described }
         }
         Some(Err(code)) => Described {
             partition_index,

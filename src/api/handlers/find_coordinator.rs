@@ -9,6 +9,7 @@
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::protocol::StrBytes;
 
+use crate::api::activity::addresses;
 use crate::api::context::{Context, Disconnect};
 use crate::api::nodes::Node;
 use crate::api::{nodes, text};
@@ -74,7 +75,11 @@ async fn find(context: &Context, key_type: i8, key: &str, version: i16) -> Resul
         GROUP => {
             context.check_group(Operation::Describe, key)?;
             let groups = &context.broker.groups;
-            find_leader(context, CONSUMER_OFFSETS_TOPIC, || groups.partition_for(key)).await
+            let node = find_leader(context, CONSUMER_OFFSETS_TOPIC, || groups.partition_for(key)).await?;
+            if node.id == context.broker.node_id {
+                addresses::told_coordinator(context, key);
+            }
+            Ok(node)
         }
         TRANSACTION => {
             context.check_transactional_id(Operation::Describe, key)?;

@@ -20,6 +20,7 @@ use kafka_protocol::messages::metadata_response::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
+use crate::api::activity::addresses;
 use crate::api::context::{Context, Disconnect};
 use crate::api::creation;
 use crate::api::nodes::{self, Node};
@@ -47,7 +48,7 @@ pub(in crate::api) async fn handle(
     let mut asked = RequestedTopics::of(&request, version);
     let mut hidden = BTreeSet::new();
     if let RequestedTopics::Names(names) = &mut asked {
-        hidden = split_hidden(names, |name| context.check_topic(Operation::Describe, name).is_ok());
+        hidden = split_hidden(names, |name| context.check_named_topic(Operation::Describe, name).is_ok());
         if allowed {
             hidden.append(&mut create_missing(context, names).await);
         }
@@ -62,7 +63,9 @@ pub(in crate::api) async fn handle(
             context.may_see(Operation::Describe, ResourceType::Topic, &topic.name)
         }
     };
+    let is_all = matches!(asked, RequestedTopics::All);
     let mut topics = view.topics(asked, &may_see);
+    addresses::told_leaders(context, if is_all { &[] } else { &topics });
     if request.include_topic_authorized_operations {
         for topic in &mut topics {
             let name = topic.name.as_ref().map_or("", |name| name.as_str());
@@ -151,7 +154,7 @@ async fn create_missing(context: &Context, names: &mut BTreeSet<StrBytes>) -> BT
     }
     let mut missing: BTreeSet<StrBytes> = missing.into_iter().map(|name| name.to_owned().into()).collect();
     let may_all = context.holds_on_cluster(Operation::Create);
-    let may_create = |name: &str| may_all || context.check_topic(Operation::Create, name).is_ok();
+    let may_create = |name: &str| may_all || context.check_named_topic(Operation::Create, name).is_ok();
     let hidden = split_hidden(&mut missing, may_create);
     names.retain(|name| !hidden.contains(name));
     // A topic that could not be created is reported as missing; the reason is logged.

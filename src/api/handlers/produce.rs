@@ -24,6 +24,7 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
+use crate::api::activity::refusals::{self, Subject};
 use crate::api::context::{Context, Disconnect};
 use crate::api::nodes;
 use crate::api::registry_append::RegistryAppend;
@@ -32,10 +33,10 @@ use crate::api::schemas::{self, validation};
 use crate::api::text;
 use crate::api::transactional::{Deferred, FirstTry, Supports, producer_of, verify_deferred};
 use crate::faults::OWN_CLIENT_ID;
+use crate::node::BrokerHandles;
 use crate::node::resolve::{self, CurrentLeader, TopicRef};
 use klamm_base::clock::{Clock, DATED_CLIENT_ID};
 use klamm_base::error::{ApiError, ErrorCode};
-use klamm_base::metrics::Metrics;
 use klamm_base::types::is_internal_topic;
 use klamm_config::schemas::SchemaValidation;
 use klamm_log::{Acks, AppendError, Appended, Origin, Partition, PendingAppend};
@@ -297,7 +298,7 @@ async fn append_validated(context: &Context, batch: Unvalidated, version: i16) -
 
 fn reject(context: &Context, partition: &Partition, records: &Bytes, error: AppendError) -> FirstStage {
     partition.note_rejected(records);
-    count_append(&context.broker.metrics, partition.topic(), None);
+    count_append(&context.broker, partition.topic(), None);
     Append::from(error).into()
 }
 
@@ -321,7 +322,7 @@ fn append_checked(
         Ok(FirstTry::Appended(pending)) => Ok(pending),
         Err(error) => Err(error),
     };
-    count_append(&context.broker.metrics, partition.topic(), appended.is_ok().then_some((bytes, count)));
+    count_append(&context.broker, partition.topic(), appended.is_ok().then_some((bytes, count)));
     Append::from(appended).into()
 }
 
@@ -364,7 +365,7 @@ fn append_one_deferred(context: &Context, deferred: Deferred, refused: Option<Ap
     let (topic, records) = (deferred.partition().topic, deferred.records());
     let (bytes, count) = (records.len(), record_count(records));
     let appended = refused.map_or_else(|| deferred.append(), Err);
-    count_append(&context.broker.metrics, &topic, appended.is_ok().then_some((bytes, count)));
+    count_append(&context.broker, &topic, appended.is_ok().then_some((bytes, count)));
     appended.into()
 }
 
@@ -375,7 +376,11 @@ pub(in crate::api) fn record_count(batch: &[u8]) -> u64 {
 }
 
 /// Counts an attempt to append, and the bytes and records if it succeeded.
-pub(in crate::api) fn count_append(metrics: &Metrics, topic: &str, taken: Option<(usize, u64)>) {
+pub(in crate::api) fn count_append(broker: &BrokerHandles, topic: &str, taken: Option<(usize, u64)>) {
+    if let Some((bytes, records)) = taken {
+        broker.activity.count_produced(records, bytes);
+    }
+    let metrics = &broker.metrics;
     for counts in [&*metrics.topic(topic), metrics.all_topics()] {
         counts.produce_requests.increment(1);
         match taken {
@@ -400,7 +405,7 @@ async fn finish(
         topics[topic].partitions[position].1 =
             Box::pin(append_validated(&context, batch, header.api_version)).await;
     }
-    let topics = append_deferred(&context, transactional_id, topics, header.api_version).await;
+    let topics = append_deferred(&context, transactional_id.clone(), topics, header.api_version).await;
     let mut response = ProduceResponse::default();
     let mut failed = None;
     for topic in topics {
@@ -428,6 +433,13 @@ async fn finish(
         } else {
             answer.with_name(topic.name)
         });
+    }
+    if failed.is_some() {
+        let subject = Subject {
+            transactional_id: transactional_id.as_deref().map(str::to_owned),
+            ..Subject::default()
+        };
+        refusals::note::<ProduceRequest>(&context, &subject, &response);
     }
     match (acks, failed) {
         (0, None) => Ok(None),

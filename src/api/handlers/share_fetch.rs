@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 
+use crate::api::activity::refusals::{self, Subject};
 use crate::api::context::{Context, Disconnect};
 use crate::api::response::Encoded;
 use crate::api::share::{self, Acknowledged};
@@ -35,6 +36,7 @@ pub(in crate::api) async fn handle(
     request: ShareFetchRequest,
     header: &RequestHeader,
 ) -> Result<Encoded, Disconnect> {
+    let subject = Subject { group: request.group_id.clone(), ..Subject::default() };
     let mut response = match fetch(context, request, header.api_version).await {
         Ok(response) => response,
         Err(error) => ShareFetchResponse { error_code: error.code.code(), ..ShareFetchResponse::default() },
@@ -42,6 +44,8 @@ pub(in crate::api) async fn handle(
     response.responses.retain(|topic| !topic.partitions.is_empty());
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     let bytes = partitions.map(|partition| partition.records.len()).sum();
+    context.broker.activity.count_consumed(bytes);
+    refusals::note::<ShareFetchRequest>(context, &subject, &response);
     let held = context.broker.fetch_bounds.hold(bytes);
     Ok(Encoded::response(header, &response)?.holding(held))
 }

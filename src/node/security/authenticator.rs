@@ -41,6 +41,16 @@ pub(crate) enum LoginFailure {
     Abandoned(String),
 }
 
+impl LoginFailure {
+    /// Reason for operators. It has no secret.
+    pub(crate) fn reason(&self) -> String {
+        match self {
+            Self::Refused(mechanism, refusal) => describe(*mechanism, refusal),
+            Self::Protocol(reason) | Self::Unavailable(reason) | Self::Abandoned(reason) => reason.clone(),
+        }
+    }
+}
+
 /// Result of a step that did not fail.
 pub(crate) enum Progress {
     Challenge(Vec<u8>),
@@ -238,13 +248,11 @@ impl Entrance<'_> {
             true => (LoginEvent::ReauthenticationFailed, "re-authentication failed"),
             false => (LoginEvent::AuthenticationFailed, "authentication failed"),
         };
-        let (kind, event, message, reason) = match failure {
-            LoginFailure::Refused(mechanism, refusal) => {
-                (FailureKind::Credentials, failed, message, describe(*mechanism, refusal))
-            }
-            LoginFailure::Protocol(reason) => (FailureKind::Handshake, failed, message, reason.clone()),
-            LoginFailure::Unavailable(reason) => {
-                (FailureKind::Unavailable, LoginEvent::Unavailable, "cannot authenticate now", reason.clone())
+        let (kind, event, message) = match failure {
+            LoginFailure::Refused(..) => (FailureKind::Credentials, failed, message),
+            LoginFailure::Protocol(_) => (FailureKind::Handshake, failed, message),
+            LoginFailure::Unavailable(_) => {
+                (FailureKind::Unavailable, LoginEvent::Unavailable, "cannot authenticate now")
             }
             LoginFailure::Abandoned(reason) => {
                 klamm_base::debug!(%peer, %listener, %reason, "disconnected during authentication");
@@ -254,6 +262,7 @@ impl Entrance<'_> {
         broker.metrics.listener(listener).count(event);
         let now_ms = broker.clock.steady_ms();
         if let Some(more) = broker.logins.failures.count(kind, peer.ip(), now_ms) {
+            let reason = failure.reason();
             let reason = shortened(&reason, REASON_CHARS_MAX);
             klamm_base::info!(%peer, %listener, %reason, more, "{message}");
         }

@@ -17,6 +17,7 @@
 //!   ([`fetch_bounds`](crate::node::fetch_bounds)), so one may be smaller than the client allows. Its partitions then share
 //!   it ([`room`]).
 
+mod activity;
 mod encode;
 mod quorum;
 mod replica;
@@ -270,6 +271,9 @@ async fn respond(
     }
     let held = context.broker.fetch_bounds.hold(reads.bytes);
     count_fetch(context, &fetch, &reads, limits.reader);
+    if !limits.reader.is_follower() {
+        activity::note(context, &fetch, &reads);
+    }
     Ok(encode::response(header, &answer(context, &fetch, reads, version))?.holding(held))
 }
 

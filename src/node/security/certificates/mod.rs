@@ -294,6 +294,13 @@ impl Certificates {
             }
         }
     }
+
+    /// Own certificates that have expired or will soon, each with the name of its listener.
+    pub(crate) fn ending(&self, now_seconds: i64) -> impl Iterator<Item = (&str, Validity)> {
+        self.listeners.iter().flat_map(move |entry| {
+            ending(entry.source.validities(), now_seconds).map(|validity| (entry.name.as_str(), validity))
+        })
+    }
 }
 
 /// Own certificates in the last quarter of their life, and in its last 30 days. Automatic renewals come earlier.

@@ -1,0 +1,179 @@
+//! Notes the errors of responses and ACL denials, with their causes and fixes.
+
+use bytes::Bytes;
+use uuid::Uuid;
+
+use super::responses::Refusable;
+use crate::api::context::Context;
+use klamm_activity::explain::Explanation;
+use klamm_activity::explain::request::{Failed, explain, is_denial, is_routine};
+use klamm_activity::refusals::Refused;
+use klamm_activity::text;
+use klamm_base::error::{self, ErrorCode};
+use klamm_base::process::shell;
+use klamm_metadata::{ConfigResource, ResourceType as ConfigType};
+use klamm_protocol::header::{RequestHeader, decode_response_header};
+use klamm_protocol::messages::Body as _;
+use klamm_security::acl::ResourceType;
+use klamm_security::authorizer::Rule;
+use klamm_security::denials::Action;
+
+/// Number of errors, and of denials, that are noted of one request.
+const NOTED_MAX: u8 = 16;
+
+/// What a request is about, where its response does not say so.
+#[derive(Debug, Default)]
+pub(in crate::api) struct Subject {
+    pub(in crate::api) group: Option<String>,
+    pub(in crate::api) transactional_id: Option<String>,
+    /// Session or transaction timeout.
+    pub(in crate::api) timeout_ms: i32,
+}
+
+/// Part of a response that an error belongs to.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::api) struct Place<'a> {
+    pub(in crate::api) topic: Option<&'a str>,
+    pub(in crate::api) topic_id: Uuid,
+    pub(in crate::api) group: Option<&'a str>,
+}
+
+/// Collector for the errors of one response. Without an error it takes no lock and allocates nothing.
+pub(in crate::api) struct Errors<'a> {
+    context: &'a Context,
+    subject: &'a Subject,
+    /// Denials are noted where they are decided, with the missing ACL, unless no report has those.
+    notes_denials: bool,
+    /// Topic, group and code of the errors so far: the partitions of a topic count once.
+    noted: Vec<(Option<String>, Option<String>, ErrorCode)>,
+}
+
+impl<'a> Errors<'a> {
+    pub(in crate::api) fn new(context: &'a Context, subject: &'a Subject) -> Self {
+        Self { context, subject, notes_denials: false, noted: Vec::new() }
+    }
+
+    pub(in crate::api) fn add(&mut self, place: Place<'_>, code: i16, message: Option<&str>) {
+        if let Some(code) = ErrorCode::try_from_code(code) {
+            self.add_error(place, code, message);
+        }
+    }
+
+    #[cold]
+    fn add_error(&mut self, place: Place<'_>, code: ErrorCode, message: Option<&str>) {
+        let (context, broker) = (self.context, &self.context.broker);
+        let is_skipped = is_routine(context.api, code) || (is_denial(code) && !self.notes_denials);
+        // The broker that forwarded a request notes its errors.
+        if is_skipped || self.noted.len() >= NOTED_MAX.into() || context.forwarded || context.is_of_cluster()
+        {
+            return;
+        }
+        let image = broker.metadata.image();
+        let by_id = || image.topics.by_id(place.topic_id).map(|topic| &*topic.name);
+        let topic = place.topic.filter(|name| !name.is_empty()).or_else(by_id);
+        let group = place.group.or(self.subject.group.as_deref());
+        let key = (topic.map(text::name), group.map(text::name), code);
+        if self.noted.contains(&key) {
+            return;
+        }
+        self.noted.push(key);
+        let config = broker.metadata.broker_config();
+        let overrides = topic.and_then(|name| image.config(&ConfigResource::new(ConfigType::Topic, name)));
+        let explanation = explain(&Failed {
+            api: context.api,
+            code,
+            message,
+            topic,
+            transactional_id: self.subject.transactional_id.as_deref(),
+            timeout_ms: self.subject.timeout_ms,
+            server: &context.server(),
+            partitions: topic.and_then(|name| image.topics.get(name)).map(|topic| topic.partition_count()),
+            has_own_size_limit: overrides.is_some_and(|values| values.contains_key("max.message.bytes")),
+            creates_topics: config.auto_create_topics_enable,
+            session_timeouts_ms: (config.group_min_session_timeout_ms, config.group_max_session_timeout_ms),
+            transaction_timeout_ms_max: config.transaction_max_timeout_ms,
+        });
+        let is_topic_private = place.topic.is_none_or(str::is_empty);
+        context.note(Refused { topic, group, is_topic_private, ..Refused::default() }, &explanation);
+    }
+}
+
+/// Notes the errors of a response.
+pub(in crate::api) fn note<R: Refusable>(context: &Context, subject: &Subject, response: &R::Response) {
+    R::errors(response, &mut Errors::new(context, subject));
+}
+
+/// Notes the errors in the frame with which the controller answered a forwarded request.
+pub(in crate::api) fn note_forwarded<R: Refusable>(
+    context: &Context,
+    header: &RequestHeader,
+    mut frame: Bytes,
+) {
+    let (key, version) = (header.api_key, header.api_version);
+    if decode_response_header(&mut frame, key, version).is_ok()
+        && let Ok(response) = R::Response::decode(&mut frame, version)
+    {
+        // Only brokers are asked for reports.
+        let metadata = &context.broker.metadata;
+        let notes_denials = metadata.leader().is_some_and(|id| !metadata.image().brokers.contains_key(&id));
+        let subject = Subject::default();
+        R::errors(&response, &mut Errors { notes_denials, ..Errors::new(context, &subject) });
+    }
+}
+
+impl Context {
+    /// True for requests of nodes, and of their console, registry and lab.
+    pub(in crate::api) fn is_of_cluster(&self) -> bool {
+        self.connection.is_of_cluster(&self.broker, self.client_id())
+    }
+
+    /// Address of this broker for a command.
+    fn server(&self) -> String {
+        let (host, port) = self.connection.advertised();
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+
+    fn note(&self, about: Refused<'_>, explanation: &Explanation) {
+        let (host, principal) = (&self.connection.host().to_string(), self.connection.principal().as_str());
+        let refused = Refused { client_id: self.client_id(), host, principal, api: self.api, ..about };
+        self.broker.note_refusal(&refused, explanation);
+    }
+
+    /// Notes a denial. `is_named` is true if the client is known to have sent the name of the resource.
+    pub(in crate::api) fn note_denial(&self, action: &Action, rule: &Rule, is_named: bool) {
+        if self.checks.as_ref().is_some_and(|checks| checks.count_denial() >= NOTED_MAX.into())
+            || self.is_of_cluster()
+        {
+            return;
+        }
+        let name = Some(&*action.resource);
+        let (code, topic, group) = match action.resource_type {
+            ResourceType::Topic => (ErrorCode::TopicAuthorizationFailed, name, None),
+            ResourceType::Group => (ErrorCode::GroupAuthorizationFailed, None, name),
+            ResourceType::Cluster => (ErrorCode::ClusterAuthorizationFailed, None, None),
+            ResourceType::TransactionalId => (ErrorCode::TransactionalIdAuthorizationFailed, None, None),
+            ResourceType::DelegationToken | ResourceType::User => {
+                (ErrorCode::DelegationTokenAuthorizationFailed, None, None)
+            }
+        };
+        let by = if let Rule::Acl(acl) = rule { Some(&**acl) } else { None };
+        let advice = action.fix(by);
+        let fix = match (by, advice.strip_prefix("kafka-acls ")) {
+            (Some(_), _) => format!("Remove or narrow the ACL: the request is {advice}."),
+            (None, Some(options)) => {
+                format!(
+                    "To allow it: `klamm acls --bootstrap-server {} {options}`.",
+                    shell::word(&self.server())
+                )
+            }
+            (None, None) => format!("There is {advice}."),
+        };
+        let explanation = Explanation {
+            error: error::name(code),
+            cause: format!("{action}."),
+            fix,
+            is_fix_private: by.is_some(),
+        };
+        self.note(Refused { topic, group, is_topic_private: !is_named, ..Refused::default() }, &explanation);
+    }
+}

@@ -1,0 +1,148 @@
+//! Answers the query in a DescribeCluster request. Its checks are silent: what a user may not see is no denial.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use tokio::time::timeout;
+
+use crate::api::context::Context;
+use crate::node::{BrokerHandles, problems};
+use klamm_activity::refusals::{self, Viewer};
+use klamm_activity::{
+    CLIENTS_MAX, Client, GroupEvent, GroupHistory, QUERY_BYTES_MAX, QUERY_GROUPS_MAX, Query,
+    REPORT_BYTES_MAX, Report, text,
+};
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_coordinator::Decision;
+use klamm_coordinator::group::core::GroupCore;
+use klamm_security::acl::{CLUSTER, Operation, ResourceType};
+
+/// Time that a coordinator gets to tell the subscriptions of a group.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(500);
+/// Number of subscriptions that are reported of a group.
+const SUBSCRIPTIONS_MAX: usize = 1_000;
+
+/// Returns the report in JSON.
+///
+/// # Errors
+/// `INVALID_REQUEST` for an invalid or oversized query.
+pub(in crate::api) async fn answer(context: &Context, field: &[u8]) -> Result<Bytes, ApiError> {
+    let invalid = || {
+        let expected =
+            format!("at most {QUERY_BYTES_MAX} bytes of JSON with at most {QUERY_GROUPS_MAX} groups");
+        ApiError::with(
+            ErrorCode::InvalidRequest,
+            format!("invalid query for the node's activity: expected {expected}"),
+        )
+    };
+    let query =
+        (field.len() <= QUERY_BYTES_MAX).then(|| serde_json::from_slice::<Query>(field).ok()).flatten();
+    let query = query.filter(|query| query.groups.len() <= QUERY_GROUPS_MAX).ok_or_else(invalid)?;
+    let mut report = of_node(context, &query);
+    let wanted: BTreeSet<&str> = query.groups.iter().map(String::as_str).collect();
+    let visible =
+        wanted.into_iter().filter(|id| context.may_silently(Operation::Describe, ResourceType::Group, id));
+    let groups: Vec<_> = visible.map(|id| of_group(context, id)).collect();
+    report.groups = join_all(groups).await.into_iter().flatten().collect();
+    loop {
+        let json = serde_json::to_vec(&report)
+            .map_err(|error| ApiError::with(ErrorCode::UnknownServerError, error.to_string()))?;
+        if json.len() <= REPORT_BYTES_MAX || !report.halve() {
+            return Ok(json.into());
+        }
+    }
+}
+
+fn of_node(context: &Context, query: &Query) -> Report {
+    let (broker, activity) = (&*context.broker, &context.broker.activity);
+    let on_cluster = |operation| context.may_silently(operation, ResourceType::Cluster, CLUSTER);
+    let (principal, host) = (context.connection.principal(), context.connection.host().to_string());
+    let viewer = Viewer {
+        principal: principal.as_str(),
+        host: principal.is_anonymous().then_some(&host),
+        sees_all_users: on_cluster(Operation::Alter),
+        sees_topic: &|topic| context.may_silently(Operation::Describe, ResourceType::Topic, topic),
+    };
+    let mut report = Report {
+        node: broker.node_id,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        started_ms: activity.started_ms,
+        sees_all_users: viewer.sees_all_users,
+        ..Report::default()
+    };
+    if on_cluster(Operation::Describe) {
+        report.problems = problems::find(broker);
+        if query.history {
+            report.history = activity.history.lock().samples();
+        }
+    }
+    if query.clients {
+        report.clients = clients(broker, &viewer);
+        report.clients_omitted = report.clients.len().saturating_sub(CLIENTS_MAX);
+        report.clients.truncate(CLIENTS_MAX);
+    }
+    if query.refusals {
+        let mut entries = activity.refusals.lock().entries();
+        entries.extend(activity.addresses.lock().entries(broker.clock.now_ms()));
+        report.refusals = refusals::shown(entries, &viewer);
+    }
+    report
+}
+
+/// Clients with all their connections, the most active first.
+fn clients(broker: &BrokerHandles, viewer: &Viewer<'_>) -> Vec<Client> {
+    let mut clients = BTreeMap::new();
+    let described =
+        broker.activity.connections().into_iter().filter_map(|connection| connection.describe(broker));
+    for one in described.filter(|one| viewer.sees(&one.principal, &one.host)) {
+        let key =
+            [&one.client_id, &one.host, &one.principal, &one.listener, &one.software, &one.software_version];
+        match clients.entry(key.map(String::clone)) {
+            Entry::Vacant(place) => drop(place.insert(one)),
+            Entry::Occupied(mut known) => add(known.get_mut(), one),
+        }
+    }
+    let mut clients: Vec<Client> = clients.into_values().collect();
+    let rate = |client: &Client| client.bytes_in_per_second + client.bytes_out_per_second;
+    clients.sort_by(|a, b| rate(b).total_cmp(&rate(a)).then(b.last_request_ms.cmp(&a.last_request_ms)));
+    clients
+}
+
+fn add(client: &mut Client, other: Client) {
+    client.connections += other.connections;
+    client.connected_ms = client.connected_ms.min(other.connected_ms);
+    client.last_request_ms = client.last_request_ms.max(other.last_request_ms);
+    client.requests_per_second += other.requests_per_second;
+    client.bytes_in_per_second += other.bytes_in_per_second;
+    client.bytes_out_per_second += other.bytes_out_per_second;
+    client.throttle =
+        client.throttle.take().into_iter().chain(other.throttle).max_by_key(|throttle| throttle.at_ms);
+}
+
+/// `None` if this node knows nothing of the group.
+async fn of_group(context: &Context, group_id: &str) -> Option<GroupHistory> {
+    let (broker, id) = (&context.broker, Arc::<str>::from(group_id));
+    let sees = |topic: &str| context.may_silently(Operation::Describe, ResourceType::Topic, topic);
+    let read = move |core: &GroupCore, _| Decision::answer(Ok::<_, ErrorCode>(core.subscriptions(&id)));
+    let subscribed = timeout(COORDINATOR_TIMEOUT, broker.groups.ask(group_id, read)).await;
+    let subscribed = subscribed.ok().and_then(Result::ok).unwrap_or_default();
+    let shown = subscribed.iter().filter(|topic| sees(topic)).take(SUBSCRIPTIONS_MAX);
+    let events = broker.groups.timeline(group_id).into_iter().map(|(at_ms, note)| GroupEvent {
+        at_ms,
+        member: note.member_id,
+        event: note.event.to_owned(),
+        cause: note.cause,
+    });
+    let history = GroupHistory {
+        group: group_id.to_owned(),
+        events: events.collect(),
+        lag: broker.activity.history.lock().lag(group_id, sees),
+        subscriptions: shown.map(|topic| text::name(topic)).collect(),
+    };
+    (!history.events.is_empty() || !history.lag.is_empty() || !history.subscriptions.is_empty())
+        .then_some(history)
+}

@@ -1,0 +1,234 @@
+//! Where the response of each API has its error codes, and which topic or group they are about.
+
+use kafka_protocol::messages::{GroupId, TopicName, TransactionalId};
+use kafka_protocol::protocol::StrBytes;
+
+use super::refusals::{Errors, Place, Subject};
+use klamm_metadata::ResourceType;
+use klamm_protocol::messages::*;
+
+/// Request whose errors the console shows.
+pub(in crate::api) trait Refusable: Request {
+    fn subject(&self) -> Subject {
+        Subject::default()
+    }
+
+    fn errors(_response: &Self::Response, _errors: &mut Errors<'_>) {}
+}
+
+/// String field of either codec.
+trait Text {
+    fn text(&self) -> Option<&str>;
+}
+
+impl<T: Text> Text for Option<T> {
+    fn text(&self) -> Option<&str> {
+        self.as_ref()?.text()
+    }
+}
+
+macro_rules! texts {
+    ($($type:ty),*) => {$(
+        impl Text for $type {
+            fn text(&self) -> Option<&str> {
+                Some(self.as_str())
+            }
+        }
+    )*};
+}
+
+texts!(String, StrBytes, TopicName, GroupId, TransactionalId);
+
+/// Visits a response or a part of it.
+///
+/// - `code`, `message`: it has `error_code`, or `error_message` too;
+/// - `topic(field)`, `topic_id`, `group(field)`, `resource`: what the errors from here on are about;
+/// - `field { … }`: the same for each item of a list.
+macro_rules! walk {
+    ($of:ident $at:ident $errors:ident;) => {};
+    ($of:ident $at:ident $errors:ident; code $($rest:tt)*) => {
+        $errors.add($at, $of.error_code, None);
+        walk!($of $at $errors; $($rest)*);
+    };
+    ($of:ident $at:ident $errors:ident; message $($rest:tt)*) => {
+        $errors.add($at, $of.error_code, $of.error_message.text());
+        walk!($of $at $errors; $($rest)*);
+    };
+    ($of:ident $at:ident $errors:ident; topic_id $($rest:tt)*) => {
+        let $at = Place { topic_id: $of.topic_id, ..$at };
+        walk!($of $at $errors; $($rest)*);
+    };
+    ($of:ident $at:ident $errors:ident; resource $($rest:tt)*) => {
+        let is = |kind| ResourceType::from_id($of.resource_type) == Some(kind);
+        let name = |kind| $of.resource_name.text().filter(|_| is(kind));
+        let $at = Place { topic: name(ResourceType::Topic), group: name(ResourceType::Group), ..$at };
+        walk!($of $at $errors; $($rest)*);
+    };
+    ($of:ident $at:ident $errors:ident; $kind:ident($field:ident) $($rest:tt)*) => {
+        let $at = Place { $kind: $of.$field.text(), ..$at };
+        walk!($of $at $errors; $($rest)*);
+    };
+    ($of:ident $at:ident $errors:ident; $list:ident { $($item:tt)* } $($rest:tt)*) => {
+        for $of in &$of.$list {
+            walk!($of $at $errors; $($item)*);
+        }
+        walk!($of $at $errors; $($rest)*);
+    };
+}
+
+/// Declares `Request [field of Subject: field of the request, …] { response }`.
+macro_rules! refusable {
+    ($($request:ident $([$($fact:ident: $field:ident),*])? { $($walk:tt)* })*) => {
+        $(impl Refusable for $request {
+            $(fn subject(&self) -> Subject {
+                let mut subject = Subject::default();
+                $(refusable!(@set subject $fact self.$field);)*
+                subject
+            })?
+
+            fn errors(response: &Self::Response, errors: &mut Errors<'_>) {
+                let place = Place::default();
+                walk!(response place errors; $($walk)*);
+            }
+        })*
+    };
+    (@set $subject:ident timeout_ms $value:expr) => { $subject.timeout_ms = $value };
+    (@set $subject:ident $fact:ident $value:expr) => { $subject.$fact = $value.text().map(str::to_owned) };
+}
+
+refusable! {
+    ListOffsetsRequest { topics { topic(name) partitions { code } } }
+    MetadataRequest { topics { topic(name) code } }
+    OffsetCommitRequest [group: group_id] { topics { topic(name) topic_id partitions { code } } }
+    OffsetFetchRequest [group: group_id] { code groups { group(group_id) code } }
+    FindCoordinatorRequest { message coordinators { message } }
+    JoinGroupRequest [group: group_id, timeout_ms: session_timeout_ms] { code }
+    HeartbeatRequest [group: group_id] { code }
+    LeaveGroupRequest [group: group_id] { code members { code } }
+    SyncGroupRequest [group: group_id] { code }
+    DescribeGroupsRequest { groups { group(group_id) message } }
+    ListGroupsRequest { code }
+    SaslHandshakeRequest { code }
+    SaslAuthenticateRequest { message }
+    ApiVersionsRequest { code }
+    CreateTopicsRequest { topics { topic(name) message } }
+    DeleteTopicsRequest { responses { topic(name) message } }
+    DeleteRecordsRequest { topics { topic(name) partitions { code } } }
+    InitProducerIdRequest [transactional_id: transactional_id, timeout_ms: transaction_timeout_ms] { code }
+    OffsetForLeaderEpochRequest { topics { topic(topic) partitions { code } } }
+    AddOffsetsToTxnRequest [group: group_id, transactional_id: transactional_id] { code }
+    EndTxnRequest [transactional_id: transactional_id] { code }
+    TxnOffsetCommitRequest [group: group_id, transactional_id: transactional_id] {
+        topics { topic(name) topic_id partitions { code } }
+    }
+    DescribeAclsRequest { message }
+    CreateAclsRequest { results { message } }
+    DeleteAclsRequest { filter_results { message } }
+    DescribeConfigsRequest { results { resource message } }
+    AlterConfigsRequest { responses { resource message } }
+    IncrementalAlterConfigsRequest { responses { resource message } }
+    AlterReplicaLogDirsRequest { results { topic(topic_name) partitions { code } } }
+    DescribeLogDirsRequest { code }
+    CreatePartitionsRequest { results { topic(name) message } }
+    CreateDelegationTokenRequest { code }
+    RenewDelegationTokenRequest { code }
+    ExpireDelegationTokenRequest { code }
+    DescribeDelegationTokenRequest { code }
+    DeleteGroupsRequest { results { group(group_id) message } }
+    ElectLeadersRequest { code replica_election_results { topic(topic) partition_result { message } } }
+    AlterPartitionReassignmentsRequest { message responses { topic(name) partitions { message } } }
+    ListPartitionReassignmentsRequest { message }
+    OffsetDeleteRequest [group: group_id] { code topics { topic(name) partitions { code } } }
+    DescribeClientQuotasRequest { message }
+    AlterClientQuotasRequest { entries { message } }
+    DescribeUserScramCredentialsRequest { message }
+    AlterUserScramCredentialsRequest { results { message } }
+    DescribeQuorumRequest { message }
+    UpdateFeaturesRequest { message results { message } }
+    DescribeClusterRequest { message }
+    DescribeProducersRequest { topics { topic(name) partitions { message } } }
+    UnregisterBrokerRequest { message }
+    DescribeTransactionsRequest { transaction_states { code } }
+    ListTransactionsRequest { code }
+    ConsumerGroupHeartbeatRequest [group: group_id] { message }
+    ConsumerGroupDescribeRequest { groups { group(group_id) message } }
+    GetTelemetrySubscriptionsRequest { code }
+    PushTelemetryRequest { code }
+    ListConfigResourcesRequest { code }
+    DescribeTopicPartitionsRequest { topics { topic(name) code } }
+    ShareGroupHeartbeatRequest [group: group_id] { message }
+    ShareGroupDescribeRequest { groups { group(group_id) message } }
+    ShareAcknowledgeRequest [group: group_id] { message responses { topic_id partitions { message } } }
+    AddRaftVoterRequest { message }
+    RemoveRaftVoterRequest { message }
+    StreamsGroupHeartbeatRequest [group: group_id] { message }
+    StreamsGroupDescribeRequest { groups { group(group_id) message } }
+    DescribeShareGroupOffsetsRequest { groups { group(group_id) message } }
+    AlterShareGroupOffsetsRequest [group: group_id] { message responses { topic(topic_name) partitions { message } } }
+    DeleteShareGroupOffsetsRequest [group: group_id] { message responses { topic(topic_name) message } }
+    StreamsGroupTopologyDescriptionUpdateRequest [group: group_id] { message }
+    UnregisterControllerRequest { message }
+}
+
+impl Refusable for ProduceRequest {
+    fn errors(response: &ProduceResponse, errors: &mut Errors<'_>) {
+        for topic in &response.responses {
+            let place = Place { topic: topic.name.text(), topic_id: topic.topic_id, group: None };
+            for partition in &topic.partition_responses {
+                // The message of the batch only wraps those of its records.
+                let of_record =
+                    partition.record_errors.first().and_then(|first| first.batch_index_error_message.text());
+                errors.add(place, partition.error_code, of_record.or(partition.error_message.text()));
+            }
+        }
+    }
+}
+
+impl Refusable for ShareFetchRequest {
+    fn errors(response: &ShareFetchResponse, errors: &mut Errors<'_>) {
+        errors.add(Place::default(), response.error_code, response.error_message.text());
+        for topic in &response.responses {
+            let place = Place { topic_id: topic.topic_id, ..Place::default() };
+            for partition in &topic.partitions {
+                errors.add(place, partition.error_code, partition.error_message.text());
+                errors.add(
+                    place,
+                    partition.acknowledge_error_code,
+                    partition.acknowledge_error_message.text(),
+                );
+            }
+        }
+    }
+}
+
+/// Later versions are between brokers.
+impl Refusable for AddPartitionsToTxnRequest {
+    fn subject(&self) -> Subject {
+        Subject {
+            transactional_id: Some(self.v3_and_below_transactional_id.to_string()),
+            ..Subject::default()
+        }
+    }
+
+    fn errors(response: &AddPartitionsToTxnResponse, errors: &mut Errors<'_>) {
+        for topic in &response.results_by_topic_v3_and_below {
+            let place = Place { topic: topic.name.text(), ..Place::default() };
+            topic
+                .results_by_partition
+                .iter()
+                .for_each(|one| errors.add(place, one.partition_error_code, None));
+        }
+    }
+}
+
+/// Declares requests between nodes, whose errors the sender logs.
+macro_rules! of_nodes {
+    ($($request:ident)*) => { $(impl Refusable for $request {})* };
+}
+
+of_nodes! {
+    WriteTxnMarkersRequest VoteRequest BeginQuorumEpochRequest EndQuorumEpochRequest AlterPartitionRequest
+    FetchSnapshotRequest BrokerRegistrationRequest BrokerHeartbeatRequest AllocateProducerIdsRequest
+    ControllerRegistrationRequest AssignReplicasToDirsRequest UpdateRaftVoterRequest InitializeShareGroupStateRequest
+    ReadShareGroupStateRequest WriteShareGroupStateRequest DeleteShareGroupStateRequest ReadShareGroupStateSummaryRequest
+}

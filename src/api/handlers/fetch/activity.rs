@@ -1,0 +1,41 @@
+//! What the console shows of a consumer's fetch: its bytes and its errors.
+
+use super::Reads;
+use crate::api::activity::refusals::{Errors, Place, Subject};
+use crate::api::context::Context;
+use crate::node::fetch_session::{FetchContext, Target, TopicKey};
+use klamm_base::error::ErrorCode;
+use klamm_log::Offsets;
+
+pub(super) fn note(context: &Context, fetch: &FetchContext, reads: &Reads) {
+    if reads.bytes > 0 && !context.is_of_cluster() {
+        context.broker.activity.count_consumed(reads.bytes);
+    }
+    if reads.urgent == 0 {
+        return;
+    }
+    let subject = Subject::default();
+    let mut errors = Errors::new(context, &subject);
+    for (target, answer) in fetch.targets.iter().zip(&reads.answers) {
+        let place = match &target.key.topic {
+            TopicKey::Name(name) => Place { topic: Some(name), ..Place::default() },
+            TopicKey::Id(id) => Place { topic_id: *id, ..Place::default() },
+        };
+        let message = (answer.error_code == ErrorCode::OffsetOutOfRange.code()).then(|| out_of_range(target));
+        errors.add(place, answer.error_code, message.flatten().as_deref());
+    }
+}
+
+fn out_of_range(target: &Target) -> Option<String> {
+    let Offsets { log_start, high_watermark, .. } = target.partition.as_ref().ok()?.offsets();
+    let (offset, partition) = (target.requested.fetch_offset, target.key.partition);
+    let why = if offset < log_start {
+        "Those records were deleted."
+    } else {
+        "The topic may have been created again."
+    };
+    Some(format!(
+        "The consumer asked for offset {offset} of partition {partition}, which starts at {log_start} and ends at \
+         {high_watermark}. {why}"
+    ))
+}
