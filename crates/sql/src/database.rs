@@ -5,7 +5,7 @@ use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
 
 use crate::error::Error;
-use crate::supervisor::{Context, Limits, measures_space};
+use crate::supervisor::{Context, Limits, temporary_bytes};
 
 /// Schema with the newest record of each key. `main` has all records.
 pub(crate) const LATEST: &str = "latest";
@@ -33,7 +33,7 @@ pub(crate) fn open(context: &Context) -> Result<Connection, Error> {
              PRAGMA {schema}.cache_size = -{cache_kib}; PRAGMA {schema}.max_page_count = {pages}"
         ))?;
     }
-    if !measures_space() {
+    if temporary_bytes().is_none() {
         // SQLite has no limit for the files of sorts and subqueries, but one for memory.
         database.execute_batch("PRAGMA temp_store = MEMORY")?;
     }

@@ -1,7 +1,5 @@
 //! Runs a query on its own thread, and stops it at its limits or when nobody waits for it.
 
-use std::fs;
-use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
@@ -11,6 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::Error;
+use klamm_base::platform::open_file_bytes;
 use klamm_base::process::end::contain;
 
 /// Limits of all queries of a server together.
@@ -21,10 +20,8 @@ static SLOTS: Semaphore = Semaphore::const_new(CONCURRENT as usize);
 
 /// SQLite compiles statements recursively. Only the pages that it touches take memory.
 const STACK_BYTES: usize = 64 << 20;
-/// SQLite unlinks its temporary files at once, so only the list of open files shows them.
-const OPEN_FILES: &str = "/proc/self/fd";
-/// `SQLITE_TEMP_FILE_PREFIX`.
-const TEMPORARY_PREFIX: &str = "etilqs_";
+/// How Linux names files that were opened with `O_TMPFILE`, and SQLite's prefix where a file system lacks that.
+const TEMPORARY_PREFIXES: [&str; 2] = ["#", "etilqs_"];
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Limits in bytes. SQLite can only limit the memory of a whole process, so both hold for all its queries together.
@@ -139,7 +136,7 @@ async fn space_exceeded(limit: u64) {
     loop {
         sleep(pause).await;
         let start = Instant::now();
-        if tokio::task::spawn_blocking(temporary_bytes).await.is_ok_and(|bytes| bytes > limit) {
+        if tokio::task::spawn_blocking(temporary_bytes).await.is_ok_and(|bytes| bytes > Some(limit)) {
             return;
         }
         // A broker can have very many open files.
@@ -147,23 +144,7 @@ async fn space_exceeded(limit: u64) {
     }
 }
 
-/// False on systems where [`temporary_bytes`] sees nothing.
-pub(crate) fn measures_space() -> bool {
-    Path::new(OPEN_FILES).is_dir()
-}
-
-/// Size of SQLite's temporary files in this process.
-fn temporary_bytes() -> u64 {
-    let is_temporary = |link: &Path| {
-        let target = fs::read_link(link).unwrap_or_default();
-        target
-            .file_name()
-            .is_some_and(|name| name.as_encoded_bytes().starts_with(TEMPORARY_PREFIX.as_bytes()))
-    };
-    let links = fs::read_dir(OPEN_FILES).into_iter().flatten().flatten().map(|entry| entry.path());
-    links
-        .filter(|link| is_temporary(link))
-        .filter_map(|link| fs::metadata(link).ok())
-        .map(|file| file.len())
-        .sum()
+/// Size of SQLite's temporary files in this process, if the system tells it.
+pub(crate) fn temporary_bytes() -> Option<u64> {
+    TEMPORARY_PREFIXES.into_iter().map(open_file_bytes).sum()
 }

@@ -1,1 +1,384 @@
-//! Queries on records in memory.
+//! Queries on records in memory. `integration/tests/sql.rs` reads them from a broker.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+use crate::columns::Contents;
+use crate::error::Error;
+use crate::load::Loader;
+use crate::output::{Format, write};
+use crate::supervisor::{self, Context, Limits, SHARED};
+use crate::table::Collector;
+use crate::{Bounds, Cell, Table, database, engine, plan, read};
+use klamm_protocol::batch::{BatchBuilder, BatchView};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+const NUMBERS: &str = "with recursive n(i) as (select 1 union all select i + 1 from n)";
+
+/// Batches with their topics and partitions.
+type Batches = Vec<(&'static str, i32, BatchView)>;
+/// Timestamp, key and value.
+type Record<'a> = (i64, Option<&'a [u8]>, Option<&'a [u8]>);
+
+fn batch(records: &[Record<'_>]) -> BatchView {
+    let add = |batch: BatchBuilder, (time, key, value): &Record<'_>| batch.record(*time, *key, *value);
+    BatchView::first(&records.iter().fold(BatchBuilder::new(), add).build()).expect("a batch")
+}
+
+fn values(values: &[&[u8]]) -> Batches {
+    vec![("t", 0, batch(&values.iter().map(|value| (0, None, Some(*value))).collect::<Vec<_>>()))]
+}
+
+fn compute(context: &Context, sql: &str, batches: &Batches, bounds: &Bounds) -> Result<Table, Error> {
+    let mut database = database::open(context)?;
+    let sources = plan::plan(context, &mut database, sql)?;
+    let (mut contents, mut inputs) = (Contents::new(None), Vec::new());
+    for source in &sources {
+        let mut loader = Loader::new(&database, source, &mut contents)?;
+        for (_, partition, batch) in batches.iter().filter(|(topic, ..)| *topic == source.topic) {
+            for record in batch.records().expect("records") {
+                context.block_on(loader.add(*partition, &record.expect("a record")))?;
+            }
+        }
+        inputs.push(loader.finish()?);
+    }
+    let mut collector = Collector::new(bounds.rows, bounds.result_bytes);
+    engine::execute(context, &mut database, sql, &sources, &mut collector)?;
+    Ok(collector.into_table(inputs))
+}
+
+async fn run_within(sql: &str, batches: Batches, bounds: Bounds) -> Result<Table, Error> {
+    let sql = sql.to_owned();
+    supervisor::shared(PATIENCE, move |context| compute(context, &sql, &batches, &bounds)).await
+}
+
+async fn run(sql: &str, batches: Batches) -> Table {
+    run_within(sql, batches, Bounds::default()).await.unwrap_or_else(|error| panic!("{sql}: {error}"))
+}
+
+async fn error(sql: &str) -> Error {
+    run_within(sql, values(&[b"1"]), Bounds::default()).await.expect_err(sql)
+}
+
+fn text(table: &Table, format: Format) -> String {
+    let mut output = Vec::new();
+    write(table, format, &mut output).expect("written");
+    String::from_utf8(output).expect("UTF-8")
+}
+
+/// The rows, with `|` between cells.
+fn rows(table: &Table) -> Vec<String> {
+    table.rows.iter().map(|row| row.iter().map(Cell::to_string).collect::<Vec<_>>().join("|")).collect()
+}
+
+/// Each topic of a statement, with the columns to load.
+async fn planned(sql: &'static str) -> Vec<String> {
+    let sources =
+        supervisor::shared(PATIENCE, move |context| plan::plan(context, &mut database::open(context)?, sql));
+    let describe = |source: &plan::Source| {
+        let columns: Vec<_> = source.columns.iter().map(|column| column.name()).collect();
+        format!("{}{}({})", source.topic, if source.has_latest { "+latest" } else { "" }, columns.join(" "))
+    };
+    sources.await.unwrap_or_else(|error| panic!("{sql}: {error}")).iter().map(describe).collect()
+}
+
+#[tokio::test]
+async fn only_the_used_columns_are_loaded() {
+    for (sql, expected) in [
+        ("select 1;", &[][..]),
+        ("select count(*) from t", &["t()"]),
+        ("select partition, offset from t where KEY = 'a'", &["t(partition offset key)"]),
+        ("select * from t", &["t(partition offset timestamp key value headers)"]),
+        ("select raw_value from t", &["t(raw_value)"]),
+        ("select key from latest.t", &["t+latest(key)"]),
+        ("select a.key from a, b, json_each(b.value)", &["a(key)", "b(value)"]),
+        ("select count(*) from a join b using (key)", &["a(key)", "b(key)"]),
+        ("with c as (select key from t) select count(*) from c", &["t(key)"]),
+        (r#"select 1 from "a.b-c", latest."a.b-c", "latest.d""#, &["a.b-c+latest()", "latest.d()"]),
+        ("select 'ORDERS' as Orders from orders", &["orders()"]),
+    ] {
+        assert_eq!(planned(sql).await, expected, "{sql}");
+    }
+    let all = "a(partition offset timestamp key value headers)";
+    assert_eq!(planned("select count(*) from a natural join b").await[0], all);
+}
+
+#[tokio::test]
+async fn topics_that_differ_in_case_are_not_confused() {
+    assert_eq!(planned("select 1 from Orders").await, ["Orders()"]);
+    for sql in [
+        "select 1 from orders, Orders",
+        "select 1 from orders a, latest.Orders b",
+        "select 1 from latest.orders a, latest.ORDERS b",
+        "select 1 from orders a, main.Orders b",
+        "select 1 from orders where key in (select key from 'Orders')",
+        r#"select 1 from "order" a, "ORDER" b ORDER BY 1"#,
+        r#"select 1 from "a.b" x, [A.b] y"#,
+    ] {
+        assert!(error(sql).await.to_string().contains("are different topics"), "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn anything_but_one_select_is_refused() {
+    for sql in [
+        "",
+        "select 1; select 2",
+        "delete from t",
+        "insert into t (key) values ('a') returning key",
+        "create table u as select 1",
+        "drop table if exists u",
+        "attach ':memory:' as other",
+        "detach latest",
+        "pragma page_size",
+        "vacuum",
+        "vacuum into ':memory:'",
+        "begin",
+        "analyze",
+    ] {
+        assert!(error(sql).await.to_string().starts_with("only a single SELECT"), "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn errors_name_the_cause() {
+    let long = format!("select '{}'", "x".repeat(70_000));
+    let tables: Vec<_> = (0..65).map(|number| format!("select 1 from t{number}")).collect();
+    for (sql, expected) in [
+        ("select load_extension('x')", "load_extension is not available"),
+        ("select * from sqlite_master", "is a table of SQLite"),
+        ("select count(*) from sqlite_schema", "is a table of SQLite"),
+        ("select * from pragma_database_list", "is a table of SQLite"),
+        ("select * from shop.orders", r#"needs double quotes: "shop.orders""#),
+        ("select * from shop-orders", "needs double quotes"),
+        (r#"select "vaule" from t"#, "no such column"),
+        (r#"select 1 from "a b""#, "a b"),
+        ("select ?", "parameters are not supported"),
+        ("select 1\0, 2", "NUL"),
+        (&long, "longer than 65536 bytes"),
+        (&tables.join(" union "), "more than 64 topics"),
+    ] {
+        let error = error(sql).await.to_string();
+        assert!(error.contains(expected), "{sql}: {error}");
+    }
+}
+
+#[test]
+fn a_misspelled_topic_gets_a_suggestion() {
+    let message = |topic| read::unknown_topic(topic, ["payments", "orders"].into_iter());
+    for topic in ["ordres", "Orders", "order"] {
+        assert!(message(topic).ends_with("did you mean \"orders\"?"), "{topic}");
+    }
+    assert!(!message("users").contains("did you mean"));
+}
+
+#[tokio::test]
+async fn values_are_valid_json_or_null() {
+    let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
+    let (deepest, too_deep) = (nested(1_000), nested(1_001));
+    let brackets = format!(r#"{{"a": "\"{}"}}"#, "[".repeat(3_000));
+    let cases: [(&[u8], &str); 10] = [
+        (br#"{"a": 1}"#, "object"),
+        (b" 1e999 ", "real"),
+        (b"hello", "text"),
+        (b"", "text"),
+        (br#"{"a": "#, "text"),
+        (b"\xff", "NULL"),
+        (b"\0\0\0\0\0\0\0\x01", "NULL"),
+        (deepest.as_bytes(), "array"),
+        (too_deep.as_bytes(), "text"),
+        (brackets.as_bytes(), "object"),
+    ];
+    let table = run("select json_type(value) from t", values(&cases.map(|(value, _)| value))).await;
+    assert_eq!(rows(&table), cases.map(|(_, kind)| kind));
+    let input = &table.inputs[0];
+    assert_eq!((input.records, input.plain_text, input.undecoded), (10, 4, 2));
+    assert_eq!(input.first_undecoded.as_deref(), Some("the value at partition 0, offset 5: it is binary"));
+    let raw = run("select raw_value from t", values(&[b"\xff"])).await;
+    assert_eq!((rows(&raw), raw.inputs[0].warnings()), (vec!["x'ff'".to_owned()], vec![]));
+}
+
+#[tokio::test]
+async fn plain_text_compares_as_written() {
+    let records: [Record<'_>; 3] =
+        [(0, Some(b"alice"), Some(b"logged in")), (0, Some(b"42"), None), (-1, Some(b"\xff"), None)];
+    for (sql, expected) in [
+        ("select value, value_text from t where key = 'alice'", r#""logged in"|logged in"#),
+        ("select offset from t where value_text = 'logged in' and value like '%in%'", "0"),
+        ("select offset, value from t where key = 42", "1|NULL"),
+        ("select key, timestamp from t where key = x'ff'", "x'ff'|NULL"),
+    ] {
+        assert_eq!(rows(&run(sql, vec![("t", 0, batch(&records))]).await), [expected], "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn headers_lose_no_value() {
+    let headers = [("a", Some(&b"1"[..])), ("b", None), ("a", Some(b"2")), ("c", Some(b"\0\xff"))];
+    let batch =
+        BatchBuilder::new().record_with_headers(0, None, None, &headers).record(0, None, None).build();
+    let table =
+        run("select headers from t", vec![("t", 0, BatchView::first(&batch).expect("a batch"))]).await;
+    assert_eq!(rows(&table), [r#"{"a":["1","2"],"b":null,"c":{"hex":"00ff"}}"#, "{}"]);
+}
+
+#[tokio::test]
+async fn the_latest_record_is_chosen_by_offset_and_between_partitions_by_time() {
+    let first: [Record<'_>; 7] = [
+        (9, Some(b"late"), Some(b"1")),
+        (1, Some(b"late"), Some(b"2")),
+        (5, Some(b"moved"), Some(b"3")),
+        (1, Some(b"gone"), Some(b"4")),
+        (2, Some(b"gone"), None),
+        (1, None, Some(b"5")),
+        (1, Some(b"back"), None),
+    ];
+    let second: [Record<'_>; 2] = [(4, Some(b"moved"), Some(b"6")), (2, Some(b"back"), Some(b"7"))];
+    let batches = vec![("t", 0, batch(&first)), ("t", 1, batch(&second))];
+    let table = run("select key, value, (select count(*) from t) from latest.t order by 1", batches).await;
+    assert_eq!(rows(&table), ["back|7|9", "late|2|9", "moved|3|9"]);
+    assert_eq!(table.inputs[0].keyless, 1);
+}
+
+#[tokio::test]
+async fn a_result_says_when_it_is_cut() {
+    for (sql, expected) in [
+        (format!("{NUMBERS} select i from n limit 3"), (3, false)),
+        (format!("{NUMBERS} select i from n"), (3, true)),
+        (format!("{NUMBERS} select zeroblob(400) from n"), (2, true)),
+    ] {
+        let bounds = Bounds { rows: 3, result_bytes: 1_000, ..Bounds::default() };
+        let table = run_within(&sql, Vec::new(), bounds).await.expect("a result");
+        assert_eq!((table.rows.len(), table.is_cut), expected, "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn large_values_and_rows_hit_a_limit() {
+    for sql in [
+        "select zeroblob(1e9)",
+        "select length(printf('%.*c', 1e9, 'x'))",
+        "select zeroblob(5e6), zeroblob(5e6)",
+        &format!("{NUMBERS} select group_concat(hex(zeroblob(1e5))) from (select i from n limit 100)"),
+    ] {
+        let error = error(sql).await;
+        assert!(matches!(error, Error::Size), "{sql}: {error}");
+    }
+    let columns: Vec<_> = (0..100).map(|index| format!("zeroblob(5e6) || {index}")).collect();
+    let error = error(&format!("select {}", columns.join(", "))).await;
+    assert!(matches!(error, Error::Memory), "{error}");
+}
+
+#[tokio::test]
+async fn a_query_that_runs_out_of_shared_memory_is_repeated_alone() {
+    let attempts = Arc::new(AtomicUsize::new(0));
+    let work = move |_: &Context| match attempts.fetch_add(1, Ordering::Relaxed) {
+        0 => Err(Error::Memory),
+        before => Ok(before),
+    };
+    assert_eq!(supervisor::shared(PATIENCE, work).await.expect("a result"), 1);
+}
+
+#[tokio::test]
+async fn temporary_files_hit_a_limit() {
+    // Holds a slot, so that the test of the memory limit does not run meanwhile.
+    let spill = |outer: &Context| {
+        let limits = Limits { space: 1 << 20, ..SHARED };
+        // It never ends, but cannot fill the disk.
+        let sql = format!(
+            "{NUMBERS}, m as materialized (select zeroblob(1e4) || i from n limit 30000) \
+             select count(*) from m a, m b, m c"
+        );
+        let work = move |context: &Context| compute(context, &sql, &Vec::new(), &Bounds::default());
+        outer.block_on(async { Ok(supervisor::alone(limits, PATIENCE, work).await) })
+    };
+    let error = supervisor::shared(PATIENCE, spill).await.expect("a slot").expect_err("endless");
+    let is_measured = supervisor::temporary_bytes().is_some();
+    assert!(
+        if is_measured { matches!(error, Error::Space) } else { matches!(error, Error::Memory) },
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn a_timeout_is_an_error() {
+    let sql = format!("{NUMBERS} select count(*) from n");
+    let work = move |context: &Context| compute(context, &sql, &Vec::new(), &Bounds::default());
+    let error = supervisor::shared(Duration::from_millis(50), work).await.expect_err("endless");
+    assert!(matches!(error, Error::Time(_)), "{error}");
+}
+
+#[tokio::test]
+async fn dropping_a_query_stops_it() {
+    let ((started, mut has_started), (ended, has_ended)) =
+        (tokio::sync::mpsc::unbounded_channel(), mpsc::channel());
+    let work = move |context: &Context| {
+        started.send(()).expect("the test waits");
+        let result =
+            compute(context, &format!("{NUMBERS} select count(*) from n"), &Vec::new(), &Bounds::default());
+        ended.send(result.is_err()).expect("the test waits");
+        Ok(())
+    };
+    tokio::select! {
+        result = supervisor::shared(PATIENCE, work) => panic!("an endless query ended: {result:?}"),
+        _ = has_started.recv() => {}
+    }
+    assert_eq!(has_ended.recv_timeout(PATIENCE), Ok(true));
+}
+
+#[tokio::test]
+async fn waiting_for_a_broker_ends_when_the_query_is_dropped() {
+    let (ended, has_ended) = oneshot::channel();
+    let work = |context: &Context| {
+        let result = context.block_on(std::future::pending::<Result<(), Error>>());
+        ended.send(result.is_err()).expect("the test waits");
+        Ok(())
+    };
+    assert!(supervisor::alone(SHARED, Duration::from_millis(1), work).await.is_err());
+    assert_eq!(has_ended.await, Ok(true));
+}
+
+#[tokio::test]
+async fn json_lines_embed_json_and_keep_every_column() {
+    let sql = "select value, value, value->>'a' as a, x'00ff' as b, 1e999 as c, 0.5 as d, null as e from t";
+    let table = run(sql, values(&[b"{\n\"a\": \"1\"}"])).await;
+    let expected = r#"{"value":{ "a": "1"},"value_2":{ "a": "1"},"a":"1","b":{"hex":"00ff"},"c":"inf","d":0.5,"e":null}"#;
+    assert_eq!(text(&table, Format::Jsonl), format!("{expected}\n"));
+    let mixed =
+        run("select value from t union all select 'x' union all select value from t", values(&[b"[]"])).await;
+    assert_eq!(text(&mixed, Format::Jsonl).lines().nth(1), Some(r#"{"value":"x"}"#));
+}
+
+#[tokio::test]
+async fn csv_has_no_formulas() {
+    let texts: [&[u8]; 8] = [b"=1+1", b" @a", b"+a", b"-1-1", b"\tb", b"-1.5", b"a,\"b\"", b"a=b"];
+    let table = run(r#"select value_text as "=a", -2 as n from t"#, values(&texts)).await;
+    let expected =
+        "'=a,n\n'=1+1,-2\n' @a,-2\n'+a,-2\n'-1-1,-2\n'\tb,-2\n-1.5,-2\n\"a,\"\"b\"\"\",-2\na=b,-2\n";
+    assert_eq!(text(&table, Format::Csv), expected);
+}
+
+#[tokio::test]
+async fn a_table_cannot_control_the_terminal() {
+    let texts = ["\u{1b}[2J\r\n".as_bytes(), "é\u{9b}\u{202e}".as_bytes()];
+    let table = run("select value_text as text, offset * 10 as n, key from t", values(&texts)).await;
+    let expected = [
+        r"text              n  key",
+        r"---------------  --  ----",
+        r"\u{1b}[2J\r\n     0  NULL",
+        r"é\u{9b}\u{202e}  10  NULL",
+    ];
+    assert_eq!(text(&table, Format::Table).lines().collect::<Vec<_>>(), expected);
+}
+
+#[tokio::test]
+async fn a_table_has_the_rows_after_its_sample() {
+    let bounds = Bounds { rows: 1_500, ..Bounds::default() };
+    let table =
+        run_within(&format!("{NUMBERS} select i from n"), Vec::new(), bounds).await.expect("a result");
+    let text = text(&table, Format::Table);
+    assert!(text.lines().skip(2).map(|line| line.trim().parse()).eq((1..=1_500).map(Ok)), "{text}");
+}

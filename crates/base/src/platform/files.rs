@@ -80,3 +80,19 @@ pub fn owner(metadata: &Metadata) -> u32 {
 pub fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
     one.ino() == other.ino() && one.dev() == other.dev()
 }
+
+/// Total size of this process's open files whose names have this prefix, even if they are deleted. Only Linux tells.
+pub fn open_file_bytes(prefix: &str) -> Option<u64> {
+    let has_prefix = |link: &Path| {
+        let target = std::fs::read_link(link).unwrap_or_default();
+        target.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
+    };
+    let links = std::fs::read_dir("/proc/self/fd").ok()?.flatten().map(|entry| entry.path());
+    Some(
+        links
+            .filter(|link| has_prefix(link))
+            .filter_map(|link| link.metadata().ok())
+            .map(|file| file.len())
+            .sum(),
+    )
+}

@@ -27,8 +27,8 @@ pub use rustix::io::Errno;
 
 pub use container::{Container, Network};
 pub use files::{
-    FSYNC_FLUSHES_DRIVE, MEMORY_DIRECTORY, Volume, allocate, file_options, is_same_file, mode, owner,
-    try_record_lock_shared, volume,
+    FSYNC_FLUSHES_DRIVE, MEMORY_DIRECTORY, Volume, allocate, file_options, is_same_file, mode,
+    open_file_bytes, owner, try_record_lock_shared, volume,
 };
 pub(crate) use files::{directory_builder, permissions};
 pub use machine::{boot_id, host_name, local_addresses};
