@@ -131,7 +131,7 @@ async fn apply<'a>(
     let commits = commits::plan(cluster, contents, &plans, warnings).await?;
 
     let new: Vec<_> = plans.iter().filter(|plan| plan.is_new).map(|plan| plan.seed).collect();
-    let created = topics::create(cluster, &new).await.map_err(|failure| incomplete("", &failure))?;
+    let mut created = topics::create(cluster, &new).await.map_err(|failure| incomplete("", &failure))?;
     let mut written = 0;
     // No record is written before its schema, which a topic may also validate.
     let (first, rest): (Vec<_>, Vec<_>) = plans.into_iter().partition(|plan| plan.seed.name == SCHEMAS_TOPIC);
@@ -147,6 +147,8 @@ async fn apply<'a>(
             groups::commit_with_metadata(cluster, group, &Committer::without_member(), offsets).await;
         result.map_err(|failure| incomplete(&format!("group {group}: "), &failure))?;
     }
+    created.extend(schemas.has_writes.then(|| SCHEMAS_TOPIC.to_owned()));
+    topics::wait_for_all_brokers(cluster, &created, warnings).await;
     // ACLs are last, because the first ACL of a resource can lock this client out of it.
     access::write(cluster, &users, &contents.acls)
         .await

@@ -1,20 +1,25 @@
 //! Looks up, validates and creates the topics of a seed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use futures_util::future::join_all;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
-use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest, TopicName};
 
 use super::document::TopicSeed;
 use super::limits::Config;
 use crate::resources::{self, Kind};
 use klamm_base::error::ErrorCode;
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check};
+use klamm_client::failure::{Failure, check, refuse};
 use klamm_client::text;
 
 const TIMEOUT_MS: i32 = 30_000;
+/// Time for the other brokers to learn of new topics.
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Partitions in one request. A controller refuses to write more than 10,000 metadata records at once.
 const PARTITIONS_PER_REQUEST: i32 = 500;
 
@@ -69,6 +74,35 @@ pub(super) async fn wait_for(cluster: &Cluster, name: &str) -> Result<Descriptio
             }
         })
         .await
+}
+
+/// Waits until every broker that responds knows the topics, so that a client can use any of them right after the seed.
+pub(super) async fn wait_for_all_brokers(
+    cluster: &Cluster,
+    names: &BTreeSet<String>,
+    warnings: &mut Vec<String>,
+) {
+    let nodes = cluster.node_ids();
+    if names.is_empty() || nodes.len() < 2 {
+        return;
+    }
+    let topics =
+        names.iter().map(|name| MetadataRequestTopic::default().with_name(Some(TopicName(text(name)))));
+    let request =
+        MetadataRequest::default().with_topics(Some(topics.collect())).with_allow_auto_topic_creation(false);
+    let waits = nodes.into_iter().map(async |node| {
+        let known = cluster.retry(|| async {
+            let Ok(response) = cluster.ask_node(node, request.clone()).await else { return Ok(()) };
+            let is_behind = response
+                .topics
+                .iter()
+                .any(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code());
+            if is_behind { refuse(ErrorCode::LeaderNotAvailable) } else { Ok(()) }
+        });
+        let is_known = matches!(tokio::time::timeout(PROPAGATION_TIMEOUT, known).await, Ok(Ok(())));
+        (!is_known).then(|| format!("broker {node} does not know all new topics yet"))
+    });
+    warnings.extend(join_all(waits).await.into_iter().flatten());
 }
 
 /// Describes the topics of a file, in their order. The controller validates those that are missing, and creates none.

@@ -43,7 +43,7 @@ pub(super) struct SchemaPlan<'a> {
     is_continued: bool,
     subjects: &'a [Subject<'a>],
     /// True if a subject lacks something.
-    has_writes: bool,
+    pub(super) has_writes: bool,
     now_ms: TimestampMs,
 }
 
