@@ -36,7 +36,8 @@ const AFTER_IMPORT: &str = "Start klamm with Kafka's server.properties: its sett
 
 fn main() {
     let arguments: Vec<_> = std::env::args_os().collect();
-    if let Some(code) = klamm_container::run(&arguments).or_else(|| klamm_tools::run(&arguments)) {
+    let tools = [klamm_container::run, klamm_tools::run, klamm_sql::run];
+    if let Some(code) = tools.iter().find_map(|run| run(&arguments)) {
         end(code);
     }
     let invocation = Invocation::parse(&arguments, std::env::vars_os()).unwrap_or_else(|error| error.exit());

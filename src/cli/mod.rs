@@ -78,6 +78,8 @@ Examples:
   klamm dump DIR --bootstrap-server kafka1:9092
                                              topics, records and offsets as files, which
                                              klamm seed writes to another cluster
+  klamm sql 'select count(*) from orders' --bootstrap-server kafka1:9092
+                                             filter, join and aggregate topics with SQL
   klamm import /var/lib/kafka/data --data-dir DIR
                                              take over the data of a stopped Kafka node
   klamm recover --data-dir DIR               continue with one node after the majority of
