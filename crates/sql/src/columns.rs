@@ -117,18 +117,22 @@ impl Contents {
     }
 
     /// # Errors
-    /// The registry is unavailable.
+    /// The registry is unavailable, or the bytes are too many.
     pub async fn decode<'a>(
         &mut self,
         topic: &str,
         record: &'a RecordView,
         part: Part,
+        bytes_max: usize,
     ) -> Result<Option<Content<'a>>, Error> {
         let bytes = match part {
             Part::Key => &record.key,
             Part::Value => &record.value,
         };
         let Some(bytes) = bytes else { return Ok(None) };
+        if bytes.len() > bytes_max {
+            return Err(Error::Size);
+        }
         let header = record.headers().filter(|(name, _)| name == part.header()).last().and_then(|(_, id)| id);
         let text = as_text(bytes);
         // The magic byte of a GUID is a character too.
@@ -177,7 +181,13 @@ fn is_too_deep(json: &str) -> bool {
 }
 
 /// The headers as a JSON object. A repeated name has an array of its values.
-pub(crate) fn headers(record: &RecordView) -> String {
+pub(crate) fn headers(record: &RecordView, bytes_max: usize) -> Result<String, Error> {
+    let sizes = record
+        .headers()
+        .map(|(name, value)| size_of::<Value>() + name.len() + value.unwrap_or_default().len());
+    if sizes.sum::<usize>() > bytes_max {
+        return Err(Error::Size);
+    }
     let mut headers: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for (name, value) in record.headers() {
         let value =
@@ -187,5 +197,5 @@ pub(crate) fn headers(record: &RecordView) -> String {
     let entry = |(name, values): (String, Vec<Value>)| {
         (name, <[Value; 1]>::try_from(values).map_or_else(Value::Array, |[value]| value))
     };
-    Value::Object(headers.into_iter().map(entry).collect()).to_string()
+    Ok(Value::Object(headers.into_iter().map(entry).collect()).to_string())
 }

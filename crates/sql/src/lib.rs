@@ -67,6 +67,9 @@ impl Default for Bounds {
 /// The queries of a process share 256 MiB of memory and 2 GiB of temporary files, and four run at a time. One that
 /// runs out of either is repeated alone, so that no query fails because of another.
 ///
+/// SQLite stops only between rows. A row that takes long, as with `instr` on megabytes of repetitive text, keeps its
+/// thread and its place among the four until it is computed; the time limit's error is returned on time.
+///
 /// # Errors
 /// The statement is invalid or exceeds a limit, or a topic, a partition or the registry cannot be read. The text may
 /// quote records.

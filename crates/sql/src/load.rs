@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use rusqlite::limits::Limit;
 use rusqlite::{Connection, Statement, params};
 
 use crate::columns::{self, Column, Content, Contents};
@@ -22,6 +23,8 @@ pub(crate) struct Loader<'a> {
     contents: &'a mut Contents,
     insert: Statement<'a>,
     insert_key: Option<Statement<'a>>,
+    /// SQLite's limit for a value, which is checked before anything larger is built.
+    bytes_max: usize,
     pub input: Input,
 }
 
@@ -43,7 +46,8 @@ impl<'a> Loader<'a> {
             insert_key = Some(database.prepare(&format!("INSERT INTO {KEYS} VALUES (?, ?, ?, ?, ?)"))?);
         }
         let input = Input { topic: source.topic.clone(), ..Input::default() };
-        Ok(Self { database, source, contents, insert, insert_key, input })
+        let bytes_max = usize::try_from(database.limit(Limit::SQLITE_LIMIT_LENGTH)?).unwrap_or(0);
+        Ok(Self { database, source, contents, insert, insert_key, bytes_max, input })
     }
 
     /// Adds a record. Those of a partition must come in their order.
@@ -71,7 +75,9 @@ impl<'a> Loader<'a> {
                     self.input.plain_text += u64::from(matches!(json, Some(Cow::Owned(_))));
                     insert.raw_bind_parameter(index, json.as_deref())
                 }
-                Column::Headers => insert.raw_bind_parameter(index, columns::headers(record)),
+                Column::Headers => {
+                    insert.raw_bind_parameter(index, columns::headers(record, self.bytes_max)?)
+                }
                 Column::ValueText => {
                     insert.raw_bind_parameter(index, value.as_ref().and_then(Content::text).as_deref())
                 }
@@ -98,7 +104,7 @@ impl<'a> Loader<'a> {
         record: &'r RecordView,
         part: Part,
     ) -> Result<Option<Content<'r>>, Error> {
-        let content = self.contents.decode(&self.source.topic, record, part).await?;
+        let content = self.contents.decode(&self.source.topic, record, part, self.bytes_max).await?;
         if let Some(Content::Undecoded(reason)) = &content {
             self.input.undecoded += 1;
             self.input.first_undecoded.get_or_insert_with(|| {

@@ -162,7 +162,7 @@ fn classify(action: AuthAction<'_>, topics: &[String]) -> Option<Access> {
 /// The topic behind a missing table, and whether its newest records are meant. SQLite's message is the same for
 /// `a.b` and `"a.b"`.
 fn resolve<'a>(sql: &str, name: &'a str) -> Result<(&'a str, bool), Error> {
-    let is_quoted = ["\"\"", "``", "[]", "''"].iter().any(|quotes| {
+    let is_quoted = ["\"\"", "``", "[]"].iter().any(|quotes| {
         let (open, close) = quotes.split_at(1);
         sql.contains(&format!("{open}{name}{close}"))
     });
@@ -197,7 +197,7 @@ fn add_table(
         Some(source) if is_latest && !source.has_latest => source.has_latest = true,
         Some(_) => {
             return Err(Error::Failed(format!(
-                "{topic} is both in double quotes and without them: use one form"
+                "{topic} is quoted in one place and not in another: use one form"
             )));
         }
         None => {

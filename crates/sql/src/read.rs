@@ -135,9 +135,12 @@ pub(crate) fn unknown_topic<'a>(topic: &str, known: impl Iterator<Item = &'a str
     let lower = topic.to_ascii_lowercase();
     let edits_max = (topic.len() / 4).clamp(1, 3);
     let similar = known.filter(|name| name.len().abs_diff(topic.len()) <= edits_max);
-    let nearest = similar.map(|name| (strsim::osa_distance(&lower, &name.to_ascii_lowercase()), name)).min();
-    match nearest.filter(|(edits, _)| *edits <= edits_max) {
-        Some((_, name)) => format!("topic {topic} does not exist: did you mean \"{name}\"?"),
+    // Case only breaks a tie.
+    let edits = |name: &str| {
+        (strsim::osa_distance(&lower, &name.to_ascii_lowercase()), strsim::osa_distance(topic, name))
+    };
+    match similar.min_by_key(|name| edits(name)).filter(|name| edits(name).0 <= edits_max) {
+        Some(name) => format!("topic {topic} does not exist: did you mean \"{name}\"?"),
         None => format!("topic {topic} does not exist: check the list of topics"),
     }
 }
@@ -166,9 +169,9 @@ async fn offsets(
                 None => "the broker's response lacks it".to_owned(),
             };
             let TopicPartition { topic, partition } = name;
+            let reason = reason.trim_end_matches('.');
             Err(Error::Failed(format!(
-                "topic {topic}, partition {partition} is unavailable: {} Try again, or select other partitions",
-                format_args!("{}.", reason.trim_end_matches('.'))
+                "topic {topic}, partition {partition} is unavailable: {reason}. Try again, or select other partitions"
             )))
         };
         return partitions.iter().map(offset).collect();

@@ -93,6 +93,7 @@ async fn only_the_used_columns_are_loaded() {
         ("select partition, offset from t where KEY = 'a'", &["t(partition offset key)"]),
         ("select * from t", &["t(partition offset timestamp key value headers)"]),
         ("select raw_value from t", &["t(raw_value)"]),
+        ("select 'latest.t' from latest.t", &["t+latest()"]),
         ("select key from latest.t", &["t+latest(key)"]),
         ("select a.key from a, b, json_each(b.value)", &["a(key)", "b(value)"]),
         ("select count(*) from a join b using (key)", &["a(key)", "b(key)"]),
@@ -168,7 +169,7 @@ async fn errors_name_the_cause() {
 
 #[test]
 fn a_misspelled_topic_gets_a_suggestion() {
-    let message = |topic| read::unknown_topic(topic, ["payments", "orders"].into_iter());
+    let message = |topic| read::unknown_topic(topic, ["payments", "ORDERS", "orders"].into_iter());
     for topic in ["ordres", "Orders", "order"] {
         assert!(message(topic).ends_with("did you mean \"orders\"?"), "{topic}");
     }
@@ -270,6 +271,18 @@ async fn large_values_and_rows_hit_a_limit() {
     let columns: Vec<_> = (0..100).map(|index| format!("zeroblob(5e6) || {index}")).collect();
     let error = error(&format!("select {}", columns.join(", "))).await;
     assert!(matches!(error, Error::Memory), "{error}");
+}
+
+#[tokio::test]
+async fn a_large_record_fails_only_the_queries_that_use_its_bytes() {
+    let large = vec![0xff; 9 << 20];
+    let batch = BatchBuilder::new().record_with_headers(0, Some(b"k"), Some(&large), &[("h", Some(&large))]);
+    let batches = vec![("t", 0, BatchView::first(&batch.build()).expect("a batch"))];
+    for sql in ["select value from t", "select raw_value from t", "select headers from t"] {
+        let result = run_within(sql, batches.clone(), Bounds::default()).await;
+        assert!(matches!(result, Err(Error::Size)), "{sql}");
+    }
+    assert_eq!(rows(&run("select key from t", batches).await), ["k"]);
 }
 
 #[tokio::test]
