@@ -30,7 +30,7 @@ impl Connection {
         }
     }
 
-    pub(in crate::api) fn note_end(&self, broker: &BrokerHandles) {
+    pub(crate) fn note_end(&self, broker: &BrokerHandles) {
         if let Some(visitor) = self.observed.expected.get() {
             broker.activity.addresses.lock().closed(visitor, broker.clock.now_ms());
         }

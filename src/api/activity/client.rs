@@ -33,7 +33,7 @@ pub(in crate::api) struct Observed {
 
 impl Connection {
     /// Keeps the client id of the first request, and returns it.
-    pub(in crate::api) fn note_client_id(&self, broker: &BrokerHandles, request: &Request) -> &str {
+    pub(crate) fn note_client_id(&self, broker: &BrokerHandles, request: &Request) -> &str {
         let client_id = request.header.client_id.as_deref().unwrap_or_default();
         &self.observed.first.get_or_init(|| (text::name(client_id), broker.clock.steady_ms())).0
     }
@@ -53,7 +53,7 @@ impl Connection {
 
     /// True for requests of nodes, and of their console, registry and lab. Anybody can send such a client id, so it counts
     /// only from klamm's own client with the permission of a node.
-    pub(in crate::api) fn is_of_cluster(&self, broker: &BrokerHandles, client_id: &str) -> bool {
+    pub(crate) fn is_of_cluster(&self, broker: &BrokerHandles, client_id: &str) -> bool {
         if self.is_internal() || self.is_in_process() {
             return true;
         }

@@ -1,5 +1,6 @@
 //! Tests and their helpers.
 
+mod activity;
 mod address;
 pub(crate) mod cluster;
 mod directory;

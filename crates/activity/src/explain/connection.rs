@@ -68,7 +68,7 @@ pub fn closed(listener: Listener<'_>, stage: Stage, reason: &str) -> Explanation
             &settings,
         ),
         Stage::Frame if reason.starts_with("mechanism ") => ("UNSUPPORTED_SASL_MECHANISM", logged, &settings),
-        Stage::Frame if reason.starts_with("unsupported ") => (
+        Stage::Frame if reason.starts_with("unsupported ") || says("unknown API") => (
             "UNSUPPORTED_VERSION",
             format!("The listener {name} does not serve the request: {reason}."),
             "Connect to a broker listener, and use a client for Kafka 2.1 or later that negotiates versions. Remove a \
