@@ -219,6 +219,10 @@ bench-lab: dist/klamm ## Measure what clusters of the lab cost, with their snaps
 bench-registry: dist/klamm setup-bench ## Measure the schema registry, its lookups next to Apicurio's, and schema validation
 	KLAMM_BIN=$(CURDIR)/dist/klamm integration/frameworks/registry/bench
 
+.PHONY: bench-sql
+bench-sql: dist/klamm ## Measure klamm sql over a million records (or RECORDS), next to the sqlite3 shell
+	KLAMM_BIN=$(CURDIR)/dist/klamm integration/frameworks/duckdb/bench $(RECORDS)
+
 .PHONY: setup-bench
 setup-bench:
 	@scripts/setup-bench.sh

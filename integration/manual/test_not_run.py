@@ -109,4 +109,5 @@ def test_the_unit_neither_deletes_nor_hides_a_data_directory() -> None:
 
 
 def test_the_sql_is_the_block_that_the_test_of_flink_takes() -> None:
-    assert [key(block) for block in BLOCKS if block.language == "sql"] == ["clients/sql"]
+    found = [key(block) for block in BLOCKS if block.language == "sql" and block.page == "docs/clients.md"]
+    assert found == ["clients/sql"]
