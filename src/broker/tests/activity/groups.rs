@@ -9,8 +9,8 @@ use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 
 use super::*;
-use crate::exporter::sampler::Sampler;
-use klamm_activity::GroupHistory;
+use crate::exporter::sampler::{self, Sampler};
+use klamm_activity::{GroupHistory, SAMPLE_INTERVAL_MS};
 use klamm_base::types::TopicPartition;
 use klamm_client::cluster::Coordinator;
 use klamm_client::groups::{self, Committed, Committer};
@@ -212,4 +212,13 @@ async fn samples_have_the_throughput_and_the_lag() {
         "the read in the process does not count"
     );
     node.broker.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_sampler_samples_at_aligned_times_until_the_node_stops() {
+    let node = Single::start(&[], |_| {}).await;
+    sampler::start(&node.broker.handles, &node.broker.tasks);
+    let sample = node.report_with(|report| !report.history.is_empty()).await.history[0];
+    assert_eq!((sample.at_ms % SAMPLE_INTERVAL_MS, sample.lag), (0, Some(0)));
+    tokio::time::timeout(PATIENCE, node.broker.end()).await.unwrap();
 }
