@@ -1,1 +1,45 @@
-//! Web console.
+//! Web console: pages about a cluster, each also as JSON.
+//!
+//! The console is a Kafka client. A node authenticates the HTTP request and passes a [`Session`], whose client acts as that
+//! user, so the brokers authorize everything that a page shows or does. `query` and `records` ask the cluster, `pages`
+//! turn the results into HTML with the parts of `ui`, and `routes` maps requests to pages.
+
+mod assets;
+mod browser;
+mod error;
+mod form;
+mod pages;
+mod query;
+mod records;
+mod routes;
+mod session;
+mod ui;
+mod visit;
+
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
+
+use klamm_tools::registry_client::Client;
+
+pub use browser::protect;
+pub use routes::{has_path, refusal};
+pub use session::{LabApi, Listener, NodeInfo, Session};
+
+/// Searches, downloads and SQL queries that run at once. Each has a thread.
+const SCANS_MAX: usize = 4;
+
+/// The console of one node.
+pub struct Console {
+    node: NodeInfo,
+    is_read_only: bool,
+    /// Registry that replaces the built-in one.
+    external_registry: Option<Arc<Client>>,
+    scans: Arc<Semaphore>,
+}
+
+impl Console {
+    pub fn new(node: NodeInfo, is_read_only: bool, external_registry: Option<Arc<Client>>) -> Self {
+        Self { node, is_read_only, external_registry, scans: Arc::new(Semaphore::new(SCANS_MAX)) }
+    }
+}

@@ -17,7 +17,7 @@ mod server;
 mod tests;
 mod writer;
 
-pub use access::Permissions;
+pub use access::{Permissions, topic_of};
 pub use job::Call;
 pub use kafka::{CLIENT_ID, Link, topic_configs};
 pub use log::{Unavailable, check_start};

@@ -1,0 +1,34 @@
+//! Style sheet, scripts and icon. They are part of the binary.
+
+use std::sync::LazyLock;
+
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+
+use crate::error::{Error, Result};
+
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+/// Name, media type and contents.
+const ASSETS: [(&str, &str, &str); 5] = [
+    ("console.css", "text/css; charset=utf-8", include_str!("../assets/console.css")),
+    ("console.js", SCRIPT, include_str!("../assets/console.js")),
+    ("htmx.js", SCRIPT, include_str!("../assets/htmx-4.0.1.min.js")),
+    ("hx-sse.js", SCRIPT, include_str!("../assets/hx-sse-4.0.1.min.js")),
+    ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
+];
+
+/// Checksum of all assets, which makes their addresses change with them.
+static VERSION: LazyLock<u32> = LazyLock::new(|| {
+    ASSETS.iter().fold(0, |sum, (.., contents)| crc32c::crc32c_append(sum, contents.as_bytes()))
+});
+
+pub(crate) fn url(name: &str) -> String {
+    format!("/assets/{name}?v={:08x}", *VERSION)
+}
+
+pub(crate) fn get(name: &str) -> Result<Response> {
+    let found = ASSETS.iter().find(|(found, ..)| *found == name);
+    let (_, media_type, contents) = found.ok_or_else(|| Error::not_found("There is no such file."))?;
+    let headers = [(header::CONTENT_TYPE, *media_type), (header::CACHE_CONTROL, "private, max-age=86400")];
+    Ok((headers, *contents).into_response())
+}

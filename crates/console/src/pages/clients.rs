@@ -1,0 +1,218 @@
+//! `/clients` and `/refused`: who is connected, and whose requests fail.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+
+use crate::error::Result;
+use crate::query::nodes::{self, Refused};
+use crate::query::{similar, topics};
+use crate::ui::format::{UNKNOWN, ago, byte_rate, clipped, compact, duration, number, some};
+use crate::ui::layout::Section;
+use crate::ui::{self, Paging, Tone};
+use crate::visit::Visit;
+use klamm_activity::{Client, Query, Report};
+use klamm_base::types::{NodeId, TimestampMs};
+
+/// Age up to which a throttle is shown.
+const THROTTLE_SHOWN_MS: i64 = 60_000;
+/// Unknown topics on a page that get a suggestion. Each is compared with all topics.
+const SUGGESTIONS_MAX: usize = 10;
+
+/// A client with the sums over its connections to all nodes.
+#[derive(Serialize)]
+struct Connected {
+    nodes: BTreeSet<NodeId>,
+    #[serde(flatten)]
+    client: Client,
+}
+
+#[derive(Serialize)]
+struct Clients {
+    clients: Vec<Connected>,
+    #[serde(flatten)]
+    paging: Paging,
+    sees_all_users: bool,
+}
+
+fn merge(reports: &[Report]) -> Vec<Connected> {
+    let mut merged = BTreeMap::new();
+    for (node, client) in
+        reports.iter().flat_map(|report| report.clients.iter().map(|client| (report.node, client)))
+    {
+        let key = (
+            &client.client_id,
+            &client.host,
+            &client.principal,
+            &client.listener,
+            &client.software,
+            &client.software_version,
+        );
+        let Some(Connected { nodes, client: sum }) = merged.get_mut(&key) else {
+            merged.insert(key, Connected { nodes: [node].into(), client: client.clone() });
+            continue;
+        };
+        nodes.insert(node);
+        sum.connections += client.connections;
+        sum.connected_ms = sum.connected_ms.min(client.connected_ms);
+        sum.last_request_ms = sum.last_request_ms.max(client.last_request_ms);
+        sum.requests_per_second += client.requests_per_second;
+        sum.bytes_in_per_second += client.bytes_in_per_second;
+        sum.bytes_out_per_second += client.bytes_out_per_second;
+        sum.throttle =
+            sum.throttle.iter().chain(&client.throttle).max_by_key(|throttle| throttle.at_ms).cloned();
+    }
+    merged.into_values().collect()
+}
+
+fn scope(sees_all_users: bool) -> Markup {
+    html! { @if !sees_all_users { p.muted { "Only your own user is shown. Seeing all users needs ALTER on the cluster." } } }
+}
+
+fn identity(client_id: &str, host: &str, principal: &str) -> Markup {
+    html! {
+        @if client_id.is_empty() { span.muted { "No client id" } } @else { (clipped(client_id, 80)) }
+        small { (host) @if !matches!(principal, "" | "User:ANONYMOUS") { " · " (clipped(principal, 80)) } }
+    }
+}
+
+pub(crate) async fn connected(visit: &Visit) -> Result<Response> {
+    visit.form.only(&["q", "page"])?;
+    let reports = nodes::reports(visit, &Query { clients: true, ..Query::default() }).await;
+    for report in reports.iter().filter(|report| report.clients_omitted > 0) {
+        visit.warn(format!(
+            "Node {} reports only its most active clients, and has {} more.",
+            report.node,
+            number(report.clients_omitted)
+        ));
+    }
+    let mut clients = merge(&reports);
+    clients.retain(|Connected { client, .. }| {
+        ui::passes_filter(visit, &[&client.client_id, &client.host, &client.principal, &client.software])
+    });
+    let sees_all_users = reports.iter().all(|report| report.sees_all_users);
+    let data = Clients { paging: Paging::cut(visit, &mut clients)?, clients, sees_all_users };
+    Ok(visit.page(Section::Clients, "Clients", &data, || {
+        html! {
+            (ui::heading(&[], "Clients", &scope(sees_all_users)))
+            (ui::filter(visit, "Filter by id, host, user or library", &html! {}))
+            (ui::live(visit, &html! {
+                div.card {
+                    @if data.paging.total == 0 {
+                        (ui::empty("No clients are connected", "If one should be, look for it among the refused requests."))
+                    } @else {
+                        (client_table(&data.clients, visit.now_ms())) (data.paging.links(visit))
+                    }
+                }
+            }))
+        }
+    }))
+}
+
+fn client_table(clients: &[Connected], now_ms: TimestampMs) -> Markup {
+    let rows = html! {
+        @for Connected { nodes, client } in clients {
+            tr {
+                td.name {
+                    @if let Some(throttle) = client.throttle.as_ref().filter(|last| now_ms - last.at_ms < THROTTLE_SHOWN_MS) {
+                        span title=(throttle.quota) { (ui::badge(Tone::Warning, &format!("Throttled {}", duration(throttle.time_ms.into())))) } " "
+                    }
+                    (identity(&client.client_id, &client.host, &client.principal))
+                }
+                td.name { @if client.software.is_empty() { (UNKNOWN) } @else { (clipped(&client.software, 60)) small { (clipped(&client.software_version, 60)) } } }
+                td.number { (number(client.connections)) small { (client.listener) " on node " (some(nodes, 5)) } }
+                td.number { (compact(client.requests_per_second)) }
+                td.number { (byte_rate(client.bytes_in_per_second)) }
+                td.number { (byte_rate(client.bytes_out_per_second)) }
+                td { (ago(client.last_request_ms, now_ms)) }
+            }
+        }
+    };
+    ui::table(
+        "Clients",
+        &["Client", "Library", "#Connections", "#Requests/s", "#Sends", "#Receives", "Last request"],
+        &rows,
+    )
+}
+
+/// Adds the likely name to the fix for each unknown topic.
+pub(super) async fn suggest_topics(visit: &Visit, refusals: &mut [Refused]) {
+    if refusals.iter().all(|refused| refused.unknown_topic().is_none()) {
+        return;
+    }
+    let known = topics::all(visit).await.unwrap_or_default();
+    for refused in
+        refusals.iter_mut().filter(|refused| refused.unknown_topic().is_some()).take(SUGGESTIONS_MAX)
+    {
+        if let Some(meant) =
+            refused.unknown_topic().and_then(|name| similar(name, known.iter().map(|topic| &*topic.name)))
+        {
+            refused.refusal.fix = format!("Did you mean `{meant}`? {}", refused.refusal.fix);
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Refusals {
+    refusals: Vec<Refused>,
+    #[serde(flatten)]
+    paging: Paging,
+    sees_all_users: bool,
+}
+
+pub(crate) async fn refused(visit: &Visit) -> Result<Response> {
+    visit.form.only(&["q", "page"])?;
+    let reports = nodes::reports(visit, &Query { refusals: true, ..Query::default() }).await;
+    let mut refusals = nodes::refusals(&reports);
+    refusals.retain(|Refused { refusal, .. }| {
+        ui::passes_filter(
+            visit,
+            &[
+                &refusal.client_id,
+                &refusal.host,
+                &refusal.principal,
+                &refusal.error,
+                &refusal.api,
+                &refusal.cause,
+            ],
+        )
+    });
+    let paging = Paging::cut(visit, &mut refusals)?;
+    suggest_topics(visit, &mut refusals).await;
+    let data =
+        Refusals { refusals, paging, sees_all_users: reports.iter().all(|report| report.sees_all_users) };
+    Ok(visit.page(Section::Refused, "Refused requests", &data, || {
+        html! {
+            (ui::heading(&[], "Refused requests", &scope(data.sees_all_users)))
+            (ui::filter(visit, "Filter by client, error or topic", &html! {}))
+            (ui::live(visit, &html! {
+                div.card {
+                    @if paging.total == 0 {
+                        (ui::empty("Nothing was refused", "Failed requests and connections appear here with their cause and fix, until their node restarts."))
+                    } @else {
+                        (refusal_table(&data.refusals, visit.now_ms())) (paging.links(visit))
+                    }
+                }
+            }))
+        }
+    }))
+}
+
+pub(super) fn refusal_table(refusals: &[Refused], now_ms: TimestampMs) -> Markup {
+    let rows = html! {
+        @for Refused { node, refusal } in refusals {
+            tr {
+                td.wide {
+                    (ui::badge(Tone::Bad, &refusal.error)) " " span.muted { (refusal.api) }
+                    (ui::explanation(&refusal.cause, &refusal.fix))
+                }
+                td.name { (identity(&refusal.client_id, &refusal.host, &refusal.principal)) }
+                td.number { (number(refusal.count)) }
+                td.nowrap { (ago(refusal.last_ms, now_ms)) small { "on node " (node) } }
+            }
+        }
+    };
+    ui::table("Refused requests", &["Error, cause and fix", "Client", "#Count", "Last time"], &rows)
+}

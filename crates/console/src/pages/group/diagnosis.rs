@@ -1,0 +1,394 @@
+//! Why a group's consumers are idle. It decides from facts alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use crate::query::groups::{Group, Member, Position, total_lag};
+use crate::query::transactions::Transaction;
+use crate::ui::Tone;
+use crate::ui::format::{count, duration, number, some};
+use klamm_activity::{Client, Refusal};
+use klamm_base::types::{Offset, TimestampMs, TopicPartition};
+
+/// Age up to which a refusal or a throttle explains the present.
+const CURRENT_MS: i64 = 60_000;
+/// Findings of one kind.
+const FINDINGS_MAX: usize = 3;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct Finding {
+    pub(super) kind: &'static str,
+    pub(super) severity: Tone,
+    pub(super) title: String,
+    pub(super) cause: String,
+    pub(super) fix: String,
+}
+
+/// A subscribed topic that does not exist or has never had a record.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Doubt {
+    pub(super) topic: String,
+    pub(super) exists: bool,
+    /// A topic with a similar name.
+    pub(super) meant: Option<String>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Facts<'a> {
+    pub(super) now_ms: TimestampMs,
+    /// `None` if there is no such group.
+    pub(super) group: Option<&'a Group>,
+    pub(super) members: &'a [Member],
+    pub(super) positions: &'a [Position],
+    /// Last stable offsets that are below the high watermark.
+    pub(super) stable: BTreeMap<TopicPartition, Offset>,
+    /// Partitions whose lag consists only of transaction markers.
+    pub(super) only_markers: BTreeSet<TopicPartition>,
+    pub(super) transactions: Vec<Transaction>,
+    pub(super) doubts: Vec<Doubt>,
+    pub(super) clients: Vec<&'a Client>,
+    /// Those of this group or of its members, the latest first.
+    pub(super) refusals: Vec<&'a Refusal>,
+}
+
+fn finding(kind: &'static str, severity: Tone, title: &str, cause: String, fix: &str) -> Finding {
+    Finding { kind, severity, title: title.to_owned(), cause, fix: fix.to_owned() }
+}
+
+fn partitions<'a>(positions: impl IntoIterator<Item = &'a Position>) -> String {
+    some(positions.into_iter().map(Position::key), 4)
+}
+
+impl Facts<'_> {
+    /// The most severe first.
+    pub(super) fn findings(&self) -> Vec<Finding> {
+        let mut findings: Vec<_> = self.refused().take(FINDINGS_MAX).collect();
+        findings.extend(self.misspelled().take(FINDINGS_MAX).chain(self.throttled().take(FINDINGS_MAX)));
+        if let Some(group) = self.group.filter(|group| group.consumes()) {
+            findings.extend(self.blocked().take(FINDINGS_MAX).chain(self.of_logs()));
+            let is_explained = !findings.is_empty();
+            findings.extend(self.of_members(group).into_iter().chain(self.of_progress(is_explained)));
+        }
+        findings.sort_by_key(|finding| finding.severity);
+        findings
+    }
+
+    fn refused(&self) -> impl Iterator<Item = Finding> {
+        let mut seen = BTreeSet::new();
+        let is_doubted = |refusal: &Refusal| {
+            self.doubts.iter().any(|doubt| Some(&doubt.topic) == refusal.topic.as_ref() && !doubt.exists)
+        };
+        let current = self.refusals.iter().filter(move |refusal| {
+            let is_denied = refusal.error.ends_with("AUTHORIZATION_FAILED");
+            // A client that is denied often gives up, so the denial stays the explanation for longer.
+            let age_max_ms = if is_denied { 5 * CURRENT_MS } else { CURRENT_MS };
+            self.now_ms - refusal.last_ms < age_max_ms
+                && (is_denied || !is_doubted(refusal))
+                && seen.insert((&refusal.error, &refusal.topic))
+        });
+        current.map(|refusal| {
+            let (kind, title) = if refusal.error.ends_with("AUTHORIZATION_FAILED") {
+                ("denied", "Denied by the ACLs".to_owned())
+            } else {
+                ("refused", format!("Refused with {}", refusal.error))
+            };
+            let cause = format!(
+                "{} Last time: {} ago.",
+                refusal.cause,
+                duration((self.now_ms - refusal.last_ms).max(0))
+            );
+            finding(kind, Tone::Bad, &title, cause, &refusal.fix)
+        })
+    }
+
+    fn misspelled(&self) -> impl Iterator<Item = Finding> {
+        self.doubts.iter().filter_map(|Doubt { topic, exists, meant }| {
+            let (severity, title, state) = match (exists, meant) {
+                (true, None) => return None,
+                (true, Some(_)) => (
+                    Tone::Warning,
+                    "Topic may be misspelled",
+                    "has never had a record, and may have been created by a consumer",
+                ),
+                (false, _) => (Tone::Bad, "Topic does not exist", "does not exist"),
+            };
+            let fix = match meant {
+                Some(meant) => format!("Did you mean `{meant}`? Correct the subscription."),
+                None => "Create the topic, or correct the subscription.".to_owned(),
+            };
+            Some(finding(
+                "unknown_topic",
+                severity,
+                title,
+                format!("The group subscribes to `{topic}`, which {state}."),
+                &fix,
+            ))
+        })
+    }
+
+    fn throttled(&self) -> impl Iterator<Item = Finding> {
+        let members: BTreeSet<_> =
+            self.members.iter().map(|member| (&member.client_id, &member.host)).collect();
+        let own =
+            self.clients.iter().filter(move |client| members.contains(&(&client.client_id, &client.host)));
+        own.filter_map(|client| {
+            let throttle = client
+                .throttle
+                .as_ref()
+                .filter(|last| self.now_ms - last.at_ms < i64::from(last.time_ms) + CURRENT_MS / 4)?;
+            let cause = format!(
+                "Client `{}` at {} exceeds its quota `{}`, and was last delayed by {}.",
+                client.client_id,
+                client.host,
+                throttle.quota,
+                duration(throttle.time_ms.into())
+            );
+            let fix = "Raise or remove the quota of its user or client id with `klamm configs --alter`.";
+            Some(finding("throttled", Tone::Warning, "Throttled by a quota", cause, fix))
+        })
+    }
+
+    fn blocked(&self) -> impl Iterator<Item = Finding> {
+        self.positions.iter().filter_map(|position| {
+            let (key, stable) = self.stable.get_key_value(&position.key())?;
+            // The group has records left before the offset, or has passed it as it reads uncommitted records.
+            if position.committed_offset.is_some_and(|committed| committed != *stable) {
+                return None;
+            }
+            let holder = self.transactions.iter().find(|open| open.partitions.contains(&(position.topic.clone(), key.partition)));
+            let age_ms = holder.map(|open| self.now_ms - open.started_ms);
+            // Busy transactional producers nearly always have one open.
+            if age_ms.is_some_and(|age_ms| (0..2_000).contains(&age_ms)) {
+                return None;
+            }
+            let whose = holder.map_or(String::new(), |open| {
+                format!(" It belongs to `{}`, and times out after {}.", open.transactional_id, duration(open.timeout_ms.into()))
+            });
+            let cause = format!(
+                "Consumers with isolation.level=read_committed cannot read {key} beyond offset {}, where a transaction is open.{whose}",
+                number(stable)
+            );
+            let fix = "Let the producer commit or abort, or wait for the timeout. `klamm transactions` finds and aborts hanging transactions.";
+            Some(finding("open_transaction", Tone::Warning, "Blocked by an open transaction", cause, fix))
+        })
+    }
+
+    fn of_logs(&self) -> Vec<Finding> {
+        let those = |is_affected: fn(&Position) -> bool| {
+            Some(partitions(self.positions.iter().filter(|position| is_affected(position))))
+                .filter(|names| !names.is_empty())
+        };
+        let offline = those(|position| position.end_offset.is_none()).map(|names| {
+            let cause = format!("No leader responds for {names}.");
+            finding(
+                "no_leader",
+                Tone::Bad,
+                "Partitions are unavailable",
+                cause,
+                "Start a node that has an in-sync replica.",
+            )
+        });
+        let out_of_range = those(|position| {
+            let log = position.start_offset.zip(position.end_offset);
+            position
+                .committed_offset
+                .zip(log)
+                .is_some_and(|(committed, (start, end))| committed < start || committed > end)
+        });
+        let out_of_range = out_of_range.map(|names| {
+            let cause = format!("The committed offsets of {names} are outside of the log. A consumer that starts there uses auto.offset.reset.");
+            finding("out_of_range", Tone::Warning, "Offsets are out of range", cause, "Reset the offsets to choose where it continues.")
+        });
+        offline.into_iter().chain(out_of_range).collect()
+    }
+
+    fn of_members(&self, group: &Group) -> Option<Finding> {
+        if self.members.is_empty() {
+            let cause =
+                "No consumer has joined. Consumers that assign partitions themselves only commit offsets."
+                    .to_owned();
+            return Some(finding("no_members", Tone::Info, "No members", cause, ""));
+        }
+        if group.state != "Stable" {
+            let cause = format!(
+                "The group is in state {}. Members may get no records until it is stable.",
+                group.state
+            );
+            let fix =
+                "If this lasts, look in the timeline for a member that keeps leaving or does not rejoin.";
+            return Some(finding("rebalancing", Tone::Warning, "Rebalancing", cause, fix));
+        }
+        let idle: Vec<_> = self.members.iter().filter(|member| member.assignment.is_empty()).collect();
+        let assigned: BTreeSet<_> = self.members.iter().flat_map(Member::partitions).collect();
+        if idle.is_empty() || assigned.is_empty() && self.doubts.iter().any(|doubt| !doubt.exists) {
+            return None;
+        }
+        let cause = format!(
+            "{} share {}, which leaves none for {}.",
+            count(self.members.len(), "member"),
+            count(assigned.len(), "partition"),
+            some(idle.iter().map(|member| format!("`{}`", member.client_id)), 4)
+        );
+        let fix = if assigned.len() < self.members.len() && !assigned.is_empty() {
+            "Add partitions, or run fewer consumers. Idle members take over when another one fails."
+        } else {
+            "Check that their subscriptions match existing topics, and the group's assignor."
+        };
+        Some(finding("no_partition", Tone::Warning, "No partition left", cause, fix))
+    }
+
+    fn of_progress(&self, is_explained: bool) -> Option<Finding> {
+        let is_read = |position: &&Position| {
+            position.lag == Some(0)
+                || position.end_offset.is_some() && position.start_offset == position.end_offset
+                || self.only_markers.contains(&position.key())
+        };
+        let unread: Vec<_> = self.positions.iter().filter(|position| !is_read(position)).collect();
+        if self.positions.is_empty() || self.members.is_empty() || is_explained {
+            return None;
+        }
+        if unread.is_empty() {
+            let markers = if self.only_markers.is_empty() {
+                ""
+            } else {
+                " The remaining lag is transaction markers, which are not records."
+            };
+            return Some(finding(
+                "at_end",
+                Tone::Good,
+                "At the end",
+                format!("The group has consumed every record, and waits for new ones.{markers}"),
+                "",
+            ));
+        }
+        Some(match total_lag(unread.iter().copied()) {
+            Some(lag) => {
+                let cause = format!(
+                    "{} in {} are not committed yet, and the brokers know of nothing that holds them back.",
+                    count(lag, "record"),
+                    partitions(unread)
+                );
+                let fix =
+                    "If the lag does not fall, check that the consumers poll, are not paused, and commit.";
+                finding("behind", Tone::Info, "Records are waiting", cause, fix)
+            }
+            None => {
+                let cause = format!(
+                    "The group has no offset in {}. By default, a new group gets only records that arrive after it joins.",
+                    partitions(unread)
+                );
+                let is_share = self.group.is_some_and(Group::is_share);
+                let key = if is_share { "the group's share.auto.offset.reset" } else { "auto.offset.reset" };
+                finding(
+                    "no_commit",
+                    Tone::Info,
+                    "Nothing committed yet",
+                    cause,
+                    &format!("To read the older records, set {key} to earliest, or reset the offsets."),
+                )
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use klamm_activity::Throttle;
+
+    fn member(partitions: &[i32]) -> Member {
+        let assignment = (!partitions.is_empty())
+            .then(|| ("orders".to_owned(), partitions.to_vec()))
+            .into_iter()
+            .collect();
+        Member { client_id: "app".to_owned(), host: "10.0.0.1".to_owned(), assignment, ..Member::default() }
+    }
+
+    fn position(committed_offset: Option<Offset>) -> Position {
+        let lag = committed_offset.map(|offset| 10 - offset.max(2));
+        Position {
+            topic: "orders".to_owned(),
+            partition: 0,
+            committed_offset,
+            start_offset: Some(2),
+            end_offset: Some(10),
+            lag,
+        }
+    }
+
+    fn kinds(
+        members: &[Member],
+        committed: Option<Offset>,
+        change: impl for<'a> FnOnce(Facts<'a>) -> Facts<'a>,
+    ) -> Vec<&'static str> {
+        let group = Group { kind: "consumer".to_owned(), state: "Stable".to_owned(), ..Group::default() };
+        let positions = [position(committed)];
+        let facts = change(Facts {
+            now_ms: 1_000_000,
+            group: Some(&group),
+            members,
+            positions: &positions,
+            ..Facts::default()
+        });
+        facts.findings().into_iter().map(|finding| finding.kind).collect()
+    }
+
+    #[test]
+    fn members_and_offsets_explain_a_group() {
+        let one = [member(&[0])];
+        assert_eq!(kinds(&[], Some(5), |facts| facts), ["no_members"]);
+        assert_eq!(kinds(&one, Some(10), |facts| facts), ["at_end"]);
+        assert_eq!(kinds(&one, Some(9), |facts| facts), ["behind"]);
+        assert_eq!(
+            kinds(&one, Some(9), |facts| Facts { only_markers: [position(None).key()].into(), ..facts }),
+            ["at_end"]
+        );
+        assert_eq!(kinds(&one, None, |facts| facts), ["no_commit"]);
+        assert_eq!(kinds(&one, Some(1), |facts| facts), ["out_of_range"]);
+        assert_eq!(kinds(&[member(&[0]), member(&[])], Some(10), |facts| facts), ["no_partition", "at_end"]);
+    }
+
+    #[test]
+    fn an_open_transaction_blocks_only_a_group_that_has_reached_it() {
+        let blocked = |committed| {
+            kinds(&[member(&[0])], committed, |facts| Facts {
+                stable: [(position(None).key(), 6)].into(),
+                ..facts
+            })
+        };
+        assert_eq!([blocked(Some(6)), blocked(None)], [["open_transaction"]; 2]);
+        assert_eq!([blocked(Some(4)), blocked(Some(10))], [["behind"], ["at_end"]]);
+    }
+
+    #[test]
+    fn old_throttles_and_those_of_others_explain_nothing() {
+        let throttled = |client_id: &str, at_ms| {
+            let throttle = Some(Throttle { at_ms, time_ms: 500, quota: "consumer_byte_rate".to_owned() });
+            let client = Client {
+                client_id: client_id.to_owned(),
+                host: "10.0.0.1".to_owned(),
+                throttle,
+                ..Client::default()
+            };
+            let members = [member(&[0])];
+            Facts { now_ms: 1_000_000, members: &members, clients: vec![&client], ..Facts::default() }
+                .findings()
+                .len()
+        };
+        assert_eq!(
+            [throttled("app", 999_000), throttled("app", 900_000), throttled("other", 999_000)],
+            [1, 0, 0]
+        );
+    }
+
+    #[test]
+    fn a_missing_topic_is_not_reported_as_a_lack_of_partitions() {
+        let doubts =
+            vec![Doubt { topic: "oders".to_owned(), exists: false, meant: Some("orders".to_owned()) }];
+        assert_eq!(
+            kinds(&[member(&[])], None, |facts| Facts { doubts, positions: &[], ..facts }),
+            ["unknown_topic"]
+        );
+    }
+}

@@ -1,0 +1,312 @@
+//! `/groups/ID`: members, lag, timeline, and why the consumers are idle.
+
+mod diagnosis;
+pub(crate) mod reset;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use axum::response::Response;
+use kafka_protocol::messages::{DeleteGroupsRequest, GroupId};
+use maud::{Markup, html};
+use serde::Serialize;
+use serde_json::json;
+
+use super::groups::{history, lag_points, state_badge};
+use crate::error::{Error, Result};
+use crate::form::group_path;
+use crate::query::groups::{self, Commits, Group, Logs, Member, Position, total_lag};
+use crate::query::{nodes, similar, topics, transactions};
+use crate::records::reader::Reader;
+use crate::ui::chart::chart;
+use crate::ui::format::{UNKNOWN, clipped, compact, number, optional, some, time};
+use crate::ui::layout::{Done, Section};
+use crate::ui::{self, Paging, Tone};
+use crate::visit::Visit;
+use diagnosis::{Doubt, Facts, Finding};
+use klamm_activity::{GroupEvent, Query, Refusal};
+use klamm_base::types::{Offset, TimestampMs, TopicPartition};
+use klamm_client::cluster::Coordinator;
+use klamm_client::failure::check;
+use klamm_client::offsets::LATEST;
+use klamm_client::text;
+use klamm_security::acl::{Operation, ResourceType};
+
+const MEMBERS_SHOWN: usize = 100;
+const EVENTS_SHOWN: usize = 30;
+/// Lag up to which a partition is read to see whether only markers are left, and the number of such partitions.
+const MARKER_LAG_MAX: i64 = 3;
+const MARKER_PARTITIONS_MAX: usize = 64;
+const DOUBTS_MAX: usize = 10;
+
+#[derive(Serialize)]
+struct Page {
+    /// `None` if the group does not exist, but requests for it were refused.
+    group: Option<Group>,
+    assignor: String,
+    diagnosis: Vec<Finding>,
+    lag: Option<i64>,
+    lag_history: Vec<(TimestampMs, i64)>,
+    members: Vec<Member>,
+    partitions: Vec<Position>,
+    #[serde(flatten)]
+    paging: Paging,
+    /// The oldest first.
+    events: Vec<GroupEvent>,
+}
+
+async fn find(visit: &Visit, id: &str) -> Result<Option<Group>> {
+    visit.require(Operation::Describe, (ResourceType::Group, id))?;
+    let found = groups::list(visit).await.into_iter().find(|group| group.id == id);
+    if found.is_none() && visit.has_warnings() {
+        return Err(Error::unavailable(format!(
+            "Cannot tell whether group {id:?} exists, as a node does not respond. Try again."
+        )));
+    }
+    Ok(found)
+}
+
+fn absent(id: &str) -> Error {
+    Error::not_found(format!("There is no group {id:?}."))
+}
+
+async fn commits_of(visit: &Visit, group: Option<&Group>) -> Option<Commits> {
+    groups::commits(visit, std::slice::from_ref(group?)).await.into_values().next()
+}
+
+/// Last stable offsets below the high watermark.
+async fn unstable(visit: &Visit, logs: &Logs, positions: &[Position]) -> BTreeMap<TopicPartition, Offset> {
+    let stable = topics::offsets_at(visit, &logs.0, LATEST, true).await;
+    let below = positions.iter().filter_map(|position| {
+        let (key, stable) = stable.get_key_value(&position.key())?;
+        (*stable < position.end_offset?).then(|| (key.clone(), *stable))
+    });
+    below.collect()
+}
+
+/// Some clients commit the offset after the last record, so the marker that follows it stays as lag.
+async fn only_markers(visit: &Visit, logs: &Logs, positions: &[Position]) -> BTreeSet<TopicPartition> {
+    let mut found = BTreeSet::new();
+    let lagging: Vec<_> = positions.iter().filter(|position| position.lag > Some(0)).collect();
+    if lagging.len() > MARKER_PARTITIONS_MAX
+        || lagging.iter().any(|position| position.lag > Some(MARKER_LAG_MAX))
+    {
+        return found;
+    }
+    for position in lagging {
+        let topic =
+            logs.topic(&position.topic).filter(|topic| visit.session.may(Operation::Read, topic.resource()));
+        let (Some(topic), Some(from), Some(end)) = (topic, position.committed_offset, position.end_offset)
+        else {
+            break;
+        };
+        match Reader::new(&visit.cluster, topic).read(position.partition, from, 1_024).await {
+            Ok(chunk) if chunk.batches.is_empty() && chunk.next >= end => found.insert(position.key()),
+            Ok(_) | Err(_) => break,
+        };
+    }
+    found
+}
+
+async fn doubts(visit: &Visit, logs: &Logs, subscribed: &BTreeSet<&str>) -> Vec<Doubt> {
+    let doubted = subscribed.iter().filter_map(|name| {
+        let topic = logs.topic(name);
+        let is_unused = topic
+            .is_none_or(|topic| topic.partitions.iter().all(|partition| partition.end_offset == Some(0)));
+        let is_visible = visit.session.may(Operation::Describe, (ResourceType::Topic, name));
+        (is_unused && is_visible).then(|| Doubt {
+            topic: (*name).to_owned(),
+            exists: topic.is_some(),
+            meant: None,
+        })
+    });
+    let mut doubts: Vec<_> = doubted.take(DOUBTS_MAX).collect();
+    if doubts.is_empty() {
+        return doubts;
+    }
+    let Some(known) = visit.or_warn("the topics", topics::all(visit).await) else { return Vec::new() };
+    let others = || known.iter().map(|topic| &*topic.name).filter(|name| !subscribed.contains(name));
+    for doubt in &mut doubts {
+        doubt.exists = known.iter().any(|topic| topic.name == doubt.topic);
+        doubt.meant = similar(&doubt.topic, others()).map(str::to_owned);
+    }
+    doubts
+}
+
+pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
+    visit.form.only(&["page"])?;
+    let group = find(visit, id).await?;
+    let query = Query { clients: true, refusals: true, groups: vec![id.to_owned()], ..Query::default() };
+    let (reports, commits) = tokio::join!(nodes::reports(visit, &query), commits_of(visit, group.as_ref()));
+    let (members, assignor) = match &group {
+        Some(group) => groups::members(visit, group).await?,
+        None => Default::default(),
+    };
+    let clients: BTreeSet<_> = members.iter().map(|member| (&member.client_id, &member.host)).collect();
+    let is_own = |refusal: &&Refusal| match &refusal.group {
+        Some(group) => group == id,
+        None => {
+            ["Fetch", "Metadata", "ListOffsets"].contains(&&*refusal.api)
+                && clients.contains(&(&refusal.client_id, &refusal.host))
+        }
+    };
+    let refusals = nodes::refusals(&reports);
+    let refusals: Vec<_> = refusals.iter().map(|refused| &refused.refusal).filter(is_own).collect();
+    if group.is_none() && refusals.is_empty() {
+        return Err(absent(id));
+    }
+    let (history, commits) = (history(&reports, id), commits.unwrap_or_default());
+    let subscribed: BTreeSet<&str> =
+        history.subscriptions.iter().map(String::as_str).filter(|_| !members.is_empty()).collect();
+    let keys: BTreeSet<_> =
+        members.iter().flat_map(Member::partitions).chain(commits.keys().cloned()).collect();
+    let logs =
+        Logs::of(visit, keys.iter().map(|key| &*key.topic).chain(subscribed.iter().copied()).collect()).await;
+    let known = keys.iter().filter(|key| logs.topic(&key.topic).is_some());
+    let mut positions: Vec<_> = known.map(|key| Position::new(key, commits.get(key), &logs)).collect();
+    let stable = unstable(visit, &logs, &positions).await;
+    let facts = Facts {
+        now_ms: visit.now_ms(),
+        group: group.as_ref(),
+        members: &members,
+        positions: &positions,
+        transactions: if stable.is_empty() { Vec::new() } else { transactions::open(visit).await },
+        stable,
+        only_markers: only_markers(visit, &logs, &positions).await,
+        doubts: doubts(visit, &logs, &subscribed).await,
+        clients: reports.iter().flat_map(|report| &report.clients).collect(),
+        refusals,
+    };
+    let (diagnosis, lag) = (facts.findings(), total_lag(&positions));
+    let paging = Paging::cut(visit, &mut positions)?;
+    let (lag_history, events) = (history.lag, history.events);
+    let page =
+        Page { group, assignor, diagnosis, lag, lag_history, members, partitions: positions, paging, events };
+    Ok(visit.page(Section::Groups, id, &page, || render(visit, id, &page)))
+}
+
+pub(crate) async fn delete(visit: &Visit, id: &str) -> Result<Response> {
+    visit.form.only(&["confirm"])?;
+    if visit.form.text("confirm") != id {
+        return Err(Error::invalid("confirm: type the id of the group. Nothing was deleted."));
+    }
+    let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(id))]);
+    let deleted = visit.cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
+        response
+            .results
+            .iter()
+            .try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+    });
+    deleted.await?;
+    Ok(visit.finish(Done::GROUP_DELETED, "/groups", json!({"id": id})))
+}
+
+fn members(page: &Page) -> Markup {
+    let rows = html! {
+        @for member in page.members.iter().take(MEMBERS_SHOWN) {
+            tr {
+                td.name { (clipped(&member.client_id, 100)) small.mono { (clipped(member.instance_id.as_ref().unwrap_or(&member.id), 100)) } }
+                td { (member.host) }
+                td.wide {
+                    @for (topic, partitions) in member.assignment.iter().take(3) { div { (ui::topic_link(topic)) " " (some(partitions, 20)) } }
+                    @if member.assignment.len() > 3 { small { "and " (member.assignment.len() - 3) " more topics" } }
+                    @if member.assignment.is_empty() { span.badge { "No partitions" } }
+                }
+            }
+        }
+    };
+    html! {
+        (ui::table("Members", &["Client and member id", "Host", "Assignment"], &rows))
+        @if page.members.len() > MEMBERS_SHOWN { div.pager { span { "The JSON of this page has all " (number(page.members.len())) " members." } } }
+    }
+}
+
+fn offsets(visit: &Visit, group: &Group, page: &Page) -> Markup {
+    let rows = html! {
+        @for position in &page.partitions {
+            tr {
+                td.name { (ui::topic_link(&position.topic)) }
+                td.number { (position.partition) }
+                td.number {
+                    @match position.committed_offset {
+                        None => span.muted { "None yet" },
+                        Some(offset) => {
+                            @if position.start_offset > Some(offset) { (ui::badge(Tone::Warning, "Deleted")) " " }
+                            @if position.end_offset.is_some_and(|end| end < offset) { (ui::badge(Tone::Warning, "Beyond the end")) " " }
+                            (number(offset))
+                        }
+                    }
+                }
+                td.number { (optional(position.end_offset, number)) }
+                td.number { (optional(position.lag, number)) }
+            }
+        }
+    };
+    let committed = if group.is_share() { "#Start offset" } else { "#Committed offset" };
+    html! { (ui::table("Offsets", &["Topic", "#Partition", committed, "#End offset", "#Lag"], &rows)) (page.paging.links(visit)) }
+}
+
+fn timeline(events: &[GroupEvent]) -> Markup {
+    html! {
+        @if events.is_empty() {
+            (ui::empty("No events", "The coordinator has seen no rebalance of this group since it started."))
+        } @else {
+            div.body { ol.timeline {
+                @for event in events.iter().rev().take(EVENTS_SHOWN) {
+                    li {
+                        b { (event.event) }
+                        @if !event.cause.is_empty() { ": " (event.cause) }
+                        small { (time(event.at_ms)) @if let Some(member) = &event.member { " · " (member) } }
+                    }
+                }
+            } }
+        }
+    }
+}
+
+fn render(visit: &Visit, id: &str, page: &Page) -> Markup {
+    let path = group_path(id);
+    let offers = |operation| page.group.is_some() && visit.offers(operation, (ResourceType::Group, id));
+    let actions = html! {
+        @if offers(Operation::Read) && page.group.as_ref().is_some_and(Group::consumes) { a.button href={ (path) "/reset" } { "Reset offsets" } }
+    };
+    let diagnosis = html! {
+        div.body {
+            @for finding in &page.diagnosis { (ui::callout(finding.severity, &finding.title, &ui::explanation(&finding.cause, &finding.fix))) }
+        }
+    };
+    html! {
+        (ui::heading(&[("/groups", "Groups")], &clipped(id, 300), &actions))
+        (ui::live(visit, &html! {
+            @if let Some(group) = &page.group {
+                (ui::stats(&[
+                    ("State", state_badge(&group.state)),
+                    ("Type", html! { (group.kind) }),
+                    ("Members", html! { (number(page.members.len())) }),
+                    ("Lag", html! { (optional(page.lag, number)) }),
+                    ("Assignor", html! { @if page.assignor.is_empty() { (UNKNOWN) } @else { (clipped(&page.assignor, 40)) } }),
+                    ("Coordinator", html! { "Node " (group.coordinator) }),
+                ]))
+            } @else {
+                div.card { (ui::empty("This group does not exist", "A client has tried to use it, and was refused.")) }
+            }
+            @if !page.diagnosis.is_empty() { (ui::card("Why is a consumer idle?", &diagnosis)) }
+            @if let Some(group) = &page.group {
+                @if group.consumes() { (chart("Lag", &[("Records", &lag_points(&page.lag_history))], compact)) }
+                @if !page.members.is_empty() { (ui::card("Members", &members(page))) }
+                @if page.paging.total > 0 { (ui::card("Offsets", &offsets(visit, group, page))) }
+                (ui::card("Rebalance timeline", &timeline(&page.events)))
+            }
+        }))
+        @if offers(Operation::Delete) && page.members.is_empty() {
+            (ui::card("Delete group", &html! {
+                form.body.narrow method="post" action={ (path) "/delete" } {
+                    p.muted { "Deletes the group and its committed offsets permanently." }
+                    div.toolbar {
+                        label { "Type the group's id to delete it" input name="confirm" autocomplete="off"; }
+                        button.danger { "Delete group" }
+                    }
+                }
+            }))
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! `/groups`: groups of all types, with their lag.
+
+use std::collections::{BTreeSet, HashMap};
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+
+use super::clients;
+use super::overview::RECENT_MS;
+use crate::error::Result;
+use crate::query::groups::{self, Commits, Group, Logs, Position, total_lag};
+use crate::query::nodes::{self, Refused};
+use crate::ui::chart::sparkline;
+use crate::ui::format::{clipped, number, optional, some};
+use crate::ui::layout::Section;
+use crate::ui::{self, Paging, Tone};
+use crate::visit::Visit;
+use klamm_activity::{GroupHistory, QUERY_BYTES_MAX, Query, Report};
+use klamm_base::types::TimestampMs;
+
+/// Length up to which a group's id is sent in a query for many groups.
+const ID_BYTES_MAX: usize = QUERY_BYTES_MAX / 250;
+const REFUSALS_SHOWN: usize = 5;
+
+#[derive(Serialize)]
+pub(super) struct Row {
+    #[serde(flatten)]
+    group: Group,
+    topics: BTreeSet<String>,
+    lag: Option<i64>,
+    /// Time and lag.
+    lag_history: Vec<(TimestampMs, i64)>,
+}
+
+impl Row {
+    pub(super) fn new(group: Group, commits: &HashMap<String, Commits>, logs: &Logs) -> Self {
+        let commits = commits.get(&group.id).into_iter().flatten();
+        let positions: Vec<_> = commits.map(|(key, commit)| Position::new(key, Some(commit), logs)).collect();
+        let lag = total_lag(&positions);
+        Self {
+            group,
+            topics: positions.into_iter().map(|position| position.topic).collect(),
+            lag,
+            lag_history: Vec::new(),
+        }
+    }
+}
+
+/// What the coordinator, and the nodes that were it earlier, have recorded of a group.
+pub(super) fn history(reports: &[Report], id: &str) -> GroupHistory {
+    let mut merged = GroupHistory::default();
+    for history in reports.iter().flat_map(|report| &report.groups).filter(|history| history.group == id) {
+        merged.events.extend_from_slice(&history.events);
+        merged.lag.extend_from_slice(&history.lag);
+        merged.subscriptions.extend_from_slice(&history.subscriptions);
+    }
+    merged.events.sort_by_key(|event| event.at_ms);
+    merged.lag.sort_unstable();
+    merged
+}
+
+pub(super) fn lag_points(history: &[(TimestampMs, i64)]) -> Vec<(TimestampMs, f64)> {
+    history.iter().map(|(at_ms, lag)| (*at_ms, *lag as f64)).collect()
+}
+
+#[derive(Serialize)]
+struct List {
+    groups: Vec<Row>,
+    #[serde(flatten)]
+    paging: Paging,
+    /// Recent refusals that keep a consumer from joining, so that its group may not be listed.
+    refused: Vec<Refused>,
+}
+
+pub(crate) async fn list(visit: &Visit) -> Result<Response> {
+    visit.form.only(&["q", "type", "page"])?;
+    let kinds = [
+        ("", "All types"),
+        ("classic", "Classic"),
+        ("consumer", "Consumer"),
+        ("share", "Share"),
+        ("streams", "Streams"),
+    ];
+    let kind = visit.form.choice("type", &kinds.map(|(kind, _)| kind))?;
+    let mut groups = groups::list(visit).await;
+    groups.retain(|group| (kind.is_empty() || group.kind == kind) && ui::passes_filter(visit, &[&group.id]));
+    let paging = Paging::cut(visit, &mut groups)?;
+    let ids = groups
+        .iter()
+        .map(|group| group.id.clone())
+        .filter(|id| id.len() <= ID_BYTES_MAX && !id.contains(char::is_control));
+    let query = Query { refusals: true, groups: ids.collect(), ..Query::default() };
+    let (commits, reports) = tokio::join!(groups::commits(visit, &groups), nodes::reports(visit, &query));
+    let logs =
+        Logs::of(visit, commits.values().flat_map(Commits::keys).map(|key| &*key.topic).collect()).await;
+    let row = |group: Group| Row {
+        lag_history: history(&reports, &group.id).lag,
+        ..Row::new(group, &commits, &logs)
+    };
+    let refused = nodes::refusals(&reports).into_iter().filter(|refused| {
+        let is_of_metadata = refused.refusal.api == "Metadata" && refused.refusal.topic.is_some();
+        visit.now_ms() - refused.refusal.last_ms < RECENT_MS
+            && (refused.refusal.group.is_some() || is_of_metadata)
+    });
+    let refused = refused.take(REFUSALS_SHOWN).collect();
+    let mut list = List { groups: groups.into_iter().map(row).collect(), paging, refused };
+    clients::suggest_topics(visit, &mut list.refused).await;
+    Ok(visit.page(Section::Groups, "Groups", &list, || {
+        html! {
+            (ui::heading(&[], "Groups", &html! {}))
+            (ui::filter(visit, "Filter by id", &html! {
+                div { select name="type" aria-label="Type" { @for (value, label) in kinds { option value=(value) selected[value == kind] { (label) } } } }
+            }))
+            (ui::live(visit, &html! {
+                div.card {
+                    @if paging.total == 0 {
+                        (ui::empty("No groups", "A group appears when a consumer joins it or commits an offset."))
+                    } @else {
+                        (table(&list.groups)) (paging.links(visit))
+                    }
+                }
+                @if !list.refused.is_empty() {
+                    (ui::card("Missing a group? These requests were refused", &clients::refusal_table(&list.refused, visit.now_ms())))
+                }
+            }))
+        }
+    }))
+}
+
+pub(super) fn state_badge(state: &str) -> Markup {
+    match state {
+        "Stable" => ui::badge(Tone::Good, state),
+        "Empty" | "Dead" => html! { span.badge { (state) } },
+        _ => ui::badge(Tone::Warning, state),
+    }
+}
+
+pub(super) fn table(rows: &[Row]) -> Markup {
+    let rows = html! {
+        @for Row { group, topics, lag, lag_history } in rows {
+            tr {
+                td.name { (ui::group_link(&group.id)) }
+                td { (group.kind) @if !group.consumes() { " (" (clipped(&group.protocol_type, 30)) ")" } }
+                td { (state_badge(&group.state)) }
+                td.name { (some(topics, 2)) }
+                td.number { (group.coordinator) }
+                td.number { (sparkline(&lag_points(lag_history))) (optional(*lag, number)) }
+            }
+        }
+    };
+    ui::table("Groups", &["Id", "Type", "State", "Topics", "#Coordinator", "#Lag"], &rows)
+}

@@ -1,0 +1,195 @@
+//! `/lab`: the lab's clusters with their fault rules.
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::error::{Error, Result};
+use crate::form::segment;
+use crate::ui::format::{clipped, number};
+use crate::ui::layout::{Done, Section};
+use crate::ui::{self, Paging, Tone};
+use crate::visit::Visit;
+
+const RULES_SHOWN: usize = 50;
+
+#[derive(Deserialize, Serialize)]
+struct Rule {
+    id: u64,
+    rule: String,
+    hits: u64,
+    over: bool,
+    failure: Option<String>,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Cluster {
+    name: String,
+    bootstrap_servers: String,
+    schema_registry_url: Option<String>,
+    #[serde(default)]
+    faults: Vec<Rule>,
+}
+
+#[derive(Serialize)]
+struct Page {
+    clusters: Vec<Cluster>,
+    #[serde(flatten)]
+    paging: Paging,
+}
+
+async fn call<T: DeserializeOwned>(
+    visit: &Visit,
+    method: &'static str,
+    path: &str,
+    body: Value,
+) -> Result<T> {
+    let absent = || Error::not_found("The lab needs the option --lab, and all permissions on the cluster.");
+    let body = if body.is_null() { String::new() } else { body.to_string() };
+    let (status, body) =
+        visit.session.lab().ok_or_else(absent)?.call(method, format!("/lab/clusters{path}"), body).await;
+    let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let value: Value = serde_json::from_slice(&body).unwrap_or_default();
+    if !status.is_success() {
+        return Err(Error::new(status, value["error"].as_str().unwrap_or("The lab refused the request.")));
+    }
+    serde_json::from_value(value)
+        .map_err(|error| Error::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
+}
+
+async fn load(visit: &Visit) -> Result<Page> {
+    let mut clusters: Vec<Cluster> = call(visit, "GET", "", Value::Null).await?;
+    let paging = Paging::cut(visit, &mut clusters)?;
+    let mut listed = Vec::new();
+    for cluster in clusters {
+        match call(visit, "GET", &format!("/{}/faults", segment(&cluster.name)), Value::Null).await {
+            Ok(faults) => listed.push(Cluster { faults, ..cluster }),
+            // Its test has just ended.
+            Err(error) if error.status == StatusCode::NOT_FOUND => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(Page { clusters: listed, paging })
+}
+
+pub(crate) async fn page(visit: &Visit) -> Result<Response> {
+    visit.form.only(&["page"])?;
+    let page = load(visit).await?;
+    Ok(visit.page(Section::Lab, "Lab", &page, || render(visit, &page, None)))
+}
+
+async fn apply(visit: &Visit) -> Result<Value> {
+    let form = &visit.form;
+    let cluster = format!("/{}", segment(form.text("cluster")));
+    let actions = ["add-fault", "run-event", "remove-fault", "create-cluster", "delete-cluster"];
+    let (more, method, path, body): (&[&str], _, _, _) = match form.choice("action", &actions)? {
+        "add-fault" => (&["text"], "POST", format!("{cluster}/faults"), json!(form.text("text"))),
+        "run-event" => (&["text"], "POST", format!("{cluster}/events"), json!(form.text("text"))),
+        "remove-fault" => {
+            let id: u64 = form.number("id")?.ok_or_else(|| Error::invalid("id: give the id of a rule."))?;
+            (&["id"], "DELETE", format!("{cluster}/faults/{id}"), Value::Null)
+        }
+        "create-cluster" => {
+            let body =
+                json!({"name": form.get("cluster"), "nodes": form.number::<i32>("nodes")?, "keep": true});
+            (&["nodes"], "POST", String::new(), body)
+        }
+        _ => (&[], "DELETE", cluster, Value::Null),
+    };
+    form.only(&[&["action", "cluster"], more].concat())?;
+    call(visit, method, &path, body).await
+}
+
+pub(crate) async fn change(visit: &Visit) -> Result<Response> {
+    match apply(visit).await {
+        Ok(result) => Ok(visit.finish(Done::LAB_CHANGED, "/lab", json!({"result": result}))),
+        Err(error) if visit.wants_json => Err(error),
+        Err(error) => Ok(visit.html(
+            error.status,
+            Section::Lab,
+            "Lab",
+            &render(visit, &load(visit).await?, Some(&error.message)),
+        )),
+    }
+}
+
+fn cluster_card(cluster: &Cluster, is_writable: bool) -> Markup {
+    let button = |action: &str, id: Option<u64>, text: &str, label: &str| {
+        html! {
+            form method="post" action="/lab" {
+                input type="hidden" name="cluster" value=(cluster.name);
+                @if let Some(id) = id { input type="hidden" name="id" value=(id); }
+                button.small.danger[id.is_none()] name="action" value=(action) aria-label=(label) { (text) }
+            }
+        }
+    };
+    let rows = html! {
+        @for rule in cluster.faults.iter().take(RULES_SHOWN) {
+            tr {
+                td.wide { code { (clipped(&rule.rule, 300)) } @if let Some(failure) = &rule.failure { small { (failure) } } }
+                td.number { (number(rule.hits)) }
+                td { div.actions {
+                    @if rule.over { span.badge { "Over" } } @else { (ui::badge(Tone::Warning, "Active")) }
+                    @if is_writable { (button("remove-fault", Some(rule.id), "Remove", &format!("Remove rule {} of {}", rule.id, cluster.name))) }
+                } }
+            }
+        }
+    };
+    html! {
+        section.card {
+            div.card-head {
+                h2 { (cluster.name) }
+                code.name { (cluster.bootstrap_servers) }
+                @if let Some(url) = &cluster.schema_registry_url { span.muted { "registry " code { (url) } } }
+                @if is_writable && cluster.name != "main" {
+                    div.actions { (button("delete-cluster", None, "Delete cluster", &format!("Delete cluster {}", cluster.name))) }
+                }
+            }
+            @if cluster.faults.is_empty() { p.body.muted { "No fault rules" } } @else {
+                (ui::table(&format!("Fault rules of {}", cluster.name), &["Rule", "#Hits", "Status"], &rows))
+            }
+            @if cluster.faults.len() > RULES_SHOWN { div.pager { span { "The JSON of this page has all rules." } } }
+        }
+    }
+}
+
+fn render(visit: &Visit, page: &Page, failure: Option<&str>) -> Markup {
+    let is_writable = !visit.console.is_read_only;
+    let names: Vec<_> = page.clusters.iter().map(|cluster| (&*cluster.name, &*cluster.name)).collect();
+    let clusters = html! {
+        @for cluster in &page.clusters { (cluster_card(cluster, is_writable)) }
+        (page.paging.links(visit))
+    };
+    html! {
+        (ui::heading(&[], "Lab", &html! {}))
+        (ui::failure(failure))
+        @if is_writable {
+            div.columns {
+                (ui::card("Inject a fault", &html! {
+                    form.body method="post" action="/lab" {
+                        (ui::field(visit, "text", "Rule or event", "Produce topic=orders error=NOT_ENOUGH_REPLICAS"))
+                        div.toolbar {
+                            (ui::select(visit, "cluster", "Cluster", &names))
+                            button.primary name="action" value="add-fault" { "Add rule" }
+                            button name="action" value="run-event" { "Run event" }
+                        }
+                    }
+                }))
+                (ui::card("Create a cluster", &html! {
+                    form.body method="post" action="/lab" {
+                        label { "Name" input name="cluster" required autocomplete="off"; }
+                        div.toolbar {
+                            label { "Nodes" input type="number" name="nodes" value="1" min="1" max="5"; }
+                            button name="action" value="create-cluster" { "Create cluster" }
+                        }
+                    }
+                }))
+            }
+        }
+        // The address of a failed action is not that of a page.
+        @if failure.is_some() { (clusters) } @else { (ui::live(visit, &clusters)) }
+    }
+}

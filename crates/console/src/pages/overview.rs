@@ -1,0 +1,284 @@
+//! `/`: health, problems, throughput, and how to connect.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+
+use super::connect::{self, Endpoint};
+use crate::error::Result;
+use crate::query::groups;
+use crate::query::nodes::{self, Broker, Refused};
+use crate::query::topics::{self, Summary, Topic};
+use crate::ui::chart::chart;
+use crate::ui::format::{byte_rate, compact, count, number, some};
+use crate::ui::layout::Section;
+use crate::ui::{self, Tone};
+use crate::visit::Visit;
+use klamm_activity::{Query, Report, Sample};
+use klamm_base::types::TimestampMs;
+use klamm_security::acl::{Operation, ResourceType};
+
+/// Age up to which a refusal is a current problem.
+pub(super) const RECENT_MS: i64 = 5 * 60_000;
+const REFUSALS_SHOWN: usize = 3;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct Problem {
+    severity: Tone,
+    title: String,
+    cause: String,
+    fix: String,
+    /// Page with the details.
+    link: &'static str,
+}
+
+#[derive(Serialize)]
+struct Overview {
+    cluster_id: String,
+    health: Tone,
+    problems: Vec<Problem>,
+    brokers: Vec<Broker>,
+    /// Without the internal ones.
+    topics: usize,
+    partitions: usize,
+    groups: usize,
+    clients: usize,
+    /// Sums over the nodes; `None` without the permission.
+    history: Option<Vec<Sample>>,
+    endpoints: Vec<Endpoint>,
+}
+
+fn partition_problems(brokers: &[Broker], topics: &[Summary]) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    let mut add = |severity, title, cause: String, fix: &str| {
+        problems.push(Problem { severity, title, cause, fix: fix.to_owned(), link: "/cluster" });
+    };
+    let affected = |partitions: fn(&Summary) -> usize| {
+        let names = topics.iter().filter(|topic| partitions(topic) > 0).map(|topic| &topic.name);
+        (topics.iter().map(partitions).sum::<usize>(), some(names, 5))
+    };
+    if let (offline @ 1.., names) = affected(|topic| topic.offline_partitions) {
+        add(
+            Tone::Bad,
+            format!("{} without a leader", count(offline, "partition")),
+            format!("Clients can neither produce to nor consume from these partitions of {names}."),
+            "Start a node that has an in-sync replica of them.",
+        );
+    }
+    for broker in brokers.iter().filter(|broker| broker.is_fenced) {
+        add(
+            Tone::Warning,
+            format!("Node {} is down", broker.id),
+            format!(
+                "The broker at {} is fenced: it has stopped, is starting, or cannot reach the controller.",
+                broker.address
+            ),
+            &format!(
+                "Start it, or read its log. If it is gone for good, reassign its replicas and run `kafka-cluster.sh unregister --id {}`.",
+                broker.id
+            ),
+        );
+    }
+    if let (behind @ 1.., names) = affected(|topic| topic.under_replicated_partitions) {
+        add(
+            Tone::Warning,
+            count(behind, "under-replicated partition"),
+            format!(
+                "Replicas of {names} are out of sync. Below min.insync.replicas, writes with acks=all fail."
+            ),
+            "Start the nodes that are down. A replica that is catching up rejoins by itself.",
+        );
+    }
+    problems
+}
+
+fn node_problems(reports: &[Report]) -> impl Iterator<Item = Problem> {
+    reports.iter().flat_map(|report| {
+        report.problems.iter().map(|problem| Problem {
+            severity: if problem.is_critical { Tone::Bad } else { Tone::Warning },
+            title: format!("Node {} needs attention", report.node),
+            cause: problem.cause.clone(),
+            fix: problem.fix.clone(),
+            link: "/cluster",
+        })
+    })
+}
+
+/// The latest refusal of each error.
+fn client_problems(refusals: Vec<Refused>, now_ms: TimestampMs) -> impl Iterator<Item = Problem> {
+    let mut errors = BTreeSet::new();
+    let refusals = refusals.into_iter().map(|refused| refused.refusal);
+    let recent = refusals
+        .filter(move |refusal| now_ms - refusal.last_ms < RECENT_MS && errors.insert(refusal.error.clone()));
+    recent.take(REFUSALS_SHOWN).map(|refusal| Problem {
+        severity: Tone::Info,
+        title: format!("A client at {} got {}", refusal.host, refusal.error),
+        cause: refusal.cause,
+        fix: refusal.fix,
+        link: "/refused",
+    })
+}
+
+/// Sums the nodes' samples. The latest is left out until every node has taken it.
+fn history(reports: &[Report]) -> Vec<Sample> {
+    let until_ms = reports.iter().filter_map(|report| report.history.last()).map(|sample| sample.at_ms).min();
+    let mut sums: BTreeMap<TimestampMs, Sample> = BTreeMap::new();
+    for sample in
+        reports.iter().flat_map(|report| &report.history).filter(|sample| Some(sample.at_ms) <= until_ms)
+    {
+        let sum = sums.entry(sample.at_ms).or_insert(Sample {
+            at_ms: sample.at_ms,
+            lag: Some(0),
+            ..Sample::default()
+        });
+        sum.records_in_per_second += sample.records_in_per_second;
+        sum.bytes_in_per_second += sample.bytes_in_per_second;
+        sum.bytes_out_per_second += sample.bytes_out_per_second;
+        sum.lag = sum.lag.zip(sample.lag).map(|(sum, lag)| sum.saturating_add(lag));
+    }
+    sums.into_values().collect()
+}
+
+pub(crate) async fn page(visit: &Visit) -> Result<Response> {
+    visit.form.only(&[])?;
+    let query = Query { clients: true, refusals: true, history: true, ..Query::default() };
+    let (brokers, topics, groups, reports) = tokio::join!(
+        nodes::brokers(visit),
+        topics::all(visit),
+        groups::list(visit),
+        nodes::reports(visit, &query)
+    );
+    let ((cluster_id, brokers), topics) = (brokers?, topics?.iter().map(Topic::summary).collect::<Vec<_>>());
+    let mut problems = partition_problems(&brokers, &topics);
+    for broker in brokers
+        .iter()
+        .filter(|broker| !broker.is_fenced && reports.iter().all(|report| report.node != broker.id))
+    {
+        problems.push(Problem {
+            severity: Tone::Warning,
+            title: format!("No report from node {}", broker.id),
+            cause: format!(
+                "Node {} cannot get the state of the broker at {}.",
+                visit.console.node.id, broker.address
+            ),
+            fix: "Check that it runs and that the nodes reach each other.".to_owned(),
+            link: "/cluster",
+        });
+    }
+    problems
+        .extend(node_problems(&reports).chain(client_problems(nodes::refusals(&reports), visit.now_ms())));
+    problems.sort_by_key(|problem| problem.severity);
+    let own = || topics.iter().filter(|topic| !topic.is_internal);
+    let clients = reports.iter().flat_map(|report| &report.clients);
+    let overview = Overview {
+        cluster_id,
+        health: problems
+            .first()
+            .map(|problem| problem.severity)
+            .filter(|tone| *tone < Tone::Info)
+            .unwrap_or(Tone::Good),
+        problems,
+        brokers,
+        topics: own().count(),
+        partitions: own().map(|topic| topic.partitions).sum(),
+        groups: groups.len(),
+        clients: clients
+            .map(|client| (&client.client_id, &client.host, &client.principal))
+            .collect::<BTreeSet<_>>()
+            .len(),
+        history: visit.may_on_cluster(Operation::Describe).then(|| history(&reports)),
+        endpoints: connect::endpoints(visit),
+    };
+    Ok(visit.page(Section::Overview, "Overview", &overview, || render(visit, &overview)))
+}
+
+fn charts(history: &[Sample]) -> Markup {
+    let series = |value: fn(&Sample) -> Option<f64>| {
+        history.iter().filter_map(|sample| Some((sample.at_ms, value(sample)?))).collect::<Vec<_>>()
+    };
+    let (bytes_in, bytes_out) =
+        (series(|one| Some(one.bytes_in_per_second)), series(|one| Some(one.bytes_out_per_second)));
+    html! {
+        div.columns {
+            (chart("Throughput", &[("Produced", &bytes_in), ("Consumed", &bytes_out)], byte_rate))
+            (chart("Records per second", &[("Produced", &series(|one| Some(one.records_in_per_second)))], compact))
+            (chart("Consumer lag", &[("All groups", &series(|one| one.lag.map(|lag| lag as f64)))], compact))
+        }
+    }
+}
+
+fn first_record(visit: &Visit, endpoint: &Endpoint) -> Markup {
+    ui::card(
+        "Send your first record",
+        &html! {
+            div.body {
+                p.muted { "There are no topics yet. This command writes a record to the topic " code { "greetings" } ", which is created on first use unless that is turned off." }
+                (ui::snippet("the command", &endpoint.produce_command("greetings")))
+                @if visit.offers(Operation::Create, (ResourceType::Topic, "greetings")) {
+                    div.actions { a.button.primary href="/new-topic" { "Create a topic" } }
+                }
+            }
+        },
+    )
+}
+
+fn render(visit: &Visit, overview: &Overview) -> Markup {
+    let Overview { brokers, problems, endpoints, .. } = overview;
+    let live = brokers.iter().filter(|broker| !broker.is_fenced).count();
+    let health = match overview.health {
+        Tone::Bad => "Critical",
+        Tone::Warning => "Degraded",
+        Tone::Info | Tone::Good => "Healthy",
+    };
+    html! {
+        (ui::heading(&[], "Overview", &html! { span.muted { "Cluster " span.mono { (overview.cluster_id) } } }))
+        (ui::live(visit, &html! {
+            (ui::stats(&[
+                ("Status", ui::badge(overview.health, health)),
+                ("Brokers online", html! { (live) " of " (brokers.len()) }),
+                ("Topics", html! { (number(overview.topics)) }),
+                ("Partitions", html! { (number(overview.partitions)) }),
+                ("Groups", html! { (number(overview.groups)) }),
+                ("Clients", html! { (number(overview.clients)) }),
+            ]))
+            @if !problems.is_empty() {
+                (ui::card("Problems", &html! {
+                    div.body {
+                        @for problem in problems {
+                            (ui::callout(problem.severity, &problem.title, &html! {
+                                (ui::explanation(&problem.cause, &problem.fix))
+                                a href=(problem.link) { @if problem.link == "/refused" { "All refused requests" } @else { "Cluster details" } }
+                            }))
+                        }
+                    }
+                }))
+            }
+            @if let (0, Some(endpoint)) = (overview.topics, endpoints.first()) { (first_record(visit, endpoint)) }
+            @if let Some(history) = &overview.history { (charts(history)) }
+        }))
+        (connect::instructions(endpoints))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn history_has_no_dip_while_a_node_has_yet_to_sample() {
+        let report = |lags: &[Option<i64>]| {
+            let sample = |(at_ms, lag): (i64, &Option<i64>)| Sample {
+                at_ms,
+                bytes_in_per_second: 1.0,
+                lag: *lag,
+                ..Sample::default()
+            };
+            Report { history: (0..).zip(lags).map(sample).collect(), ..Report::default() }
+        };
+        let sums = history(&[report(&[Some(1), Some(2), Some(3)]), report(&[Some(10), None]), report(&[])]);
+        let sums: Vec<_> = sums.iter().map(|sum| (sum.at_ms, sum.bytes_in_per_second, sum.lag)).collect();
+        assert_eq!(sums, [(0, 2.0, Some(11)), (1, 2.0, None)]);
+    }
+}

@@ -1,0 +1,286 @@
+//! `/schemas`: the subjects of the built-in registry, their versions, and the differences between those.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::response::Response;
+use futures_util::future::join_all;
+use maud::{Markup, html};
+use serde::{Deserialize, Serialize};
+use similar::{ChangeTag, TextDiff};
+
+use crate::error::{Error, Result};
+use crate::form::{subject_path, url};
+use crate::ui::format::{clipped, number, optional};
+use crate::ui::layout::Section;
+use crate::ui::{self, Paging, json};
+use crate::visit::Visit;
+use klamm_security::acl::{Operation, ResourceType};
+use klamm_tools::registry_client::{Client, Reference};
+
+/// Characters of a schema on its page.
+const SHOWN_MAX: usize = 20_000;
+const DIFF_LINES_MAX: usize = 500;
+/// After this time a diff is completed more coarsely.
+const DIFF_TIME: Duration = Duration::from_millis(200);
+/// Versions that the page offers.
+const VERSIONS_SHOWN: usize = 500;
+
+/// An external registry has users of its own, so its subjects are not shown to the broker's.
+fn built_in(visit: &Visit) -> Option<Arc<Client>> {
+    visit.registry().filter(|_| visit.console.external_registry.is_none())
+}
+
+/// The subjects of all contexts that the user may see.
+pub(super) async fn subjects(visit: &Visit) -> Result<Vec<String>> {
+    let Some(registry) = built_in(visit) else { return Ok(Vec::new()) };
+    let mut subjects: Vec<String> = Vec::new();
+    // The registry limits the size of a response.
+    loop {
+        let page: Vec<String> = registry
+            .get(&["subjects"], &[("subjectPrefix", ":*:"), ("offset", &subjects.len().to_string())])
+            .await?;
+        if page.is_empty() {
+            return Ok(subjects);
+        }
+        subjects.extend(page);
+    }
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+struct Version {
+    version: i32,
+    id: i32,
+    #[serde(rename(deserialize = "schemaType"), default = "avro")]
+    schema_type: String,
+    #[serde(default)]
+    references: Vec<Reference>,
+    schema: String,
+}
+
+fn avro() -> String {
+    "AVRO".to_owned()
+}
+
+impl Version {
+    async fn get(registry: &Client, subject: &str, version: &str) -> Result<Self> {
+        Ok(registry.get(&["subjects", subject, "versions", version], &[]).await?)
+    }
+
+    fn is_json(&self) -> bool {
+        self.schema_type != "PROTOBUF"
+    }
+
+    /// The references and the schema, line by line.
+    fn lines(&self) -> String {
+        let references = self
+            .references
+            .iter()
+            .map(|one| format!("reference {}: {}, version {}\n", one.name, one.subject, one.version));
+        let text = if self.is_json() { json::indented(&self.schema) } else { self.schema.clone() };
+        format!("{}{}\n", references.collect::<String>(), text.trim_end())
+    }
+}
+
+#[derive(Serialize)]
+struct Subject {
+    subject: String,
+    /// Of the latest version.
+    schema_type: Option<String>,
+    version: Option<i32>,
+    id: Option<i32>,
+}
+
+#[derive(Serialize)]
+struct List {
+    subjects: Vec<Subject>,
+    #[serde(flatten)]
+    paging: Paging,
+}
+
+pub(crate) async fn list(visit: &Visit) -> Result<Response> {
+    visit.form.only(&["q", "page"])?;
+    let (registry, mut names) = (built_in(visit), subjects(visit).await?);
+    names.retain(|name| ui::passes_filter(visit, &[name]));
+    let paging = Paging::cut(visit, &mut names)?;
+    let registry = registry.as_deref();
+    let subjects = names.into_iter().map(|subject| async move {
+        let latest = match registry {
+            Some(registry) => {
+                visit.or_warn("some versions", Version::get(registry, &subject, "latest").await)
+            }
+            None => None,
+        };
+        let (version, id) = latest.as_ref().map(|latest| (latest.version, latest.id)).unzip();
+        Subject { subject, schema_type: latest.map(|latest| latest.schema_type), version, id }
+    });
+    let list = List { subjects: join_all(subjects).await, paging };
+    Ok(visit.page(Section::Schemas, "Schemas", &list, || {
+        let rows = html! {
+            @for one in &list.subjects {
+                tr {
+                    td.name { a href=(subject_path(&one.subject)) { (clipped(&one.subject, 300)) } }
+                    td { @if let Some(name) = &one.schema_type { span.badge { (name) } } }
+                    td.number { (optional(one.version, number)) }
+                    td.number { (optional(one.id, |id| id.to_string())) }
+                }
+            }
+        };
+        html! {
+            (ui::heading(&[], "Schemas", &html! {}))
+            @if registry.is_some() { (ui::filter(visit, "Filter by subject", &html! {})) }
+            div.card {
+                @if visit.console.external_registry.is_some() {
+                    (ui::empty("An external registry is in use", "It decodes and encodes records. Its subjects are not listed, as it has permissions of its own."))
+                } @else if paging.total == 0 {
+                    (ui::empty("No schemas", "Start klamm with `--schema-registry`, and give its address to a serializer as `schema.registry.url`."))
+                } @else {
+                    (ui::table("Subjects", &["Subject", "Type", "#Latest version", "#Schema id"], &rows)) (paging.links(visit))
+                }
+            }
+        }
+    }))
+}
+
+#[derive(Deserialize)]
+struct Config {
+    #[serde(rename = "compatibilityLevel")]
+    level: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Page {
+    subject: String,
+    versions: Vec<i32>,
+    compatibility: Option<String>,
+    #[serde(flatten)]
+    shown: Version,
+    /// The version that `diff` starts from.
+    compared_with: Option<i32>,
+    /// Changed lines with their context, each after `+`, `-` or a space. `@` separates the parts.
+    diff: Vec<String>,
+}
+
+fn diff(old: &str, new: &str) -> Vec<String> {
+    let diff = TextDiff::configure().timeout(DIFF_TIME).diff_lines(old, new);
+    let mut lines = Vec::new();
+    for group in diff.grouped_ops(3) {
+        lines.extend((!lines.is_empty()).then(|| "@".to_owned()));
+        lines.extend(group.iter().flat_map(|operation| diff.iter_changes(operation)).map(|change| {
+            let sign = match change.tag() {
+                ChangeTag::Delete => '-',
+                ChangeTag::Insert => '+',
+                ChangeTag::Equal => ' ',
+            };
+            format!("{sign}{}", change.value().trim_end_matches('\n'))
+        }));
+    }
+    lines
+}
+
+pub(crate) async fn subject(visit: &Visit, subject: &str) -> Result<Response> {
+    visit.form.only(&["version", "compare"])?;
+    let registry =
+        built_in(visit).ok_or_else(|| Error::not_found("The built-in schema registry has no schemas."))?;
+    let topic = (ResourceType::Topic, klamm_registry_server::topic_of(subject));
+    visit.require(Operation::Describe, topic)?;
+    let mut versions: Vec<i32> = Vec::new();
+    while let page @ [_, ..] = &registry
+        .get::<Vec<i32>>(&["subjects", subject, "versions"], &[("offset", &versions.len().to_string())])
+        .await?[..]
+    {
+        versions.extend(page);
+    }
+    let wanted =
+        visit.form.number::<i32>("version")?.map_or("latest".to_owned(), |version| version.to_string());
+    let shown = Version::get(&registry, subject, &wanted).await?;
+    let previous = versions.iter().copied().filter(|version| *version < shown.version).max();
+    let compared_with = visit.form.number("compare")?.or(previous);
+    let mut changes = Vec::new();
+    if let Some(version) = compared_with {
+        let (old, new) =
+            (Version::get(&registry, subject, &version.to_string()).await?.lines(), shown.lines());
+        changes = visit.scan(async move { Ok(diff(&old, &new)) }).await?;
+    }
+    let mut compatibility = None;
+    if visit.session.may(Operation::DescribeConfigs, topic) {
+        let config = registry.get::<Config>(&["config", subject], &[("defaultToGlobal", "true")]).await;
+        compatibility = visit.or_warn("the compatibility level", config).and_then(|config| config.level);
+    }
+    let page =
+        Page { subject: subject.to_owned(), versions, compatibility, shown, compared_with, diff: changes };
+    Ok(visit.page(Section::Schemas, subject, &page, || render(visit, &page)))
+}
+
+fn render(visit: &Visit, page: &Page) -> Markup {
+    let Page { subject, versions, shown, diff, .. } = page;
+    let choice = |name: &str, label: &str, selected: Option<i32>| {
+        html! {
+            label {
+                (label)
+                select name=(name) {
+                    @if name == "compare" { option value="" { "The version before" } }
+                    @for version in versions.iter().rev().take(VERSIONS_SHOWN) { option selected[Some(*version) == selected] { (version) } }
+                }
+            }
+        }
+    };
+    let text = clipped(&shown.schema, SHOWN_MAX);
+    html! {
+        (ui::heading(&[("/schemas", "Schemas")], &clipped(subject, 300), &html! {}))
+        (ui::stats(&[
+            ("Type", html! { (shown.schema_type) }),
+            ("Version", html! { (shown.version) }),
+            ("Schema id", html! { (shown.id) }),
+            ("Versions", html! { (number(versions.len())) }),
+            ("Compatibility", html! { (optional(page.compatibility.clone(), |level| level)) }),
+        ]))
+        @if versions.len() > 1 {
+            form.toolbar.narrow action=(visit.path) {
+                (choice("version", "Version", Some(shown.version)))
+                (choice("compare", "Compare with", visit.form.get("compare").and(page.compared_with)))
+                button { "Show" }
+            }
+        }
+        @if let Some(version) = page.compared_with {
+            (ui::card(&format!("Changes from version {version} to {}", shown.version), &html! {
+                div.body {
+                    @if diff.is_empty() { p.muted { "The text and the references are the same." } } @else {
+                        pre.code.diff {
+                            @for line in diff.iter().take(DIFF_LINES_MAX).map(|line| clipped(line, 300)) {
+                                @if line.starts_with('+') { ins { (line) } } @else if line.starts_with('-') { del { (line) } }
+                                @else if line == "@" { span.muted { "…" } } @else { span { (line) } }
+                            }
+                        }
+                        @if diff.len() > DIFF_LINES_MAX { p.muted { "The JSON of this page has all changes." } }
+                    }
+                }
+            }))
+        }
+        (ui::card("Schema", &html! {
+            div.body {
+                @for reference in &shown.references {
+                    p {
+                        "Imports " code { (reference.name) } " from "
+                        a href=(url(&subject_path(&reference.subject), &[("version", &reference.version.to_string())])) { (reference.subject) ", version " (reference.version) }
+                    }
+                }
+                pre.code.json { @if shown.is_json() { (json::highlighted(&text)) } @else { (text) } }
+                @if text != shown.schema { p.muted { "The JSON of this page has the whole schema." } }
+            }
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_diff_has_the_changes_with_their_context() {
+        let old = "a\n1\n2\n3\n4\n5\n6\n7\nz\n";
+        let expected = ["-a", "+b", " 1", " 2", " 3", "@", " 5", " 6", " 7", "-z"];
+        assert_eq!(diff(old, "b\n1\n2\n3\n4\n5\n6\n7\n"), expected);
+        assert!(diff(old, old).is_empty());
+    }
+}

@@ -1,0 +1,70 @@
+//! `/search`: topics, groups and subjects by name.
+
+use axum::response::Response;
+use maud::html;
+use serde::Serialize;
+
+use super::schemas;
+use crate::error::Result;
+use crate::form::{group_path, subject_path, topic_path, url};
+use crate::query::{groups, topics};
+use crate::ui;
+use crate::ui::format::{clipped, number};
+use crate::ui::layout::Section;
+use crate::visit::Visit;
+
+const NAMES_SHOWN: usize = 25;
+
+#[derive(Serialize)]
+struct Matches {
+    total: usize,
+    names: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct Found {
+    topics: Matches,
+    groups: Matches,
+    subjects: Matches,
+}
+
+pub(crate) async fn page(visit: &Visit) -> Result<Response> {
+    visit.form.only(&["q"])?;
+    let (topics, groups, subjects) =
+        tokio::join!(topics::all(visit), groups::list(visit), schemas::subjects(visit));
+    let matches = |mut names: Vec<String>| {
+        names.retain(|name| ui::passes_filter(visit, &[name]));
+        Matches { total: names.len(), names: names.into_iter().take(NAMES_SHOWN).collect() }
+    };
+    let found = Found {
+        topics: matches(topics?.into_iter().map(|topic| topic.name).collect()),
+        groups: matches(groups.into_iter().map(|group| group.id).collect()),
+        subjects: matches(visit.or_warn("the subjects", subjects).unwrap_or_default()),
+    };
+    let kinds = [
+        ("Topics", "/topics", &found.topics, topic_path as fn(&str) -> String),
+        ("Groups", "/groups", &found.groups, group_path),
+        ("Subjects", "/schemas", &found.subjects, subject_path),
+    ];
+    Ok(visit.page(Section::Other, "Search", &found, || {
+        html! {
+            (ui::heading(&[], &format!("Results for “{}”", clipped(visit.form.text("q"), 100)), &html! {}))
+            @if kinds.iter().all(|(_, _, matches, _)| matches.total == 0) {
+                div.card { (ui::empty("Nothing found", "No topic, group or subject has this in its name. To search records, open their topic.")) }
+            }
+            @for (label, list, matches, path) in kinds.iter().filter(|(_, _, matches, _)| matches.total > 0) {
+                (ui::card(label, &html! {
+                    (ui::table(label, &["Name"], &html! {
+                        @for name in &matches.names { tr { td.name { a href=(path(name)) { (clipped(name, 300)) } } } }
+                    }))
+                    @if matches.total > NAMES_SHOWN {
+                        div.pager {
+                            span { (number(matches.total)) " matches" }
+                            a.button.small href=(url(list, &[("q", visit.form.text("q"))])) { "Show all" }
+                        }
+                    }
+                }))
+            }
+        }
+    }))
+}

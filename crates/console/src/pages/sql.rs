@@ -1,0 +1,128 @@
+//! `/sql`: queries over topics.
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use maud::{Markup, html};
+
+use super::topic::download::attachment;
+use crate::error::{Error, Result};
+use crate::ui::format::{clipped, count};
+use crate::ui::layout::Section;
+use crate::ui::{self, Tone};
+use crate::visit::Visit;
+use klamm_sql::{Bounds, Cell, Table};
+
+/// Characters of a cell, and of all cells, on the page.
+const CELL_SHOWN_MAX: usize = 300;
+const SHOWN_MAX: usize = 40_000;
+/// Rows and bytes of a download.
+const DOWNLOAD_MAX: (usize, usize) = (1_000_000, 32 << 20);
+
+async fn run(visit: &Visit, is_download: bool) -> Result<Table> {
+    let sql = visit.form.get("q").ok_or_else(|| Error::invalid("q: give a SELECT statement."))?;
+    let mut bounds = Bounds { since_ms: visit.form.time("since", visit.now_ms())?, ..Bounds::default() };
+    bounds.partitions.extend(visit.form.number::<i32>("partition")?);
+    if is_download {
+        (bounds.rows, bounds.result_bytes) = DOWNLOAD_MAX;
+    }
+    Ok(klamm_sql::query(std::sync::Arc::clone(&visit.cluster), visit.registry(), sql, &bounds).await?)
+}
+
+/// A file cannot say that it is incomplete, so such a result is refused.
+fn download(table: &Table, format: &str) -> Result<Response> {
+    if table.is_cut || table.inputs.iter().any(|input| input.cut.is_some()) {
+        return Err(Error::invalid(
+            "The input or the result exceeds the console's limits. Narrow the query, or run it with klamm sql.",
+        ));
+    }
+    let mut file = Vec::new();
+    let (written, media_type) = match format {
+        "csv" => (klamm_sql::write_csv(table, &mut file), "text/csv; charset=utf-8"),
+        _ => (klamm_sql::write_json_lines(table, &mut file), "application/jsonl"),
+    };
+    written.map_err(|error| Error::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+    Ok(attachment(&format!("result.{format}"), media_type, file.into()))
+}
+
+pub(crate) async fn page(visit: &Visit) -> Result<Response> {
+    visit.form.only(&["q", "since", "partition", "download"])?;
+    if let format @ ("csv" | "jsonl") = visit.form.choice("download", &["", "csv", "jsonl"])? {
+        return download(&run(visit, true).await?, format);
+    }
+    if visit.wants_json {
+        let table = run(visit, false).await?;
+        table.inputs.iter().flat_map(|input| input.warnings()).for_each(|warning| visit.warn(warning));
+        return Ok(visit.page(Section::Sql, "SQL", &table, || html! {}));
+    }
+    let result = if visit.form.get("q").is_some() { Some(run(visit, false).await) } else { None };
+    let status =
+        result.as_ref().and_then(|result| result.as_ref().err()).map_or(StatusCode::OK, |error| error.status);
+    let content = html! {
+        (ui::heading(&[], "SQL", &html! {}))
+        form.card action="/sql" {
+            div.body {
+                label {
+                    "Query"
+                    textarea name="q" rows="5" maxlength="2000" required spellcheck="false"
+                        placeholder="select value->>'country', count(*) from orders group by 1" { (visit.form.text("q")) }
+                }
+                div.toolbar.narrow {
+                    (ui::field(visit, "since", "Only records since", "15m or 2026-01-31 09:00"))
+                    (ui::field(visit, "partition", "Only partition", "All"))
+                    button.primary aria-keyshortcuts="Control+Enter" { "Run" }
+                }
+            }
+        }
+        @match &result {
+            Some(Ok(table)) => (render(visit, table)),
+            Some(Err(error)) => (ui::failure(Some(&error.message))),
+            None => div.card {
+                (ui::empty("Each topic is a table", "Its columns are `partition`, `offset`, `timestamp`, `key`, `value` and `headers`. The dialect is SQLite's, and `value->>'name'` is a field of a JSON, Avro or Protobuf value."))
+            },
+        }
+    };
+    Ok(visit.html(status, Section::Sql, "SQL", &content))
+}
+
+fn render(visit: &Visit, table: &Table) -> Markup {
+    let is_number = |cell: &Cell| matches!(cell, Cell::Integer(_) | Cell::Real(_));
+    let mut room = SHOWN_MAX;
+    let rows = table.rows.iter().map_while(|row| {
+        let texts: Vec<_> =
+            row.iter().map(|cell| (cell, clipped(&cell.to_string(), CELL_SHOWN_MAX))).collect();
+        // The markup of a cell counts too.
+        room = room.checked_sub(texts.iter().map(|(_, text)| text.len() + 15).sum())?;
+        Some(texts)
+    });
+    let rows: Vec<_> = rows.collect();
+    // A name may itself start with the mark of a numeric column, so it follows a space.
+    let columns = table.columns.iter().enumerate().map(|(index, name)| {
+        let has_numbers = table.rows.first().and_then(|row| row.get(index)).is_some_and(is_number);
+        format!(
+            "{} {}",
+            if has_numbers { "#" } else { "" },
+            if name.trim().is_empty() { "(no name)".to_owned() } else { clipped(name, 80) }
+        )
+    });
+    let columns: Vec<_> = columns.collect();
+    html! {
+        @for input in &table.inputs {
+            @for warning in input.warnings() { (ui::callout(Tone::Warning, "Check the result", &html! { (warning) })) }
+        }
+        div.card {
+            div.pager {
+                span role="status" {
+                    @if table.is_cut || rows.len() < table.rows.len() { b { "Only the first " (count(rows.len(), "row")) } } @else { (count(rows.len(), "row")) }
+                    @for input in &table.inputs { " · " (input.summary()) }
+                }
+                a.button.small href=(visit.url(&[("download", "csv")])) { "CSV" }
+                a.button.small href=(visit.url(&[("download", "jsonl")])) { "JSON lines" }
+            }
+            (ui::table("Result", &columns.iter().map(String::as_str).collect::<Vec<_>>(), &html! {
+                @for row in &rows {
+                    tr { @for (cell, text) in row { td.mono.number[is_number(cell)].muted[**cell == Cell::Null] { (text) } } }
+                }
+            }))
+        }
+    }
+}

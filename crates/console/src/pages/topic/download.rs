@@ -1,0 +1,72 @@
+//! Records as files.
+
+use std::io;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use futures_util::stream;
+
+use super::{load, record};
+use crate::error::{Error, Result};
+use crate::records::field::Detail;
+use crate::records::reader::FETCH_BYTES_MAX;
+use crate::records::search::{Scanner, Wanted, unavailable_text};
+use crate::visit::Visit;
+
+/// A file that the browser saves and never displays.
+pub(crate) fn attachment(name: &str, media_type: &'static str, body: Body) -> Response {
+    let name =
+        name.replace(|character: char| !character.is_ascii_alphanumeric() && !"._-".contains(character), "_");
+    let headers = [
+        (header::CONTENT_TYPE, media_type),
+        (header::CONTENT_DISPOSITION, &format!("attachment; filename=\"{name}\"")),
+    ];
+    (headers, body).into_response()
+}
+
+/// The stored bytes of a key or a value.
+pub(crate) async fn part(visit: &Visit, place: [&str; 3], part: &str) -> Result<Response> {
+    let record = record::find(visit, place).await?.record;
+    let bytes = if part == "key" { record.key } else { record.value };
+    let bytes = bytes.ok_or_else(|| Error::not_found(format!("The {part} of this record is null.")))?;
+    Ok(attachment(&format!("{}-{part}.bin", place.join("-")), "application/octet-stream", bytes.into()))
+}
+
+/// All matching records as JSON lines, by partition and offset. After an error the response is cut off, so that the
+/// download fails.
+pub(crate) async fn records(visit: &Arc<Visit>, name: &str) -> Result<Response> {
+    let topic = load(visit, name).await?;
+    let wanted = Wanted::parse(visit, &topic, &[])?;
+    let (ranges, unavailable) = wanted.ranges(visit, &topic).await;
+    if !unavailable.is_empty() {
+        return Err(Error::unavailable(unavailable_text(unavailable.into_keys())));
+    }
+    let (scanner, visit) = (Scanner::new(visit, &topic, wanted.filter), Arc::clone(visit));
+    let chunks = stream::try_unfold((scanner, ranges), move |(mut scanner, mut ranges)| {
+        let visit = Arc::clone(&visit);
+        async move {
+            let Some((partition, range)) =
+                std::iter::from_fn(|| ranges.pop_first()).find(|(_, range)| !range.is_empty())
+            else {
+                return Ok(None);
+            };
+            let read = visit.scan(async move {
+                let mut lines = Vec::new();
+                let mut write = |row| {
+                    // Writing to memory cannot fail.
+                    let _ = serde_json::to_writer(&mut lines, &row);
+                    lines.push(b'\n');
+                };
+                let step = scanner
+                    .step((partition, range.clone()), (FETCH_BYTES_MAX / 4, Detail::WHOLE), &mut write)
+                    .await?;
+                ranges.insert(partition, step.next..range.end);
+                Ok(Some((lines, (scanner, ranges))))
+            });
+            read.await.map_err(|error| io::Error::other(error.message))
+        }
+    });
+    Ok(attachment(&format!("{name}.jsonl"), "application/jsonl", Body::from_stream(chunks)))
+}

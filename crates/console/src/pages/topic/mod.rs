@@ -1,0 +1,165 @@
+//! `/topics/NAME`: the frame of a topic's pages, its partitions and its groups.
+
+pub(crate) mod download;
+pub(crate) mod produce;
+pub(crate) mod record;
+pub(crate) mod records;
+pub(crate) mod settings;
+
+use std::time::Duration;
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+
+use super::groups::{self as group_list, Row};
+use crate::error::Result;
+use crate::form::{topic_path, url};
+use crate::query::groups::{self as group_query, Logs};
+use crate::query::topics::{self, Partition, Summary, Topic};
+use crate::ui::format::{bytes, number, optional, some};
+use crate::ui::layout::Section;
+use crate::ui::{self, Paging, Tone};
+use crate::visit::Visit;
+use klamm_security::acl::Operation;
+
+/// Time for which the controller or a leader may work on a change.
+pub(super) const TIMEOUT_MS: i32 = 20_000;
+const SETTLE_ATTEMPTS: usize = 100;
+const SETTLE_PAUSE: Duration = Duration::from_millis(20);
+
+/// Waits briefly until this node's metadata has a change that the controller has made, so that the next page shows it.
+pub(super) async fn settle(visit: &Visit, name: &str, is_changed: impl Fn(Option<&Topic>) -> bool) {
+    for _ in 0..SETTLE_ATTEMPTS {
+        if topics::named(visit, [name].into_iter()).await.is_ok_and(|found| is_changed(found.first())) {
+            return;
+        }
+        tokio::time::sleep(SETTLE_PAUSE).await;
+    }
+}
+
+/// A topic with its offsets and sizes.
+async fn load(visit: &Visit, name: &str) -> Result<Topic> {
+    let mut topic = topics::one(visit, name).await?;
+    topics::add_offsets(visit, std::slice::from_mut(&mut topic)).await;
+    topics::add_sizes(visit, std::slice::from_mut(&mut topic)).await;
+    Ok(topic)
+}
+
+fn frame(visit: &Visit, topic: &Topic, tab: &str) -> Markup {
+    let (path, summary) = (topic_path(&topic.name), topic.summary());
+    let may = |operation| visit.session.may(operation, topic.resource());
+    let actions = html! {
+        @if may(Operation::Read) {
+            a.button href=(url("/sql", &[("q", &format!("select * from \"{}\" limit 100", topic.name))])) { "Query with SQL" }
+        }
+        @if !topic.is_internal && visit.offers(Operation::Write, topic.resource()) {
+            a.button.primary href={ (path) "/produce" } { "Produce a record" }
+        }
+    };
+    let tabs = [
+        (may(Operation::Read), path.clone(), "Records"),
+        (true, format!("{path}/partitions"), "Partitions"),
+        (true, format!("{path}/groups"), "Groups"),
+        (true, format!("{path}/settings"), "Settings"),
+    ];
+    let tabs: Vec<_> =
+        tabs.into_iter().filter_map(|(is_shown, path, label)| is_shown.then_some((path, label))).collect();
+    html! {
+        (ui::heading(&[("/topics", "Topics")], &topic.name, &actions))
+        div #summary { (stats(&summary)) }
+        (ui::tabs(tab, &tabs))
+    }
+}
+
+fn stats(summary: &Summary) -> Markup {
+    ui::stats(&[
+        ("Status", super::topics::status(summary)),
+        ("Partitions", html! { (number(summary.partitions)) }),
+        ("Replicas", html! { (summary.replication_factor) }),
+        ("Records", html! { (optional(summary.records, number)) }),
+        ("Size", html! { (optional(summary.bytes, bytes)) }),
+    ])
+}
+
+pub(super) fn replication_status(partition: &Partition) -> Markup {
+    let behind = partition.replicas.iter().filter(|id| !partition.isr.contains(id));
+    match partition.leader {
+        None => ui::badge(Tone::Bad, "No leader"),
+        Some(_) if partition.is_under_replicated() => {
+            ui::badge(Tone::Warning, &format!("Out of sync: {}", some(behind, 5)))
+        }
+        Some(_) => ui::badge(Tone::Good, "In sync"),
+    }
+}
+
+#[derive(Serialize)]
+struct Partitions {
+    topic: Summary,
+    partitions: Vec<Partition>,
+    #[serde(flatten)]
+    paging: Paging,
+}
+
+pub(crate) async fn partitions(visit: &Visit, name: &str) -> Result<Response> {
+    visit.form.only(&["page"])?;
+    let topic = load(visit, name).await?;
+    let mut partitions = topic.partitions.clone();
+    let data =
+        Partitions { topic: topic.summary(), paging: Paging::cut(visit, &mut partitions)?, partitions };
+    let columns =
+        ["Partition", "Status", "Leader", "Replicas", "#Start offset", "#End offset", "#Records", "#Size"];
+    Ok(visit.page(Section::Topics, name, &data, || {
+        let rows = html! {
+            @for partition in &data.partitions {
+                tr {
+                    td { a href=(url(&topic_path(name), &[("partition", &partition.partition.to_string())])) { (partition.partition) } }
+                    td { (replication_status(partition)) }
+                    td { (optional(partition.leader, |id| id.to_string())) }
+                    td.nowrap { (some(&partition.replicas, 10)) }
+                    td.number { (optional(partition.start_offset, number)) }
+                    td.number { (optional(partition.end_offset, number)) }
+                    td.number { (optional(partition.records(), number)) }
+                    td.number { (optional(partition.bytes, bytes)) }
+                }
+            }
+        };
+        html! {
+            (frame(visit, &topic, "Partitions"))
+            (ui::live(visit, &html! { div.card { (ui::table("Partitions", &columns, &rows)) (data.paging.links(visit)) } }))
+        }
+    }))
+}
+
+#[derive(Serialize)]
+struct Groups {
+    /// Each with its lag in this topic.
+    groups: Vec<Row>,
+    #[serde(flatten)]
+    paging: Paging,
+}
+
+pub(crate) async fn groups(visit: &Visit, name: &str) -> Result<Response> {
+    visit.form.only(&["page"])?;
+    let (topic, mut groups) = (load(visit, name).await?, group_query::list(visit).await);
+    let mut commits = group_query::commits(visit, &groups).await;
+    commits.values_mut().for_each(|commits| commits.retain(|key, _| *key.topic == *name));
+    groups.retain(|group| commits.get(&group.id).is_some_and(|commits| !commits.is_empty()));
+    let (paging, logs) = (Paging::cut(visit, &mut groups)?, Logs(vec![topic.clone()]));
+    let data =
+        Groups { groups: groups.into_iter().map(|group| Row::new(group, &commits, &logs)).collect(), paging };
+    Ok(visit.page(Section::Topics, name, &data, || {
+        html! {
+            (frame(visit, &topic, "Groups"))
+            (ui::live(visit, &html! {
+                div.card {
+                    @if paging.total == 0 {
+                        (ui::empty("No group has offsets in this topic", "A group appears here with its first commit."))
+                    } @else {
+                        (group_list::table(&data.groups)) (paging.links(visit))
+                    }
+                }
+            }))
+        }
+    }))
+}

@@ -1,0 +1,227 @@
+//! `/topics/NAME/PARTITION/OFFSET`: one record.
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+
+use crate::error::{Error, Result};
+use crate::form::{topic_path, url};
+use crate::pages::connect;
+use crate::query::topics::{self, Topic};
+use crate::records::field::{Codec, Detail, Field, Format, Row};
+use crate::records::reader::{Outcome, Reader, unreadable};
+use crate::ui::format::{clipped, count, number, size, time};
+use crate::ui::layout::Section;
+use crate::ui::{self, Tone, json};
+use crate::visit::Visit;
+use klamm_base::process::shell::word;
+use klamm_protocol::batch::{BatchView, RecordView, add_sequence};
+use klamm_security::acl::Operation;
+
+/// A stored record.
+pub(super) struct Stored {
+    pub(super) topic: Topic,
+    pub(super) partition: i32,
+    pub(super) record: RecordView,
+    batch: BatchView,
+    outcome: Option<Outcome>,
+}
+
+/// Reads the record that a path names: topic, partition and offset.
+pub(super) async fn find(visit: &Visit, [name, partition, offset]: [&str; 3]) -> Result<Stored> {
+    visit.form.only(&[])?;
+    let mut topic = topics::one(visit, name).await?;
+    visit.require(Operation::Read, topic.resource())?;
+    let absent = |reason: &str| {
+        Error::not_found(format!("There is no record at offset {offset} of {name}-{partition}: {reason}."))
+    };
+    let wanted: i64 = offset.parse().map_err(|_| absent("that is not an offset"))?;
+    topic.partitions.retain(|found| found.partition.to_string() == partition);
+    topics::add_offsets(visit, std::slice::from_mut(&mut topic)).await;
+    let found = topic.partitions.first().ok_or_else(|| absent("the topic has no such partition"))?;
+    let partition = found.partition;
+    match found.start_offset.zip(found.end_offset) {
+        None => {
+            return Err(Error::unavailable(format!("Partition {partition} has no leader that responds.")));
+        }
+        Some((start, _)) if wanted < start => {
+            return Err(absent(&format!("the log starts at offset {start}")));
+        }
+        Some((_, end)) if wanted >= end => return Err(absent(&format!("the next record gets offset {end}"))),
+        Some(_) => {}
+    }
+    let mut reader = Reader::new(&visit.cluster, &topic);
+    let read = visit.scan(async move {
+        // A fetch returns at least one batch.
+        let Some((batch, outcome)) = reader.read(partition, wanted, 1).await?.batches.into_iter().next()
+        else {
+            return Ok(None);
+        };
+        let mut records = batch.records().map_err(|error| unreadable(&error))?;
+        let record = records.find(|record| record.as_ref().map_or(true, |record| record.offset == wanted));
+        Ok(record.transpose().map_err(|error| unreadable(&error))?.map(|record| (record, batch, outcome)))
+    });
+    let (record, batch, outcome) =
+        read.await?.ok_or_else(|| absent("it was compacted, or is a transaction marker"))?;
+    Ok(Stored { topic, partition, record, batch, outcome })
+}
+
+#[derive(Serialize)]
+struct Batch {
+    records: i32,
+    bytes: usize,
+    compression: String,
+    is_log_append_time: bool,
+    leader_epoch: i32,
+    /// `None` unless the producer is idempotent.
+    producer: Option<Producer>,
+}
+
+#[derive(Serialize)]
+struct Producer {
+    id: i64,
+    epoch: i16,
+    sequence: i32,
+}
+
+#[derive(Serialize)]
+struct Record {
+    topic: String,
+    #[serde(flatten)]
+    row: Row,
+    batch: Batch,
+}
+
+pub(crate) async fn page(visit: &Visit, place: [&str; 3]) -> Result<Response> {
+    let Stored { topic, partition, record, batch, outcome } = find(visit, place).await?;
+    let delta = i32::try_from(record.offset - batch.base_offset()).unwrap_or(0);
+    let batch = Batch {
+        records: batch.record_count(),
+        bytes: batch.len(),
+        compression: batch.compression().map(|codec| format!("{codec:?}").to_lowercase()).unwrap_or_default(),
+        is_log_append_time: batch.is_log_append_time(),
+        leader_epoch: batch.leader_epoch(),
+        producer: (batch.producer_id() >= 0).then(|| Producer {
+            id: batch.producer_id(),
+            epoch: batch.producer_epoch(),
+            sequence: add_sequence(batch.base_sequence(), delta),
+        }),
+    };
+    let detail = if visit.wants_json { Detail::WHOLE } else { Detail::PAGE };
+    let mut codec = Codec::new(&topic.name, visit.registry());
+    let row =
+        visit.scan(async move { Ok(codec.read(record).await.into_row(partition, outcome, detail)) }).await?;
+    let title = format!("Partition {partition}, offset {}", number(row.offset));
+    let record = Record { topic: topic.name.clone(), row, batch };
+    Ok(visit.page(Section::Topics, &title, &record, || render(visit, &title, &topic, &record)))
+}
+
+pub(super) fn outcome_badge(outcome: Option<Outcome>, shows_committed: bool) -> Markup {
+    html! {
+        @match outcome {
+            Some(Outcome::Aborted) => { " " (ui::badge(Tone::Bad, "Aborted")) }
+            Some(Outcome::Pending) => { " " (ui::badge(Tone::Warning, "Pending")) }
+            Some(Outcome::Committed) if shows_committed => (ui::badge(Tone::Good, "Committed")),
+            Some(Outcome::Committed) | None => {}
+        }
+    }
+}
+
+fn format_badge(field: &Field) -> Markup {
+    html! {
+        @match (&field.schema_id, field.format) {
+            (Some(id), _) => span.badge.info { "schema " (clipped(id, 8)) },
+            (None, Format::Hex) => span.badge.warning[field.problem.is_some()] { "hex" },
+            (None, Format::Null) => span.badge { "null" },
+            (None, _) if field.bytes == 0 => span.badge { "empty" },
+            (None, Format::Text | Format::Json | Format::Schema) => {}
+        }
+    }
+}
+
+/// The start of a field, for a table.
+pub(super) fn preview(field: &Field, characters: usize) -> Markup {
+    let text = clipped(&field.text, characters);
+    html! { (format_badge(field)) " " code { (text) @if field.is_truncated && text == field.text { "…" } } }
+}
+
+fn part(title: &str, field: &Field, download: &str) -> Markup {
+    html! {
+        section.card {
+            div.card-head {
+                h2 { (title) }
+                (format_badge(field))
+                @if field.format != Format::Null {
+                    span.muted { (size(field.bytes)) }
+                    div.actions { a.button.small href=(download) { "Download " (title.to_lowercase()) } }
+                }
+            }
+            @if !field.text.is_empty() {
+                div.body {
+                    @if let Some(problem) = &field.problem { (ui::callout(Tone::Warning, "Not decoded", &html! { (problem) })) }
+                    @if matches!(field.format, Format::Json | Format::Schema) {
+                        pre.code.json { (json::highlighted(&field.text)) }
+                    } @else {
+                        // A browser drops the first line break.
+                        pre.code { "\n" (field.text) }
+                    }
+                    @if field.is_truncated { p.muted { "This is only the start. Download it, or get this page as JSON." } }
+                }
+            }
+        }
+    }
+}
+
+fn render(visit: &Visit, title: &str, topic: &Topic, Record { row, batch, .. }: &Record) -> Markup {
+    let path = topic_path(&topic.name);
+    let own = format!("{path}/{}/{}", row.partition, row.offset);
+    let partition = row.partition.to_string();
+    let actions = html! {
+        a.button href=(url(&path, &[("partition", &partition), ("offset", &row.offset.to_string()), ("order", "oldest")])) { "Browse from here" }
+        @if !matches!(row.key.format, Format::Null | Format::Hex) && !row.key.is_truncated && (1..500).contains(&row.key.text.len()) {
+            a.button href=(url(&path, &[("key", &row.key.text)])) { "Same key" }
+        }
+        @if !topic.is_internal && visit.offers(Operation::Write, topic.resource()) {
+            form method="post" action={ (own) "/resend" } { button { "Resend" } }
+        }
+    };
+    html! {
+        (ui::heading(&[("/topics", "Topics"), (&path, &topic.name)], title, &actions))
+        div.card { div.body { dl.facts {
+            div { dt { @if batch.is_log_append_time { "Log append time" } @else { "Create time" } } dd { (time(row.timestamp)) } }
+            div { dt { "Transaction" } dd { (outcome_badge(row.transaction, true)) @if row.transaction.is_none() { "None" } } }
+            div {
+                dt { "Producer" }
+                dd {
+                    @if let Some(Producer { id, epoch, sequence }) = batch.producer {
+                        "Id " (id) ", epoch " (epoch) ", sequence " (sequence)
+                    } @else { "Not idempotent" }
+                }
+            }
+            div { dt { "Batch" } dd { (count(batch.records, "record")) ", " (size(batch.bytes)) } }
+            div { dt { "Compression" } dd { (batch.compression) } }
+        } } }
+        (part("Key", &row.key, &format!("{own}/key")))
+        (part("Value", &row.value, &format!("{own}/value")))
+        @if row.header_count > 0 {
+            (ui::card("Headers", &html! {
+                (ui::table("Headers", &["Name", "Value"], &html! {
+                    @for header in &row.headers { tr { td.name { code { (clipped(&header.name, 100)) } } td.wide { (preview(&header.value, 300)) } } }
+                }))
+                @if row.header_count > row.headers.len() {
+                    div.pager { span { "The JSON of this page has all " (count(row.header_count, "header")) "." } }
+                }
+            }))
+        }
+        @if let Some(endpoint) = connect::endpoints(visit).first() {
+            (ui::card("Read it with kcat", &html! {
+                div.body {
+                    (ui::snippet("the command", &format!(
+                        "{} -C -t {} -p {partition} -o {} -c 1 -X isolation.level=read_uncommitted",
+                        endpoint.kcat(), word(&topic.name), row.offset
+                    )))
+                }
+            }))
+        }
+    }
+}

@@ -1,0 +1,377 @@
+//! The records of a topic: browsing, searching with progress, and the live tail.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+use serde_json::json;
+
+use super::record::{outcome_badge, preview};
+use super::{frame, load, stats};
+use crate::error::{Error, Result};
+use crate::form::topic_path;
+use crate::query::topics::{self, Summary, Topic};
+use crate::records::field::Row;
+use crate::records::progress::{Coverage, Progress, Ranges, write_ranges};
+use crate::records::search::{Scanner, Wanted, unavailable_text};
+use crate::ui::format::{clipped, count, number, size, time};
+use crate::ui::layout::Section;
+use crate::ui::{self, Tone};
+use crate::visit::{Events, Visit, to_json};
+use klamm_security::acl::Operation;
+
+/// Records on a page.
+const LIMIT: usize = 50;
+/// Time after which a search shows its progress.
+const SLICE: Duration = Duration::from_millis(300);
+/// Time after which a search stops and offers to continue.
+const SEARCH_TIME: Duration = Duration::from_secs(60);
+/// Pause between the updates of a tail, and the time for the search of each.
+const TAIL_PAUSE: Duration = Duration::from_millis(500);
+const TAIL_SEARCH_TIME: Duration = Duration::from_secs(2);
+/// A tail then reconnects, which authenticates the user again.
+const TAIL_LIFETIME: Duration = Duration::from_secs(120);
+/// Length of the ranges in an address. The HTTP server takes 16 KiB of headers, with the address twice among them.
+const RANGES_BYTES_MAX: usize = 3_000;
+
+struct Search {
+    scanner: Scanner,
+    progress: Progress,
+    unavailable: Ranges,
+}
+
+#[derive(Serialize)]
+struct Results {
+    topic: Summary,
+    records: Vec<Row>,
+    /// For each partition, the offsets that were searched and those that are left. `end` is exclusive.
+    coverage: Vec<Coverage>,
+    bytes_searched: usize,
+    /// True if no other record matches.
+    is_complete: bool,
+    /// True if the search stopped before it had filled the page.
+    is_interrupted: bool,
+    /// Address that searches what is left.
+    next: Option<String>,
+    unavailable_partitions: Vec<i32>,
+    /// Values with an unknown or wrong schema, whose bytes were searched instead.
+    undecoded: u64,
+    error: Option<String>,
+}
+
+impl Search {
+    async fn begin(visit: &Visit, topic: &Topic, wanted: &Wanted) -> Self {
+        let (ranges, unavailable) = wanted.ranges(visit, topic).await;
+        let scanner = Scanner::new(visit, topic, wanted.filter.clone());
+        Self { scanner, progress: Progress::new(ranges, wanted.is_newest_first, LIMIT), unavailable }
+    }
+
+    /// Continues for some time. The inner result is true once the page is complete.
+    async fn run(mut self, visit: &Visit, time: Duration) -> Result<(Self, Result<bool>)> {
+        let run = async move {
+            let is_done = self.scanner.advance(&mut self.progress, time).await;
+            Ok((self, is_done))
+        };
+        visit.scan(run).await
+    }
+
+    fn results(&self, visit: &Visit, topic: &Topic, is_done: &Result<bool>) -> Results {
+        let coverage = self.progress.coverage();
+        let has_more = coverage.iter().any(|one| !one.left.is_empty());
+        let left = coverage.iter().map(|one| (one.partition, &one.left));
+        let left =
+            write_ranges(left.chain(self.unavailable.iter().map(|(partition, range)| (*partition, range))));
+        let next = (has_more && left.len() <= RANGES_BYTES_MAX)
+            .then(|| visit.form.url(&topic_path(&topic.name), &[("ranges", &left), ("live", "")]));
+        Results {
+            topic: topic.summary(),
+            records: self.progress.rows().cloned().collect(),
+            coverage,
+            bytes_searched: self.progress.bytes,
+            is_complete: !has_more && self.unavailable.is_empty(),
+            is_interrupted: *is_done != Ok(true),
+            next,
+            unavailable_partitions: self.unavailable.keys().copied().collect(),
+            undecoded: self.scanner.undecoded,
+            error: is_done.as_ref().err().map(|error| error.message.clone()),
+        }
+    }
+}
+
+pub(crate) async fn page(visit: &Visit, name: &str) -> Result<Response> {
+    let topic = load(visit, name).await?;
+    if !visit.wants_json && !visit.session.may(Operation::Read, topic.resource()) {
+        let text = "You need the permission READ on this topic to see its records.";
+        let content =
+            html! { (frame(visit, &topic, "")) div.card { (ui::empty("No permission to read", text)) } };
+        return Ok(visit.html(axum::http::StatusCode::OK, Section::Topics, name, &content));
+    }
+    let wanted = Wanted::parse(visit, &topic, &["live"])?;
+    let is_live = visit.form.choice("live", &["false", "true"])? == "true";
+    if is_live && (visit.wants_json || !wanted.has_open_end()) {
+        return Err(no_tail());
+    }
+    let search = Search::begin(visit, &topic, &wanted).await;
+    let (search, is_done) = search.run(visit, if visit.wants_json { SEARCH_TIME } else { SLICE }).await?;
+    if let (true, Err(error)) = (visit.wants_json, &is_done) {
+        return Err(error.clone());
+    }
+    let results = search.results(visit, &topic, &is_done);
+    let (path, is_running) = (topic_path(name), is_done == Ok(false) && !is_live);
+    Ok(visit.page(Section::Topics, name, &results, || {
+        let stream = visit.form.url(&format!("{path}/{}", if is_live { "tail" } else { "search" }), &[("live", "")]);
+        html! {
+            (frame(visit, &topic, "Records"))
+            (form(visit, &path, &wanted, is_live))
+            div #results { (render(name, &results, if is_running { State::Running } else { State::Ended })) }
+            @if is_live || is_running {
+                div #stream hx-sse:connect=(stream) hx-sse:close="end" hx-target="#results" hx-swap="innerMorph" data-tail[is_live] {}
+            }
+        }
+    }))
+}
+
+fn no_tail() -> Error {
+    Error::invalid(
+        "A live tail shows the newest records: leave out order, offset and until. Its events are at /topics/NAME/tail.",
+    )
+}
+
+async fn send(visit: &Visit, events: &Events, results: &Results, state: State) {
+    if visit.wants_json {
+        return events.send(&to_json(results).to_string()).await;
+    }
+    let summary =
+        html! { @if state == State::Live { div #summary hx-swap-oob="true" { (stats(&results.topic)) } } };
+    events.send(&html! { (render(&results.topic.name, results, state)) (summary) }.into_string()).await;
+}
+
+async fn send_error(visit: &Visit, events: &Events, error: &Error) {
+    let data = if visit.wants_json {
+        json!({"error": error.message}).to_string()
+    } else {
+        ui::failure(Some(&error.message)).into_string()
+    };
+    events.send(&data).await;
+}
+
+/// Sends the results again and again while the search runs.
+pub(crate) async fn search_events(visit: &Arc<Visit>, name: &str) -> Result<Response> {
+    let topic = load(visit, name).await?;
+    let mut search = Search::begin(visit, &topic, &Wanted::parse(visit, &topic, &[])?).await;
+    let (visit, began) = (Arc::clone(visit), Instant::now());
+    Ok(Events::respond(|events| async move {
+        loop {
+            let is_done;
+            (search, is_done) = match search.run(&visit, SLICE).await {
+                Ok(ran) => ran,
+                Err(error) => break send_error(&visit, &events, &error).await,
+            };
+            let state = if is_done == Ok(false) && began.elapsed() < SEARCH_TIME {
+                State::Running
+            } else {
+                State::Ended
+            };
+            send(&visit, &events, &search.results(&visit, &topic, &is_done), state).await;
+            if state == State::Ended {
+                break;
+            }
+        }
+        events.end().await;
+    }))
+}
+
+/// Sends the newest matching records whenever there are new ones.
+pub(crate) async fn tail_events(visit: &Arc<Visit>, name: &str) -> Result<Response> {
+    let topic = load(visit, name).await?;
+    let wanted = Wanted::parse(visit, &topic, &[])?;
+    if !wanted.has_open_end() {
+        return Err(no_tail());
+    }
+    let visit = Arc::clone(visit);
+    Ok(Events::respond(|events| async move {
+        if let Err(error) = tail(&visit, topic, &wanted, &events).await {
+            send_error(&visit, &events, &error).await;
+        }
+    }))
+}
+
+async fn tail(visit: &Visit, mut topic: Topic, wanted: &Wanted, events: &Events) -> Result<()> {
+    let (began, id) = (Instant::now(), topic.id);
+    let mut scanner = Scanner::new(visit, &topic, wanted.filter.clone());
+    let (mut seen, mut shown) = (Ranges::new(), None::<Results>);
+    while topic.id == id && began.elapsed() < TAIL_LIFETIME {
+        let (mut ranges, unavailable) = wanted.ranges(visit, &topic).await;
+        for (partition, range) in &mut ranges {
+            let seen = seen.entry(*partition).or_insert(range.start..range.start);
+            (range.start, seen.end) = (range.start.max(seen.end), range.end.max(seen.end));
+        }
+        let is_same = |shown: &Results| shown.unavailable_partitions.iter().eq(unavailable.keys());
+        if !ranges.values().all(std::ops::Range::is_empty) || !shown.as_ref().is_some_and(is_same) {
+            let search = Search { scanner, progress: Progress::new(ranges, true, LIMIT), unavailable };
+            let (search, is_done) = search.run(visit, TAIL_SEARCH_TIME).await?;
+            let mut results = Results { next: None, ..search.results(visit, &topic, &Ok(is_done?)) };
+            if let Some(earlier) = shown {
+                results.records.extend(earlier.records);
+                results.records.truncate(LIMIT);
+                results.is_interrupted |= earlier.is_interrupted && results.records.len() < LIMIT;
+            }
+            send(visit, events, &results, State::Live).await;
+            (scanner, shown) = (search.scanner, Some(results));
+        }
+        tokio::time::sleep(TAIL_PAUSE).await;
+        topic = topics::one(visit, &topic.name).await?;
+        topics::add_offsets(visit, std::slice::from_mut(&mut topic)).await;
+        topics::add_sizes(visit, std::slice::from_mut(&mut topic)).await;
+    }
+    Ok(())
+}
+
+fn form(visit: &Visit, path: &str, wanted: &Wanted, is_live: bool) -> Markup {
+    let more = [
+        ("key", "Key equals", ""),
+        ("header", "Header", "name or name=value"),
+        ("field", "JSON field", "customer.country=DE"),
+        ("since", "Since", "15m or 2026-01-31 09:00"),
+        ("until", "Until", "2026-01-31 10:00+01:00"),
+    ];
+    let download = visit.form.url(&format!("{path}/download"), &[("live", ""), ("ranges", "")]);
+    html! {
+        form.card action=(path) {
+            div.body {
+                div.toolbar {
+                    label.grow {
+                        "Text in key, value or headers"
+                        input type="search" name="q" value=(visit.form.text("q")) autocomplete="off";
+                    }
+                    (ui::field(visit, "partition", "Partition", "All"))
+                    (ui::field(visit, "offset", "From offset", ""))
+                    (ui::select(visit, "order", "Order", &[("", "Newest first"), ("oldest", "Oldest first")]))
+                    div.actions {
+                        button.primary { "Search" }
+                        @if is_live {
+                            a.button href=(visit.url(&[("live", "")])) { "Stop tail" }
+                        } @else if wanted.has_open_end() {
+                            button name="live" value="true" { "Live tail" }
+                        }
+                        a.button href=(download) { "Download" }
+                    }
+                }
+                details open[more.iter().any(|(name, ..)| visit.form.get(name).is_some())] {
+                    summary { "More filters" }
+                    div.toolbar { @for (name, label, example) in more { (ui::field(visit, name, label, example)) } }
+                    small { "Times are in UTC unless they end in an offset." }
+                }
+            }
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Running,
+    Ended,
+    Live,
+}
+
+fn searched_text(results: &Results) -> (String, i64, i64) {
+    let sum = |part: fn(&Coverage) -> i64| results.coverage.iter().map(part).sum::<i64>();
+    let searched = sum(|one| one.searched.end - one.searched.start);
+    let total = searched + sum(|one| one.left.end - one.left.start);
+    let range = match &results.coverage[..] {
+        [Coverage { partition, searched, .. }] if !searched.is_empty() => {
+            format!(
+                "offsets {} to {} of partition {partition}",
+                number(searched.start),
+                number(searched.end - 1)
+            )
+        }
+        all => {
+            format!("{} of {} in {}", number(searched), count(total, "offset"), count(all.len(), "partition"))
+        }
+    };
+    (
+        format!(
+            "{} · searched {range} ({})",
+            count(results.records.len(), "record"),
+            size(results.bytes_searched)
+        ),
+        searched,
+        total,
+    )
+}
+
+fn status(results: &Results, state: State) -> Markup {
+    let (text, searched, total) = searched_text(results);
+    let has_more = searched < total;
+    html! {
+        div.pager {
+            @if state == State::Live {
+                span {
+                    (ui::badge(Tone::Good, "Live")) " The newest " (count(results.records.len(), "record"))
+                    @if results.is_interrupted { ". Some offsets were skipped to keep up: use Search for a complete result." }
+                }
+            } @else {
+                span #coverage {
+                    (text)
+                    @if results.is_complete { " · complete" } @else if state == State::Ended && results.is_interrupted { " · stopped early" }
+                    @if has_more && results.next.is_none() { " · choose a partition to see more" }
+                }
+                @if state == State::Running {
+                    span.running.actions {
+                        progress value=(searched) max=(total) aria-label="Offsets searched" {}
+                        button.small type="button" data-stop { "Stop" }
+                    }
+                }
+                @if let Some(next) = &results.next {
+                    a.button.small.continue href=(next) { @if results.is_interrupted { "Continue the search" } @else { "More records" } }
+                }
+            }
+        }
+    }
+}
+
+fn render(topic: &str, results: &Results, state: State) -> Markup {
+    let path = topic_path(topic);
+    let rows = html! {
+        @for row in &results.records {
+            tr id={ "r" (row.partition) "-" (row.offset) } {
+                td.nowrap { a href={ (path) "/" (row.partition) "/" (row.offset) } { (time(row.timestamp)) } (outcome_badge(row.transaction, false)) }
+                td.number { (row.partition) }
+                td.number { (number(row.offset)) }
+                td.name { (preview(&row.key, 60)) }
+                td.wide {
+                    (preview(&row.value, 200))
+                    @if let Some(first) = row.headers.first() {
+                        small { (clipped(&first.name, 30)) ": " (clipped(&first.value.text, 40)) @if row.header_count > 1 { " and " (count(row.header_count - 1, "more header")) } }
+                    }
+                }
+            }
+        }
+    };
+    html! {
+        (ui::failure(results.error.as_deref()))
+        @if !results.unavailable_partitions.is_empty() {
+            (ui::callout(Tone::Warning, "Incomplete result", &html! { (unavailable_text(results.unavailable_partitions.iter().copied())) }))
+        }
+        @if results.undecoded > 0 {
+            (ui::callout(Tone::Warning, "Not decoded", &html! {
+                "The schema of " (count(results.undecoded, "value")) " is unknown or does not match, so only the stored bytes were searched."
+            }))
+        }
+        div.card {
+            (status(results, state))
+            @if !results.records.is_empty() {
+                (ui::table("Records", &["Timestamp", "#Partition", "#Offset", "Key", "Value"], &rows))
+            } @else if results.topic.records == Some(0) {
+                (ui::empty("This topic has no records", "Produce one, or start a live tail to see them arrive."))
+            } @else if results.is_complete || state == State::Live {
+                (ui::empty("No record matches", "Text ignores case. Keys, headers and JSON fields must be equal."))
+            } @else {
+                (ui::empty("No match so far", "Not all offsets have been searched."))
+            }
+        }
+    }
+}

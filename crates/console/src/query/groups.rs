@@ -1,0 +1,351 @@
+//! Groups of all four types, with their members and offsets.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use kafka_protocol::messages::{
+    DescribeGroupsRequest, GroupId, ListGroupsRequest, ShareGroupDescribeRequest,
+};
+use serde::Serialize;
+
+use super::nodes::ask_each;
+use super::topics::{self, Topic};
+use crate::visit::Visit;
+use klamm_base::types::{NodeId, Offset, TopicPartition};
+use klamm_client::failure::{Failure, check};
+use klamm_client::{groups, text};
+use klamm_protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
+use klamm_protocol::messages::offset_fetch::OffsetFetchRequestGroup;
+use klamm_protocol::messages::{
+    DescribeShareGroupOffsetsRequest, OffsetFetchRequest, StreamsGroupDescribeRequest,
+};
+use klamm_security::acl::{Operation, ResourceType};
+
+/// Groups in one request for offsets.
+const BATCH_GROUPS: usize = 500;
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Group {
+    pub(crate) id: String,
+    /// `classic`, `consumer`, `share` or `streams`.
+    #[serde(rename = "type")]
+    pub(crate) kind: String,
+    /// Of a classic group: `consumer`, `connect`, or empty if it only commits offsets.
+    pub(crate) protocol_type: String,
+    pub(crate) state: String,
+    pub(crate) coordinator: NodeId,
+}
+
+impl Group {
+    pub(crate) fn is_share(&self) -> bool {
+        self.kind == "share"
+    }
+
+    /// False for Connect workers and other users of the classic protocol that are assigned no partitions.
+    pub(crate) fn consumes(&self) -> bool {
+        self.kind != "classic" || matches!(self.protocol_type.as_str(), "" | "consumer")
+    }
+
+    pub(crate) fn resource(&self) -> (ResourceType, &str) {
+        (ResourceType::Group, &self.id)
+    }
+}
+
+/// The groups that the user may describe, by id.
+pub(crate) async fn list(visit: &Visit) -> Vec<Group> {
+    let listed = ask_each(visit, visit.cluster.node_ids(), "the groups", |node| {
+        visit.cluster.retry(move || async move {
+            let response = visit.cluster.ask_node(node, ListGroupsRequest::default()).await?;
+            check(response.error_code, None).map(|()| response.groups)
+        })
+    });
+    let mut groups = BTreeMap::new();
+    for (coordinator, listed) in listed.await {
+        for group in listed {
+            let id = group.group_id.to_string();
+            let (kind, state) = (group.group_type.to_lowercase(), group.group_state.to_string());
+            groups.insert(
+                id.clone(),
+                Group { id, kind, protocol_type: group.protocol_type.to_string(), state, coordinator },
+            );
+        }
+    }
+    groups.into_values().collect()
+}
+
+/// Committed offset, or the start offset of a share group with the lag that its leader reports.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Commit {
+    offset: Offset,
+    share_lag: Option<i64>,
+}
+
+pub(crate) type Commits = BTreeMap<TopicPartition, Commit>;
+
+/// Offsets by group id. A group whose offsets cannot be had is missing.
+pub(crate) async fn commits(visit: &Visit, groups: &[Group]) -> HashMap<String, Commits> {
+    let mut by_node: BTreeMap<NodeId, Vec<&Group>> = BTreeMap::new();
+    for group in groups.iter().filter(|group| visit.session.may(Operation::Describe, group.resource())) {
+        by_node.entry(group.coordinator).or_default().push(group);
+    }
+    let by_node = &by_node;
+    let found =
+        ask_each(visit, by_node.keys().copied().collect(), "the committed offsets", |node| async move {
+            let mut found = Vec::new();
+            for batch in by_node.get(&node).into_iter().flat_map(|groups| groups.chunks(BATCH_GROUPS)) {
+                let ids = |is_share| {
+                    batch
+                        .iter()
+                        .filter(move |group| group.is_share() == is_share)
+                        .map(|group| group.id.clone())
+                };
+                let (consumers, shares) = (ids(false).collect(), ids(true).collect());
+                found.extend(consumer_commits(visit, node, consumers).await?);
+                found.extend(share_commits(visit, node, shares).await?);
+            }
+            Ok(found)
+        });
+    let found = found.await.into_iter().flat_map(|(_, found)| found);
+    found
+        .filter_map(|(id, commits)| Some((id, visit.or_warn("the offsets of some groups", commits)?)))
+        .collect()
+}
+
+type ByGroup = Vec<(String, Result<Commits, Failure>)>;
+
+async fn consumer_commits(visit: &Visit, node: NodeId, ids: Vec<String>) -> Result<ByGroup, Failure> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    let groups = ids.into_iter().map(|group_id| OffsetFetchRequestGroup {
+        group_id,
+        topics: None,
+        ..Default::default()
+    });
+    let request = OffsetFetchRequest { groups: groups.collect(), ..Default::default() };
+    // Version 10 has topic ids in place of names.
+    let response = visit.cluster.call_in(&*visit.cluster.peer(node)?, request, 8..=9).await?;
+    let groups = response.groups.into_iter().map(|group| {
+        let partitions = group.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|found| {
+                let commit = Commit { offset: found.committed_offset, share_lag: None };
+                (&*topic.name, found.partition_index, found.error_code, commit)
+            })
+        });
+        let commits = collect(group.error_code, partitions);
+        (group.group_id, commits)
+    });
+    Ok(groups.collect())
+}
+
+async fn share_commits(visit: &Visit, node: NodeId, ids: Vec<String>) -> Result<ByGroup, Failure> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    let groups = ids.into_iter().map(|group_id| DescribeShareGroupOffsetsRequestGroup {
+        group_id,
+        topics: None,
+        ..Default::default()
+    });
+    let request = DescribeShareGroupOffsetsRequest { groups: groups.collect(), ..Default::default() };
+    let groups = visit.cluster.ask_node(node, request).await?.groups.into_iter().map(|group| {
+        let partitions = group.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|found| {
+                let commit =
+                    Commit { offset: found.start_offset, share_lag: Some(found.lag).filter(|lag| *lag >= 0) };
+                (&*topic.topic_name, found.partition_index, found.error_code, commit)
+            })
+        });
+        let commits = collect(group.error_code, partitions);
+        (group.group_id, commits)
+    });
+    Ok(groups.collect())
+}
+
+fn collect<'a>(
+    code: i16,
+    partitions: impl Iterator<Item = (&'a str, i32, i16, Commit)>,
+) -> Result<Commits, Failure> {
+    check(code, None)?;
+    let mut commits = Commits::new();
+    for (topic, partition, code, commit) in partitions {
+        check(code, None)?;
+        if commit.offset >= 0 {
+            commits.insert(TopicPartition { topic: topic.into(), partition }, commit);
+        }
+    }
+    Ok(commits)
+}
+
+/// Where a group stands in a partition.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Position {
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) committed_offset: Option<Offset>,
+    pub(crate) start_offset: Option<Offset>,
+    pub(crate) end_offset: Option<Offset>,
+    /// `None` without a commit, or if the end is unknown.
+    pub(crate) lag: Option<i64>,
+}
+
+impl Position {
+    pub(crate) fn new(key: &TopicPartition, commit: Option<&Commit>, topics: &Logs) -> Self {
+        let (start_offset, end_offset) = topics.offsets(key);
+        let lag = commit.zip(start_offset).zip(end_offset).map(|((commit, start), end)| {
+            commit.share_lag.unwrap_or_else(|| end.saturating_sub(commit.offset.max(start)).max(0))
+        });
+        let committed_offset = commit.map(|commit| commit.offset);
+        Self {
+            topic: key.topic.to_string(),
+            partition: key.partition,
+            committed_offset,
+            start_offset,
+            end_offset,
+            lag,
+        }
+    }
+
+    pub(crate) fn key(&self) -> TopicPartition {
+        TopicPartition { topic: self.topic.as_str().into(), partition: self.partition }
+    }
+}
+
+/// Sum over the partitions with a commit; `None` if there is none, or if the lag of one is unknown.
+pub(crate) fn total_lag<'a>(positions: impl IntoIterator<Item = &'a Position>) -> Option<i64> {
+    let mut committed =
+        positions.into_iter().filter(|position| position.committed_offset.is_some()).peekable();
+    committed.peek()?;
+    committed.map(|position| position.lag).sum()
+}
+
+/// Topics with their offsets, sorted by name.
+#[derive(Debug, Default)]
+pub(crate) struct Logs(pub(crate) Vec<Topic>);
+
+impl Logs {
+    pub(crate) async fn of(visit: &Visit, names: BTreeSet<&str>) -> Self {
+        let mut topics =
+            visit.or_warn("the topics", topics::named(visit, names.into_iter()).await).unwrap_or_default();
+        topics::add_offsets(visit, &mut topics).await;
+        Self(topics)
+    }
+
+    pub(crate) fn topic(&self, name: &str) -> Option<&Topic> {
+        self.0.get(self.0.binary_search_by(|topic| topic.name.as_str().cmp(name)).ok()?)
+    }
+
+    fn offsets(&self, key: &TopicPartition) -> (Option<Offset>, Option<Offset>) {
+        let partition = self
+            .topic(&key.topic)
+            .and_then(|topic| topic.partitions.get(usize::try_from(key.partition).ok()?));
+        partition.map_or((None, None), |partition| (partition.start_offset, partition.end_offset))
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Member {
+    pub(crate) id: String,
+    pub(crate) instance_id: Option<String>,
+    pub(crate) client_id: String,
+    /// IP address.
+    pub(crate) host: String,
+    /// Partitions by topic.
+    pub(crate) assignment: BTreeMap<String, Vec<i32>>,
+}
+
+impl Member {
+    fn new<'a>(
+        (id, instance_id): (&str, Option<&str>),
+        (client_id, host): (&str, &str),
+        partitions: impl Iterator<Item = (&'a str, i32)>,
+    ) -> Self {
+        let mut assignment: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+        partitions
+            .for_each(|(topic, partition)| assignment.entry(topic.to_owned()).or_default().push(partition));
+        assignment.values_mut().for_each(|partitions| partitions.sort_unstable());
+        Self {
+            id: id.to_owned(),
+            instance_id: instance_id.filter(|id| !id.is_empty()).map(str::to_owned),
+            client_id: client_id.to_owned(),
+            host: host.trim_start_matches('/').to_owned(),
+            assignment,
+        }
+    }
+
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        self.assignment.iter().flat_map(|(topic, partitions)| {
+            partitions
+                .iter()
+                .map(|partition| TopicPartition { topic: topic.as_str().into(), partition: *partition })
+        })
+    }
+}
+
+/// The members of a group, and the name of its assignor.
+pub(crate) async fn members(visit: &Visit, group: &Group) -> Result<(Vec<Member>, String), Failure> {
+    let (node, ids) = (group.coordinator, vec![GroupId(text(&group.id))]);
+    let absent = || Failure::Failed("the response does not contain the group".to_owned());
+    if group.is_share() {
+        let mut response =
+            visit.cluster.ask_node(node, ShareGroupDescribeRequest::default().with_group_ids(ids)).await?;
+        let found = response.groups.pop().ok_or_else(absent)?;
+        check(found.error_code, found.error_message.as_deref())?;
+        let members = found.members.iter().map(|member| {
+            let topics = member.assignment.topic_partitions.iter();
+            let partitions =
+                topics.flat_map(|topic| topic.partitions.iter().map(|id| (topic.topic_name.as_str(), *id)));
+            Member::new((&member.member_id, None), (&member.client_id, &member.client_host), partitions)
+        });
+        Ok((members.collect(), found.assignor_name.to_string()))
+    } else if group.kind == "streams" {
+        streams_members(visit, group).await?.ok_or_else(absent)
+    } else if group.consumes() {
+        let found = groups::describe(&visit.cluster, &group.id).await?;
+        let members = found.members.iter().map(|member| {
+            let partitions = member.assignment.iter().map(|key| (&*key.topic, key.partition));
+            Member::new(
+                (&member.id, Some(&member.instance_id)),
+                (&member.client_id, &member.host),
+                partitions,
+            )
+        });
+        Ok((members.collect(), found.assignor))
+    } else {
+        let mut response =
+            visit.cluster.ask_node(node, DescribeGroupsRequest::default().with_groups(ids)).await?;
+        let found = response.groups.pop().ok_or_else(absent)?;
+        check(found.error_code, found.error_message.as_deref())?;
+        let members = found.members.iter().map(|member| {
+            let ids = (&*member.member_id, member.group_instance_id.as_deref());
+            Member::new(ids, (&member.client_id, &member.client_host), std::iter::empty())
+        });
+        Ok((members.collect(), found.protocol_data.to_string()))
+    }
+}
+
+/// A member's partitions are the inputs of its active tasks.
+async fn streams_members(visit: &Visit, group: &Group) -> Result<Option<(Vec<Member>, String)>, Failure> {
+    let request = StreamsGroupDescribeRequest { group_ids: vec![group.id.clone()], ..Default::default() };
+    let Some(found) = visit.cluster.ask_node(group.coordinator, request).await?.groups.pop() else {
+        return Ok(None);
+    };
+    check(found.error_code, found.error_message.as_deref())?;
+    let subtopologies = found.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
+    let inputs = subtopologies.map(|one| {
+        let repartitioned = one.repartition_source_topics.iter().map(|topic| &topic.name);
+        (&one.subtopology_id, one.source_topics.iter().chain(repartitioned).collect())
+    });
+    let inputs: HashMap<&String, Vec<&String>> = inputs.collect();
+    let members = found.members.iter().map(|member| {
+        let partitions = member.assignment.active_tasks.iter().flat_map(|tasks| {
+            let topics = inputs.get(&tasks.subtopology_id).into_iter().flatten();
+            topics.flat_map(|topic| tasks.partitions.iter().map(|partition| (topic.as_str(), *partition)))
+        });
+        Member::new(
+            (&member.member_id, member.instance_id.as_deref()),
+            (&member.client_id, &member.client_host),
+            partitions,
+        )
+    });
+    Ok(Some((members.collect(), found.assignor_name.clone().unwrap_or_default())))
+}

@@ -1,0 +1,93 @@
+//! Brokers, and their reports of recent activity.
+
+use std::cmp::Reverse;
+
+use futures_util::future::join_all;
+use kafka_protocol::messages::DescribeClusterRequest;
+use serde::Serialize;
+
+use crate::error::Result;
+use crate::visit::Visit;
+use klamm_activity::{Query, Refusal, Report, TAG};
+use klamm_base::types::NodeId;
+use klamm_client::failure::{Failure, check};
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Broker {
+    pub(crate) id: NodeId,
+    /// On the inter-broker listener.
+    pub(crate) address: String,
+    pub(crate) rack: Option<String>,
+    pub(crate) is_fenced: bool,
+}
+
+/// The cluster's id and its registered brokers.
+pub(crate) async fn brokers(visit: &Visit) -> Result<(String, Vec<Broker>)> {
+    let cluster = visit.cluster.describe(true).await?;
+    let brokers = cluster.brokers.iter().map(|broker| Broker {
+        id: broker.broker_id.0,
+        address: format!("{}:{}", broker.host.as_str(), broker.port),
+        rack: broker.rack.as_ref().map(ToString::to_string),
+        is_fenced: broker.is_fenced,
+    });
+    let mut brokers: Vec<_> = brokers.collect();
+    brokers.sort_by_key(|broker| broker.id);
+    Ok((cluster.cluster_id.to_string(), brokers))
+}
+
+/// Asks these brokers at once, and returns the results of those that respond. `what` names them in a warning.
+pub(crate) async fn ask_each<T, F: Future<Output = std::result::Result<T, Failure>>>(
+    visit: &Visit,
+    nodes: Vec<NodeId>,
+    what: &str,
+    ask: impl Fn(NodeId) -> F,
+) -> Vec<(NodeId, T)> {
+    let results = join_all(nodes.iter().copied().map(ask)).await;
+    let results = nodes.into_iter().zip(results);
+    results
+        .filter_map(|(node, result)| Some((node, visit.or_warn(&format!("{what} of node {node}"), result)?)))
+        .collect()
+}
+
+/// Reports of all live brokers.
+pub(crate) async fn reports(visit: &Visit, query: &Query) -> Vec<Report> {
+    let mut request = DescribeClusterRequest::default();
+    request.unknown_tagged_fields.insert(TAG.into(), serde_json::to_vec(query).unwrap_or_default().into());
+    let reports = ask_each(visit, visit.cluster.node_ids(), "the activity", |node| {
+        let request = request.clone();
+        async move {
+            let response = visit.cluster.ask_node(node, request).await?;
+            check(response.error_code, response.error_message.as_deref())?;
+            let field = response.unknown_tagged_fields.get(&TAG.into());
+            let field =
+                field.ok_or_else(|| Failure::Failed("it runs Apache Kafka or an older klamm".to_owned()))?;
+            serde_json::from_slice(field).map_err(|error| Failure::Failed(format!("invalid report: {error}")))
+        }
+    });
+    reports.await.into_iter().map(|(_, report)| report).collect()
+}
+
+/// A refusal with the node that made it.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Refused {
+    pub(crate) node: NodeId,
+    #[serde(flatten)]
+    pub(crate) refusal: Refusal,
+}
+
+impl Refused {
+    /// The topic that does not exist, if that is the error.
+    pub(crate) fn unknown_topic(&self) -> Option<&str> {
+        self.refusal.topic.as_deref().filter(|_| self.refusal.error == "UNKNOWN_TOPIC_OR_PARTITION")
+    }
+}
+
+/// Refusals of all nodes, the latest first.
+pub(crate) fn refusals(reports: &[Report]) -> Vec<Refused> {
+    let all = reports.iter().flat_map(|report| {
+        report.refusals.iter().map(|refusal| Refused { node: report.node, refusal: refusal.clone() })
+    });
+    let mut all: Vec<_> = all.collect();
+    all.sort_by_key(|refused| Reverse(refused.refusal.last_ms));
+    all
+}

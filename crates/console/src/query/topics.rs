@@ -1,0 +1,257 @@
+//! Topics with their partitions, offsets, sizes and settings.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use kafka_protocol::messages::DescribeConfigsRequest;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use serde::Serialize;
+use uuid::Uuid;
+
+use super::nodes::ask_each;
+use super::similar;
+use crate::error::{Error, Result};
+use crate::visit::Visit;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, Offset, TimestampMs, TopicPartition};
+use klamm_client::failure::{Failure, check};
+use klamm_client::offsets::{EARLIEST, LATEST, list_offsets_with};
+use klamm_client::text;
+use klamm_protocol::messages::DescribeLogDirsRequest;
+use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
+use klamm_security::acl::{Operation, ResourceType};
+
+/// `resource_type` of the config APIs.
+pub(crate) const TOPIC_RESOURCE: i8 = 2;
+pub(crate) const BROKER_RESOURCE: i8 = 4;
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Partition {
+    pub(crate) partition: i32,
+    pub(crate) leader: Option<NodeId>,
+    pub(crate) replicas: Vec<NodeId>,
+    pub(crate) isr: Vec<NodeId>,
+    pub(crate) start_offset: Option<Offset>,
+    /// The high watermark.
+    pub(crate) end_offset: Option<Offset>,
+    /// Of the largest replica.
+    pub(crate) bytes: Option<i64>,
+}
+
+impl Partition {
+    pub(crate) fn is_under_replicated(&self) -> bool {
+        self.isr.len() < self.replicas.len()
+    }
+
+    /// An upper bound: compaction leaves gaps, and transaction markers have offsets too.
+    pub(crate) fn records(&self) -> Option<i64> {
+        Some((self.end_offset? - self.start_offset?).max(0))
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Topic {
+    pub(crate) name: String,
+    #[serde(skip)]
+    pub(crate) id: Uuid,
+    pub(crate) is_internal: bool,
+    pub(crate) partitions: Vec<Partition>,
+}
+
+/// A topic without its partitions.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Summary {
+    pub(crate) name: String,
+    pub(crate) is_internal: bool,
+    pub(crate) partitions: usize,
+    pub(crate) replication_factor: usize,
+    pub(crate) offline_partitions: usize,
+    pub(crate) under_replicated_partitions: usize,
+    pub(crate) records: Option<i64>,
+    pub(crate) bytes: Option<i64>,
+}
+
+impl Topic {
+    fn new(topic: MetadataResponseTopic) -> Self {
+        let partitions = topic.partitions.into_iter().map(|partition| Partition {
+            partition: partition.partition_index,
+            leader: Some(partition.leader_id.0).filter(|id| *id >= 0),
+            replicas: partition.replica_nodes.into_iter().map(|id| id.0).collect(),
+            isr: partition.isr_nodes.into_iter().map(|id| id.0).collect(),
+            ..Partition::default()
+        });
+        let mut partitions: Vec<_> = partitions.collect();
+        partitions.sort_by_key(|partition| partition.partition);
+        let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
+        Self {
+            is_internal: topic.is_internal || name == klamm_registry::TOPIC,
+            name,
+            id: topic.topic_id,
+            partitions,
+        }
+    }
+
+    pub(crate) fn summary(&self) -> Summary {
+        let all = || self.partitions.iter();
+        Summary {
+            name: self.name.clone(),
+            is_internal: self.is_internal,
+            partitions: all().len(),
+            replication_factor: all().map(|partition| partition.replicas.len()).max().unwrap_or(0),
+            offline_partitions: all().filter(|partition| partition.leader.is_none()).count(),
+            under_replicated_partitions: all().filter(|partition| partition.is_under_replicated()).count(),
+            records: all().map(Partition::records).sum(),
+            bytes: all().map(|partition| partition.bytes).sum(),
+        }
+    }
+
+    pub(crate) fn key(&self, partition: i32) -> TopicPartition {
+        TopicPartition { topic: self.name.as_str().into(), partition }
+    }
+
+    pub(crate) fn resource(&self) -> (ResourceType, &str) {
+        (ResourceType::Topic, &self.name)
+    }
+}
+
+/// The topics that the user may describe, by name.
+pub(crate) async fn all(visit: &Visit) -> Result<Vec<Topic>> {
+    Ok(visit.cluster.topics(None).await?.into_iter().map(Topic::new).collect())
+}
+
+/// Those of the named topics that exist and that the user may describe.
+pub(crate) async fn named<'a>(visit: &Visit, names: impl Iterator<Item = &'a str>) -> Result<Vec<Topic>> {
+    let names = names.filter(|name| visit.session.may(Operation::Describe, (ResourceType::Topic, name)));
+    let names: Vec<String> = names.map(str::to_owned).collect();
+    let found = visit.cluster.topics(Some(names)).await?;
+    let absent = [ErrorCode::UnknownTopicOrPartition.code(), ErrorCode::InvalidTopicException.code()];
+    let found = found.into_iter().filter(|topic| !absent.contains(&topic.error_code));
+    found.map(|topic| Ok(check(topic.error_code, None).map(|()| Topic::new(topic))?)).collect()
+}
+
+pub(crate) async fn one(visit: &Visit, name: &str) -> Result<Topic> {
+    visit.require(Operation::Describe, (ResourceType::Topic, name))?;
+    if let Some(topic) = named(visit, [name].into_iter()).await?.pop() {
+        return Ok(topic);
+    }
+    let known = all(visit).await?;
+    let hint = similar(name, known.iter().map(|topic| &*topic.name))
+        .map(|meant| format!(" Did you mean {meant:?}?"));
+    Err(Error::not_found(format!("There is no topic {name:?}.{}", hint.unwrap_or_default())))
+}
+
+/// Offsets of these topics' partitions at a timestamp of ListOffsets. Those that cannot be asked are missing.
+pub(crate) async fn offsets_at(
+    visit: &Visit,
+    topics: &[Topic],
+    at_ms: TimestampMs,
+    reads_committed: bool,
+) -> HashMap<TopicPartition, Offset> {
+    let mut by_leader: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+    for topic in topics {
+        let name: Arc<str> = topic.name.as_str().into();
+        for Partition { partition, leader, .. } in &topic.partitions {
+            let key = TopicPartition { topic: Arc::clone(&name), partition: *partition };
+            leader.iter().for_each(|leader| by_leader.entry(*leader).or_default().push((key.clone(), at_ms)));
+        }
+    }
+    let found = ask_each(visit, by_leader.keys().copied().collect(), "the offsets", |leader| {
+        list_offsets_with(
+            &visit.cluster,
+            by_leader.get(&leader).cloned().unwrap_or_default(),
+            reads_committed,
+        )
+    });
+    let found = found.await.into_iter().flat_map(|(_, offsets)| offsets);
+    found.filter_map(|(key, found)| Some((key, visit.or_warn("some offsets", found)?.offset))).collect()
+}
+
+/// Fills in the start and end offsets.
+pub(crate) async fn add_offsets(visit: &Visit, topics: &mut [Topic]) {
+    let (starts, ends) =
+        tokio::join!(offsets_at(visit, topics, EARLIEST, false), offsets_at(visit, topics, LATEST, false));
+    for topic in topics {
+        let mut key = topic.key(0);
+        for partition in &mut topic.partitions {
+            key.partition = partition.partition;
+            (partition.start_offset, partition.end_offset) =
+                (starts.get(&key).copied(), ends.get(&key).copied());
+        }
+    }
+}
+
+/// Fills in the sizes, if the user may see them.
+pub(crate) async fn add_sizes(visit: &Visit, topics: &mut [Topic]) {
+    if topics.is_empty() || !visit.may_on_cluster(Operation::Describe) {
+        return;
+    }
+    let wanted = topics.iter().map(|topic| DescribableLogDirTopic {
+        topic: topic.name.clone(),
+        partitions: topic.partitions.iter().map(|partition| partition.partition).collect(),
+        ..DescribableLogDirTopic::default()
+    });
+    let request =
+        DescribeLogDirsRequest { topics: Some(wanted.collect()), ..DescribeLogDirsRequest::default() };
+    let responses = ask_each(visit, visit.cluster.node_ids(), "the log sizes", |node| {
+        visit.cluster.ask_node(node, request.clone())
+    })
+    .await;
+    let mut sizes: HashMap<(&str, i32), i64> = HashMap::new();
+    for topic in
+        responses.iter().flat_map(|(_, response)| &response.results).flat_map(|result| &result.topics)
+    {
+        for partition in &topic.partitions {
+            let size = sizes.entry((&topic.name, partition.partition_index)).or_default();
+            *size = partition.partition_size.max(*size);
+        }
+    }
+    for topic in topics {
+        for partition in &mut topic.partitions {
+            partition.bytes = sizes.get(&(&topic.name, partition.partition)).copied();
+        }
+    }
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Setting {
+    pub(crate) name: String,
+    /// `None` if it is null or sensitive.
+    pub(crate) value: Option<String>,
+    pub(crate) is_sensitive: bool,
+    pub(crate) source: &'static str,
+}
+
+/// Settings of a topic or a broker: those that differ from the default first.
+pub(crate) async fn settings(
+    visit: &Visit,
+    node: NodeId,
+    resource: (i8, &str),
+) -> std::result::Result<Vec<Setting>, Failure> {
+    let wanted = DescribeConfigsResource::default()
+        .with_resource_type(resource.0)
+        .with_resource_name(text(resource.1))
+        .with_configuration_keys(None);
+    let response =
+        visit.cluster.ask_node(node, DescribeConfigsRequest::default().with_resources(vec![wanted])).await?;
+    let mut settings = Vec::new();
+    for result in response.results {
+        check(result.error_code, result.error_message.as_deref())?;
+        settings.extend(result.configs.into_iter().map(|config| Setting {
+            name: config.name.to_string(),
+            value: config.value.map(|value| value.to_string()),
+            is_sensitive: config.is_sensitive,
+            source: match config.config_source {
+                1 => "topic",
+                2 => "broker (dynamic)",
+                3 => "cluster (dynamic)",
+                4 => "broker (static)",
+                _ => "default",
+            },
+        }));
+    }
+    settings.sort_by_cached_key(|setting| {
+        (setting.source != "topic", setting.source == "default", setting.name.clone())
+    });
+    Ok(settings)
+}

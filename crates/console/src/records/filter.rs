@@ -1,0 +1,237 @@
+//! Conditions on records. There is no scripting language: a filter is data.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::fmt::Write as _;
+use std::ops::Range;
+
+use bytes::Bytes;
+use regex::bytes::{Regex, RegexBuilder};
+use serde_json::value::RawValue;
+
+use super::field::{Decoding, Read};
+use crate::error::{Error, Result};
+use crate::form::Form;
+use klamm_base::types::TimestampMs;
+
+/// Length of each condition.
+const TEXT_BYTES_MAX: usize = 1_000;
+/// Levels of JSON that a field is looked for in.
+const DEPTH_MAX: usize = 32;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Filter {
+    text: Option<Regex>,
+    key: Option<String>,
+    /// Name, and the value if one is required.
+    header: Option<(String, Option<String>)>,
+    field: Option<FieldFilter>,
+    pub(crate) times: Range<TimestampMs>,
+}
+
+#[derive(Clone, Debug)]
+struct FieldFilter {
+    path: Vec<String>,
+    value: String,
+    /// Matches every record that can have the value, which saves parsing most others.
+    hint: Option<Regex>,
+}
+
+fn regex(pattern: &str, ignores_case: bool) -> Result<Regex> {
+    let built = RegexBuilder::new(pattern).case_insensitive(ignores_case).build();
+    built.map_err(|error| Error::invalid(format!("The text cannot be searched for: {error}")))
+}
+
+/// Finds the text, also as JSON encoders write it: with escaped quotes, and perhaps with `\u` escapes or `\/`.
+fn text_pattern(text: &str) -> Result<Regex> {
+    let quoted = serde_json::to_string(text).unwrap_or_default();
+    let escaped = quoted.get(1..quoted.len().saturating_sub(1)).unwrap_or(text);
+    let ascii = |text: &str| {
+        text.encode_utf16().fold(String::new(), |mut ascii, unit| {
+            match u8::try_from(unit) {
+                Ok(byte) if byte.is_ascii() => ascii.push(byte.into()),
+                _ => _ = write!(ascii, "\\u{unit:04x}"),
+            }
+            ascii
+        })
+    };
+    let mut forms = vec![text.to_owned(), escaped.to_owned(), ascii(escaped), escaped.replace('/', "\\/")];
+    forms.sort_unstable();
+    forms.dedup();
+    regex(&forms.iter().map(|form| regex::escape(form)).collect::<Vec<_>>().join("|"), true)
+}
+
+fn searchable<'a>(stored: Option<&'a Bytes>, decoding: &'a Decoding) -> Option<&'a [u8]> {
+    match decoding {
+        Some(Ok(decoded)) => Some(decoded.json.as_bytes()),
+        Some(Err(_)) | None => stored.map(|bytes| &**bytes),
+    }
+}
+
+impl Filter {
+    pub(crate) const PARAMETERS: [&'static str; 6] = ["q", "key", "header", "field", "since", "until"];
+
+    pub(crate) fn parse(form: &Form, now_ms: TimestampMs) -> Result<Self> {
+        if let Some(name) = Self::PARAMETERS.iter().find(|name| form.text(name).len() > TEXT_BYTES_MAX) {
+            return Err(Error::invalid(format!("{name}: the limit is {TEXT_BYTES_MAX} bytes.")));
+        }
+        let header = form.get("header").map(|text| match text.split_once('=') {
+            Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
+            None => (text.to_owned(), None),
+        });
+        let since_ms = form.time("since", now_ms)?.unwrap_or(TimestampMs::MIN);
+        let until_ms = form.time("until", now_ms)?.unwrap_or(TimestampMs::MAX);
+        if since_ms >= until_ms {
+            return Err(Error::invalid("since must be earlier than until."));
+        }
+        Ok(Self {
+            text: form.get("q").map(text_pattern).transpose()?,
+            key: form.get("key").map(str::to_owned),
+            header,
+            field: form.get("field").map(FieldFilter::parse).transpose()?,
+            times: since_ms..until_ms,
+        })
+    }
+
+    /// True if the result depends on decoding.
+    pub(crate) fn reads_contents(&self) -> bool {
+        self.text.is_some() || self.key.is_some() || self.field.is_some()
+    }
+
+    pub(crate) fn accepts(&self, read: &Read) -> bool {
+        let record = &read.record;
+        let (key, value) =
+            (searchable(record.key.as_ref(), &read.key), searchable(record.value.as_ref(), &read.value));
+        let is_key = |wanted: &String| match &read.key {
+            Some(Ok(decoded)) => decoded.json == *wanted || equals(&decoded.json, wanted),
+            Some(Err(_)) | None => key == Some(wanted.as_bytes()),
+        };
+        let has_header = |(name, wanted): &(String, Option<String>)| {
+            record.headers().any(|(found, value)| {
+                found == name
+                    && wanted.as_ref().is_none_or(|wanted| value.is_some_and(|value| value == wanted))
+            })
+        };
+        let has_text = |text: &Regex| {
+            [value, key].into_iter().flatten().any(|bytes| text.is_match(bytes))
+                || record.headers().any(|(name, value)| {
+                    text.is_match(&name) || value.is_some_and(|value| text.is_match(&value))
+                })
+        };
+        let has_schema = matches!(read.value, Some(Ok(_)));
+        (self.times.contains(&record.timestamp)
+            || self.times.end == TimestampMs::MAX && record.timestamp == self.times.end)
+            && self.key.as_ref().is_none_or(is_key)
+            && self.header.as_ref().is_none_or(has_header)
+            && self.text.as_ref().is_none_or(has_text)
+            && self
+                .field
+                .as_ref()
+                .is_none_or(|field| value.is_some_and(|value| field.is_in(value, has_schema)))
+    }
+}
+
+/// Compares a JSON value with what a user typed. Integers are compared digit by digit, as they may exceed a float.
+fn equals(json: &str, wanted: &str) -> bool {
+    if json.starts_with('"') {
+        return serde_json::from_str::<Cow<'_, str>>(json).is_ok_and(|text| text == wanted);
+    }
+    let is_fraction = |text: &str| text.contains(['.', 'e', 'E']);
+    let numbers = json.parse::<f64>().ok().zip(wanted.parse::<f64>().ok());
+    json == wanted
+        || (is_fraction(json) || is_fraction(wanted)) && numbers.is_some_and(|(one, other)| one == other)
+}
+
+impl FieldFilter {
+    fn parse(text: &str) -> Result<Self> {
+        let expected = || Error::invalid("field: expected PATH=VALUE, such as customer.country=DE.");
+        let (path, value) = text.split_once('=').ok_or_else(expected)?;
+        let path: Vec<String> = path.trim().split('.').map(str::to_owned).collect();
+        if path.iter().any(String::is_empty) || path.len() > DEPTH_MAX / 2 {
+            return Err(expected());
+        }
+        // A number has many spellings, and so has a string with an escape.
+        let hint =
+            value.parse::<f64>().is_err().then(|| regex(&format!(r"{}|\\", regex::escape(value)), false));
+        Ok(Self { path, value: value.to_owned(), hint: hint.transpose()? })
+    }
+
+    fn is_in(&self, json: &[u8], has_schema: bool) -> bool {
+        self.hint.as_ref().is_none_or(|hint| hint.is_match(json))
+            && std::str::from_utf8(json)
+                .is_ok_and(|json| self.is_at(json.trim(), &self.path, has_schema, DEPTH_MAX))
+    }
+
+    /// An array matches if the path has the index of an element that does, or else if any does.
+    fn is_at(&self, json: &str, path: &[String], has_schema: bool, depth: usize) -> bool {
+        let inner =
+            |value: &RawValue, path| depth > 0 && self.is_at(value.get(), path, has_schema, depth - 1);
+        if json.starts_with('[') {
+            let elements: Vec<&RawValue> = serde_json::from_str(json).unwrap_or_default();
+            return match path
+                .split_first()
+                .and_then(|(first, rest)| Some((first.parse::<usize>().ok()?, rest)))
+            {
+                Some((index, rest)) => elements.get(index).is_some_and(|element| inner(element, rest)),
+                None => elements.iter().any(|element| inner(element, path)),
+            };
+        }
+        if !json.starts_with('{') {
+            return path.is_empty() && equals(json, &self.value);
+        }
+        let members: HashMap<Cow<'_, str>, &RawValue> = serde_json::from_str(json).unwrap_or_default();
+        match path.split_first().and_then(|(first, rest)| Some((members.get(first.as_str())?, rest))) {
+            Some((member, rest)) => inner(member, rest),
+            // Avro wraps the value of a union in an object that names its type.
+            None => {
+                has_schema
+                    && depth < DEPTH_MAX
+                    && members.len() == 1
+                    && members.values().any(|member| inner(member, path))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests {
+    use super::*;
+    use klamm_protocol::batch::{BatchBuilder, BatchView};
+    use klamm_registry::SchemaId;
+    use klamm_tools::registry_client::Decoded;
+
+    fn accepts(query: &str, value: &str, has_schema: bool) -> bool {
+        let headers: [(&str, Option<&[u8]>); 1] = [("trace", Some(b"abc=1"))];
+        let stored = if has_schema { "\0\0\0\0\x01" } else { value };
+        let batch = BatchBuilder::new()
+            .record_with_headers(5_000, Some(b"alice"), Some(stored.as_bytes()), &headers)
+            .build();
+        let record = BatchView::first(&batch).unwrap().records().unwrap().next().unwrap().unwrap();
+        let decoded = has_schema.then(|| Ok(Decoded { id: SchemaId::Id(1), json: value.to_owned() }));
+        let filter = Filter::parse(&Form::parse(query.as_bytes()).unwrap(), 10_000).unwrap();
+        filter.accepts(&Read { record, key: None, value: decoded })
+    }
+
+    #[test]
+    fn each_condition_selects_and_all_must_hold() {
+        let value = r#"{"name": "J\u00f6rg", "n": 1.50, "id": 9007199254740993, "items": [{"sku": "a"}, {"sku": "b"}], "x": null}"#;
+        let found = "q=ALICE q=abc q=jörg key=alice header=trace header=trace%3Dabc%3D1 since=5s until=4s field=name%3DJörg \
+                     field=n%3D1.5 field=id%3D9007199254740993 field=items.sku%3Db field=items.0.sku%3Da field=x%3Dnull";
+        let missed = "q=a.ice key=ali header=trace%3Dabc header=abc since=4s until=5s field=id%3D9007199254740992 \
+                      field=items.0.sku%3Db field=sku%3Da field=y%3Dnull q=alice&key=bob";
+        for (queries, expected) in [(found, true), (missed, false)] {
+            for query in queries.split_whitespace() {
+                assert_eq!(accepts(query, value, false), expected, "{query}");
+            }
+        }
+    }
+
+    #[test]
+    fn decoded_records_are_searched_through_their_unions() {
+        let value = r#"{"customer": {"shop.Customer": {"country": {"string": "DE"}}}}"#;
+        assert!(accepts("field=customer.country%3DDE&q=country", value, true));
+        assert!(!accepts("field=customer.country%3DDE", value, false));
+        assert!(!accepts("field=a%3Db", &format!("{}\"b\"", "[".repeat(100_000)), false));
+    }
+}

@@ -1,0 +1,230 @@
+//! State of a search: the offsets that are left in each partition, and the best records so far.
+//!
+//! A search reads each partition in windows of offsets, from its newest or its oldest end. Every matching record outside
+//! of the ranges that are left is in the result, so a search that continues with those ranges misses and repeats none.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use serde::Serialize;
+
+use super::field::Row;
+use klamm_base::types::{Offset, TimestampMs};
+
+/// Bytes that a window should have at most. A search reports its progress between windows.
+const WINDOW_BYTES: i64 = 32 << 20;
+const WINDOW_GROWTH: i64 = 8;
+
+pub(crate) type Ranges = BTreeMap<i32, Range<Offset>>;
+
+#[derive(Clone, Debug)]
+struct Lane {
+    whole: Range<Offset>,
+    left: Range<Offset>,
+    /// Number of offsets in the next window.
+    window: i64,
+    /// Estimated from the last window; 0 before the first.
+    bytes_per_offset: i64,
+    /// Rank of the last record that was seen. Those that are left rank no better.
+    reached: TimestampMs,
+}
+
+/// What one window held.
+#[derive(Debug, Default)]
+pub(crate) struct Scanned {
+    /// Matching records by offset. If there are more than the limit, at least one more than the limit from the end at
+    /// which the search starts.
+    pub(crate) rows: Vec<Row>,
+    /// Earliest and latest timestamp of all its records.
+    pub(crate) times: Option<(TimestampMs, TimestampMs)>,
+    pub(crate) bytes: usize,
+}
+
+/// Offsets of a partition that were searched, and that are left.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Coverage {
+    pub(crate) partition: i32,
+    pub(crate) searched: Range<Offset>,
+    pub(crate) left: Range<Offset>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Progress {
+    pub(crate) is_newest_first: bool,
+    pub(crate) limit: usize,
+    lanes: BTreeMap<i32, Lane>,
+    /// Records with their ranks, the best first. A rank is the timestamp, negated for the newest first, and raised
+    /// where needed to keep the order of offsets.
+    rows: Vec<(TimestampMs, Row)>,
+    /// Partition of the last window.
+    turn: i32,
+    pub(crate) bytes: usize,
+}
+
+impl Progress {
+    pub(crate) fn new(ranges: Ranges, is_newest_first: bool, limit: usize) -> Self {
+        let window = i64::try_from(limit).unwrap_or(1).max(1);
+        let lane = |range: Range<Offset>| {
+            let range = range.start..range.end.max(range.start);
+            Lane { whole: range.clone(), left: range, window, bytes_per_offset: 0, reached: TimestampMs::MIN }
+        };
+        let lanes = ranges.into_iter().map(|(partition, range)| (partition, lane(range))).collect();
+        Self { is_newest_first, limit, lanes, rows: Vec::new(), turn: -1, bytes: 0 }
+    }
+
+    /// The next partition and offsets to read, with their estimated size; `None` once no other record can be in the result.
+    pub(crate) fn next(&self) -> Option<(i32, Range<Offset>, i64)> {
+        let cutoff = self.rows.last().filter(|_| self.rows.len() >= self.limit).map(|(rank, _)| *rank);
+        let mut lanes = self.lanes.range(self.turn + 1..).chain(self.lanes.range(..=self.turn));
+        let (partition, Lane { left, window, bytes_per_offset, .. }) = lanes
+            .find(|(_, lane)| !lane.left.is_empty() && cutoff.is_none_or(|cutoff| lane.reached < cutoff))?;
+        let window = (*window).min(left.end - left.start);
+        let range =
+            if self.is_newest_first { left.end - window..left.end } else { left.start..left.start + window };
+        Some((*partition, range, window.saturating_mul(*bytes_per_offset)))
+    }
+
+    /// Adds the window that [`Self::next`] named.
+    pub(crate) fn add(&mut self, partition: i32, window: &Range<Offset>, mut scanned: Scanned) {
+        let is_newest_first = self.is_newest_first;
+        let rank =
+            |timestamp: TimestampMs| if is_newest_first { timestamp.saturating_neg() } else { timestamp };
+        let Some(lane) = self.lanes.get_mut(&partition) else { return };
+        (self.turn, self.bytes) = (partition, self.bytes + scanned.bytes);
+        if is_newest_first {
+            lane.left.end = window.start;
+            scanned.rows.reverse();
+        } else {
+            lane.left.start = window.end;
+        }
+        lane.bytes_per_offset =
+            (i64::try_from(scanned.bytes).unwrap_or(0) / (window.end - window.start).max(1)).max(1);
+        lane.window =
+            lane.window.saturating_mul(WINDOW_GROWTH).min(WINDOW_BYTES / lane.bytes_per_offset).max(1);
+        for row in scanned.rows {
+            lane.reached = lane.reached.max(rank(row.timestamp));
+            self.rows.push((lane.reached, row));
+        }
+        if let Some((earliest, latest)) = scanned.times {
+            lane.reached = lane.reached.max(rank(earliest)).max(rank(latest));
+        }
+        // Stable, so that equal ranks keep the order of offsets.
+        self.rows.sort_by_key(|(rank, _)| *rank);
+        for (_, row) in self.rows.split_off(self.limit.min(self.rows.len())) {
+            let Some(lane) = self.lanes.get_mut(&row.partition) else { continue };
+            if is_newest_first {
+                lane.left.end = lane.left.end.max(row.offset + 1);
+            } else {
+                lane.left.start = lane.left.start.min(row.offset);
+            }
+        }
+    }
+
+    pub(crate) fn rows(&self) -> impl ExactSizeIterator<Item = &Row> {
+        self.rows.iter().map(|(_, row)| row)
+    }
+
+    pub(crate) fn coverage(&self) -> Vec<Coverage> {
+        let of = |(partition, Lane { whole, left, .. }): (&i32, &Lane)| Coverage {
+            partition: *partition,
+            searched: if self.is_newest_first { left.end..whole.end } else { whole.start..left.start },
+            left: left.clone(),
+        };
+        self.lanes.iter().map(of).collect()
+    }
+}
+
+/// Writes ranges as `0:10-20,1:0-5`, without the empty ones.
+pub(crate) fn write_ranges<'a>(ranges: impl Iterator<Item = (i32, &'a Range<Offset>)>) -> String {
+    let ranges = ranges.filter(|(_, range)| !range.is_empty());
+    ranges
+        .map(|(partition, range)| format!("{partition}:{}-{}", range.start, range.end))
+        .collect::<Vec<_>>()
+        .join(",")
+}
+
+pub(crate) fn parse_ranges(text: &str) -> Option<Ranges> {
+    let ranges = text.split(',').map(|range| {
+        let (partition, offsets) = range.split_once(':')?;
+        let (start, end) = offsets.split_once('-')?;
+        Some((partition.parse().ok()?, start.parse().ok()?..end.parse().ok()?))
+    });
+    ranges.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::field::Field;
+    use super::*;
+
+    /// Timestamps by partition and offset.
+    type Log = Vec<Vec<TimestampMs>>;
+
+    /// Runs a search for at most `windows`, and returns its records and the ranges that are left.
+    fn search(
+        log: &Log,
+        mut progress: Progress,
+        every: usize,
+        windows: usize,
+    ) -> (Vec<(i32, Offset, TimestampMs)>, String) {
+        for _ in 0..windows {
+            let Some((partition, window, _)) = progress.next() else { break };
+            let records = (0..).zip(&log[usize::try_from(partition).unwrap_or(0)]).step_by(every);
+            let null = Field::new(None, None, 0);
+            let rows = records.filter(|(offset, _)| window.contains(offset)).map(|(offset, timestamp)| Row {
+                partition,
+                offset,
+                timestamp: *timestamp,
+                transaction: None,
+                key: null.clone(),
+                value: null.clone(),
+                headers: Vec::new(),
+                header_count: 0,
+            });
+            progress.add(partition, &window, Scanned { rows: rows.collect(), times: None, bytes: 1_000 });
+        }
+        let coverage = progress.coverage();
+        let left = write_ranges(coverage.iter().map(|one| (one.partition, &one.left)));
+        (progress.rows().map(|row| (row.partition, row.offset, row.timestamp)).collect(), left)
+    }
+
+    #[test]
+    fn pages_have_every_record_once_wherever_a_search_stops() {
+        let ordered: Log =
+            vec![(0..90).map(|at| at * 3).collect(), Vec::new(), (0..40).map(|at| 200 + at).collect()];
+        let unordered: Log = vec![
+            (0..70).map(|at| at * 37 % 50).collect(),
+            vec![7; 33],
+            vec![TimestampMs::MIN, TimestampMs::MAX],
+        ];
+        let cases = [true, false].into_iter().flat_map(|newest| [1, 7].map(|every| (newest, every)));
+        for (is_newest_first, every) in cases {
+            for (log, windows) in [&ordered, &unordered]
+                .into_iter()
+                .flat_map(|log| [1, 2, 5, usize::MAX].map(|windows| (log, windows)))
+            {
+                let whole = (0..)
+                    .zip(log)
+                    .map(|(partition, times)| (partition, 0..i64::try_from(times.len()).unwrap_or(0)));
+                let (mut ranges, mut found) = (Some(whole.collect()), Vec::new());
+                while let Some(left) = ranges {
+                    let (rows, left) = search(log, Progress::new(left, is_newest_first, 5), every, windows);
+                    assert!(rows.len() <= 5);
+                    found.extend(rows);
+                    ranges = parse_ranges(&left);
+                }
+                if log == &ordered && windows == usize::MAX {
+                    assert!(
+                        found.is_sorted_by_key(|(.., at)| if is_newest_first { -at } else { *at }),
+                        "{found:?}"
+                    );
+                }
+                found.sort_unstable();
+                let all = (0..).zip(log).flat_map(|(partition, times)| {
+                    (0..).zip(times).step_by(every).map(move |(offset, at)| (partition, offset, *at))
+                });
+                assert_eq!(found, all.collect::<Vec<_>>(), "{is_newest_first} {every} {windows}");
+            }
+        }
+    }
+}

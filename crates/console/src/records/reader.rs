@@ -1,0 +1,220 @@
+//! Fetches the batches of a partition, each with the outcome of its transaction.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
+use kafka_protocol::messages::{BrokerId, FetchRequest, TopicName};
+use serde::Serialize;
+use uuid::Uuid;
+
+use crate::query::topics::Topic;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, Offset, TopicPartition};
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::{Failure, check};
+use klamm_client::offsets::{EARLIEST, list_offsets};
+use klamm_client::text;
+use klamm_protocol::batch::{BatchError, BatchView, batch_length};
+
+/// Size of a fetch.
+pub(crate) const FETCH_BYTES_MAX: i32 = 4 << 20;
+/// Time that a fetch waits for records that are known to exist. A new leader's high watermark may be behind.
+const WAIT_MS: i32 = 1_000;
+
+/// Outcome of a record's transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Outcome {
+    Committed,
+    Aborted,
+    /// At or after the last stable offset: the transaction is open, or follows one that is.
+    Pending,
+}
+
+/// Batches from an offset on, without transaction markers.
+pub(crate) struct Chunk {
+    /// `None` outside of a transaction.
+    pub(crate) batches: Vec<(BatchView, Option<Outcome>)>,
+    /// Offset to continue at. It is always greater than the one that was asked for.
+    pub(crate) next: Offset,
+}
+
+pub(crate) struct Reader {
+    cluster: Arc<Cluster>,
+    topic: Arc<str>,
+    /// A topic that is created again under the same name has another id, so its records are never mixed in.
+    id: Uuid,
+    leaders: HashMap<i32, NodeId>,
+}
+
+pub(crate) fn unreadable(error: &BatchError) -> Failure {
+    Failure::Failed(format!("A batch cannot be read: {error}"))
+}
+
+impl Reader {
+    pub(crate) fn new(cluster: &Arc<Cluster>, topic: &Topic) -> Self {
+        let leaders =
+            topic.partitions.iter().filter_map(|partition| Some((partition.partition, partition.leader?)));
+        Self {
+            cluster: Arc::clone(cluster),
+            topic: topic.name.as_str().into(),
+            id: topic.id,
+            leaders: leaders.collect(),
+        }
+    }
+
+    /// Reads about `bytes` from an offset below the high watermark. Records that retention has deleted are skipped.
+    pub(crate) async fn read(&mut self, partition: i32, from: Offset, bytes: i32) -> Result<Chunk, Failure> {
+        let key = TopicPartition { topic: Arc::clone(&self.topic), partition };
+        let known = self.leaders.get(&partition).copied();
+        if let Some(leader) = known {
+            match self.read_at(leader, &key, from, bytes).await {
+                Err(failure) if failure.is_temporary() => {}
+                read => return read,
+            }
+        }
+        let (leader, chunk) = (self.cluster.retry(|| async {
+            let leader = self.cluster.leader(&key).await?;
+            Ok((leader, self.read_at(leader, &key, from, bytes).await?))
+        }))
+        .await?;
+        self.leaders.insert(partition, leader);
+        Ok(chunk)
+    }
+
+    async fn read_at(
+        &self,
+        leader: NodeId,
+        key: &TopicPartition,
+        from: Offset,
+        bytes: i32,
+    ) -> Result<Chunk, Failure> {
+        // Only a fetch of committed records lists the aborted transactions.
+        let (mut is_stable, mut wait_ms) = (true, 0);
+        loop {
+            let (data, is_throttled) =
+                self.fetch(leader, (key.partition, from, bytes), is_stable, wait_ms).await?;
+            if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+                let start =
+                    list_offsets(&self.cluster, [(key.clone(), EARLIEST)]).await?.remove(key).transpose()?;
+                if let Some(start) = start.filter(|start| start.offset > from) {
+                    return Ok(Chunk { batches: Vec::new(), next: start.offset });
+                }
+            }
+            check(data.error_code, None)?;
+            let is_beyond_stable = data.last_stable_offset <= from;
+            if let Some(chunk) = split(data, from, is_stable).map_err(|error| unreadable(&error))? {
+                return Ok(chunk);
+            }
+            // The response to a throttled fetch is empty, and the broker delays the next one.
+            match (is_throttled, is_stable && is_beyond_stable, wait_ms) {
+                (true, ..) => {}
+                (false, true, _) => is_stable = false,
+                (false, false, 0) => wait_ms = WAIT_MS,
+                (false, false, _) => {
+                    return Err(Failure::Failed(format!("{key} returned no records at offset {from}.")));
+                }
+            }
+        }
+    }
+
+    /// Also returns whether the user is throttled.
+    async fn fetch(
+        &self,
+        leader: NodeId,
+        (partition, from, bytes): (i32, Offset, i32),
+        reads_committed: bool,
+        wait_ms: i32,
+    ) -> Result<(PartitionData, bool), Failure> {
+        let wanted = FetchPartition::default()
+            .with_partition(partition)
+            .with_fetch_offset(from)
+            .with_partition_max_bytes(bytes);
+        let topic = FetchTopic::default()
+            .with_topic(TopicName(text(&self.topic)))
+            .with_topic_id(self.id)
+            .with_partitions(vec![wanted]);
+        let request = FetchRequest::default()
+            .with_replica_id(BrokerId(-1))
+            .with_max_wait_ms(wait_ms)
+            .with_min_bytes(1)
+            .with_max_bytes(bytes)
+            .with_isolation_level(i8::from(reads_committed))
+            .with_session_epoch(-1)
+            .with_topics(vec![topic]);
+        let response = self.cluster.ask_node(leader, request).await?;
+        check(response.error_code, None)?;
+        let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+        Ok((
+            data.unwrap_or_else(|| PartitionData::default().with_last_stable_offset(Offset::MAX)),
+            response.throttle_time_ms > 0,
+        ))
+    }
+}
+
+/// `None` if the response has no whole batch that reaches `from`.
+fn split(data: PartitionData, from: Offset, is_stable: bool) -> Result<Option<Chunk>, BatchError> {
+    let mut rest = data.records.unwrap_or_default();
+    let mut aborted = data.aborted_transactions.unwrap_or_default();
+    aborted.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
+    let mut aborting = std::collections::HashSet::new();
+    let mut chunk = Chunk { batches: Vec::new(), next: from };
+    while let Some(length) = batch_length(&rest)? {
+        let batch = BatchView::first(&rest.split_to(length))?;
+        chunk.next = chunk.next.max(batch.last_offset().saturating_add(1));
+        let has_begun =
+            |transaction: &mut AbortedTransaction| transaction.first_offset <= batch.last_offset();
+        aborting.extend(
+            std::iter::from_fn(|| aborted.pop_if(has_begun)).map(|transaction| transaction.producer_id.0),
+        );
+        if batch.is_control() {
+            aborting.remove(&batch.producer_id());
+            continue;
+        }
+        let outcome = match (is_stable, aborting.contains(&batch.producer_id())) {
+            (false, _) => Outcome::Pending,
+            (true, true) => Outcome::Aborted,
+            (true, false) => Outcome::Committed,
+        };
+        let outcome = batch.is_transactional().then_some(outcome);
+        chunk.batches.push((batch, outcome));
+    }
+    Ok((chunk.next > from).then_some(chunk))
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests {
+    use kafka_protocol::messages::ProducerId;
+
+    use super::*;
+    use klamm_protocol::batch::{BatchBuilder, CONTROL_ABORT, TRANSACTIONAL, control_key};
+
+    #[test]
+    fn only_the_batches_of_an_aborted_transaction_are_marked() {
+        let of = |producer, offset| {
+            BatchBuilder::new().base_offset(offset).producer(producer, 0, 0).attributes(TRANSACTIONAL)
+        };
+        let record = |producer, offset| of(producer, offset).record(0, None, Some(b"v")).build();
+        let marker = of(7, 3).control().record(0, Some(&control_key(CONTROL_ABORT)), Some(&[0; 6])).build();
+        let plain = BatchBuilder::new().base_offset(5).record(0, None, None).build();
+        let cut_off = record(7, 6).slice(..20);
+        let records =
+            [record(7, 0), record(8, 1), record(7, 2), marker, record(7, 4), plain, cut_off].concat();
+        let aborted = AbortedTransaction::default().with_producer_id(ProducerId(7)).with_first_offset(2);
+        let data = PartitionData::default()
+            .with_records(Some(records.into()))
+            .with_aborted_transactions(Some(vec![aborted]));
+        let outcomes = |is_stable| {
+            let chunk = split(data.clone(), 0, is_stable).unwrap().unwrap();
+            assert_eq!(chunk.next, 6);
+            chunk.batches.into_iter().map(|(_, outcome)| outcome).collect::<Vec<_>>()
+        };
+        let (committed, pending) = (Some(Outcome::Committed), Some(Outcome::Pending));
+        assert_eq!(outcomes(true), [committed, committed, Some(Outcome::Aborted), committed, None]);
+        assert_eq!(outcomes(false), [pending, pending, pending, pending, None]);
+        assert!(split(data, 6, true).unwrap().is_none());
+    }
+}

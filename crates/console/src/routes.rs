@@ -1,0 +1,209 @@
+//! Maps requests to pages and actions.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, Method, StatusCode};
+use axum::response::{Html, IntoResponse, Response};
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use serde_json::json;
+
+use crate::error::{Error, Result};
+use crate::form::{Form, name_in};
+use crate::pages::{clients, cluster, group, groups, lab, overview, schemas, search, sql, topic, topics};
+use crate::session::Session;
+use crate::ui::layout::{self, Done, Frame, Section};
+use crate::visit::{Visit, json_response};
+use crate::{Console, assets, browser};
+use klamm_activity::CONSOLE_CLIENT_ID;
+use klamm_client::client_config::{ClientConfig, Properties};
+
+/// Size of a request's body.
+const BODY_BYTES_MAX: usize = 4 << 20;
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Length of a name in a path, in bytes: that of a string in Kafka's protocol.
+const NAME_BYTES_MAX: usize = 32_767;
+/// Timeout of a Kafka request, and the time for its retries. A page shows what it has instead of waiting for a failover.
+const PAGE_PATIENCE: (i64, Duration) = (5_000, Duration::from_secs(2));
+const ACTION_PATIENCE: (i64, Duration) = (30_000, Duration::from_secs(15));
+
+/// True if the path belongs to the console.
+pub fn has_path(path: &str) -> bool {
+    let first = path.split('/').nth(1).unwrap_or_default();
+    matches!(path, "/" | "/lab" | "/new-topic" | "/clients" | "/refused" | "/search" | "/sql")
+        || matches!(first, "assets" | "topics" | "groups" | "schemas" | "cluster")
+}
+
+fn accepts_json(headers: &HeaderMap) -> bool {
+    let accept = browser::text(headers, "accept").unwrap_or_default();
+    (accept.contains("application/json") || browser::has_json_body(headers)) && !accept.contains("text/html")
+}
+
+fn wants_json(parts: &Parts) -> bool {
+    accepts_json(&parts.headers)
+        || parts.uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "format=json"))
+}
+
+/// Response to a request that the node has not admitted. It needs no assets, as those would be refused too.
+pub fn refusal(parts: &Parts, status: StatusCode, message: &str) -> Response {
+    browser::protect(if wants_json(parts) {
+        json_response(status, &json!({"error": message}))
+    } else {
+        (status, format!("{message}\n")).into_response()
+    })
+}
+
+impl Console {
+    /// Serves a request for one of [its paths](has_path).
+    pub async fn respond(self: &Arc<Self>, parts: &Parts, body: Body, session: Arc<dyn Session>) -> Response {
+        let served = self.serve(parts, body, Arc::clone(&session)).await;
+        browser::protect(served.unwrap_or_else(|error| {
+            if wants_json(parts) {
+                return json_response(error.status, &json!({"error": error.message}));
+            }
+            let frame = Frame {
+                section: Section::of_path(parts.uri.path()),
+                title: error.status.canonical_reason().unwrap_or("Error"),
+                node: self.node.id,
+                user: session.user(),
+                is_read_only: self.is_read_only,
+                has_lab: session.lab().is_some(),
+                done: None,
+                warnings: Vec::new(),
+            };
+            (error.status, Html(layout::error(&frame, &error.message).into_string())).into_response()
+        }))
+    }
+
+    pub(crate) fn require_writable(&self) -> Result<()> {
+        if self.is_read_only {
+            return Err(Error::forbidden(
+                "This console is read-only. Start klamm with --console on to allow changes.",
+            ));
+        }
+        Ok(())
+    }
+
+    async fn serve(
+        self: &Arc<Self>,
+        parts: &Parts,
+        body: Body,
+        session: Arc<dyn Session>,
+    ) -> Result<Response> {
+        browser::check_origin(&parts.method, &parts.headers)?;
+        let is_action = parts.method == Method::POST;
+        if !is_action && ![Method::GET, Method::HEAD].contains(&parts.method) {
+            return Err(Error::new(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "The console takes GET and POST requests.",
+            ));
+        }
+        let path = parts.uri.path();
+        if let Some(name) = path.strip_prefix("/assets/").filter(|_| !is_action) {
+            return assets::get(name);
+        }
+        let names = path.split('/').skip(1).map(name_in).collect::<Result<Vec<_>>>()?;
+        if names.iter().any(|name| name.len() > NAME_BYTES_MAX) {
+            return Err(Error::invalid("A name in the address is too long."));
+        }
+        let mut form = Form::parse(parts.uri.query().unwrap_or_default().as_bytes())?;
+        if form.text("format") == "json" {
+            form.take("format");
+        }
+        let done = form.take("done").and_then(|name| Done::named(&name));
+        if is_action {
+            self.require_writable()?;
+            form.only(&[])?;
+            form = receive(&parts.headers, body).await?;
+        }
+        let mut config = ClientConfig::new(&Properties::new(), CONSOLE_CLIENT_ID)?;
+        (config.request_timeout_ms, config.api_timeout) =
+            if is_action { ACTION_PATIENCE } else { PAGE_PATIENCE };
+        let host = browser::text(&parts.headers, "host").and_then(|text| text.parse::<Authority>().ok());
+        let visit = Arc::new(Visit {
+            console: Arc::clone(self),
+            cluster: session.connect(config).await?,
+            session,
+            path: path.to_owned(),
+            form,
+            host: host.as_ref().map_or("localhost", Authority::host).to_owned(),
+            wants_json: wants_json(parts),
+            done,
+            warnings: Mutex::default(),
+        });
+        let names: Vec<&str> = names.iter().map(|name| &**name).collect();
+        let found = if is_action { action(&visit, &names) } else { page(&visit, &names) };
+        found.ok_or_else(|| Error::not_found("There is no such page."))?.await
+    }
+}
+
+async fn receive(headers: &HeaderMap, body: Body) -> Result<Form> {
+    let received = tokio::time::timeout(BODY_TIMEOUT, axum::body::to_bytes(body, BODY_BYTES_MAX)).await;
+    let received =
+        received.map_err(|_| Error::new(StatusCode::REQUEST_TIMEOUT, "The body did not arrive in time."))?;
+    let body = received.map_err(|_| {
+        let message = format!("The body is incomplete, or larger than {BODY_BYTES_MAX} bytes. Use a Kafka client for larger records.");
+        Error::new(StatusCode::PAYLOAD_TOO_LARGE, message)
+    })?;
+    if browser::has_json_body(headers) { Form::from_json(&body) } else { Form::parse(&body) }
+}
+
+type Pending<'a> = Option<BoxFuture<'a, Result<Response>>>;
+
+fn page<'a>(visit: &'a Arc<Visit>, names: &'a [&'a str]) -> Pending<'a> {
+    Some(match *names {
+        [""] => overview::page(visit).boxed(),
+        ["search"] => search::page(visit).boxed(),
+        ["topics"] => topics::list(visit).boxed(),
+        ["new-topic"] => topics::form(visit).boxed(),
+        ["topics", name] => topic::records::page(visit, name).boxed(),
+        ["topics", name, "search"] => topic::records::search_events(visit, name).boxed(),
+        ["topics", name, "tail"] => topic::records::tail_events(visit, name).boxed(),
+        ["topics", name, "download"] => topic::download::records(visit, name).boxed(),
+        ["topics", name, "partitions"] => topic::partitions(visit, name).boxed(),
+        ["topics", name, "groups"] => topic::groups(visit, name).boxed(),
+        ["topics", name, "settings"] => topic::settings::page(visit, name).boxed(),
+        ["topics", name, "produce"] => topic::produce::form(visit, name).boxed(),
+        ["topics", name, partition, offset] => topic::record::page(visit, [name, partition, offset]).boxed(),
+        ["topics", name, partition, offset, part @ ("key" | "value")] => {
+            topic::download::part(visit, [name, partition, offset], part).boxed()
+        }
+        ["groups"] => groups::list(visit).boxed(),
+        ["groups", id] => group::page(visit, id).boxed(),
+        ["groups", id, "reset"] => group::reset::preview(visit, id).boxed(),
+        ["clients"] => clients::connected(visit).boxed(),
+        ["refused"] => clients::refused(visit).boxed(),
+        ["schemas"] => schemas::list(visit).boxed(),
+        ["schemas", subject] => schemas::subject(visit, subject).boxed(),
+        ["cluster"] => cluster::nodes::page(visit).boxed(),
+        ["cluster", "transactions"] => cluster::transactions(visit).boxed(),
+        ["cluster", "acls"] => cluster::acls(visit).boxed(),
+        ["cluster", "quotas"] => cluster::quotas(visit).boxed(),
+        ["cluster", "nodes", id] => cluster::configuration(visit, id).boxed(),
+        ["sql"] => sql::page(visit).boxed(),
+        ["lab"] => lab::page(visit).boxed(),
+        _ => return None,
+    })
+}
+
+fn action<'a>(visit: &'a Arc<Visit>, names: &'a [&'a str]) -> Pending<'a> {
+    Some(match *names {
+        ["topics"] => topics::create(visit).boxed(),
+        ["topics", name, "produce"] => topic::produce::send(visit, name).boxed(),
+        ["topics", name, "settings"] => topic::settings::alter(visit, name).boxed(),
+        ["topics", name, "partitions"] => topic::settings::add_partitions(visit, name).boxed(),
+        ["topics", name, "empty"] => topic::settings::empty(visit, name).boxed(),
+        ["topics", name, "delete"] => topic::settings::delete(visit, name).boxed(),
+        ["topics", name, partition, offset, "resend"] => {
+            topic::produce::resend(visit, [name, partition, offset]).boxed()
+        }
+        ["groups", id, "reset"] => group::reset::apply(visit, id).boxed(),
+        ["groups", id, "delete"] => group::delete(visit, id).boxed(),
+        ["lab"] => lab::change(visit).boxed(),
+        _ => return None,
+    })
+}

@@ -1,0 +1,59 @@
+//! What the console needs from the node that serves it.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+
+use klamm_base::types::{NodeId, TimestampMs};
+use klamm_client::client_config::ClientConfig;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::Failure;
+use klamm_security::acl::{Operation, ResourceType};
+use klamm_tools::registry_client::InProcess;
+
+/// Facts about the node that do not change.
+#[derive(Clone, Debug, Default)]
+pub struct NodeInfo {
+    pub id: NodeId,
+    pub listeners: Vec<Listener>,
+}
+
+/// Listener for clients.
+#[derive(Clone, Debug, Default)]
+pub struct Listener {
+    pub name: String,
+    /// `None` if it accepts connections at every address of the machine.
+    pub host: Option<String>,
+    pub port: u16,
+    /// Value of `security.protocol`.
+    pub protocol: &'static str,
+    /// SASL mechanisms.
+    pub mechanisms: Vec<&'static str>,
+}
+
+/// The user of one request.
+pub trait Session: Send + Sync {
+    /// `None` on a broker without logins.
+    fn user(&self) -> Option<&str>;
+
+    /// Creates a client that acts as the user.
+    fn connect(&self, config: ClientConfig) -> BoxFuture<'_, Result<Arc<Cluster>, Failure>>;
+
+    /// True if the node's ACLs allow the operation. It only avoids requests and buttons that would be denied.
+    fn may(&self, operation: Operation, resource: (ResourceType, &str)) -> bool;
+
+    /// The built-in schema registry, if there is one that the user may use.
+    fn registry(&self) -> Option<Arc<dyn InProcess>>;
+
+    /// The lab, if the node has one that the user may use.
+    fn lab(&self) -> Option<&dyn LabApi>;
+
+    /// Real time.
+    fn now_ms(&self) -> TimestampMs;
+}
+
+/// HTTP API of the lab.
+pub trait LabApi: Send + Sync {
+    /// Returns the status and the body of the response.
+    fn call(&self, method: &'static str, path: String, body: String) -> BoxFuture<'_, (u16, Vec<u8>)>;
+}

@@ -1,0 +1,110 @@
+//! Line charts as SVG.
+
+use std::fmt::Write as _;
+
+use maud::{Markup, html};
+
+use super::format::{UNKNOWN, duration};
+use klamm_base::types::TimestampMs;
+
+/// Size of the coordinate system. The style sheet stretches it.
+const WIDTH: f64 = 600.0;
+const HEIGHT: f64 = 100.0;
+/// Shortest time span of a chart.
+const SPAN_MS_MIN: i64 = 60_000;
+/// Points of a sparkline.
+const SPARKLINE_POINTS: usize = 20;
+
+/// Values over time, the oldest first.
+pub(crate) type Points = [(TimestampMs, f64)];
+
+/// The lowest of 1, 2 and 5 times a power of ten that is at least the value.
+fn axis_end(value: f64) -> f64 {
+    let power = 10_f64.powf(value.max(1.0).log10().floor());
+    [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power).find(|end| *end >= value).unwrap_or(10.0 * power)
+}
+
+/// Draws the points that lie within `span_ms` before `end_ms`.
+fn line(points: &Points, end_ms: TimestampMs, span_ms: i64, top: f64, is_filled: bool) -> Markup {
+    let x = |at_ms: TimestampMs| WIDTH * (1.0 - end_ms.saturating_sub(at_ms) as f64 / span_ms as f64);
+    let mut path = String::new();
+    for (at_ms, value) in points {
+        let _ = write!(path, "{:.0},{:.0} ", x(*at_ms), HEIGHT * (1.0 - value / top));
+    }
+    html! {
+        @if let (true, Some(first), Some(last)) = (is_filled, points.first(), points.last()) {
+            polygon points=(format!("{:.0},{HEIGHT} {path}{:.0},{HEIGHT}", x(first.0), x(last.0))) {}
+        }
+        polyline points=(path) {}
+    }
+}
+
+/// End and length of the time axis, and the end of the value axis.
+fn axes<'a>(points: impl Iterator<Item = &'a (TimestampMs, f64)> + Clone) -> (TimestampMs, i64, f64) {
+    let times = points.clone().map(|(at_ms, _)| *at_ms);
+    let (start_ms, end_ms) = (times.clone().min().unwrap_or(0), times.max().unwrap_or(0));
+    (
+        end_ms,
+        end_ms.saturating_sub(start_ms).max(SPAN_MS_MIN),
+        axis_end(points.fold(0.0, |top, (_, value)| value.max(top))),
+    )
+}
+
+/// Chart of one or two named series, with their latest values.
+pub(crate) fn chart(title: &str, series: &[(&str, &Points)], show: fn(f64) -> String) -> Markup {
+    let (end_ms, span_ms, top) = axes(series.iter().flat_map(|(_, points)| points.iter()));
+    let has_lines = series.iter().any(|(_, points)| points.len() > 1);
+    html! {
+        section.card.chart {
+            h2 { (title) }
+            dl.legend {
+                @for (index, (name, points)) in series.iter().enumerate() {
+                    div class={ "series-" (index) } {
+                        dt { (name) }
+                        dd { (points.last().map_or(UNKNOWN.to_owned(), |(_, value)| show(*value))) }
+                    }
+                }
+            }
+            @if has_lines {
+                div.plot {
+                    span.top { (show(top)) }
+                    svg viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } preserveAspectRatio="none" role="img"
+                        aria-label={ (title) " over the last " (duration(span_ms)) } {
+                        path.grid d="M0 0H600M0 50H600M0 100H600" {}
+                        @for (index, (_, points)) in series.iter().enumerate() {
+                            g class={ "series-" (index) } { (line(points, end_ms, span_ms, top, true)) }
+                        }
+                    }
+                    div.times { span { (duration(span_ms)) " ago" } span { "now" } }
+                }
+            } @else {
+                p.plot.waiting { "No history yet" }
+            }
+        }
+    }
+}
+
+/// Small chart without axes, for a row of a table.
+pub(crate) fn sparkline(points: &Points) -> Markup {
+    let points = &points[points.len().saturating_sub(SPARKLINE_POINTS)..];
+    let (end_ms, span_ms, top) = axes(points.iter());
+    html! {
+        @if points.len() > 1 {
+            svg.sparkline.series-0 viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } preserveAspectRatio="none" aria-hidden="true" {
+                (line(points, end_ms, span_ms, top, false))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_axis_ends_at_a_round_value_above_all_points() {
+        assert_eq!([0.0, 1.0, 1.1, 42.0, 5_001.0].map(axis_end), [1.0, 1.0, 2.0, 50.0, 10_000.0]);
+        let drawn = sparkline(&[(0, 0.0), (30_000, 5.0), (60_000, 10.0)]).into_string();
+        assert!(drawn.contains("points=\"0,100 300,50 600,0 \""), "{drawn}");
+    }
+}

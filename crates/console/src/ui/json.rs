@@ -1,0 +1,68 @@
+//! JSON, indented and highlighted. Unlike a parser, this keeps the order of keys, duplicates and the digits of numbers.
+
+use std::sync::LazyLock;
+
+use maud::{Markup, html};
+use regex::Regex;
+
+/// Deeper levels are not indented further, which bounds the growth of the text.
+const DEPTH_MAX: usize = 12;
+
+/// A string, which may be cut off, a punctuation mark, or another literal.
+static TOKEN: LazyLock<Option<Regex>> =
+    LazyLock::new(|| Regex::new(r#""(?:[^"\\]|\\.)*"?|[\[\]{},:]|[^\[\]{},:"\t\n\r ]+"#).ok());
+
+/// Tokens of valid JSON, or of its start, each with the white space before it.
+fn tokens(json: &str) -> Vec<(String, &str)> {
+    let (mut depth, mut previous) = (0_usize, "");
+    let found = TOKEN.iter().flat_map(|token| token.find_iter(json));
+    let spaced = found.map(|token| {
+        let token = token.as_str();
+        let (has_opened, closes) = (matches!(previous, "{" | "["), matches!(token, "}" | "]"));
+        depth = (depth + usize::from(has_opened)).saturating_sub(usize::from(closes));
+        let space = if has_opened != closes || previous == "," {
+            format!("\n{}", "  ".repeat(depth.min(DEPTH_MAX)))
+        } else {
+            " ".repeat(usize::from(previous == ":"))
+        };
+        previous = token;
+        (space, token)
+    });
+    spaced.collect()
+}
+
+pub(crate) fn indented(json: &str) -> String {
+    tokens(json).iter().flat_map(|(space, token)| [space.as_str(), token]).collect()
+}
+
+pub(crate) fn highlighted(json: &str) -> Markup {
+    let tokens = tokens(json);
+    html! {
+        @for (index, (space, token)) in tokens.iter().enumerate() {
+            (space)
+            @if tokens.get(index + 1).is_some_and(|(_, next)| *next == ":") {
+                b { (token) }
+            } @else if token.starts_with('"') {
+                span { (token) }
+            } @else if matches!(*token, "{" | "}" | "[" | "]" | "," | ":") {
+                (token)
+            } @else {
+                i { (token) }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_white_space_changes() {
+        let json = r#"{"z":1.10,"z" : [{},"a\"{, "],"big":123456789012345678901234567890}"#;
+        let expected = "{\n  \"z\": 1.10,\n  \"z\": [\n    {},\n    \"a\\\"{, \"\n  ],\n  \"big\": 123456789012345678901234567890\n}";
+        assert_eq!(indented(json), expected);
+        assert!(indented(&"[".repeat(1_000)).len() < 1_000 * (2 * DEPTH_MAX + 2));
+        assert_eq!(highlighted(r#"["<a>"#).into_string(), "[\n  <span>&quot;&lt;a&gt;</span>");
+    }
+}

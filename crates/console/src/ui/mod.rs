@@ -1,0 +1,217 @@
+//! Parts of pages. maud escapes all text, and nothing here inserts unescaped data.
+
+pub(crate) mod chart;
+pub(crate) mod format;
+pub(crate) mod json;
+pub(crate) mod layout;
+
+use maud::{Markup, html};
+use serde::Serialize;
+
+use crate::error::Result;
+use crate::form::{group_path, topic_path};
+use crate::visit::Visit;
+use format::number;
+
+/// Rows of a table on one page.
+const PAGE_ROWS: usize = 100;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Tone {
+    #[serde(rename = "critical")]
+    Bad,
+    Warning,
+    Info,
+    #[serde(rename = "ok")]
+    Good,
+}
+
+impl Tone {
+    fn class(self) -> &'static str {
+        match self {
+            Self::Bad => "bad",
+            Self::Warning => "warning",
+            Self::Info => "info",
+            Self::Good => "good",
+        }
+    }
+}
+
+pub(crate) fn badge(tone: Tone, text: &str) -> Markup {
+    html! { span class={ "badge " (tone.class()) } { (text) } }
+}
+
+pub(crate) fn callout(tone: Tone, title: &str, body: &Markup) -> Markup {
+    html! { div class={ "callout " (tone.class()) } { strong { (title) } div { (body) } } }
+}
+
+/// Text in which backticks enclose code.
+pub(crate) fn prose(text: &str) -> Markup {
+    html! {
+        @for (index, part) in text.split('`').enumerate() {
+            @if index % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
+}
+
+/// A cause with its fix.
+pub(crate) fn explanation(cause: &str, fix: &str) -> Markup {
+    html! {
+        p { (prose(cause)) }
+        @if !fix.is_empty() { p.fix { b { "Fix: " } (prose(fix)) } }
+    }
+}
+
+/// Title of a page below its parents, each a path and a label, with its actions.
+pub(crate) fn heading(parents: &[(&str, &str)], title: &str, actions: &Markup) -> Markup {
+    html! {
+        div.heading {
+            div {
+                @if !parents.is_empty() {
+                    nav.crumbs aria-label="Breadcrumbs" { @for (path, label) in parents { a href=(path) { (label) } } }
+                }
+                h1 { @if title.is_empty() { i { "(empty name)" } } @else { (title) } }
+            }
+            div.actions { (actions) }
+        }
+    }
+}
+
+pub(crate) fn tabs(current: &str, tabs: &[(String, &str)]) -> Markup {
+    html! {
+        nav.tabs aria-label="Views" {
+            @for (path, label) in tabs {
+                a href=(path) aria-current=[(*label == current).then_some("page")] { (label) }
+            }
+        }
+    }
+}
+
+pub(crate) fn card(title: &str, body: &Markup) -> Markup {
+    html! { section.card { h2 { (title) } (body) } }
+}
+
+pub(crate) fn empty(title: &str, text: &str) -> Markup {
+    html! { div.empty { p.title { (title) } p { (prose(text)) } } }
+}
+
+pub(crate) fn stats(items: &[(&str, Markup)]) -> Markup {
+    html! { dl.stats { @for (label, value) in items { div { dt { (label) } dd { (value) } } } } }
+}
+
+/// A column whose name starts with `#` has numbers.
+pub(crate) fn table(caption: &str, columns: &[&str], rows: &Markup) -> Markup {
+    html! {
+        div.scroll tabindex="0" role="group" aria-label=(caption) {
+            table {
+                caption { (caption) }
+                thead { tr {
+                    @for column in columns {
+                        th.number[column.starts_with('#')] scope="col" { (column.trim_start_matches('#')) }
+                    }
+                } }
+                tbody { (rows) }
+            }
+        }
+    }
+}
+
+/// Text with a button that copies it.
+pub(crate) fn snippet(label: &str, text: &str) -> Markup {
+    html! {
+        div.snippet {
+            pre { (text) }
+            button.small type="button" data-copy aria-label={ "Copy " (label) } { "Copy" }
+        }
+    }
+}
+
+/// Part of the page that refreshes itself. Forms must stay outside, as they would lose their input.
+pub(crate) fn live(visit: &Visit, content: &Markup) -> Markup {
+    html! {
+        div #live hx-get=(visit.url(&[])) hx-trigger="every 3s" hx-select="#live" hx-select-oob="#warnings,#summary"
+            hx-swap="outerMorph ignoreTitle:true" hx-sync="this:drop" { (content) }
+    }
+}
+
+/// Form with a field that filters a list, and more controls.
+pub(crate) fn filter(visit: &Visit, label: &str, more: &Markup) -> Markup {
+    html! {
+        form.toolbar action=(visit.path) {
+            input type="search" name="q" value=(visit.form.text("q")) aria-label=(label) placeholder=(label);
+            (more)
+            button { "Filter" }
+        }
+    }
+}
+
+/// True if one of the texts contains the parameter `q`, ignoring case.
+pub(crate) fn passes_filter(visit: &Visit, texts: &[&str]) -> bool {
+    let Some(wanted) = visit.form.get("q").map(|text| text.trim().to_lowercase()) else { return true };
+    texts.iter().any(|text| text.to_lowercase().contains(&wanted))
+}
+
+/// A text field that keeps the value of the request.
+pub(crate) fn field(visit: &Visit, name: &str, label: &str, placeholder: &str) -> Markup {
+    html! {
+        label { (label) input name=(name) value=(visit.form.text(name)) placeholder=(placeholder) autocomplete="off"; }
+    }
+}
+
+/// A choice among values with their labels, which keeps the value of the request.
+pub(crate) fn select(visit: &Visit, name: &str, label: &str, options: &[(&str, &str)]) -> Markup {
+    html! {
+        label {
+            (label)
+            select name=(name) {
+                @for (value, text) in options { option value=(value) selected[*value == visit.form.text(name)] { (text) } }
+            }
+        }
+    }
+}
+
+/// Why an action failed, above its form.
+pub(crate) fn failure(message: Option<&str>) -> Markup {
+    html! { @if let Some(message) = message { div role="alert" { (callout(Tone::Bad, "That did not work", &html! { (message) })) } } }
+}
+
+pub(crate) fn topic_link(topic: &str) -> Markup {
+    html! { a href=(topic_path(topic)) { (topic) } }
+}
+
+pub(crate) fn group_link(group: &str) -> Markup {
+    html! { a href=(group_path(group)) { @if group.is_empty() { i { "(empty name)" } } @else { (format::clipped(group, 150)) } } }
+}
+
+/// Position of a page in a list.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(crate) struct Paging {
+    page: usize,
+    pages: usize,
+    pub(crate) total: usize,
+}
+
+impl Paging {
+    /// Keeps the items of the page that the parameter `page` names.
+    pub(crate) fn cut<T>(visit: &Visit, items: &mut Vec<T>) -> Result<Self> {
+        let page = visit.form.number::<std::num::NonZero<usize>>("page")?.map_or(1, usize::from);
+        let total = items.len();
+        items.drain(..(page - 1).saturating_mul(PAGE_ROWS).min(total));
+        items.truncate(PAGE_ROWS);
+        Ok(Self { page, pages: total.div_ceil(PAGE_ROWS).max(1), total })
+    }
+
+    pub(crate) fn links(self, visit: &Visit) -> Markup {
+        let url = |page: usize| visit.url(&[("page", &page.to_string())]);
+        html! {
+            @if self.pages > 1 || self.page > 1 {
+                div.pager {
+                    span { "Page " (number(self.page)) " of " (number(self.pages)) " · " (number(self.total)) " rows" }
+                    @if self.page > 1 { a.button.small href=(url(self.pages.min(self.page - 1))) { "Previous" } }
+                    @if self.page < self.pages { a.button.small href=(url(self.page + 1)) { "Next" } }
+                }
+            }
+        }
+    }
+}
