@@ -109,6 +109,7 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
                 clients: settings.clients.clone(),
                 seed: settings.seed.clone(),
                 has_lab: settings.lab,
+                console: environment.console()?,
                 registry,
                 offers_registry,
                 container,
@@ -252,6 +253,7 @@ struct Extras {
     /// Seed file to load into the broker.
     seed: Option<PathBuf>,
     has_lab: bool,
+    console: Option<klamm_console::Settings>,
     /// Host and port of the schema registry.
     registry: Option<(String, u16)>,
     /// True if the schema registry starts on demand instead.
@@ -261,7 +263,7 @@ struct Extras {
 
 /// Serves until shutdown is requested.
 async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) -> Result<(), Box<dyn Error>> {
-    let Extras { clients, seed, has_lab, registry, offers_registry, container } = extras;
+    let Extras { clients, seed, has_lab, console, registry, offers_registry, container } = extras;
     let registry = match registry {
         Some((host, port)) => {
             let bound =
@@ -284,7 +286,7 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
     } else {
         None
     };
-    let (service, additions) = (Service::start(), Additions { seed, registry });
+    let (service, additions) = (Service::start(), Additions { seed, registry, console });
     match Broker::start_as(&service, stopping.cancelled(), settings, extension, additions, clock).await {
         Err(StartError::Stopped) => {}
         started => {

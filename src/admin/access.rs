@@ -289,7 +289,7 @@ pub(super) struct Guard {
 
 impl Guard {
     /// Returns the identity with which the route may send requests to the cluster.
-    async fn admit(
+    pub(super) async fn admit(
         &self,
         client: Option<&Client>,
         headers: &HeaderMap,
@@ -320,7 +320,7 @@ impl Guard {
         Err((StatusCode::FORBIDDEN, format!("{} needs the permission {operation} on the cluster", self.path)))
     }
 
-    fn refusal(&self, status: StatusCode, message: &str) -> Response {
+    pub(super) fn refusal(&self, status: StatusCode, message: &str) -> Response {
         let mut response = if self.path == super::LAB.0 {
             let body = serde_json::json!({"error": message});
             (status, [(header::CONTENT_TYPE, "application/json")], format!("{body}\n")).into_response()

@@ -1,6 +1,7 @@
-//! HTTP servers: one for Prometheus metrics and health checks, and one for the schema registry.
+//! HTTP servers: one for the console, Prometheus metrics and health checks, and one for the schema registry.
 
 mod access;
+pub(crate) mod console;
 mod denied;
 pub mod lease;
 pub(crate) mod origin;
@@ -11,11 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
-use axum::response::{Html, IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, any, get};
 
 use crate::exporter::Exporter;
 use crate::exporter::scrape::scrape;
@@ -33,6 +34,8 @@ pub(crate) use access::HttpUsers;
 
 /// Content type of Prometheus' text format.
 const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+/// Time that a download from the console gets after its connection has reached its lifetime.
+const DOWNLOAD_TIME: Duration = Duration::from_secs(1_800);
 
 /// State of the HTTP server.
 pub(crate) struct Admin {
@@ -46,6 +49,7 @@ pub(crate) struct Admin {
     /// Progress of the startup.
     pub(crate) progress: Arc<Progress>,
     pub(crate) exporter: Arc<Exporter>,
+    pub(crate) console: Option<Arc<console::Served>>,
 }
 
 /// Serves until the broker stops. Starts before the broker is ready.
@@ -65,11 +69,14 @@ pub(crate) async fn run(sockets: Sockets, admin: Admin) {
     };
     let mut router = lab.map(|lab| lab.route_layer(guard(LAB))).unwrap_or_default();
     for (path, permission, route) in routes() {
-        router = router.route(path, route.with_state(Arc::clone(&admin)).layer(guard((path, permission))));
+        let route = route.with_state(Arc::clone(&admin));
+        // The console has rules of its own, so `index` applies the guard itself.
+        router = router.route(path, if path == "/" { route } else { route.layer(guard((path, permission))) });
     }
+    let router = router.fallback_service(any(console::fallback).with_state(Arc::clone(&admin)));
+    let request = if admin.console.is_some() { DOWNLOAD_TIME } else { Duration::from_secs(1) };
     let connections_max = usize::try_from(Descriptors::now().admin).unwrap_or(usize::MAX);
-    let limits =
-        Limits { connections_max, head_bytes_max: 16 << 10, request: Duration::from_secs(1), quota: None };
+    let limits = Limits { connections_max, head_bytes_max: 16 << 10, request, quota: None };
     server::serve(sockets, router, broker, tls, limits).await;
 }
 
@@ -94,13 +101,34 @@ pub(crate) fn paths() -> Vec<&'static str> {
     routes().into_iter().map(|(path, ..)| path).collect()
 }
 
-async fn index() -> Html<&'static str> {
-    Html(concat!(
-        "<!doctype html><title>klamm</title><h1>klamm ",
-        env!("CARGO_PKG_VERSION"),
-        "</h1><p><a href=\"/metrics\">/metrics</a> for Prometheus, ",
-        "<a href=\"/healthz\">/healthz</a>, <a href=\"/readyz\">/readyz</a>, <a href=\"/denied\">/denied</a> for refused requests.\n"
-    ))
+/// The console's overview for those who may use it, and otherwise a list of the routes.
+async fn index(State(admin): State<Arc<Admin>>, request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    let mut hint = None;
+    if let Some(served) = admin.console.as_ref().filter(|_| console::is_wanted(&parts)) {
+        match served.admit(&admin, &parts).await {
+            Ok(user) => return served.respond(user, &parts, body).await,
+            Err(refused @ (StatusCode::UNAUTHORIZED, _))
+                if parts.headers.contains_key(header::AUTHORIZATION) || klamm_console::wants_json(&parts) =>
+            {
+                return served.refuse(&parts, &refused);
+            }
+            Err(refused) => hint = Some(refused),
+        }
+    }
+    let guard = Guard { admin, path: "/", permission: Permission::Monitor };
+    // A login that is asked for here would be sent where the console has refused to take it.
+    let admitted = guard.admit(parts.extensions.get(), &parts.headers).await;
+    match (admitted, hint) {
+        (Err((StatusCode::UNAUTHORIZED, _)), Some((status @ StatusCode::FORBIDDEN, message)))
+            if !parts.headers.contains_key(header::AUTHORIZATION) =>
+        {
+            guard.refusal(status, &message)
+        }
+        (Err((status, message)), _) => guard.refusal(status, &message),
+        (Ok(_), Some((StatusCode::UNAUTHORIZED, _))) => klamm_console::landing(Some(Ok(console::LOGIN))),
+        (Ok(_), hint) => klamm_console::landing(hint.as_ref().map(|(_, message)| Err(message.as_str()))),
+    }
 }
 
 /// Fails only when a restart is the remedy. Temporary problems are reported in the body.

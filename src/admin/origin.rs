@@ -19,7 +19,7 @@ pub(crate) enum Sender {
 }
 
 /// Host of an address such as `localhost:9404`, `[::1]:9404` or `http://localhost:9404`.
-fn host(address: &str) -> &str {
+pub(super) fn host(address: &str) -> &str {
     let address = address.split_once("://").map_or(address, |(_, rest)| rest);
     match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((host, _)) => host,

@@ -122,6 +122,22 @@ fn endpoint(bound: &Bound, own_host: Option<&str>) -> Endpoint {
     }
 }
 
+/// The listeners that clients can use, for the console's instructions.
+pub(super) fn for_clients(bound: &[Bound]) -> Vec<klamm_console::Listener> {
+    let describe = |one: &Bound| {
+        let Endpoint { host, port, .. } = endpoint(one, None);
+        let has_address = one.config.advertised.is_some() || !one.sockets.local().ip().is_unspecified();
+        klamm_console::Listener {
+            name: one.config.name.clone(),
+            host: has_address.then(|| host.to_string()),
+            port,
+            protocol: one.config.protocol.name(),
+            mechanisms: one.listener.security.mechanisms.iter().map(|mechanism| mechanism.name()).collect(),
+        }
+    };
+    bound.iter().filter(|one| one.config.kind.serves_broker()).map(describe).collect()
+}
+
 /// Registered endpoints of this node, and the controllers of its cluster.
 pub(super) struct Endpoints {
     pub(super) broker: Vec<Endpoint>,

@@ -4,6 +4,7 @@
 //! are accepted last, when all components are ready. Many brokers can run in one process.
 
 mod components;
+mod console;
 mod coordinators;
 mod join;
 mod listeners;
@@ -24,7 +25,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::admin::{self, Admin};
 use crate::api::local::OwnController;
-use crate::exporter::Exporter;
+use crate::exporter::{Exporter, sampler};
 use crate::net::sockets::{SocketOptions, Sockets};
 use crate::node::cluster::lifecycle;
 use crate::node::readiness::Progress;
@@ -39,6 +40,7 @@ use klamm_base::process::temporary::Temporary;
 use klamm_base::types::NodeId;
 use klamm_config::ConfigError;
 use klamm_config::meta_properties::StoreOptions;
+use klamm_console::NodeInfo;
 use klamm_metadata::command::NewTopic;
 use klamm_replication::registration::BrokerLifecycle;
 use klamm_security::caller::Caller;
@@ -78,6 +80,7 @@ struct Prepared {
     listeners: Vec<Bound>,
     admin: Option<Sockets>,
     certificates: Arc<Certificates>,
+    console: Option<console::Prepared>,
 }
 
 impl Prepared {
@@ -97,7 +100,7 @@ impl Prepared {
         let listeners =
             listeners::bind(settings.listeners.clone(), first, &settings.config, &certificates).await?;
         let admin = listeners::bind_admin(settings.admin.clone(), sockets).await?;
-        Ok(Self { settings, is_new: owner.is_none(), listeners, admin, certificates })
+        Ok(Self { settings, is_new: owner.is_none(), listeners, admin, certificates, console: None })
     }
 }
 
@@ -157,16 +160,19 @@ impl Broker {
         stopped: impl Future<Output = ()>,
         settings: Settings,
         extension: Extension,
-        additions: Additions,
+        mut additions: Additions,
         clock: Clock,
     ) -> Result<Self, StartError> {
         let began = Instant::now();
         let mut stopped = pin!(stopped);
-        let prepared = tokio::select! {
+        let mut prepared = tokio::select! {
             biased;
             () = &mut stopped => return Err(StartError::Stopped),
             prepared = Prepared::new(settings, sockets, &clock) => prepared?,
         };
+        if let Some(settings) = additions.console.take() {
+            prepared.console = Some(Box::pin(console::Prepared::new(settings)).await?);
+        }
         service.opens_store();
         let (mut broker, topics, grants) =
             Self::open(prepared, extension, additions.seed.is_some(), clock).await?;
@@ -195,7 +201,7 @@ impl Broker {
         has_seed: bool,
         clock: Clock,
     ) -> Result<(Self, Vec<NewTopic>, Option<Grants>), StartError> {
-        let Prepared { settings, is_new, listeners, admin, certificates } = prepared;
+        let Prepared { settings, is_new, listeners, admin, certificates, console } = prepared;
         let config = Arc::new(settings.config);
         let (data, temporary) = match settings.data {
             DataDirectory::Kept(path) => (path, None),
@@ -248,6 +254,7 @@ impl Broker {
         let tasks = TaskTracker::new();
         tasks::run_isr_changes(&handles, &own_controller, &tasks);
         reload::run(&handles, &tasks).await;
+        let info = NodeInfo { id: config.node_id, listeners: listeners::for_clients(&listeners) };
         let (kafka, node) = listeners::serve(listeners, address, &handles, &config, &tasks);
         let progress = Arc::new(Progress::default());
         handles.activity.watch(&progress);
@@ -256,7 +263,14 @@ impl Broker {
             let (broker, progress) = (Arc::clone(&handles), Arc::clone(&progress));
             let HttpSecurity { users, tls } = node.admin.clone();
             let exporter = Exporter::new(&broker, &progress);
-            tasks.spawn(admin::run(sockets, Admin { broker, users, routes, tls, progress, exporter }));
+            let console = console.filter(|_| !info.listeners.is_empty()).map(|console| {
+                sampler::start(&broker, &tasks);
+                Arc::new(console.serve(&node, info, local))
+            });
+            tasks.spawn(admin::run(
+                sockets,
+                Admin { broker, users, routes, tls, progress, exporter, console },
+            ));
             local
         });
         tasks::run_retention(&handles, &config, &tasks);

@@ -63,6 +63,8 @@ pub struct Additions {
     pub seed: Option<PathBuf>,
     /// Port on which to serve the schema registry.
     pub registry: Option<super::RegistryListener>,
+    /// Web console to serve on the HTTP port.
+    pub console: Option<klamm_console::Settings>,
 }
 
 /// Address of the HTTP server for metrics and health.

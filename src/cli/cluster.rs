@@ -215,6 +215,7 @@ impl Options {
         let (security, _users_file) = self.security_arguments(environment)?;
         let mut node_commands = node_commands(self, cluster, &directory, &ports(cluster)?, &security);
         add_registries(&mut node_commands, environment)?;
+        environment.console()?;
         // Invalid settings are reported once, before any node runs.
         let settings = node_commands.iter().map(|plan| plan.settings(environment));
         let settings: Vec<Settings> = settings.collect::<Result<_, _>>()?;
@@ -222,7 +223,7 @@ impl Options {
             return Err(ClusterError::AllExited);
         };
         private::create_directory(&directory)?;
-        let mut nodes = Nodes::start(&node_commands)?;
+        let mut nodes = Nodes::start(&node_commands, environment)?;
         let serving = async {
             let urls = nodes.serve(&node_commands).await?;
             let registry =
@@ -334,7 +335,7 @@ struct Nodes {
 }
 
 impl Nodes {
-    fn start(node_commands: &[NodeCommand]) -> Result<Self, ClusterError> {
+    fn start(node_commands: &[NodeCommand], environment: &Environment) -> Result<Self, ClusterError> {
         let program = std::env::current_exe()?;
         let (sender, events) = mpsc::channel(node_commands.len() * 2);
         let mut nodes = Self { events, stopping: CancellationToken::new(), tasks: JoinSet::new() };
@@ -344,6 +345,7 @@ impl Nodes {
                 .args(&plan.arguments)
                 .arg("--end-with-stdin")
                 .env_remove(USERS_VARIABLE)
+                .envs(environment.console_variables())
                 // Never written to. Stays open as long as this process lives.
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())

@@ -7,21 +7,31 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgMatches, CommandFactory as _, FromArgMatches as _, value_parser};
 
 use super::registry::SCHEMA_REGISTRY;
-use super::{Command, Environment, Options, import};
+use super::{Command, Environment, Options, console, import};
 
 pub(super) const USERS_FILE: &str = "KLAMM_USERS_FILE";
 pub(super) const SECRETS_DIR: &str = "KLAMM_SECRETS_DIR";
 
 /// Options that may also follow `cluster`. They are not global: clap would drop the values before a subcommand if
 /// there are some after it.
-const OF_NODES: [&str; 6] = ["tls", "users", "allow", USERS_FILE, SECRETS_DIR, SCHEMA_REGISTRY];
+const OF_NODES: [&str; 9] = [
+    "tls",
+    "users",
+    "allow",
+    USERS_FILE,
+    SECRETS_DIR,
+    SCHEMA_REGISTRY,
+    console::MODE,
+    console::HOSTS,
+    console::REGISTRY,
+];
 
 /// Arguments and variables of a process.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Invocation {
     pub options: Options,
-    /// Variables, with the values of `--users-file`, `--secrets-dir` and `--schema-registry`.
+    /// Variables, with the values of `--users-file`, `--secrets-dir`, `--schema-registry` and the console's options.
     pub environment: Environment,
     /// Warnings about the arguments and variables.
     pub warnings: Vec<String>,
@@ -56,7 +66,8 @@ pub(crate) fn command() -> clap::Command {
                      klamm cluster use the next ports. For a single node, on-demand means a free port and a start at the \
                      first connection (variable: KLAMM_SCHEMA_REGISTRY, true or HOST:PORT)",
                 ),
-        );
+        )
+        .args(console::arguments());
     let of_nodes = command.get_arguments().filter(|one| OF_NODES.contains(&one.get_id().as_str()));
     let of_nodes: Vec<Arg> = of_nodes.cloned().collect();
     command.mut_subcommand("cluster", |cluster| cluster.args(of_nodes))
@@ -89,6 +100,9 @@ impl Invocation {
             (USERS_FILE, "--users-file"),
             (SECRETS_DIR, "--secrets-dir"),
             (SCHEMA_REGISTRY, "--schema-registry"),
+            (console::MODE, "--console"),
+            (console::HOSTS, "--console-host"),
+            (console::REGISTRY, "--console-schema-registry"),
         ] {
             let value = |matches: &ArgMatches| matches.get_one::<PathBuf>(variable).cloned();
             match (value(&matches), after.and_then(value)) {

@@ -18,6 +18,7 @@ use klamm_security::acl::AclParts;
 
 mod clients;
 mod cluster;
+mod console;
 mod cordon;
 mod environment;
 mod format;
@@ -53,7 +54,7 @@ const LONG_ABOUT: &str = "\
 A Kafka-compatible broker in one binary.
 
 Without arguments klamm listens on localhost:9092, keeps its data in
-~/.local/share/klamm, serves metrics and health on http://localhost:9404, and
+~/.local/share/klamm, serves a console and metrics on http://localhost:9404, and
 needs no configuration, no format step and no other process.";
 
 const EXAMPLES: &str = "\
@@ -135,7 +136,7 @@ pub struct Options {
     /// free id is chosen
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub join: Vec<String>,
-    /// HTTP address of /metrics, /healthz and /readyz (variable: KLAMM_ADMIN_LISTEN) [default: localhost:9404, or a
+    /// HTTP address of the console, /metrics, /healthz and /readyz (variable: KLAMM_ADMIN_LISTEN) [default: localhost:9404, or a
     /// free port if that is in use]
     #[arg(long, value_name = "HOST:PORT")]
     pub admin_listen: Option<String>,

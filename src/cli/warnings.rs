@@ -60,6 +60,7 @@ pub(super) fn of_variables(variables: &BTreeMap<String, String>) -> Vec<String> 
         SECRETS_DIR,
         "KLAMM_OVERRIDE",
         "KLAMM_CONFIG",
+        super::console::MODE,
     ];
     let meant = |name: &str| match name.strip_prefix("KLAMM_")? {
         _ if known.contains(&name) => None,

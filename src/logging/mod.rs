@@ -26,7 +26,7 @@ const DEFAULT_FILTER: &str = "warn,klamm=info";
 const ROOT: &str = "root";
 
 /// Modules of klamm, each of which is a logger.
-const MODULES: [&str; 30] = [
+const MODULES: [&str; 31] = [
     "admin",
     "api",
     "broker",
@@ -34,6 +34,7 @@ const MODULES: [&str; 30] = [
     "client",
     "clock",
     "config",
+    "console",
     "coordinator",
     "error",
     "faults",
@@ -307,6 +308,7 @@ mod tests {
         // These log nothing.
         modules.retain(|module| {
             ![
+                "activity",
                 "assignor",
                 "base",
                 "container",
@@ -323,6 +325,7 @@ mod tests {
                 "schema_json",
                 "schema_protobuf",
                 "sim",
+                "sql",
             ]
             .contains(&module.as_str())
         });

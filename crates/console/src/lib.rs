@@ -20,14 +20,41 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use klamm_tools::registry_client::Client;
+use klamm_tools::registry_client::{self, Client};
 
 pub use browser::protect;
-pub use routes::{has_path, refusal};
+pub use routes::{has_path, landing, refusal, wants_json};
 pub use session::{LabApi, Listener, NodeInfo, Session};
 
 /// Searches, downloads and SQL queries that run at once. Each has a thread.
 const SCANS_MAX: usize = 4;
+
+/// Value of `--console`, other than `off`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    On,
+    ReadOnly,
+}
+
+/// Settings of a console that is not off.
+#[derive(Clone, Default)]
+pub struct Settings {
+    /// `None` if it was not chosen.
+    pub mode: Option<Mode>,
+    /// Further host names of the machine.
+    pub hosts: Vec<String>,
+    pub registry: Option<registry_client::Settings>,
+}
+
+impl std::fmt::Debug for Settings {
+    /// Leaves out the registry, which may have credentials.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Settings")
+            .field("mode", &self.mode)
+            .field("hosts", &self.hosts)
+            .finish_non_exhaustive()
+    }
+}
 
 /// The console of one node.
 pub struct Console {

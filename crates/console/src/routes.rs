@@ -43,7 +43,8 @@ fn accepts_json(headers: &HeaderMap) -> bool {
     (accept.contains("application/json") || browser::has_json_body(headers)) && !accept.contains("text/html")
 }
 
-fn wants_json(parts: &Parts) -> bool {
+/// True if the request asks for JSON instead of a page.
+pub fn wants_json(parts: &Parts) -> bool {
     accepts_json(&parts.headers)
         || parts.uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "format=json"))
 }
@@ -55,6 +56,32 @@ pub fn refusal(parts: &Parts, status: StatusCode, message: &str) -> Response {
     } else {
         (status, format!("{message}\n")).into_response()
     })
+}
+
+/// List of the port's routes, for a client that does not get the console. With a `hint`, it has the path of the login or
+/// the reason. It needs no assets either.
+pub fn landing(hint: Option<std::result::Result<&str, &str>>) -> Response {
+    let page = maud::html! {
+        (maud::DOCTYPE)
+        html lang="en" {
+            meta name="viewport" content="width=device-width, initial-scale=1";
+            meta name="color-scheme" content="light dark";
+            title { "klamm" }
+            main {
+                h1 { "klamm " (env!("CARGO_PKG_VERSION")) }
+                @match hint {
+                    Some(Ok(login)) => p { a href=(login) { "Log in to the console" } " as a user of the broker." },
+                    Some(Err(reason)) => p { (reason) },
+                    None => {}
+                }
+                p {
+                    a href="/metrics" { "/metrics" } " for Prometheus, " a href="/healthz" { "/healthz" } ", "
+                    a href="/readyz" { "/readyz" } ", " a href="/denied" { "/denied" } " for refused requests."
+                }
+            }
+        }
+    };
+    browser::protect(Html(page.into_string()).into_response())
 }
 
 impl Console {

@@ -212,7 +212,7 @@ async fn a_start_includes_the_seed_and_serves_the_registry_after_it() {
         std::fs::write(&file, seed).unwrap();
         let settings = settings(1, 0, directory.path().join(seed.len().to_string()), &[], &[]);
         let (service, stopped) = (Service::default(), std::future::pending());
-        let additions = Additions { seed: Some(file), registry };
+        let additions = Additions { seed: Some(file), registry, console: None };
         Box::pin(Broker::start_as(
             &service,
             stopped,

@@ -15,7 +15,6 @@ use crate::query::topics::{self, Topic};
 use crate::ui;
 use crate::ui::layout::{Done, Section};
 use crate::visit::Visit;
-use klamm_client::client_config::from_pairs;
 use klamm_client::producer::{Producer, ProducerConfig, Record};
 use klamm_registry::{Part, Strategy};
 use klamm_security::acl::Operation;
@@ -127,7 +126,8 @@ async fn produce(visit: &Visit, topic: &Topic, record: Record) -> Result<Respons
         ("request.timeout.ms", "10000"),
         ("delivery.timeout.ms", "15000"),
     ];
-    let mut config = ProducerConfig::new(&from_pairs(&limits))?;
+    let mut config =
+        ProducerConfig::new(&limits.map(|(name, value)| (name.to_owned(), value.to_owned())).into())?;
     config.creates_topic = false;
     let (mut producer, mut deliveries) = Producer::open(&visit.cluster, &topic.name, config).await?;
     producer.send(record).await?;

@@ -1,0 +1,116 @@
+//! Serves the web console on the HTTP port: admits a request, and lets the console act as its user.
+
+mod entry;
+mod user;
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::request::Parts;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Redirect, Response};
+use futures_util::future::BoxFuture;
+
+use super::Admin;
+use super::access::{Client, HttpUsers};
+use klamm_client::client_config::ClientConfig;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::Failure;
+use klamm_console::{Console, refusal};
+use klamm_security::caller::Caller;
+use klamm_security::principal::Principal;
+use user::User;
+
+pub(crate) use entry::Policy;
+
+/// Path that makes a browser ask for a password, which it then sends with all other requests.
+pub(super) const LOGIN: &str = "/login";
+
+/// Creates a client of the cluster that acts as the caller.
+pub(crate) type Connect =
+    Box<dyn Fn(Caller, ClientConfig) -> BoxFuture<'static, Result<Arc<Cluster>, Failure>> + Send + Sync>;
+
+/// The console of a node, with what decides who may use it.
+pub(crate) struct Served {
+    pub(crate) console: Arc<Console>,
+    pub(crate) policy: Policy,
+    /// Logins of the listener that applications use.
+    pub(crate) users: Arc<HttpUsers>,
+    /// False if the port checks client certificates against another listener's CAs than that one's.
+    pub(crate) trusts_certificates: bool,
+    pub(crate) connect: Connect,
+}
+
+type Refused = (StatusCode, String);
+
+impl Served {
+    pub(super) async fn admit(self: &Arc<Self>, admin: &Arc<Admin>, parts: &Parts) -> Result<User, Refused> {
+        let broker = &admin.broker;
+        let client = parts.extensions.get::<Client>();
+        let client = client.ok_or_else(|| (StatusCode::FORBIDDEN, "The client is unknown.".to_owned()))?;
+        self.policy.check(client, parts)?;
+        if !broker.caught_up.initialized() {
+            let reason = admin.progress.why_not_ready(broker).unwrap_or_default();
+            return Err((StatusCode::SERVICE_UNAVAILABLE, format!("The node is not ready: {reason}")));
+        }
+        let principal = if self.policy.needs_login {
+            self.log_in(admin, client, parts).await?
+        } else {
+            Principal::anonymous()
+        };
+        Ok(User { served: Arc::clone(self), admin: Arc::clone(admin), principal, host: client.address.ip() })
+    }
+
+    async fn log_in(&self, admin: &Admin, client: &Client, parts: &Parts) -> Result<Principal, Refused> {
+        if self.users.admits_nobody() {
+            let message = "The console needs a login, and no listener has credentials that HTTP can carry. Add PLAIN, \
+                           SCRAM or signed OAUTHBEARER tokens to one.";
+            return Err((StatusCode::FORBIDDEN, message.to_owned()));
+        }
+        let now_ms = admin.broker.clock.steady_ms();
+        if let Some(principal) = client.session.user(&parts.headers, now_ms) {
+            return Ok(principal);
+        }
+        let certificate = client.certificate.clone().filter(|_| self.trusts_certificates);
+        let principal = self
+            .users
+            .authenticate(&admin.broker, &Client { certificate, ..client.clone() }, &parts.headers)
+            .await;
+        let principal =
+            principal.map_err(|(status, cause)| (status, format!("The console needs a login: {cause}.")))?;
+        client.session.begin(&parts.headers, &principal, now_ms);
+        Ok(principal)
+    }
+
+    pub(super) async fn respond(&self, user: User, parts: &Parts, body: Body) -> Response {
+        Box::pin(self.console.respond(parts, body, Arc::new(user))).await
+    }
+
+    pub(super) fn refuse(&self, parts: &Parts, (status, message): &Refused) -> Response {
+        let mut response = refusal(parts, *status, message);
+        self.users.challenge(&mut response);
+        response
+    }
+}
+
+/// True if a request for `/` is for the console. Other programs get the list of routes, as they do without a console.
+pub(super) fn is_wanted(parts: &Parts) -> bool {
+    let accept = parts.headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+    accept.is_some_and(|accept| accept.contains("text/html")) || klamm_console::wants_json(parts)
+}
+
+/// Serves the paths that no other route has.
+pub(super) async fn fallback(State(admin): State<Arc<Admin>>, request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    let path = parts.uri.path();
+    let Some(served) = admin.console.as_ref().filter(|_| path == LOGIN || klamm_console::has_path(path))
+    else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    match served.admit(&admin, &parts).await {
+        Ok(_) if path == LOGIN => klamm_console::protect(Redirect::to("/").into_response()),
+        Ok(user) => served.respond(user, &parts, body).await,
+        Err(refused) => served.refuse(&parts, &refused),
+    }
+}

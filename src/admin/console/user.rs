@@ -1,0 +1,128 @@
+//! The user of a console request. Unlike on the port's other routes, a client on this machine has no privileges.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::Request;
+use futures_util::future::BoxFuture;
+use hyper::service::Service as _;
+use hyper_util::service::TowerToHyperService;
+
+use super::Served;
+use crate::admin::Admin;
+use crate::admin::lease::Lease;
+use crate::node::schemas::RegistryUser;
+use klamm_base::types::TimestampMs;
+use klamm_client::client_config::ClientConfig;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::Failure;
+use klamm_console::{LabApi, Session};
+use klamm_registry_server::{Call, Server};
+use klamm_security::acl::{CLUSTER, Operation, ResourceType};
+use klamm_security::authorizer::Requester;
+use klamm_security::caller::Caller;
+use klamm_security::principal::Principal;
+use klamm_tools::registry_client::InProcess;
+
+/// Size of a response of the lab.
+const LAB_BYTES_MAX: usize = 16 << 20;
+
+pub(in crate::admin) struct User {
+    pub(super) served: Arc<Served>,
+    pub(super) admin: Arc<Admin>,
+    pub(super) principal: Principal,
+    pub(super) host: IpAddr,
+}
+
+impl User {
+    fn caller(&self) -> Caller {
+        Caller::User { principal: self.principal.clone(), host: self.host }
+    }
+
+    /// True if the ACLs allow it, whether or not they are enforced.
+    fn is_allowed(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
+        let (broker, requester) =
+            (&self.admin.broker, Requester { principal: &self.principal, host: self.host.to_canonical() });
+        broker
+            .access
+            .as_ref()
+            .is_none_or(|access| access.decide(broker, requester, operation, resource).allows())
+    }
+}
+
+impl Session for User {
+    fn user(&self) -> Option<&str> {
+        self.served.policy.needs_login.then(|| self.principal.name())
+    }
+
+    fn connect(&self, config: ClientConfig) -> BoxFuture<'_, Result<Arc<Cluster>, Failure>> {
+        (self.served.connect)(self.caller(), config)
+    }
+
+    fn may(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
+        self.admin.broker.access.as_ref().is_some_and(|access| access.is_dry_run())
+            || self.is_allowed(operation, resource)
+    }
+
+    fn registry(&self) -> Option<Arc<dyn InProcess>> {
+        let broker = &self.admin.broker;
+        // On a node that does not serve the registry, the user could get the schemas only from their topic.
+        let is_readable = broker.schemas.url().is_some()
+            || self.may(Operation::Read, (ResourceType::Topic, klamm_registry::TOPIC));
+        if !is_readable || broker.metadata.image().topics.get(klamm_registry::TOPIC).is_none() {
+            return None;
+        }
+        let user =
+            RegistryUser { broker: Arc::clone(broker), principal: self.principal.clone(), host: self.host };
+        Some(Arc::new(Registry { server: broker.schemas.server()?, user: Arc::new(user) }))
+    }
+
+    fn lab(&self) -> Option<&dyn LabApi> {
+        self.admin.routes.as_ref()?;
+        let mut operations = [Operation::All].iter().chain(ResourceType::Cluster.operations());
+        operations
+            .all(|operation| self.is_allowed(*operation, (ResourceType::Cluster, CLUSTER)))
+            .then_some(self)
+    }
+
+    fn now_ms(&self) -> TimestampMs {
+        self.admin.broker.clock.now_ms()
+    }
+}
+
+impl LabApi for User {
+    fn call(&self, method: &'static str, path: String, body: String) -> BoxFuture<'_, (u16, Vec<u8>)> {
+        let request =
+            Request::builder().method(method).uri(path).extension(self.caller()).extension(Lease::default());
+        let call = async move {
+            let routes = TowerToHyperService::new(self.admin.routes.clone()?);
+            let Ok(response) = routes.call(request.body(Body::from(body)).ok()?).await;
+            let status = response.status().as_u16();
+            Some((status, axum::body::to_bytes(response.into_body(), LAB_BYTES_MAX).await.ok()?.into()))
+        };
+        Box::pin(async move { call.await.unwrap_or((400, Vec::new())) })
+    }
+}
+
+struct Registry {
+    server: Arc<Server>,
+    user: Arc<RegistryUser>,
+}
+
+impl InProcess for Registry {
+    fn respond(&self, path: &str, query: &str, body: Option<Vec<u8>>) -> BoxFuture<'_, (u16, Vec<u8>)> {
+        let call = Call {
+            method: if body.is_some() { "POST" } else { "GET" }.to_owned(),
+            path: path.to_owned(),
+            query: query.to_owned(),
+            content_type: None,
+            accept: None,
+            body: body.unwrap_or_default().into(),
+        };
+        Box::pin(async move {
+            let response = self.server.respond(call, self.user.clone()).await;
+            (response.status, response.body.into_bytes())
+        })
+    }
+}
