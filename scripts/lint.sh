@@ -180,7 +180,8 @@ while read -r tool file; do
 done < <(grep -vE '^(#|$)' "$EXCLUSIONS")
 
 python_files() { named '\.pyi?$' && run_by 'python3?'; }
-node_files() { named '\.[cm]?[jt]s$'; }
+# Minified files are unmodified copies of other projects' releases.
+node_files() { named '\.[cm]?[jt]s$' | grep -v '\.min\.js$' || true; }
 
 check shellcheck < <(named '\.(ba)?sh$' && run_by '(ba|da)?sh')
 check bash3 < <(named '^scripts/.*\.sh$' | grep -vE "$LINUX_ONLY")

@@ -25,6 +25,7 @@ klamm is licensed under Apache-2.0. Its program contains:
 
 - RocksDB (Apache-2.0, parts BSD-3-Clause), zstd (BSD-3-Clause) and mimalloc (MIT). Their licenses are below, with
   the crates librocksdb-sys, zstd-sys and libmimalloc-sys.
+- SQLite (public domain) and htmx (0BSD).
 - The Rust standard library (MIT OR Apache-2.0).
 - On Linux, the GNU C Library (LGPL-2.1-or-later, https://www.gnu.org/software/libc/) and libstdc++
   (GPL-3.0-or-later WITH GCC-exception-3.1), linked statically. klamm's repository has all sources and the script
