@@ -223,6 +223,10 @@ bench-registry: dist/klamm setup-bench ## Measure the schema registry, its looku
 bench-sql: dist/klamm ## Measure klamm sql over a million records (or RECORDS), next to the sqlite3 shell
 	KLAMM_BIN=$(CURDIR)/dist/klamm integration/frameworks/duckdb/bench $(RECORDS)
 
+.PHONY: bench-console
+bench-console: dist/klamm setup-test ## Measure the console: its cost when idle, its pages with 10,000 topics, and a search of 1 GB
+	KLAMM_BIN=$(CURDIR)/dist/klamm python3 -B integration/console/bench.py
+
 .PHONY: setup-bench
 setup-bench:
 	@scripts/setup-bench.sh
