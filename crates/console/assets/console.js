@@ -1,7 +1,7 @@
 // Conveniences on top of pages that work without a script: local times, copy buttons, pausing, and the key "/".
 /// <reference lib="dom" />
 /// <reference lib="dom.iterable" />
-/* global document, getSelection, history, location, HTMLElement, HTMLTextAreaElement, MutationObserver */
+/* global document, getSelection, history, location, navigator, HTMLElement, HTMLTextAreaElement, MutationObserver */
 'use strict'
 
 /** @param {string} selector @returns {HTMLElement | null} */

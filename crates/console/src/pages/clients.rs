@@ -8,7 +8,8 @@ use serde::Serialize;
 
 use crate::error::Result;
 use crate::query::nodes::{self, Refused};
-use crate::query::{similar, topics};
+use crate::query::similar;
+use crate::query::topics::{self, Topic};
 use crate::ui::format::{UNKNOWN, ago, byte_rate, clipped, compact, duration, number, some};
 use crate::ui::layout::Section;
 use crate::ui::{self, Paging, Tone};
@@ -137,20 +138,25 @@ fn client_table(clients: &[Connected], now_ms: TimestampMs) -> Markup {
     )
 }
 
-/// Adds the likely name to the fix for each unknown topic.
-pub(super) async fn suggest_topics(visit: &Visit, refusals: &mut [Refused]) {
-    if refusals.iter().all(|refused| refused.unknown_topic().is_none()) {
-        return;
-    }
-    let known = topics::all(visit).await.unwrap_or_default();
-    for refused in
-        refusals.iter_mut().filter(|refused| refused.unknown_topic().is_some()).take(SUGGESTIONS_MAX)
-    {
-        if let Some(meant) =
-            refused.unknown_topic().and_then(|name| similar(name, known.iter().map(|topic| &*topic.name)))
+/// Marks the refusals of topics that exist by now, and adds the likely name to the fix of the others.
+pub(super) fn check_topics(refusals: &mut [Refused], known: &[Topic]) {
+    let mut suggestions = 0..SUGGESTIONS_MAX;
+    for refused in refusals {
+        let Some(name) = refused.unknown_topic() else { continue };
+        if known.binary_search_by(|topic| topic.name.as_str().cmp(name)).is_ok() {
+            (refused.is_resolved, refused.refusal.fix) = (true, String::new());
+        } else if let Some(meant) =
+            suggestions.next().and_then(|_| similar(name, known.iter().map(|topic| &*topic.name)))
         {
             refused.refusal.fix = format!("Did you mean `{meant}`? {}", refused.refusal.fix);
         }
+    }
+}
+
+/// Like [`check_topics`], and asks for the topics if they matter.
+pub(super) async fn look_up_topics(visit: &Visit, refusals: &mut [Refused]) {
+    if refusals.iter().any(|refused| refused.unknown_topic().is_some()) {
+        check_topics(refusals, &topics::all(visit).await.unwrap_or_default());
     }
 }
 
@@ -180,7 +186,7 @@ pub(crate) async fn refused(visit: &Visit) -> Result<Response> {
         )
     });
     let paging = Paging::cut(visit, &mut refusals)?;
-    suggest_topics(visit, &mut refusals).await;
+    look_up_topics(visit, &mut refusals).await;
     let data =
         Refusals { refusals, paging, sees_all_users: reports.iter().all(|report| report.sees_all_users) };
     Ok(visit.page(Section::Refused, "Refused requests", &data, || {
@@ -202,10 +208,11 @@ pub(crate) async fn refused(visit: &Visit) -> Result<Response> {
 
 pub(super) fn refusal_table(refusals: &[Refused], now_ms: TimestampMs) -> Markup {
     let rows = html! {
-        @for Refused { node, refusal } in refusals {
+        @for Refused { node, refusal, is_resolved } in refusals {
             tr {
                 td.wide {
                     (ui::badge(Tone::Bad, &refusal.error)) " " span.muted { (refusal.api) }
+                    @if *is_resolved { " " (ui::badge(Tone::Good, "The topic exists now")) }
                     (ui::explanation(&refusal.cause, &refusal.fix))
                 }
                 td.name { (identity(&refusal.client_id, &refusal.host, &refusal.principal)) }

@@ -103,9 +103,10 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
         visit.now_ms() - refused.refusal.last_ms < RECENT_MS
             && (refused.refusal.group.is_some() || is_of_metadata)
     });
-    let refused = refused.take(REFUSALS_SHOWN).collect();
-    let mut list = List { groups: groups.into_iter().map(row).collect(), paging, refused };
-    clients::suggest_topics(visit, &mut list.refused).await;
+    let mut refused: Vec<_> = refused.collect();
+    clients::look_up_topics(visit, &mut refused).await;
+    let refused = refused.into_iter().filter(|refused| !refused.is_resolved).take(REFUSALS_SHOWN).collect();
+    let list = List { groups: groups.into_iter().map(row).collect(), paging, refused };
     Ok(visit.page(Section::Groups, "Groups", &list, || {
         html! {
             (ui::heading(&[], "Groups", &html! {}))

@@ -6,6 +6,7 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 
+use super::clients;
 use super::connect::{self, Endpoint};
 use crate::error::Result;
 use crate::query::groups;
@@ -109,7 +110,7 @@ fn node_problems(reports: &[Report]) -> impl Iterator<Item = Problem> {
 /// The latest refusal of each error.
 fn client_problems(refusals: Vec<Refused>, now_ms: TimestampMs) -> impl Iterator<Item = Problem> {
     let mut errors = BTreeSet::new();
-    let refusals = refusals.into_iter().map(|refused| refused.refusal);
+    let refusals = refusals.into_iter().filter(|refused| !refused.is_resolved).map(|refused| refused.refusal);
     let recent = refusals
         .filter(move |refusal| now_ms - refusal.last_ms < RECENT_MS && errors.insert(refusal.error.clone()));
     recent.take(REFUSALS_SHOWN).map(|refusal| Problem {
@@ -150,7 +151,10 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
         groups::list(visit),
         nodes::reports(visit, &query)
     );
-    let ((cluster_id, brokers), topics) = (brokers?, topics?.iter().map(Topic::summary).collect::<Vec<_>>());
+    let ((cluster_id, brokers), topics, mut refusals) = (brokers?, topics?, nodes::refusals(&reports));
+    clients::check_topics(&mut refusals, &topics);
+    let mut topics: Vec<_> = topics.iter().map(Topic::summary).collect();
+    topics.sort_by_key(|topic| topic.is_internal);
     let mut problems = partition_problems(&brokers, &topics);
     for broker in brokers
         .iter()
@@ -167,8 +171,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
             link: "/cluster",
         });
     }
-    problems
-        .extend(node_problems(&reports).chain(client_problems(nodes::refusals(&reports), visit.now_ms())));
+    problems.extend(node_problems(&reports).chain(client_problems(refusals, visit.now_ms())));
     problems.sort_by_key(|problem| problem.severity);
     let own = || topics.iter().filter(|topic| !topic.is_internal);
     let clients = reports.iter().flat_map(|report| &report.clients);

@@ -73,6 +73,8 @@ pub(crate) struct Refused {
     pub(crate) node: NodeId,
     #[serde(flatten)]
     pub(crate) refusal: Refusal,
+    /// True if its topic has been created since.
+    pub(crate) is_resolved: bool,
 }
 
 impl Refused {
@@ -85,7 +87,11 @@ impl Refused {
 /// Refusals of all nodes, the latest first.
 pub(crate) fn refusals(reports: &[Report]) -> Vec<Refused> {
     let all = reports.iter().flat_map(|report| {
-        report.refusals.iter().map(|refusal| Refused { node: report.node, refusal: refusal.clone() })
+        report.refusals.iter().map(|refusal| Refused {
+            node: report.node,
+            refusal: refusal.clone(),
+            is_resolved: false,
+        })
     });
     let mut all: Vec<_> = all.collect();
     all.sort_by_key(|refused| Reverse(refused.refusal.last_ms));

@@ -120,7 +120,6 @@ fn sidebar(frame: &Frame<'_>) -> Markup {
             p.about {
                 "Node " (frame.node) " · " (env!("CARGO_PKG_VERSION")) br;
                 a href="/metrics" { "metrics" } " · " a href="/healthz" { "healthz" } " · " a href="/readyz" { "readyz" }
-                " · " a href="/denied" { "denied" }
             }
         }
     }

@@ -142,15 +142,18 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
         None => Default::default(),
     };
     let clients: BTreeSet<_> = members.iter().map(|member| (&member.client_id, &member.host)).collect();
-    let is_own = |refusal: &&Refusal| match &refusal.group {
+    let is_own = |refusal: &Refusal| match &refusal.group {
         Some(group) => group == id,
         None => {
             ["Fetch", "Metadata", "ListOffsets"].contains(&&*refusal.api)
                 && clients.contains(&(&refusal.client_id, &refusal.host))
         }
     };
-    let refusals = nodes::refusals(&reports);
-    let refusals: Vec<_> = refusals.iter().map(|refused| &refused.refusal).filter(is_own).collect();
+    let mut refusals = nodes::refusals(&reports);
+    refusals.retain(|refused| is_own(&refused.refusal));
+    super::clients::look_up_topics(visit, &mut refusals).await;
+    let refusals: Vec<_> =
+        refusals.iter().filter(|refused| !refused.is_resolved).map(|refused| &refused.refusal).collect();
     if group.is_none() && refusals.is_empty() {
         return Err(absent(id));
     }

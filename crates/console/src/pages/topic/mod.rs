@@ -87,7 +87,7 @@ pub(super) fn replication_status(partition: &Partition) -> Markup {
     match partition.leader {
         None => ui::badge(Tone::Bad, "No leader"),
         Some(_) if partition.is_under_replicated() => {
-            ui::badge(Tone::Warning, &format!("Out of sync: {}", some(behind, 5)))
+            ui::badge(Tone::Warning, &format!("Node {} out of sync", some(behind, 5)))
         }
         Some(_) => ui::badge(Tone::Good, "In sync"),
     }
