@@ -59,7 +59,7 @@ build: setup rocksdb ## An optimized binary that compiles quickly: target/releas
 	@scripts/dependencies.sh save $(TARGET_DIR) || echo "Cannot save the compiled dependencies, see above. Other clones compile them again." >&2
 
 .PHONY: test
-test: setup-test test-ignored test-unit test-protocol test-integration test-manual ## All tests: installs the test clients, then runs unit, protocol and integration tests and the examples
+test: setup-test test-ignored test-unit test-protocol test-integration test-console test-manual ## All tests: installs the test clients, then runs unit, protocol, integration and browser tests and the examples
 
 .PHONY: quick
 quick: setup rocksdb ## Unit and protocol tests, without test clients or integration tests
@@ -81,6 +81,18 @@ test-protocol: test-build ## Protocol tests, compared with recorded data of Apac
 .PHONY: test-integration
 test-integration: setup-test test-build ## Real clients, clusters, kills and Prometheus against the klamm binary
 	KLAMM_BIN=$(TARGET_DIR)/debug/klamm $(CARGO_TEST) $(call tests_of,integration)
+
+.PHONY: test-console
+test-console: setup-console $(if $(KLAMM_BIN),,test-build) ## The web console in Chromium. KLAMM_BIN=… tests that binary without a build
+	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/console/run
+
+.PHONY: console-screenshots
+console-screenshots: setup-console $(if $(KLAMM_BIN),,test-build) ## Every page of the console in light, dark and 360 px, into target/screenshots
+	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/console/screenshots $(TARGET_DIR)/screenshots
+
+.PHONY: setup-console
+setup-console:
+	@integration/console/setup
 
 .PHONY: test-manual
 test-manual: setup-test test-build ## The examples of README.md and docs/, as they are printed

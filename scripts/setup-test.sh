@@ -48,4 +48,5 @@ for setup in integration/clients/*/setup; do
   "$setup" </dev/null || fail "$setup failed; see above."
 done
 
+integration/console/setup </dev/null || fail "integration/console/setup failed; see above."
 integration/manual/setup </dev/null || fail "integration/manual/setup failed; see above."

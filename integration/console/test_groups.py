@@ -1,0 +1,92 @@
+"""Groups of real consumers: why they are idle, and the actions on them."""
+
+import pytest
+from browser import cells, expect_done, fill, press, rows
+from confluent_kafka import Consumer, TopicPartition
+from nodes import TIMEOUT, Clients, until
+from playwright.sync_api import expect
+from scenes import DIAGNOSES, diagnoses
+
+EXPLANATIONS = {
+    "no_partition": "2 members share 1 partition, which leaves none for mailer-",
+    "at_end": "has consumed every record",
+    "open_transaction": "transfers-0 beyond offset 1, where a transaction is open. It belongs to bank-1",
+    "throttled": "exporter at 127.0.0.1 exceeds its quota consumer_byte_rate",
+    "denied": "Denied by the ACLs",
+    "unknown_topic": "Did you mean orders?",
+    "behind": "45 records in orders-0",
+    "no_members": "No consumer has joined",
+}
+
+
+@pytest.mark.parametrize("kind", DIAGNOSES)
+def test_an_idle_consumer_is_explained(visit, cluster, kind):
+    # The second node shows that it does not matter which one coordinates the group.
+    for node in cluster:
+        until(lambda node=node: diagnoses(node, DIAGNOSES[kind]), lambda found: kind in found)
+    page = visit(cluster[0])
+    page.goto(f"/groups/{DIAGNOSES[kind]}")
+    expect(page.locator("section", has_text="Why is a consumer idle?")).to_contain_text(EXPLANATIONS[kind])
+
+
+def test_a_classic_consumer_of_a_misspelled_topic_is_listed_though_it_never_joins(visit, single):
+    single.seed(topics={"parcels": 1})
+    with Clients(single) as clients:
+        clients.consume("couriers", "parcles", "courier-1")
+        page = visit(single)
+        page.goto("/groups")
+        expect(page.locator("section", has_text="Missing a group?")).to_contain_text("Did you mean parcels?")
+
+
+@pytest.mark.parametrize(
+    ("kind", "group", "member", "topic"),
+    [
+        ("classic", "billing", "billing-1", "orders"),
+        ("consumer", "fraud-detection", "fraud-1", "payments"),
+        ("share", "thumbnails", "thumbnailer-1", "images"),
+    ],
+)
+def test_a_group_of_each_type_is_shown(visit, busy, kind, group, member, topic):
+    page = visit(busy)
+    page.goto("/groups")
+    page.get_by_label("Type").select_option(kind)
+    press(page, "Filter")
+    assert {row[1] for row in cells(page, "Groups")} == {kind}
+    press(page, group)
+    expect(rows(page, "Members").filter(has_text=member)).to_contain_text(topic)
+    expect(rows(page, "Offsets").first).to_contain_text(topic)
+
+
+def test_offsets_are_reset_as_previewed_and_the_group_is_deleted(page, node):
+    def committed():
+        consumer = Consumer({**node.client_config(), "group.id": "replay"})
+        offset = consumer.committed([TopicPartition("events", 0)], TIMEOUT)[0].offset
+        consumer.close()
+        return offset
+
+    topic = {"partitions": 1, "replication_factor": 2 if node.admin else 1, "records": [{"value": "x"}] * 10}
+    node.seed(topics={"events": topic}, groups={"replay": {"events": {"0": 7}}})
+    page.goto("/topics/events/groups")
+    press(page, "replay")
+    press(page, "Reset offsets")
+    page.get_by_label("Reset to").select_option("shift")
+    fill(page, value="-4")
+    press(page, "Preview")
+    assert cells(page, "Preview") == [["events", "0", "7", "3", "4 again"]]
+    assert committed() == 7
+    press(page, "Reset offsets")
+    expect_done(page, "The offsets were reset.")
+    assert committed() == 3
+
+    fill(page, confirm="replay")
+    press(page, "Delete group")
+    expect_done(page, "The group was deleted.")
+    assert "replay" not in node.tool("groups", "--list")
+
+
+def test_a_group_with_members_is_not_reset(visit, busy):
+    page = visit(busy)
+    page.goto("/groups/billing/reset?to=latest")
+    press(page, "Reset offsets")
+    expect(page.get_by_role("alert")).to_contain_text("Stop its consumers first")
+    assert busy.get("/groups/billing")["lag"] == 45

@@ -1,0 +1,134 @@
+"""Every page loads, is accessible in both color schemes, fits a phone, and has its data as JSON."""
+
+import os
+from pathlib import Path
+
+import pytest
+from browser import NARROW, WIDE, faults_of, new_page
+from nodes import until
+from playwright.sync_api import expect
+from scenes import BUSY_PAGES, EMPTY_PAGES, empty_broker
+
+AXE = Path(os.environ["AXE_SCRIPT"]).read_text()
+VIOLATIONS = """async options => (await axe.run({ ...options, resultTypes: ['violations'] })).violations
+  .map(rule => `${rule.id}: ${rule.nodes[0].html.slice(0, 200)} ${rule.nodes[0].failureSummary}`)"""
+# The other rules do not depend on colors.
+COLOR_RULES = {"runOnly": ["color-contrast", "link-in-text-block"]}
+OVERFLOW = "document.documentElement.scrollWidth - document.documentElement.clientWidth"
+# These have no data without parameters.
+FORMS = {"/new-topic", "/sql", "/topics/orders/produce", "/topics/clickstream?live=true"}
+
+
+def flaws(page, has_background=True):
+    """Violations of accessibility rules, and horizontal overflow."""
+    # An update would replace elements while axe looks at them.
+    if (pause := page.get_by_role("button", name="Pause updates")).is_visible():
+        pause.dispatch_event("click")
+    page.evaluate(f"() => {{ {AXE} }}")
+    found = [f"light: {text}" for text in page.evaluate(VIOLATIONS, {"preload": False})]
+    # axe takes the browser's default background for white, even where it is dark.
+    if has_background:
+        page.emulate_media(color_scheme="dark")
+        found += [f"dark: {text}" for text in page.evaluate(VIOLATIONS, {"preload": False, **COLOR_RULES})]
+        page.emulate_media(color_scheme="light")
+    for viewport in (NARROW, WIDE):
+        page.set_viewport_size(viewport)
+        if (excess := page.evaluate(OVERFLOW)) > 0:
+            found.append(f"{excess} px wider than {viewport['width']} px")
+    return found
+
+
+def flaws_of(page, node, paths):
+    found = []
+    for path in paths:
+        assert page.goto(path).status == 200, path
+        expect(page.get_by_role("heading", level=1)).to_be_visible()
+        found += [f"{path}: {flaw}" for flaw in flaws(page)]
+        if path not in FORMS:
+            assert "warnings" in node.get(path), path
+    return "\n".join(found)
+
+
+def test_the_pages_of_an_empty_broker(visit):
+    with empty_broker() as node:
+        page = visit(node, reduced_motion="reduce")
+        found = flaws_of(page, node, EMPTY_PAGES.values())
+        assert not found, found
+        page.goto("/")
+        expect(page.locator(".snippet").first).to_contain_text(node.bootstrap.split(":")[1])
+        page.close()
+
+
+def test_the_pages_of_a_busy_cluster(visit, busy):
+    found = flaws_of(visit(busy, reduced_motion="reduce"), busy, BUSY_PAGES.values())
+    assert not found, found
+
+
+@pytest.mark.parametrize(
+    ("user", "path", "status", "text"),
+    [
+        ("admin", "/topics/ordrs", 404, 'Did you mean "orders"?'),
+        ("admin", "/sql?q=selec", 400, "That did not work"),
+        ("bob", "/cluster/acls", 403, "This needs the permission"),
+        ("", "/", 200, "Log in to the console"),
+    ],
+)
+def test_error_pages_and_the_landing_page(visit, busy, user, path, status, text):
+    page = visit(busy, user, reduced_motion="reduce")
+    assert page.goto(path).status == status
+    expect(page.get_by_role("main")).to_contain_text(text)
+    assert flaws(page, has_background=bool(user)) == []
+
+
+def test_each_running_node_shows_the_whole_cluster(visit, cluster):
+    for node in cluster:
+        page = visit(node)
+        page.goto("/")
+        for text in ("Node 3 is down", "under-replicated partitions"):
+            expect(page.get_by_role("main")).to_contain_text(text)
+        for path, texts in {
+            "/clients": ["storefront", "mailer-2", "exporter", "confluent-kafka-python"],
+            "/refused": ["TOPIC_AUTHORIZATION_FAILED", "GROUP_AUTHORIZATION_FAILED", "Fix:"],
+            "/cluster/transactions": ["bank-1", "transfers-0"],
+            "/cluster/acls": ["User:bob"],
+            "/cluster/quotas": ["exporter", "consumer_byte_rate"],
+        }.items():
+            page.goto(path)
+            for text in texts:
+                expect(page.get_by_role("main")).to_contain_text(text)
+        page.close()
+
+
+def test_the_keyboard_finds_a_topic(visit, busy):
+    page = visit(busy)
+    page.goto("/groups")
+    page.keyboard.press("/")
+    page.keyboard.type("paym\n")
+    expect(page.get_by_role("table", name="Subjects")).to_contain_text("payments-value")
+    page.get_by_role("link", name="payments", exact=True).click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("payments")
+
+
+def test_a_snippet_is_copied(visit, single):
+    page = visit(single, permissions=["clipboard-read", "clipboard-write"])
+    page.goto("/")
+    snippet = page.locator(".snippet:visible").first
+    snippet.get_by_role("button").click()
+    copied = until(lambda: page.evaluate("navigator.clipboard.readText()"))
+    assert copied == snippet.locator("pre").text_content()
+
+
+def test_the_checks_notice_a_flawed_page(browser, single):
+    page = new_page(browser, single)
+    faults = faults_of(page, single.url)
+    page.goto("/new-topic")
+    page.evaluate("""() => {
+        const main = document.querySelector('main')
+        main.insertAdjacentHTML('beforeend', '<button></button><b style="color: red">inline</b>')
+        main.style.minWidth = '500px'
+    }""")
+    found = "\n".join(flaws(page))
+    page.context.close()
+    assert "button-name" in found
+    assert "wider than 360 px" in found
+    assert "Content Security Policy" in "\n".join(faults)

@@ -1,0 +1,242 @@
+"""The actions on topics and records, on a single broker and on a cluster with a node down."""
+
+import json
+import re
+
+import pytest
+from browser import cells, download, expect_done, fill, press, rows
+from confluent_kafka import Consumer, TopicPartition
+from nodes import TIMEOUT, send, until
+from playwright.sync_api import expect
+from scenes import COUNT_BY_COUNTRY, COUNTRIES, ORDERS, avro_payment, order
+
+
+def stored(node, topic, partition, offset):
+    """Key, value and headers, as a Kafka client gets them."""
+    consumer = Consumer({**node.client_config(), "group.id": "unused", "enable.auto.commit": False})
+    consumer.assign([TopicPartition(topic, partition, offset)])
+    record = consumer.poll(TIMEOUT)
+    consumer.close()
+    assert record.error() is None
+    return record.key(), record.value(), record.headers()
+
+
+def create(node, topic, records=()):
+    replicas = 2 if node.admin else 1
+    node.seed(topics={topic: {"partitions": 1, "replication_factor": replicas, "records": list(records)}})
+    until(lambda: node.get(f"/topics/{topic}").get("unavailable_partitions") == [])
+
+
+def test_a_topic_is_created_configured_extended_and_deleted(page, node):
+    def retention():
+        return node.tool("configs", "--describe", "--entity-type", "topics", "--entity-name", "invoices")
+
+    page.goto("/topics")
+    press(page, "Create topic")
+    fill(page, name="in voices", partitions="2", replication_factor="2" if node.admin else "")
+    fill(page, settings="retention.ms=86400000")
+    press(page, "Create topic")
+    expect(page.get_by_role("alert")).to_contain_text("in voices")
+    fill(page, name="invoices")
+    press(page, "Create topic")
+    expect_done(page, "The topic was created.")
+    until(retention, lambda text: "retention.ms=86400000" in text)
+
+    press(page, "Settings")
+    fill(page, name="retention.ms", value="soon")
+    press(page, "Set")
+    expect(page.get_by_role("alert")).to_contain_text("soon")
+    fill(page, value="3600000")
+    press(page, "Set")
+    expect_done(page, "The setting was changed.")
+    until(retention, lambda text: "retention.ms=3600000" in text)
+    press(page, "Reset retention.ms")
+    expect_done(page, "The setting was changed.")
+    until(retention, lambda text: "retention.ms=" not in text)
+
+    fill(page, count="3")
+    press(page, "Add partitions")
+    expect_done(page, "The partitions were added.")
+    expect(rows(page, "Partitions")).to_have_count(3)
+
+    press(page, "Settings")
+    page.get_by_label("name to delete it").fill("invoice")
+    press(page, "Delete topic")
+    expect(page.get_by_role("alert")).to_contain_text("Nothing was deleted")
+    page.get_by_label("name to delete it").fill("invoices")
+    press(page, "Delete topic")
+    expect_done(page, "The topic was deleted.")
+    until(lambda: node.tool("topics", "--list"), lambda text: "invoices" not in text)
+
+
+def test_a_record_is_produced_resent_downloaded_and_deleted(page, node):
+    create(node, "notes")
+    page.goto("/topics/notes")
+    press(page, "Produce a record")
+    fill(page, key="n-1", value='{"text": "grüße"}', headers="trace=7f3a")
+    press(page, "Produce")
+    expect_done(page, "The record was produced.")
+    record = (b"n-1", '{"text": "grüße"}'.encode(), [("trace", b"7f3a")])
+    assert stored(node, "notes", 0, 0) == record
+    assert download(page, "Download value") == record[1]
+
+    press(page, "Resend")
+    expect(page.get_by_role("heading", level=1)).to_have_text("Partition 0, offset 1")
+    assert stored(node, "notes", 0, 1) == record
+
+    page.goto("/topics/notes/produce")
+    fill(page, value="00f")
+    page.get_by_label("Value encoding").select_option("hex")
+    press(page, "Produce")
+    expect(page.get_by_role("alert")).to_contain_text("pairs of hex digits")
+    fill(page, value="00ff")
+    press(page, "Produce")
+    assert stored(node, "notes", 0, 2) == (None, b"\x00\xff", None)
+
+    with page.expect_event("load"):
+        page.get_by_role("navigation", name="Breadcrumbs").get_by_text("notes").click()
+    lines = [json.loads(line) for line in download(page, "Download").splitlines()]
+    assert [(line["offset"], line["value"]["format"]) for line in lines] == [(0, "json"), (1, "json"), (2, "hex")]
+
+    press(page, "Settings")
+    page.get_by_label("name to empty it").fill("notes")
+    press(page, "Empty topic")
+    expect_done(page, "The records were deleted.")
+    expect(page.get_by_role("main")).to_contain_text("This topic has no records")
+    assert node.tool("get-offsets", "--topic", "notes", "--time", "earliest").strip() == "notes:0:3"
+
+
+def test_a_tail_shows_new_matching_records(page, node):
+    create(node, "alarms", [{"value": "fire 1"}])
+    page.goto("/topics/alarms")
+    fill(page, q="fire")
+    press(page, "Live tail")
+    expect(page.locator("#results")).to_contain_text("Live")
+    producer = node.producer("sensor")
+    for value in ("flood", "fire 2", "fire 3"):
+        assert send(producer, "alarms", value) is None
+    expect(rows(page, "Records")).to_contain_text(["fire 3", "fire 2", "fire 1"])
+    expect(rows(page, "Records")).to_have_count(3)
+    press(page, "Stop tail")
+    expect(page.locator("#coverage")).to_contain_text("3 records · searched offsets 0 to 3 of partition 0")
+
+
+def test_a_list_updates_itself(page, node):
+    page.goto("/topics")
+    fill(page, q="latecomer")
+    press(page, "Filter")
+    expect(page.get_by_role("main")).to_contain_text("No topic matches")
+    create(node, "latecomer")
+    expect(rows(page, "Topics")).to_contain_text(["latecomer"])
+
+
+@pytest.mark.parametrize(
+    ("filters", "numbers"),
+    [
+        ({"key": "o-7"}, [7]),
+        ({"q": "SKU-13"}, [1, 98]),
+        ({"field": "customer.country=JP"}, range(3, ORDERS, 5)),
+        ({"header": "source=web", "field": "id=11"}, [11]),
+        ({"header": "source=app"}, []),
+        ({"until": "2001-01-01 00:00"}, []),
+    ],
+)
+def test_a_search_finds_exactly_the_matching_records(visit, busy, filters, numbers):
+    page = visit(busy)
+    page.goto("/topics/orders")
+    page.get_by_text("More filters").click()
+    fill(page, **filters)
+    press(page, "Search")
+    expect(page.locator("#coverage")).to_contain_text("complete")
+    assert sorted(row[3] for row in cells(page, "Records")) == sorted(f"o-{number}" for number in numbers)
+
+
+def test_paging_shows_each_record_once(visit, busy):
+    page, keys = visit(busy), []
+    page.goto("/topics/orders")
+    for is_last in (False, False, True):
+        expect(page.locator("#coverage")).to_contain_text("20 records" if is_last else "50 records")
+        expect(page.get_by_role("progressbar")).to_have_count(0)
+        keys += [row[3] for row in cells(page, "Records")]
+        if not is_last:
+            press(page, "More records")
+    assert sorted(keys) == sorted(f"o-{number}" for number in range(ORDERS))
+
+
+def test_avro_is_decoded_and_encoded(visit, busy):
+    page = visit(busy)
+    page.goto("/topics/payments/0/1")
+    assert json.loads(page.locator("pre.json").inner_text()) == {"order": "o-1", "cents": 1050, "currency": "EUR"}
+    page.goto("/topics/payments/produce")
+    fill(page, value='{"order": "o-77", "cents": 8650, "currency": "EUR"}')
+    page.get_by_label("Value encoding").select_option("schema")
+    press(page, "Produce")
+    expect_done(page, "The record was produced.")
+    assert stored(busy, "payments", 0, 20)[1] == avro_payment(77)
+
+
+def test_a_schema_shows_what_changed(visit, busy):
+    page = visit(busy)
+    page.goto("/schemas")
+    press(page, "payments-value")
+    expect(page.locator(".diff ins").filter(has_text='"currency"')).to_have_count(1)
+    page.locator("[name=version]").select_option("1")
+    page.locator("[name=compare]").select_option("2")
+    press(page, "Show")
+    expect(page.locator(".diff del").filter(has_text='"currency"')).to_have_count(1)
+
+
+def test_sql_counts_and_downloads(page, node):
+    if not node.admin:
+        create(node, "orders", ({"value": order(number)} for number in range(ORDERS)))
+    page.goto("/topics/orders")
+    press(page, "Query with SQL")
+    expect(page.get_by_role("main").get_by_role("status")).to_contain_text(re.compile(r"\d+ rows"))
+    fill(page, q=COUNT_BY_COUNTRY)
+    with page.expect_event("load"):
+        page.keyboard.press("Control+Enter")
+    expected = [[country, str(ORDERS // len(COUNTRIES))] for country in sorted(COUNTRIES)]
+    assert [row[:2] for row in cells(page, "Result")] == expected
+    lines = download(page, "CSV").decode().splitlines()
+    assert [line.split(",")[:2] for line in lines] == [["country", "orders"], *expected]
+    assert json.loads(download(page, "JSON lines").splitlines()[0])["country"] == "BR"
+    fill(page, q="delete from orders")
+    press(page, "Run")
+    expect(page.get_by_role("alert")).to_be_visible()
+
+
+def test_a_record_leads_to_its_neighbors(visit, busy):
+    page = visit(busy)
+    page.goto("/topics/orders/0/1")
+    key = page.locator("pre.code").first.inner_text()
+    press(page, "Same key")
+    expect(rows(page, "Records")).to_contain_text([key])
+    expect(rows(page, "Records")).to_have_count(1)
+    rows(page, "Records").get_by_role("link").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("Partition 0, offset 1")
+    page.wait_for_load_state()
+    press(page, "Browse from here")
+    expect(rows(page, "Records").first).to_contain_text(key)
+
+
+def test_a_slow_search_shows_its_progress_and_can_be_stopped(visit, single):
+    # Each partition takes a fetch, and each fetch longer than a page waits.
+    records = [{"partition": number, "value": f"needle {number}"} for number in range(4)]
+    single.seed(topics={"haystack": {"partitions": 4, "records": records}})
+    added = single.post("/lab", action="add-fault", cluster="main", text="Fetch topic=haystack always delay=400ms")
+    assert added.status == 200, added.text
+    page, streams = visit(single), []
+    page.route("**/haystack/search?*", lambda route: streams.append(route), times=1)
+    page.goto("/topics/haystack?q=needle")
+    expect(page.get_by_role("progressbar")).to_be_visible()
+    page.get_by_role("button", name="Stop").click()
+    expect(page.get_by_role("progressbar")).to_be_hidden()
+    until(lambda: page.title() and streams)[0].fulfill(status=204)
+    press(page, "Continue the search")
+    expect(page.locator("#coverage")).to_contain_text("complete")
+
+    page.goto("/topics/haystack?q=needle")
+    expect(page.locator("#coverage")).to_contain_text("complete")
+    assert sorted(row[4] for row in cells(page, "Records")) == [record["value"] for record in records]
+    removed = single.post("/lab", action="remove-fault", cluster="main", id=str(json.loads(added.text)["result"]["id"]))
+    assert removed.status == 200
