@@ -37,7 +37,9 @@ class Broker(NamedTuple):
         return int(found[1]) * 1024 / 1e6
 
     def cpu_seconds(self) -> float:
-        return sum(int(file.read_text().split()[0]) for file in Path(f"/proc/{self.pid}/task").glob("*/schedstat")) / 1e9
+        return (
+            sum(int(file.read_text().split()[0]) for file in Path(f"/proc/{self.pid}/task").glob("*/schedstat")) / 1e9
+        )
 
     def get(self, path: str, accept: str = "text/html") -> bytes:
         with urlopen(Request(self.url + path, headers={"Accept": accept})) as response:
@@ -47,7 +49,16 @@ class Broker(NamedTuple):
 @contextmanager
 def serve(*arguments: str) -> Iterator[Broker]:
     with tempfile.TemporaryDirectory() as directory:
-        command = [KLAMM, "--data-dir", directory, "--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0", *arguments]
+        command = [
+            KLAMM,
+            "--data-dir",
+            directory,
+            "--listen",
+            "127.0.0.1:0",
+            "--admin-listen",
+            "127.0.0.1:0",
+            *arguments,
+        ]
         began = time.perf_counter()
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
             try:
@@ -86,7 +97,9 @@ def pages() -> None:
     with serve() as broker, tempfile.NamedTemporaryFile("w", suffix=".yaml") as seed:
         json.dump({"topics": {f"t{number}": {} for number in range(TOPICS)}}, seed)
         seed.flush()
-        subprocess.run([KLAMM, "seed", seed.name, "--bootstrap-server", broker.bootstrap], check=True, capture_output=True)
+        subprocess.run(
+            [KLAMM, "seed", seed.name, "--bootstrap-server", broker.bootstrap], check=True, capture_output=True
+        )
         print(f"\n| page, with {TOPICS:,} topics | time | size |\n|---|---:|---:|")
         for path in PAGES:
             taken = seconds(partial(broker.get, path), 9)
@@ -99,7 +112,9 @@ def search() -> None:
         with subprocess.Popen([*kcat, "-P"], stdin=subprocess.PIPE) as producer:
             assert producer.stdin
             for number in range(RECORDS):
-                producer.stdin.write(f'{{"id": "order-{number:07}", "note": "{chance.randbytes(482).hex()}"}}\n'.encode())
+                producer.stdin.write(
+                    f'{{"id": "order-{number:07}", "note": "{chance.randbytes(482).hex()}"}}\n'.encode()
+                )
 
         def own() -> None:
             result = json.loads(broker.get("/topics/orders?q=order-0000007", "application/json"))

@@ -108,9 +108,7 @@ async fn index(State(admin): State<Arc<Admin>>, request: Request) -> Response {
     if let Some(served) = admin.console.as_ref().filter(|_| console::is_wanted(&parts)) {
         match served.admit(&admin, &parts).await {
             Ok(user) => return served.respond(user, &parts, body).await,
-            Err(refused @ (StatusCode::UNAUTHORIZED, _))
-                if parts.headers.contains_key(header::AUTHORIZATION) || klamm_console::wants_json(&parts) =>
-            {
+            Err(refused @ (StatusCode::UNAUTHORIZED, _)) if console::insists(&parts) => {
                 return served.refuse(&parts, &refused);
             }
             Err(refused) => hint = Some(refused),

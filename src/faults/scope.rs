@@ -50,6 +50,9 @@ pub(super) fn check_pattern(filter: &str, pattern: &str) -> Result<(), String> {
     let is_all =
         |is_legal: fn(char) -> bool| pattern.chars().all(|character| character == '*' || is_legal(character));
     let fix = match filter {
+        "client" if pattern == klamm_activity::CONSOLE_CLIENT_ID => {
+            "rules do not apply to the console's requests"
+        }
         "client" if pattern == super::OWN_CLIENT_ID => "rules do not apply to the lab's own requests",
         "client" if super::is_of_node(pattern) => "rules do not apply to requests between nodes",
         "client" => return Ok(()),

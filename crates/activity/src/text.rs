@@ -5,9 +5,10 @@ pub const NAME_BYTES_MAX: usize = 255;
 /// Length after which a cause or a fix is truncated.
 pub(crate) const SENTENCES_BYTES_MAX: usize = 640;
 
-/// Cuts a name to [`NAME_BYTES_MAX`], and replaces its control characters.
+/// Cuts a name to [`NAME_BYTES_MAX`], and replaces its control characters, and backticks, which delimit code in causes and
+/// fixes.
 pub fn name(text: &str) -> String {
-    truncated(text, NAME_BYTES_MAX)
+    truncated(text, NAME_BYTES_MAX).replace('`', "?")
 }
 
 /// The result is at most three bytes longer than the limit.
@@ -38,7 +39,7 @@ mod tests {
 
     #[test]
     fn names_are_short_and_have_one_line() {
-        assert_eq!(name("a\nb\u{1b}"), "a?b?");
+        assert_eq!(name("a\nb\u{1b}`"), "a?b??");
         assert_eq!(name(&"é".repeat(200)), format!("{}…", "é".repeat(127)));
     }
 }

@@ -5,8 +5,6 @@ use std::sync::LazyLock;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 
-use crate::error::{Error, Result};
-
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 /// Name, media type and contents.
 const ASSETS: [(&str, &str, &str); 5] = [
@@ -26,9 +24,8 @@ pub(crate) fn url(name: &str) -> String {
     format!("/assets/{name}?v={:08x}", *VERSION)
 }
 
-pub(crate) fn get(name: &str) -> Result<Response> {
-    let found = ASSETS.iter().find(|(found, ..)| *found == name);
-    let (_, media_type, contents) = found.ok_or_else(|| Error::not_found("There is no such file."))?;
+pub(crate) fn get(name: &str) -> Option<Response> {
+    let (_, media_type, contents) = ASSETS.iter().find(|(found, ..)| *found == name)?;
     let headers = [(header::CONTENT_TYPE, *media_type), (header::CACHE_CONTROL, "private, max-age=86400")];
-    Ok((headers, *contents).into_response())
+    Some((headers, *contents).into_response())
 }

@@ -12,6 +12,8 @@ use klamm_base::types::datetime::{parse_date_time, parse_duration_ms};
 
 /// Parameters that a request may have.
 const PARAMETERS_MAX: usize = 32;
+/// Length of a string in Kafka's protocol.
+pub(crate) const STRING_BYTES_MAX: usize = 32_767;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// Named texts from a query, a form or a JSON object. An empty one counts as absent, as browsers send every field.
@@ -19,7 +21,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'
 pub(crate) struct Form(Vec<(String, String)>);
 
 impl Form {
-    /// Parses a query or the body of a form. Browsers send each line break as CRLF.
+    /// Parses a query.
     pub(crate) fn parse(encoded: &[u8]) -> Result<Self> {
         if encoded.iter().filter(|byte| **byte == b'&').count() >= PARAMETERS_MAX {
             return Err(Error::invalid(format!("The request has more than {PARAMETERS_MAX} parameters.")));
@@ -29,7 +31,26 @@ impl Form {
         }
         let pairs: Vec<(String, String)> = serde_urlencoded::from_bytes(encoded)
             .map_err(|error| Error::invalid(format!("Invalid parameters: {error}.")))?;
-        Ok(Self(pairs.into_iter().map(|(name, value)| (name, value.replace("\r\n", "\n"))).collect()))
+        Ok(Self(pairs))
+    }
+
+    /// Parses the body of a form, in which browsers send each line break as CRLF.
+    pub(crate) fn from_body(body: &[u8]) -> Result<Self> {
+        Ok(Self(
+            Self::parse(body)?
+                .0
+                .into_iter()
+                .map(|(name, value)| (name, value.replace("\r\n", "\n")))
+                .collect(),
+        ))
+    }
+
+    /// Refuses values that do not fit into a string of Kafka's protocol.
+    pub(crate) fn require_short(&self) -> Result<()> {
+        match self.0.iter().find(|(_, value)| value.len() > STRING_BYTES_MAX) {
+            Some((name, _)) => Err(Error::invalid(format!("{name}: the limit is {STRING_BYTES_MAX} bytes."))),
+            None => Ok(()),
+        }
     }
 
     /// Parses an object of strings and integers.
@@ -180,7 +201,8 @@ mod tests {
 
     #[test]
     fn only_forms_get_their_line_breaks_normalized() {
-        assert_eq!(Form::parse(b"a=1%0D%0A2").unwrap().text("a"), "1\n2");
+        assert_eq!(Form::from_body(b"a=1%0D%0A2").unwrap().text("a"), "1\n2");
+        assert_eq!(Form::parse(b"a=1%0D%0A2").unwrap().text("a"), "1\r\n2");
         let json = Form::from_json(br#"{"a": "1\r\n2", "b": 3}"#).unwrap();
         assert_eq!((json.text("a"), json.text("b")), ("1\r\n2", "3"));
         assert!(Form::from_json(br#"{"a": {"b": 1}}"#).is_err());

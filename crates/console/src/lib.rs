@@ -23,7 +23,7 @@ use tokio::sync::Semaphore;
 use klamm_tools::registry_client::{self, Client};
 
 pub use browser::protect;
-pub use routes::{has_path, landing, refusal, wants_json};
+pub use routes::{asset, has_path, landing, refusal, wants_json};
 pub use session::{LabApi, Listener, NodeInfo, Session};
 
 /// Searches, downloads and SQL queries that run at once. Each has a thread.

@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use serde_json::json;
 
 use crate::error::{Error, Result};
-use crate::form::{Form, name_in};
+use crate::form::{Form, STRING_BYTES_MAX, name_in};
 use crate::pages::{clients, cluster, group, groups, lab, overview, schemas, search, sql, topic, topics};
 use crate::session::Session;
 use crate::ui::layout::{self, Done, Frame, Section};
@@ -25,17 +25,25 @@ use klamm_client::client_config::{ClientConfig, Properties};
 /// Size of a request's body.
 const BODY_BYTES_MAX: usize = 4 << 20;
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Length of a name in a path, in bytes: that of a string in Kafka's protocol.
-const NAME_BYTES_MAX: usize = 32_767;
 /// Timeout of a Kafka request, and the time for its retries. A page shows what it has instead of waiting for a failover.
 const PAGE_PATIENCE: (i64, Duration) = (5_000, Duration::from_secs(2));
 const ACTION_PATIENCE: (i64, Duration) = (30_000, Duration::from_secs(15));
 
-/// True if the path belongs to the console.
+/// Response for the style sheet, a script or the icon, which need no admission; `None` for other requests.
+pub fn asset(parts: &Parts) -> Option<Response> {
+    let name = parts
+        .uri
+        .path()
+        .strip_prefix("/assets/")
+        .filter(|_| [Method::GET, Method::HEAD].contains(&parts.method))?;
+    assets::get(name).map(browser::protect)
+}
+
+/// True if the path is that of a page or an action.
 pub fn has_path(path: &str) -> bool {
     let first = path.split('/').nth(1).unwrap_or_default();
     matches!(path, "/" | "/lab" | "/new-topic" | "/clients" | "/refused" | "/search" | "/sql")
-        || matches!(first, "assets" | "topics" | "groups" | "schemas" | "cluster")
+        || matches!(first, "topics" | "groups" | "schemas" | "cluster")
 }
 
 fn accepts_json(headers: &HeaderMap) -> bool {
@@ -49,7 +57,7 @@ pub fn wants_json(parts: &Parts) -> bool {
         || parts.uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "format=json"))
 }
 
-/// Response to a request that the node has not admitted. It needs no assets, as those would be refused too.
+/// Response to a request that the node has not admitted.
 pub fn refusal(parts: &Parts, status: StatusCode, message: &str) -> Response {
     browser::protect(if wants_json(parts) {
         json_response(status, &json!({"error": message}))
@@ -59,18 +67,20 @@ pub fn refusal(parts: &Parts, status: StatusCode, message: &str) -> Response {
 }
 
 /// List of the port's routes, for a client that does not get the console. With a `hint`, it has the path of the login or
-/// the reason. It needs no assets either.
+/// the reason.
 pub fn landing(hint: Option<std::result::Result<&str, &str>>) -> Response {
     let page = maud::html! {
         (maud::DOCTYPE)
         html lang="en" {
             meta name="viewport" content="width=device-width, initial-scale=1";
-            meta name="color-scheme" content="light dark";
+            link rel="icon" href=(assets::url("icon.svg"));
+            link rel="stylesheet" href=(assets::url("console.css"));
             title { "klamm" }
-            main {
+            body.landing { main.card.empty {
+                img src=(assets::url("icon.svg")) alt="" width="48" height="48";
                 h1 { "klamm " (env!("CARGO_PKG_VERSION")) }
                 @match hint {
-                    Some(Ok(login)) => p { a href=(login) { "Log in to the console" } " as a user of the broker." },
+                    Some(Ok(login)) => a.button.primary href=(login) { "Log in to the console" },
                     Some(Err(reason)) => p { (reason) },
                     None => {}
                 }
@@ -78,7 +88,7 @@ pub fn landing(hint: Option<std::result::Result<&str, &str>>) -> Response {
                     a href="/metrics" { "/metrics" } " for Prometheus, " a href="/healthz" { "/healthz" } ", "
                     a href="/readyz" { "/readyz" } ", " a href="/denied" { "/denied" } " for refused requests."
                 }
-            }
+            } }
         }
     };
     browser::protect(Html(page.into_string()).into_response())
@@ -130,11 +140,8 @@ impl Console {
             ));
         }
         let path = parts.uri.path();
-        if let Some(name) = path.strip_prefix("/assets/").filter(|_| !is_action) {
-            return assets::get(name);
-        }
         let names = path.split('/').skip(1).map(name_in).collect::<Result<Vec<_>>>()?;
-        if names.iter().any(|name| name.len() > NAME_BYTES_MAX) {
+        if names.iter().any(|name| name.len() > STRING_BYTES_MAX) {
             return Err(Error::invalid("A name in the address is too long."));
         }
         let mut form = Form::parse(parts.uri.query().unwrap_or_default().as_bytes())?;
@@ -176,7 +183,7 @@ async fn receive(headers: &HeaderMap, body: Body) -> Result<Form> {
         let message = format!("The body is incomplete, or larger than {BODY_BYTES_MAX} bytes. Use a Kafka client for larger records.");
         Error::new(StatusCode::PAYLOAD_TOO_LARGE, message)
     })?;
-    if browser::has_json_body(headers) { Form::from_json(&body) } else { Form::parse(&body) }
+    if browser::has_json_body(headers) { Form::from_json(&body) } else { Form::from_body(&body) }
 }
 
 type Pending<'a> = Option<BoxFuture<'a, Result<Response>>>;

@@ -100,9 +100,20 @@ pub(super) fn is_wanted(parts: &Parts) -> bool {
     accept.is_some_and(|accept| accept.contains("text/html")) || klamm_console::wants_json(parts)
 }
 
+/// True if the client would not take the list of routes in place of the console.
+pub(super) fn insists(parts: &Parts) -> bool {
+    let accept = parts.headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+    parts.headers.contains_key(header::AUTHORIZATION)
+        || klamm_console::wants_json(parts) && !accept.is_some_and(|accept| accept.contains("*/*"))
+}
+
 /// Serves the paths that no other route has.
 pub(super) async fn fallback(State(admin): State<Arc<Admin>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
+    // Also without a console, as the list of routes uses the style sheet.
+    if let Some(asset) = klamm_console::asset(&parts) {
+        return asset;
+    }
     let path = parts.uri.path();
     let Some(served) = admin.console.as_ref().filter(|_| path == LOGIN || klamm_console::has_path(path))
     else {

@@ -159,6 +159,10 @@ impl Context {
         let by = if let Rule::Acl(acl) = rule { Some(&**acl) } else { None };
         let advice = action.fix(by);
         let fix = match (by, advice.strip_prefix("kafka-acls ")) {
+            // Backticks delimit commands, so one in a name would change the command that is shown.
+            (None, _) if advice.contains('`') => {
+                "No command is suggested, as a name contains a backtick.".to_owned()
+            }
             (Some(_), _) => format!("Remove or narrow the ACL: the request is {advice}."),
             (None, Some(options)) => {
                 format!(
@@ -170,7 +174,7 @@ impl Context {
         };
         let explanation = Explanation {
             error: error::name(code),
-            cause: format!("{action}."),
+            cause: format!("{action}.").replace('`', "?"),
             fix,
             is_fix_private: by.is_some(),
         };

@@ -43,7 +43,8 @@ fn is_of_klamm(context: &Context) -> bool {
 fn is_of_client(context: &Context) -> bool {
     let client = context.client_id();
     let is_peer = || is_of_node(client) || (client.parse::<i32>().is_ok() && is_of_klamm(context));
-    let is_own = [OWN_CLIENT_ID, klamm_registry_server::CLIENT_ID].contains(&client);
+    let is_own = [OWN_CLIENT_ID, klamm_registry_server::CLIENT_ID, klamm_activity::CONSOLE_CLIENT_ID]
+        .contains(&client);
     !context.forwarded && !context.connection.is_internal() && !is_own && !is_peer()
 }
 

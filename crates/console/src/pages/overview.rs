@@ -143,7 +143,7 @@ fn history(reports: &[Report]) -> Vec<Sample> {
 }
 
 pub(crate) async fn page(visit: &Visit) -> Result<Response> {
-    visit.form.only(&[])?;
+    // Unlike other pages, `/` has always ignored parameters, such as those of uptime checks.
     let query = Query { clients: true, refusals: true, history: true, ..Query::default() };
     let (brokers, topics, groups, reports) = tokio::join!(
         nodes::brokers(visit),

@@ -118,6 +118,7 @@ pub(super) fn pairs(text: &str) -> impl Iterator<Item = (&str, Option<&str>)> {
 async fn request_creation(visit: &Visit) -> Result<Response> {
     let form = &visit.form;
     form.only(&["name", "partitions", "replication_factor", "settings"])?;
+    form.require_short()?;
     let name = form.text("name").trim();
     let configs = pairs(form.text("settings")).map(|(name, value)| {
         let value =

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::fmt::Write as _;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -42,23 +41,36 @@ fn regex(pattern: &str, ignores_case: bool) -> Result<Regex> {
     built.map_err(|error| Error::invalid(format!("The text cannot be searched for: {error}")))
 }
 
-/// Finds the text, also as JSON encoders write it: with escaped quotes, and perhaps with `\u` escapes or `\/`.
+/// Finds the text, also where JSON has escaped any of its characters other than ASCII letters and digits.
 fn text_pattern(text: &str) -> Result<Regex> {
-    let quoted = serde_json::to_string(text).unwrap_or_default();
-    let escaped = quoted.get(1..quoted.len().saturating_sub(1)).unwrap_or(text);
-    let ascii = |text: &str| {
-        text.encode_utf16().fold(String::new(), |mut ascii, unit| {
-            match u8::try_from(unit) {
-                Ok(byte) if byte.is_ascii() => ascii.push(byte.into()),
-                _ => _ = write!(ascii, "\\u{unit:04x}"),
-            }
-            ascii
-        })
+    let spellings = |character: char| {
+        let mut forms = vec![character.to_string()];
+        if !character.is_ascii_alphanumeric() && character != ' ' {
+            let short = ['"', '\\', '/', '\n', '\r', '\t']
+                .into_iter()
+                .zip("\"\\/nrt".chars())
+                .find(|(plain, _)| *plain == character);
+            forms.extend(short.map(|(_, letter)| format!("\\{letter}")));
+            let cases = [
+                character.to_string(),
+                character.to_lowercase().collect(),
+                character.to_uppercase().collect(),
+            ];
+            let escaped = |case: &String| case.encode_utf16().map(|unit| format!("\\u{unit:04x}")).collect();
+            forms.extend(cases.iter().map(escaped));
+        }
+        forms.sort_unstable();
+        forms.dedup();
+        format!("(?:{})", forms.iter().map(|form| regex::escape(form)).collect::<Vec<_>>().join("|"))
     };
-    let mut forms = vec![text.to_owned(), escaped.to_owned(), ascii(escaped), escaped.replace('/', "\\/")];
-    forms.sort_unstable();
-    forms.dedup();
-    regex(&forms.iter().map(|form| regex::escape(form)).collect::<Vec<_>>().join("|"), true)
+    regex(&text.chars().map(spellings).collect::<String>(), true)
+}
+
+/// True if the key of an object may name a branch of an Avro union: a built-in type, or a named one by convention.
+fn is_avro_type(key: &str) -> bool {
+    ["string", "int", "long", "boolean", "double", "float", "bytes", "array", "map"].contains(&key)
+        || key.contains('.')
+        || key.starts_with(char::is_uppercase)
 }
 
 fn searchable<'a>(stored: Option<&'a Bytes>, decoding: &'a Decoding) -> Option<&'a [u8]> {
@@ -187,7 +199,7 @@ impl FieldFilter {
                 has_schema
                     && depth < DEPTH_MAX
                     && members.len() == 1
-                    && members.values().any(|member| inner(member, path))
+                    && members.iter().any(|(key, member)| is_avro_type(key) && inner(member, path))
             }
         }
     }
@@ -232,6 +244,8 @@ mod tests {
         let value = r#"{"customer": {"shop.Customer": {"country": {"string": "DE"}}}}"#;
         assert!(accepts("field=customer.country%3DDE&q=country", value, true));
         assert!(!accepts("field=customer.country%3DDE", value, false));
+        assert!(!accepts("field=order%3DDE", r#"{"order": {"country": "DE"}}"#, true));
+        assert!(accepts("q=r%26d+x/émile", r#""R\u0026D x\/\u00C9mile""#, false));
         assert!(!accepts("field=a%3Db", &format!("{}\"b\"", "[".repeat(100_000)), false));
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
@@ -34,11 +35,16 @@ pub(crate) enum Outcome {
 }
 
 /// Batches from an offset on, without transaction markers.
+#[derive(Default)]
 pub(crate) struct Chunk {
     /// `None` outside of a transaction.
     pub(crate) batches: Vec<(BatchView, Option<Outcome>)>,
-    /// Offset to continue at. It is always greater than the one that was asked for.
+    /// Offset to continue at. It is greater than the one that was asked for, unless the user is throttled.
     pub(crate) next: Offset,
+    /// True if the records before `next` have been deleted.
+    pub(crate) is_deleted: bool,
+    /// Time that a quota asks the reader to wait.
+    pub(crate) throttle: Duration,
 }
 
 pub(crate) struct Reader {
@@ -94,23 +100,23 @@ impl Reader {
         // Only a fetch of committed records lists the aborted transactions.
         let (mut is_stable, mut wait_ms) = (true, 0);
         loop {
-            let (data, is_throttled) =
+            let (data, throttle) =
                 self.fetch(leader, (key.partition, from, bytes), is_stable, wait_ms).await?;
             if data.error_code == ErrorCode::OffsetOutOfRange.code() {
                 let start =
                     list_offsets(&self.cluster, [(key.clone(), EARLIEST)]).await?.remove(key).transpose()?;
                 if let Some(start) = start.filter(|start| start.offset > from) {
-                    return Ok(Chunk { batches: Vec::new(), next: start.offset });
+                    return Ok(Chunk { next: start.offset, is_deleted: true, ..Chunk::default() });
                 }
             }
             check(data.error_code, None)?;
             let is_beyond_stable = data.last_stable_offset <= from;
             if let Some(chunk) = split(data, from, is_stable).map_err(|error| unreadable(&error))? {
-                return Ok(chunk);
+                return Ok(Chunk { throttle, ..chunk });
             }
-            // The response to a throttled fetch is empty, and the broker delays the next one.
-            match (is_throttled, is_stable && is_beyond_stable, wait_ms) {
-                (true, ..) => {}
+            // The response to a throttled fetch is empty.
+            match (!throttle.is_zero(), is_stable && is_beyond_stable, wait_ms) {
+                (true, ..) => return Ok(Chunk { next: from, throttle, ..Chunk::default() }),
                 (false, true, _) => is_stable = false,
                 (false, false, 0) => wait_ms = WAIT_MS,
                 (false, false, _) => {
@@ -120,14 +126,14 @@ impl Reader {
         }
     }
 
-    /// Also returns whether the user is throttled.
+    /// Also returns the throttle time.
     async fn fetch(
         &self,
         leader: NodeId,
         (partition, from, bytes): (i32, Offset, i32),
         reads_committed: bool,
         wait_ms: i32,
-    ) -> Result<(PartitionData, bool), Failure> {
+    ) -> Result<(PartitionData, Duration), Failure> {
         let wanted = FetchPartition::default()
             .with_partition(partition)
             .with_fetch_offset(from)
@@ -149,7 +155,7 @@ impl Reader {
         let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
         Ok((
             data.unwrap_or_else(|| PartitionData::default().with_last_stable_offset(Offset::MAX)),
-            response.throttle_time_ms > 0,
+            Duration::from_millis(response.throttle_time_ms.try_into().unwrap_or(0)),
         ))
     }
 }
@@ -160,7 +166,7 @@ fn split(data: PartitionData, from: Offset, is_stable: bool) -> Result<Option<Ch
     let mut aborted = data.aborted_transactions.unwrap_or_default();
     aborted.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
     let mut aborting = std::collections::HashSet::new();
-    let mut chunk = Chunk { batches: Vec::new(), next: from };
+    let mut chunk = Chunk { next: from, ..Chunk::default() };
     while let Some(length) = batch_length(&rest)? {
         let batch = BatchView::first(&rest.split_to(length))?;
         chunk.next = chunk.next.max(batch.last_offset().saturating_add(1));

@@ -4,19 +4,25 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+
 use super::field::{Codec, Detail, Row};
 use super::filter::Filter;
 use super::progress::{Progress, Ranges, Scanned, parse_ranges};
-use super::reader::{FETCH_BYTES_MAX, Reader, unreadable};
+use super::reader::{FETCH_BYTES_MAX, Outcome, Reader, unreadable};
 use crate::error::{Error, Result};
 use crate::query::topics::{Topic, offsets_at};
 use crate::ui::format::some;
 use crate::visit::Visit;
 use klamm_base::types::{Offset, TimestampMs};
+use klamm_protocol::batch::{BatchView, RecordView, Records};
 use klamm_security::acl::Operation;
 
 /// Size of the first fetch in a partition, and of the smallest.
 const FETCH_BYTES_MIN: i32 = 64 << 10;
+/// Decompressed and decoded bytes after which a step ends, and what each record and header counts in addition.
+const STEP_BYTES: usize = 4 << 20;
+const ROW_BYTES: usize = 100;
 /// Parameters of a search besides those of its [`Filter`].
 const PARAMETERS: [&str; 4] = ["partition", "offset", "order", "ranges"];
 
@@ -114,85 +120,173 @@ pub(crate) struct Scanner {
     reader: Reader,
     codec: Codec,
     filter: Filter,
+    /// What the last step has left of its fetch.
+    rest: Option<Rest>,
+    /// What [`Self::advance`] has read of a window that it did not finish.
+    pub(crate) window: Option<Window>,
+    /// Time to wait for a quota before the next step. The caller waits, as it must not hold a thread meanwhile.
+    pub(crate) throttle: Duration,
     /// Records whose contents could not be searched, although they seem to have a schema.
     pub(crate) undecoded: u64,
 }
 
-/// Result of one fetch.
+struct Rest {
+    /// Partition and offset at which it continues.
+    at: (i32, Offset),
+    records: Option<(Records, Option<Outcome>)>,
+    batches: std::vec::IntoIter<(BatchView, Option<Outcome>)>,
+    next: Offset,
+}
+
+pub(crate) struct Window {
+    from: Offset,
+    fetch_bytes: i32,
+    rows: VecDeque<Row>,
+    scanned: Scanned,
+}
+
+/// Result of one step.
+#[derive(Default)]
 pub(crate) struct Step {
     pub(crate) next: Offset,
+    /// True if the records before `next` have been deleted.
+    pub(crate) is_deleted: bool,
+    /// After decompression.
     bytes: usize,
-    times: Option<(TimestampMs, TimestampMs)>,
+    times: Times,
 }
 
 impl Scanner {
     pub(crate) fn new(visit: &Visit, topic: &Topic, filter: Filter) -> Self {
-        let codec = Codec::new(&topic.name, visit.registry());
-        Self { reader: Reader::new(&visit.cluster, topic), codec, filter, undecoded: 0 }
+        let (reader, codec) = (Reader::new(&visit.cluster, topic), Codec::new(&topic.name, visit.registry()));
+        Self { reader, codec, filter, rest: None, window: None, throttle: Duration::ZERO, undecoded: 0 }
     }
 
-    /// Fetches once from the start of the range, and passes on the matching records within it.
+    /// Waits as long as a quota has asked for.
+    pub(crate) async fn pause(&mut self) {
+        if !self.throttle.is_zero() {
+            tokio::time::sleep(std::mem::take(&mut self.throttle)).await;
+        }
+    }
+
+    /// Passes on the matching records from the start of the range: those of one fetch, and no more than [`STEP_BYTES`].
     pub(crate) async fn step(
         &mut self,
         (partition, range): (i32, Range<Offset>),
         (bytes, detail): (i32, Detail),
         found: &mut (dyn FnMut(Row) + Send),
     ) -> Result<Step> {
-        let chunk = self.reader.read(partition, range.start, bytes).await.map_err(|failure| {
-            let error = Error::from(failure);
-            Error { message: format!("Cannot read partition {partition}: {}", error.message), ..error }
-        })?;
-        let mut step = Step { next: chunk.next, bytes: 0, times: None };
-        for (batch, outcome) in
-            chunk.batches.into_iter().take_while(|(batch, _)| batch.base_offset() < range.end)
-        {
-            step.bytes += batch.len();
-            for record in batch.records().map_err(|error| unreadable(&error))? {
-                let record = record.map_err(|error| unreadable(&error))?;
-                if !range.contains(&record.offset) {
-                    continue;
-                }
-                step.times = merged(step.times, Some((record.timestamp, record.timestamp)));
-                let read = self.codec.read(record).await;
-                if self.filter.reads_contents() {
-                    if let Some(failure) = read.registry_failure() {
-                        return Err(failure.clone().into());
+        let mut step = Step::default();
+        let mut rest = match self.rest.take().filter(|rest| rest.at == (partition, range.start)) {
+            Some(rest) => rest,
+            None => {
+                let chunk = self.reader.read(partition, range.start, bytes).await.map_err(|failure| {
+                    let error = Error::from(failure);
+                    Error {
+                        message: format!("Cannot read partition {partition}: {}", error.message),
+                        ..error
                     }
-                    self.undecoded += u64::from(matches!(read.value, Some(Err(_))));
-                }
-                if self.filter.accepts(&read) {
-                    found(read.into_row(partition, outcome, detail));
+                })?;
+                (self.throttle, step.is_deleted) = (chunk.throttle, chunk.is_deleted);
+                Rest {
+                    at: (partition, range.start),
+                    records: None,
+                    batches: chunk.batches.into_iter(),
+                    next: chunk.next,
                 }
             }
+        };
+        let mut cost = 0;
+        while cost < STEP_BYTES {
+            let Some((record, outcome)) = rest.next_record(range.end)? else {
+                return Ok(Step { next: rest.next, ..step });
+            };
+            if record.offset < range.start {
+                continue;
+            }
+            let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+            let headers = record
+                .headers()
+                .fold((0, 0), |(count, sum), (name, value)| (count + 1, sum + name.len() + length(&value)));
+            let size = length(&record.key) + length(&record.value) + headers.1;
+            (step.next, step.bytes) = (record.offset.saturating_add(1), step.bytes + size);
+            step.times = merged(step.times, Some((record.timestamp, record.timestamp)));
+            let read = self.codec.read(record).await;
+            let decoded =
+                [&read.key, &read.value].into_iter().flatten().flatten().map(|decoded| decoded.json.len());
+            cost += size + decoded.sum::<usize>() + (1 + headers.0) * ROW_BYTES;
+            if self.filter.reads_contents() {
+                if let Some(failure) = read.registry_failure() {
+                    return Err(failure.clone().into());
+                }
+                self.undecoded += u64::from(matches!(read.value, Some(Err(_))));
+            }
+            if self.filter.accepts(&read) {
+                found(read.into_row(partition, outcome, detail));
+            }
         }
+        self.rest = Some(Rest { at: (partition, step.next), ..rest });
         Ok(step)
     }
 
-    /// Reads windows until the search is complete or the time is over, and at least one. Returns true if it is complete.
+    /// Reads until the search is complete, the time is over or the user is throttled. Returns true if it is complete.
     pub(crate) async fn advance(&mut self, progress: &mut Progress, time: Duration) -> Result<bool> {
         let (began, limit, is_newest_first) = (Instant::now(), progress.limit, progress.is_newest_first);
-        while let Some((partition, window, estimate)) = progress.next() {
-            let (mut scanned, mut rows, mut from) = (Scanned::default(), VecDeque::new(), window.start);
-            let mut bytes =
-                i32::try_from(estimate).unwrap_or(i32::MAX).clamp(FETCH_BYTES_MIN, FETCH_BYTES_MAX);
+        while let Some((partition, range, estimate)) = progress.next() {
+            let Window { from, fetch_bytes, mut rows, mut scanned } =
+                self.window.take().unwrap_or_else(|| Window {
+                    from: range.start,
+                    fetch_bytes: i32::try_from(estimate)
+                        .unwrap_or(i32::MAX)
+                        .clamp(FETCH_BYTES_MIN, FETCH_BYTES_MAX),
+                    rows: VecDeque::new(),
+                    scanned: Scanned::default(),
+                });
             let mut keep = |row| {
                 rows.push_back(row);
                 if rows.len() > limit + 1 {
                     _ = if is_newest_first { rows.pop_front() } else { rows.pop_back() };
                 }
             };
-            while from < window.end {
-                let step = self.step((partition, from..window.end), (bytes, Detail::LIST), &mut keep).await?;
-                (from, bytes) = (step.next, bytes.saturating_mul(4).min(FETCH_BYTES_MAX));
-                (scanned.bytes, scanned.times) =
-                    (scanned.bytes + step.bytes, merged(scanned.times, step.times));
+            let step =
+                self.step((partition, from..range.end), (fetch_bytes, Detail::LIST), &mut keep).await?;
+            (scanned.bytes, scanned.times) = (scanned.bytes + step.bytes, merged(scanned.times, step.times));
+            if step.next < range.end {
+                // A quota never allows a fetch that exceeds it.
+                let fetch_bytes = if self.throttle.is_zero() {
+                    fetch_bytes.saturating_mul(4).min(FETCH_BYTES_MAX)
+                } else {
+                    FETCH_BYTES_MIN
+                };
+                self.window = Some(Window { from: step.next, fetch_bytes, rows, scanned });
+            } else {
+                progress.add(partition, &range, Scanned { rows: rows.into(), ..scanned });
             }
-            progress.add(partition, &window, Scanned { rows: rows.into(), ..scanned });
-            if began.elapsed() >= time {
+            if began.elapsed() >= time || !self.throttle.is_zero() {
                 break;
             }
         }
         Ok(progress.next().is_none())
+    }
+}
+
+impl Rest {
+    /// The next record before `end`.
+    fn next_record(&mut self, end: Offset) -> Result<Option<(RecordView, Option<Outcome>)>> {
+        loop {
+            if let Some((records, outcome)) = &mut self.records
+                && let Some(record) = records.next()
+            {
+                let record = record.map_err(|error| unreadable(&error))?;
+                return Ok((record.offset < end).then_some((record, *outcome)));
+            }
+            self.records = None;
+            let Some((batch, outcome)) = self.batches.next().filter(|(batch, _)| batch.base_offset() < end)
+            else {
+                return Ok(None);
+            };
+            self.records = Some((batch.records().map_err(|error| unreadable(&error))?, outcome));
+        }
     }
 }
 

@@ -43,8 +43,8 @@ pub(super) struct Facts<'a> {
     pub(super) positions: &'a [Position],
     /// Last stable offsets that are below the high watermark.
     pub(super) stable: BTreeMap<TopicPartition, Offset>,
-    /// Partitions whose lag consists only of transaction markers.
-    pub(super) only_markers: BTreeSet<TopicPartition>,
+    /// Partitions with only transaction markers and aborted records between the commit and the last stable offset.
+    pub(super) drained: BTreeSet<TopicPartition>,
     pub(super) transactions: Vec<Transaction>,
     pub(super) doubts: Vec<Doubt>,
     pub(super) clients: Vec<&'a Client>,
@@ -153,7 +153,7 @@ impl Facts<'_> {
         self.positions.iter().filter_map(|position| {
             let (key, stable) = self.stable.get_key_value(&position.key())?;
             // The group has records left before the offset, or has passed it as it reads uncommitted records.
-            if position.committed_offset.is_some_and(|committed| committed != *stable) {
+            if position.committed_offset.is_some_and(|committed| committed != *stable) && !self.drained.contains(key) {
                 return None;
             }
             let holder = self.transactions.iter().find(|open| open.partitions.contains(&(position.topic.clone(), key.partition)));
@@ -242,17 +242,17 @@ impl Facts<'_> {
         let is_read = |position: &&Position| {
             position.lag == Some(0)
                 || position.end_offset.is_some() && position.start_offset == position.end_offset
-                || self.only_markers.contains(&position.key())
+                || self.drained.contains(&position.key()) && !self.stable.contains_key(&position.key())
         };
         let unread: Vec<_> = self.positions.iter().filter(|position| !is_read(position)).collect();
         if self.positions.is_empty() || self.members.is_empty() || is_explained {
             return None;
         }
         if unread.is_empty() {
-            let markers = if self.only_markers.is_empty() {
+            let markers = if self.drained.is_empty() {
                 ""
             } else {
-                " The remaining lag is transaction markers, which are not records."
+                " The remaining lag is transaction markers and aborted records."
             };
             return Some(finding(
                 "at_end",
@@ -267,7 +267,7 @@ impl Facts<'_> {
                 let cause = format!(
                     "{} in {} are not committed yet, and the brokers know of nothing that holds them back.",
                     count(lag, "record"),
-                    partitions(unread)
+                    partitions(unread.into_iter().filter(|position| position.lag.is_some()))
                 );
                 let fix =
                     "If the lag does not fall, check that the consumers poll, are not paused, and commit.";
@@ -341,7 +341,7 @@ mod tests {
         assert_eq!(kinds(&one, Some(10), |facts| facts), ["at_end"]);
         assert_eq!(kinds(&one, Some(9), |facts| facts), ["behind"]);
         assert_eq!(
-            kinds(&one, Some(9), |facts| Facts { only_markers: [position(None).key()].into(), ..facts }),
+            kinds(&one, Some(9), |facts| Facts { drained: [position(None).key()].into(), ..facts }),
             ["at_end"]
         );
         assert_eq!(kinds(&one, None, |facts| facts), ["no_commit"]);
@@ -358,6 +358,13 @@ mod tests {
             })
         };
         assert_eq!([blocked(Some(6)), blocked(None)], [["open_transaction"]; 2]);
+        let key = || position(None).key();
+        let after_marker = kinds(&[member(&[0])], Some(5), |facts| Facts {
+            stable: [(key(), 6)].into(),
+            drained: [key()].into(),
+            ..facts
+        });
+        assert_eq!(after_marker, ["open_transaction"]);
         assert_eq!([blocked(Some(4)), blocked(Some(10))], [["behind"], ["at_end"]]);
     }
 

@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::form::group_path;
 use crate::query::groups::{self, Commits, Group, Logs, Member, Position, total_lag};
 use crate::query::{nodes, similar, topics, transactions};
-use crate::records::reader::Reader;
+use crate::records::reader::{Outcome, Reader};
 use crate::ui::chart::chart;
 use crate::ui::format::{UNKNOWN, clipped, compact, number, optional, some, time};
 use crate::ui::layout::{Done, Section};
@@ -33,9 +33,10 @@ use klamm_security::acl::{Operation, ResourceType};
 
 const MEMBERS_SHOWN: usize = 100;
 const EVENTS_SHOWN: usize = 30;
-/// Lag up to which a partition is read to see whether only markers are left, and the number of such partitions.
-const MARKER_LAG_MAX: i64 = 3;
-const MARKER_PARTITIONS_MAX: usize = 64;
+/// Limits for reading what a group has not committed: offsets and bytes of a partition, and partitions.
+const GAP_OFFSETS_MAX: i64 = 1_000;
+const GAP_BYTES: i32 = 16 << 10;
+const GAPS_MAX: usize = 64;
 const DOUBTS_MAX: usize = 10;
 
 #[derive(Serialize)]
@@ -83,26 +84,36 @@ async fn unstable(visit: &Visit, logs: &Logs, positions: &[Position]) -> BTreeMa
     below.collect()
 }
 
-/// Some clients commit the offset after the last record, so the marker that follows it stays as lag.
-async fn only_markers(visit: &Visit, logs: &Logs, positions: &[Position]) -> BTreeSet<TopicPartition> {
+/// Partitions with nothing to deliver between the committed and the last stable offset. Some clients commit the offset
+/// after the last record that they got, so the markers and aborted records that follow stay as lag.
+async fn drained(
+    visit: &Visit,
+    logs: &Logs,
+    positions: &[Position],
+    stable: &BTreeMap<TopicPartition, Offset>,
+) -> BTreeSet<TopicPartition> {
+    let gaps = positions.iter().filter_map(|position| {
+        let topic = logs
+            .topic(&position.topic)
+            .filter(|topic| visit.session.may(Operation::Read, topic.resource()))?;
+        let gap = position.committed_offset?..stable.get(&position.key()).copied().or(position.end_offset)?;
+        (1..=GAP_OFFSETS_MAX).contains(&gap.end.saturating_sub(gap.start)).then_some((position, topic, gap))
+    });
     let mut found = BTreeSet::new();
-    let lagging: Vec<_> = positions.iter().filter(|position| position.lag > Some(0)).collect();
-    if lagging.len() > MARKER_PARTITIONS_MAX
-        || lagging.iter().any(|position| position.lag > Some(MARKER_LAG_MAX))
-    {
-        return found;
-    }
-    for position in lagging {
-        let topic =
-            logs.topic(&position.topic).filter(|topic| visit.session.may(Operation::Read, topic.resource()));
-        let (Some(topic), Some(from), Some(end)) = (topic, position.committed_offset, position.end_offset)
+    for (position, topic, gap) in gaps.take(GAPS_MAX) {
+        let Ok(chunk) =
+            Reader::new(&visit.cluster, topic).read(position.partition, gap.start, GAP_BYTES).await
         else {
+            continue;
+        };
+        if chunk.next >= gap.end
+            && chunk.batches.iter().all(|(_, outcome)| *outcome == Some(Outcome::Aborted))
+        {
+            found.insert(position.key());
+        }
+        if !chunk.throttle.is_zero() {
             break;
-        };
-        match Reader::new(&visit.cluster, topic).read(position.partition, from, 1_024).await {
-            Ok(chunk) if chunk.batches.is_empty() && chunk.next >= end => found.insert(position.key()),
-            Ok(_) | Err(_) => break,
-        };
+        }
     }
     found
 }
@@ -173,8 +184,8 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
         members: &members,
         positions: &positions,
         transactions: if stable.is_empty() { Vec::new() } else { transactions::open(visit).await },
+        drained: drained(visit, &logs, &positions, &stable).await,
         stable,
-        only_markers: only_markers(visit, &logs, &positions).await,
         doubts: doubts(visit, &logs, &subscribed).await,
         clients: reports.iter().flat_map(|report| &report.clients).collect(),
         refusals,

@@ -6,14 +6,17 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
+use serde_json::json;
 
 use super::{load, record};
 use crate::error::{Error, Result};
 use crate::records::field::Detail;
-use crate::records::reader::FETCH_BYTES_MAX;
+use crate::records::progress::Ranges;
 use crate::records::search::{Scanner, Wanted, unavailable_text};
 use crate::visit::Visit;
+
+const FETCH_BYTES: i32 = 1 << 20;
 
 /// A file that the browser saves and never displays.
 pub(crate) fn attachment(name: &str, media_type: &'static str, body: Body) -> Response {
@@ -35,7 +38,7 @@ pub(crate) async fn part(visit: &Visit, place: [&str; 3], part: &str) -> Result<
 }
 
 /// All matching records as JSON lines, by partition and offset. After an error the response is cut off, so that the
-/// download fails.
+/// download fails. As a client of HTTP/1.0 cannot notice that, the last line is the error.
 pub(crate) async fn records(visit: &Arc<Visit>, name: &str) -> Result<Response> {
     let topic = load(visit, name).await?;
     let wanted = Wanted::parse(visit, &topic, &[])?;
@@ -44,29 +47,45 @@ pub(crate) async fn records(visit: &Arc<Visit>, name: &str) -> Result<Response> 
         return Err(Error::unavailable(unavailable_text(unavailable.into_keys())));
     }
     let (scanner, visit) = (Scanner::new(visit, &topic, wanted.filter), Arc::clone(visit));
-    let chunks = stream::try_unfold((scanner, ranges), move |(mut scanner, mut ranges)| {
-        let visit = Arc::clone(&visit);
-        async move {
-            let Some((partition, range)) =
-                std::iter::from_fn(|| ranges.pop_first()).find(|(_, range)| !range.is_empty())
-            else {
-                return Ok(None);
-            };
-            let read = visit.scan(async move {
-                let mut lines = Vec::new();
-                let mut write = |row| {
-                    // Writing to memory cannot fail.
-                    let _ = serde_json::to_writer(&mut lines, &row);
-                    lines.push(b'\n');
-                };
-                let step = scanner
-                    .step((partition, range.clone()), (FETCH_BYTES_MAX / 4, Detail::WHOLE), &mut write)
-                    .await?;
-                ranges.insert(partition, step.next..range.end);
-                Ok(Some((lines, (scanner, ranges))))
-            });
-            read.await.map_err(|error| io::Error::other(error.message))
-        }
+    let chunks = stream::try_unfold((scanner, ranges), move |state| next_lines(Arc::clone(&visit), state));
+    let chunks = chunks.flat_map(|lines| {
+        let error = lines.as_ref().err().map(|error| io::Error::other(error.message.clone()));
+        let lines =
+            lines.unwrap_or_else(|error| format!("{}\n", json!({"error": error.message})).into_bytes());
+        // The server flushes the line only while it waits for more.
+        let cut = stream::iter(error).then(async |error| {
+            tokio::task::yield_now().await;
+            Err(error)
+        });
+        stream::iter([Ok(lines)]).chain(cut)
     });
     Ok(attachment(&format!("{name}.jsonl"), "application/jsonl", Body::from_stream(chunks)))
+}
+
+type State = (Scanner, Ranges);
+
+async fn next_lines(visit: Arc<Visit>, (mut scanner, mut ranges): State) -> Result<Option<(Vec<u8>, State)>> {
+    let Some((partition, range)) =
+        std::iter::from_fn(|| ranges.pop_first()).find(|(_, range)| !range.is_empty())
+    else {
+        return Ok(None);
+    };
+    scanner.pause().await;
+    let read = visit.scan(async move {
+        let mut lines = Vec::new();
+        let mut write = |row| {
+            // Writing to memory cannot fail.
+            let _ = serde_json::to_writer(&mut lines, &row);
+            lines.push(b'\n');
+        };
+        let step = scanner.step((partition, range.clone()), (FETCH_BYTES, Detail::WHOLE), &mut write).await?;
+        if step.is_deleted {
+            return Err(Error::unavailable(format!(
+                "Records of partition {partition} were deleted during the download."
+            )));
+        }
+        ranges.insert(partition, step.next..range.end);
+        Ok(Some((lines, (scanner, ranges))))
+    });
+    read.await
 }

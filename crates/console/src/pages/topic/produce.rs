@@ -113,6 +113,7 @@ async fn encode(visit: &Visit, topic: &str, part: Part) -> Result<Option<Bytes>>
 
 /// Writes a record with acks=all, and goes to its page.
 async fn produce(visit: &Visit, topic: &Topic, record: Record) -> Result<Response> {
+    visit.require(Operation::Write, topic.resource())?;
     if topic.is_internal {
         return Err(Error::invalid(format!(
             "{} is an internal topic, which the console does not write to.",

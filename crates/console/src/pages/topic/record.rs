@@ -51,12 +51,16 @@ pub(super) async fn find(visit: &Visit, [name, partition, offset]: [&str; 3]) ->
         Some(_) => {}
     }
     let mut reader = Reader::new(&visit.cluster, &topic);
+    let chunk = loop {
+        // A fetch returns at least one batch, unless it is throttled.
+        let chunk = reader.read(partition, wanted, 1).await?;
+        if chunk.next > wanted {
+            break chunk;
+        }
+        tokio::time::sleep(chunk.throttle).await;
+    };
     let read = visit.scan(async move {
-        // A fetch returns at least one batch.
-        let Some((batch, outcome)) = reader.read(partition, wanted, 1).await?.batches.into_iter().next()
-        else {
-            return Ok(None);
-        };
+        let Some((batch, outcome)) = chunk.batches.into_iter().next() else { return Ok(None) };
         let mut records = batch.records().map_err(|error| unreadable(&error))?;
         let record = records.find(|record| record.as_ref().map_or(true, |record| record.offset == wanted));
         Ok(record.transpose().map_err(|error| unreadable(&error))?.map(|record| (record, batch, outcome)))

@@ -68,13 +68,22 @@ impl Search {
         Self { scanner, progress: Progress::new(ranges, wanted.is_newest_first, LIMIT), unavailable }
     }
 
-    /// Continues for some time. The inner result is true once the page is complete.
+    /// Continues for some time, in slices between which others get their turn. The inner result is true once the page is
+    /// complete.
     async fn run(mut self, visit: &Visit, time: Duration) -> Result<(Self, Result<bool>)> {
-        let run = async move {
-            let is_done = self.scanner.advance(&mut self.progress, time).await;
-            Ok((self, is_done))
-        };
-        visit.scan(run).await
+        let began = Instant::now();
+        loop {
+            self.scanner.pause().await;
+            let slice = async move {
+                let is_done = self.scanner.advance(&mut self.progress, SLICE).await;
+                Ok((self, is_done))
+            };
+            let is_done;
+            (self, is_done) = visit.scan(slice).await?;
+            if is_done != Ok(false) || began.elapsed() + self.scanner.throttle >= time {
+                return Ok((self, is_done));
+            }
+        }
     }
 
     fn results(&self, visit: &Visit, topic: &Topic, is_done: &Result<bool>) -> Results {
@@ -210,6 +219,7 @@ async fn tail(visit: &Visit, mut topic: Topic, wanted: &Wanted, events: &Events)
         }
         let is_same = |shown: &Results| shown.unavailable_partitions.iter().eq(unavailable.keys());
         if !ranges.values().all(std::ops::Range::is_empty) || !shown.as_ref().is_some_and(is_same) {
+            scanner.window = None;
             let search = Search { scanner, progress: Progress::new(ranges, true, LIMIT), unavailable };
             let (search, is_done) = search.run(visit, TAIL_SEARCH_TIME).await?;
             let mut results = Results { next: None, ..search.results(visit, &topic, &Ok(is_done?)) };

@@ -26,7 +26,7 @@ use crate::visit::Visit;
 use klamm_base::error::ErrorCode;
 use klamm_client::failure::check;
 use klamm_client::text;
-use klamm_security::acl::Operation;
+use klamm_security::acl::{Operation, ResourceType};
 
 /// `config_operation` of IncrementalAlterConfigs.
 const SET: i8 = 0;
@@ -88,6 +88,17 @@ pub(crate) async fn alter(visit: &Visit, topic: &str) -> Result<Response> {
                 ));
             }
         };
+        visit.form.require_short()?;
+        if value == Some("") {
+            return Err(Error::invalid("value: it is empty. To restore the default, reset the setting."));
+        }
+        // A broker accepts the reset of any name.
+        if value.is_none()
+            && visit.session.may(Operation::DescribeConfigs, (ResourceType::Topic, topic))
+            && describe(visit, topic).await?.iter().all(|setting| setting.name != name)
+        {
+            return Err(Error::invalid(format!("reset: a topic has no setting {name:?}.")));
+        }
         let change = AlterableConfig::default()
             .with_name(text(name))
             .with_config_operation(if value.is_some() { SET } else { DELETE })
