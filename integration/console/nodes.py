@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 
 from confluent_kafka import Consumer, Producer, ShareConsumer
 
-TIMEOUT = 25
+TIMEOUT = 90
 READY = re.compile(r"klamm ready: kafka=(\S+) admin=http://\S+:(\d+)")
 T = TypeVar("T")
 

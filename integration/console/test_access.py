@@ -84,7 +84,7 @@ def test_a_user_sees_only_what_the_acls_allow(visit, busy):
     page.goto("/sql")
     fill(page, q="select * from customers")
     press(page, "Run")
-    expect(page.get_by_role("alert")).to_be_visible()
+    expect(page.get_by_role("alert")).to_contain_text("customers")
     expect(rows(page, "Result")).to_have_count(0)
 
     listings = ["/", "/clients", "/refused", "/groups", "/schemas", "/search?q=", "/cluster", "/cluster/transactions"]
@@ -104,7 +104,7 @@ def test_a_user_who_may_only_write_reads_no_record(busy):
     for path in [f"/topics/orders{view}" for view in views]:
         assert busy.request(path, user="shop", Accept="application/json").status == 403, path
     assert busy.post("/topics/orders/0/0/resend", "shop").status == 403
-    assert list(busy.get("/sql?q=select+*+from+orders", "shop")) == ["error"]
+    assert "Topic authorization failed" in busy.get("/sql?q=select+*+from+orders", "shop")["error"]
 
 
 ACTIONS = {

@@ -19,7 +19,7 @@ def test_a_fault_is_added_and_removed_and_an_event_runs(visit, single):
     expect_done(page, "The lab was changed.")
     assert send(producer, "fragile", "glass").code() == KafkaError.INVALID_RECORD
     expect(rows(page, "Fault rules of main").locator(".number")).to_have_text("1")
-    press(page, "Remove rule 1 of main")
+    press(page, f"Remove rule {single.get('/lab')['clusters'][0]['faults'][0]['id']} of main")
     assert send(producer, "fragile", "glass") is None
 
     fill(page, text="delete-records topic=fragile before=1")

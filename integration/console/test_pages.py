@@ -1,7 +1,6 @@
 """Every page loads, is accessible in both color schemes, fits a phone, and has its data as JSON."""
 
 import os
-from pathlib import Path
 
 import pytest
 from browser import NARROW, WIDE, faults_of, new_page
@@ -9,7 +8,6 @@ from nodes import until
 from playwright.sync_api import expect
 from scenes import BUSY_PAGES, EMPTY_PAGES, empty_broker
 
-AXE = Path(os.environ["AXE_SCRIPT"]).read_text()
 VIOLATIONS = """async options => (await axe.run({ ...options, resultTypes: ['violations'] })).violations
   .map(rule => `${rule.id}: ${rule.nodes[0].html.slice(0, 200)} ${rule.nodes[0].failureSummary}`)"""
 # The other rules do not depend on colors.
@@ -19,12 +17,18 @@ OVERFLOW = "document.documentElement.scrollWidth - document.documentElement.clie
 FORMS = {"/new-topic", "/sql", "/topics/orders/produce", "/topics/clickstream?live=true"}
 
 
+def with_axe(page):
+    """Loads axe with each document. The content security policy would refuse a script element."""
+    page.add_init_script(path=os.environ["AXE_SCRIPT"])
+    page.emulate_media(reduced_motion="reduce")
+    return page
+
+
 def flaws(page, has_background=True):
     """Violations of accessibility rules, and horizontal overflow."""
     # An update would replace elements while axe looks at them.
     if (pause := page.get_by_role("button", name="Pause updates")).is_visible():
         pause.dispatch_event("click")
-    page.evaluate(f"() => {{ {AXE} }}")
     found = [f"light: {text}" for text in page.evaluate(VIOLATIONS, {"preload": False})]
     # axe takes the browser's default background for white, even where it is dark.
     if has_background:
@@ -51,7 +55,7 @@ def flaws_of(page, node, paths):
 
 def test_the_pages_of_an_empty_broker(visit):
     with empty_broker() as node:
-        page = visit(node, reduced_motion="reduce")
+        page = with_axe(visit(node))
         found = flaws_of(page, node, EMPTY_PAGES.values())
         assert not found, found
         page.goto("/")
@@ -60,7 +64,7 @@ def test_the_pages_of_an_empty_broker(visit):
 
 
 def test_the_pages_of_a_busy_cluster(visit, busy):
-    found = flaws_of(visit(busy, reduced_motion="reduce"), busy, BUSY_PAGES.values())
+    found = flaws_of(with_axe(visit(busy)), busy, BUSY_PAGES.values())
     assert not found, found
 
 
@@ -74,7 +78,7 @@ def test_the_pages_of_a_busy_cluster(visit, busy):
     ],
 )
 def test_error_pages_and_the_landing_page(visit, busy, user, path, status, text):
-    page = visit(busy, user, reduced_motion="reduce")
+    page = with_axe(visit(busy, user))
     assert page.goto(path).status == status
     expect(page.get_by_role("main")).to_contain_text(text)
     assert flaws(page, has_background=bool(user)) == []
@@ -119,7 +123,7 @@ def test_a_snippet_is_copied(visit, single):
 
 
 def test_the_checks_notice_a_flawed_page(browser, single):
-    page = new_page(browser, single)
+    page = with_axe(new_page(browser, single))
     faults = faults_of(page, single.url)
     page.goto("/new-topic")
     page.evaluate("""() => {

@@ -240,3 +240,17 @@ def test_a_slow_search_shows_its_progress_and_can_be_stopped(visit, single):
     assert sorted(row[4] for row in cells(page, "Records")) == [record["value"] for record in records]
     removed = single.post("/lab", action="remove-fault", cluster="main", id=str(json.loads(added.text)["result"]["id"]))
     assert removed.status == 200
+
+
+def test_a_paused_list_stays_as_it_is(visit, single):
+    page = visit(single)
+    page.clock.install()
+    page.goto("/topics?q=overdue")
+    page.get_by_role("button", name="Pause updates").click()
+    create(single, "overdue")
+    page.clock.run_for(10_000)
+    # Waits for the response to any request that the ten seconds have caused.
+    page.evaluate("fetch(location.href).then(response => response.text())")
+    assert cells(page, "Topics") == []
+    page.get_by_role("button", name="Resume updates").click()
+    expect(rows(page, "Topics")).to_contain_text(["overdue"])
