@@ -27,7 +27,8 @@ const BODY_BYTES_MAX: usize = 4 << 20;
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout of a Kafka request, and the time for its retries. A page shows what it has instead of waiting for a failover.
 const PAGE_PATIENCE: (i64, Duration) = (5_000, Duration::from_secs(2));
-const ACTION_PATIENCE: (i64, Duration) = (30_000, Duration::from_secs(15));
+/// The same for actions and SQL.
+const LONG_PATIENCE: (i64, Duration) = (30_000, Duration::from_secs(30));
 
 /// Response for the style sheet, a script or the icon, which need no admission; `None` for other requests.
 pub fn asset(parts: &Parts) -> Option<Response> {
@@ -156,7 +157,7 @@ impl Console {
         }
         let mut config = ClientConfig::new(&Properties::new(), CONSOLE_CLIENT_ID)?;
         (config.request_timeout_ms, config.api_timeout) =
-            if is_action { ACTION_PATIENCE } else { PAGE_PATIENCE };
+            if is_action || path == "/sql" { LONG_PATIENCE } else { PAGE_PATIENCE };
         let host = browser::text(&parts.headers, "host").and_then(|text| text.parse::<Authority>().ok());
         let visit = Arc::new(Visit {
             console: Arc::clone(self),

@@ -81,8 +81,11 @@ impl Snapshot {
             context.report(format!("reading topic {topic}, partition {partition}"));
             let failed = |failure| Error::Failed(format!("cannot read topic {topic}: {failure}"));
             let mut reader = Reader::open(cluster, extent).await.map_err(failed)?;
+            let (mut next, mut first_gap) = (extent.start, None);
             while let Some(record) = reader.next().await.map_err(failed)? {
                 context.check_stop()?;
+                first_gap = first_gap.or((record.offset > next).then_some(next));
+                next = record.offset + 1;
                 // Timestamps need not rise with the offsets.
                 if range.since_ms.is_some_and(|ms| record.timestamp < ms) {
                     continue;
@@ -95,6 +98,17 @@ impl Snapshot {
                 }
                 loader.input.bytes = bytes;
                 loader.add(*partition, &record).await?;
+            }
+            // The reader skips deleted records. Other gaps are from compaction and transactions.
+            if let Some(gap) = first_gap.or((next < extent.stable).then_some(next))
+                && offsets(cluster, std::slice::from_ref(&extent.partition), EARLIEST, false)
+                    .await?
+                    .iter()
+                    .any(|start| *start > gap)
+            {
+                return Err(Error::Failed(format!(
+                    "records of topic {topic}, partition {partition} were deleted while it was read: run the query again"
+                )));
             }
         }
         Ok(())

@@ -1,8 +1,11 @@
 //! `/sql`: queries over topics.
 
-use axum::http::StatusCode;
-use axum::response::Response;
+use std::io;
+
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
 use maud::{Markup, html};
+use serde::Serialize;
 
 use super::topic::download::attachment;
 use crate::error::{Error, Result};
@@ -10,7 +13,7 @@ use crate::ui::format::{clipped, count};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
-use klamm_sql::{Bounds, Cell, Table};
+use klamm_sql::{Bounds, Cell, Input, Table};
 
 /// Characters of a cell, and of all cells, on the page.
 const CELL_SHOWN_MAX: usize = 300;
@@ -28,31 +31,69 @@ async fn run(visit: &Visit, is_download: bool) -> Result<Table> {
     Ok(klamm_sql::query(std::sync::Arc::clone(&visit.cluster), visit.registry(), sql, &bounds).await?)
 }
 
-/// A file cannot say that it is incomplete, so such a result is refused.
-fn download(table: &Table, format: &str) -> Result<Response> {
-    if table.is_cut || table.inputs.iter().any(|input| input.cut.is_some()) {
-        return Err(Error::invalid(
-            "The input or the result exceeds the console's limits. Narrow the query, or run it with klamm sql.",
-        ));
+/// Buffer that refuses to grow beyond the size of a download. JSON lines repeat the names of the columns.
+struct File(Vec<u8>);
+
+impl io::Write for File {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.0.len() + bytes.len() > DOWNLOAD_MAX.1 {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        self.0.write(bytes)
     }
-    let mut file = Vec::new();
-    let (written, media_type) = match format {
-        "csv" => (klamm_sql::write_csv(table, &mut file), "text/csv; charset=utf-8"),
-        _ => (klamm_sql::write_json_lines(table, &mut file), "application/jsonl"),
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A file cannot say that it is incomplete, so such a result is refused.
+fn download(table: &Table, is_csv: bool) -> Result<Response> {
+    let too_large = || {
+        Error::invalid("The result exceeds the console's limits. Narrow the query, or run it with klamm sql.")
     };
-    written.map_err(|error| Error::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-    Ok(attachment(&format!("result.{format}"), media_type, file.into()))
+    let is_partial = |input: &&Input| input.cut.is_some() || input.pending > 0 || input.undecoded > 0;
+    if let Some(input) = table.inputs.iter().find(is_partial) {
+        return Err(Error::invalid(format!(
+            "The file would be incomplete: {}. Narrow the query, or run it with klamm sql.",
+            input.warnings().join("; ")
+        )));
+    }
+    if table.is_cut {
+        return Err(too_large());
+    }
+    let mut file = File(Vec::new());
+    let (written, name, media_type) = if is_csv {
+        (klamm_sql::write_csv(table, &mut file), "result.csv", "text/csv; charset=utf-8")
+    } else {
+        (klamm_sql::write_json_lines(table, &mut file), "result.jsonl", "application/jsonl")
+    };
+    written.map_err(|_| too_large())?;
+    Ok(attachment(name, media_type, file.0.into()))
+}
+
+#[derive(Serialize)]
+struct WithWarnings<'a> {
+    #[serde(flatten)]
+    table: &'a Table,
+    warnings: Vec<String>,
 }
 
 pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     visit.form.only(&["q", "since", "partition", "download"])?;
     if let format @ ("csv" | "jsonl") = visit.form.choice("download", &["", "csv", "jsonl"])? {
-        return download(&run(visit, true).await?, format);
+        let (table, is_csv) = (run(visit, true).await?, format == "csv");
+        return visit.scan(async move { download(&table, is_csv) }).await;
     }
     if visit.wants_json {
         let table = run(visit, false).await?;
-        table.inputs.iter().flat_map(|input| input.warnings()).for_each(|warning| visit.warn(warning));
-        return Ok(visit.page(Section::Sql, "SQL", &table, || html! {}));
+        // Straight to text, as a `Value` would round the numbers in records, and refuse some that SQLite takes.
+        let json = serde_json::to_string(&WithWarnings {
+            table: &table,
+            warnings: table.inputs.iter().flat_map(Input::warnings).collect(),
+        });
+        let json = json.map_err(|error| Error::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+        return Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response());
     }
     let result = if visit.form.get("q").is_some() { Some(run(visit, false).await) } else { None };
     let status =

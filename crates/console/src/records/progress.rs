@@ -13,6 +13,8 @@ use klamm_base::types::{Offset, TimestampMs};
 
 /// Bytes that a window should have at most. A search reports its progress between windows.
 const WINDOW_BYTES: i64 = 32 << 20;
+/// The same under a quota.
+const SLOW_WINDOW_BYTES: i64 = 64 << 10;
 const WINDOW_GROWTH: i64 = 8;
 
 pub(crate) type Ranges = BTreeMap<i32, Range<Offset>>;
@@ -58,6 +60,7 @@ pub(crate) struct Progress {
     rows: Vec<(TimestampMs, Row)>,
     /// Partition of the last window.
     turn: i32,
+    window_bytes: i64,
     pub(crate) bytes: usize,
 }
 
@@ -69,7 +72,15 @@ impl Progress {
             Lane { whole: range.clone(), left: range, window, bytes_per_offset: 0, reached: TimestampMs::MIN }
         };
         let lanes = ranges.into_iter().map(|(partition, range)| (partition, lane(range))).collect();
-        Self { is_newest_first, limit, lanes, rows: Vec::new(), turn: -1, bytes: 0 }
+        Self {
+            is_newest_first,
+            limit,
+            lanes,
+            rows: Vec::new(),
+            turn: -1,
+            window_bytes: WINDOW_BYTES,
+            bytes: 0,
+        }
     }
 
     /// The next partition and offsets to read, with their estimated size; `None` once no other record can be in the result.
@@ -100,7 +111,7 @@ impl Progress {
         lane.bytes_per_offset =
             (i64::try_from(scanned.bytes).unwrap_or(0) / (window.end - window.start).max(1)).max(1);
         lane.window =
-            lane.window.saturating_mul(WINDOW_GROWTH).min(WINDOW_BYTES / lane.bytes_per_offset).max(1);
+            lane.window.saturating_mul(WINDOW_GROWTH).min(self.window_bytes / lane.bytes_per_offset).max(1);
         for row in scanned.rows {
             lane.reached = lane.reached.max(rank(row.timestamp));
             self.rows.push((lane.reached, row));
@@ -118,6 +129,13 @@ impl Progress {
                 lane.left.start = lane.left.start.min(row.offset);
             }
         }
+    }
+
+    /// Makes the windows small, as only finished ones count. Returns false if they were already.
+    pub(crate) fn slow_down(&mut self) -> bool {
+        let was_fast = std::mem::replace(&mut self.window_bytes, SLOW_WINDOW_BYTES) != SLOW_WINDOW_BYTES;
+        self.lanes.values_mut().filter(|_| was_fast).for_each(|lane| lane.window = 1);
+        was_fast
     }
 
     pub(crate) fn rows(&self) -> impl ExactSizeIterator<Item = &Row> {

@@ -21,6 +21,8 @@ use klamm_protocol::batch::{BatchError, BatchView, batch_length};
 
 /// Size of a fetch.
 pub(crate) const FETCH_BYTES_MAX: i32 = 4 << 20;
+/// Empty, throttled fetches after which a batch counts as larger than the quota ever allows.
+const STALLS_MAX: u32 = 4;
 /// Time that a fetch waits for records that are known to exist. A new leader's high watermark may be behind.
 const WAIT_MS: i32 = 1_000;
 
@@ -53,6 +55,8 @@ pub(crate) struct Reader {
     /// A topic that is created again under the same name has another id, so its records are never mixed in.
     id: Uuid,
     leaders: HashMap<i32, NodeId>,
+    /// Throttled fetches in a row that returned nothing.
+    stalls: u32,
 }
 
 pub(crate) fn unreadable(error: &BatchError) -> Failure {
@@ -68,11 +72,23 @@ impl Reader {
             topic: topic.name.as_str().into(),
             id: topic.id,
             leaders: leaders.collect(),
+            stalls: 0,
         }
     }
 
     /// Reads about `bytes` from an offset below the high watermark. Records that retention has deleted are skipped.
     pub(crate) async fn read(&mut self, partition: i32, from: Offset, bytes: i32) -> Result<Chunk, Failure> {
+        let chunk = self.read_from_leader(partition, from, bytes).await?;
+        self.stalls = if chunk.next > from { 0 } else { self.stalls + 1 };
+        if self.stalls > STALLS_MAX {
+            let text =
+                format!("The quota consumer_byte_rate is too low for the batch at offset {from}. Raise it.");
+            return Err(Failure::Failed(text));
+        }
+        Ok(chunk)
+    }
+
+    async fn read_from_leader(&mut self, partition: i32, from: Offset, bytes: i32) -> Result<Chunk, Failure> {
         let key = TopicPartition { topic: Arc::clone(&self.topic), partition };
         let known = self.leaders.get(&partition).copied();
         if let Some(leader) = known {

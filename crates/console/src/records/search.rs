@@ -262,6 +262,9 @@ impl Scanner {
             } else {
                 progress.add(partition, &range, Scanned { rows: rows.into(), ..scanned });
             }
+            if !self.throttle.is_zero() && progress.slow_down() {
+                self.window = None;
+            }
             if began.elapsed() >= time || !self.throttle.is_zero() {
                 break;
             }

@@ -205,9 +205,7 @@ impl Facts<'_> {
 
     fn of_members(&self, group: &Group) -> Option<Finding> {
         if self.members.is_empty() {
-            let cause =
-                "No consumer has joined. Consumers that assign partitions themselves only commit offsets."
-                    .to_owned();
+            let cause = "No consumer is a member of this group.".to_owned();
             return Some(finding("no_members", Tone::Info, "No members", cause, ""));
         }
         if group.state != "Stable" {

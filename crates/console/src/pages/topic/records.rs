@@ -15,6 +15,7 @@ use crate::form::topic_path;
 use crate::query::topics::{self, Summary, Topic};
 use crate::records::field::Row;
 use crate::records::progress::{Coverage, Progress, Ranges, write_ranges};
+use crate::records::reader::Outcome;
 use crate::records::search::{Scanner, Wanted, unavailable_text};
 use crate::ui::format::{clipped, count, number, size, time};
 use crate::ui::layout::Section;
@@ -213,6 +214,16 @@ async fn tail(visit: &Visit, mut topic: Topic, wanted: &Wanted, events: &Events)
     let (mut seen, mut shown) = (Ranges::new(), None::<Results>);
     while topic.id == id && began.elapsed() < TAIL_LIFETIME {
         let (mut ranges, unavailable) = wanted.ranges(visit, &topic).await;
+        // A shown record has been deleted, or a marker may have ended its transaction.
+        let is_stale = |row: &Row| {
+            ranges.get(&row.partition).is_some_and(|range| {
+                let has_grown = seen.get(&row.partition).is_some_and(|seen| seen.end < range.end);
+                row.offset < range.start || has_grown && row.transaction == Some(Outcome::Pending)
+            })
+        };
+        if shown.take_if(|shown| shown.records.iter().any(is_stale)).is_some() {
+            seen.clear();
+        }
         for (partition, range) in &mut ranges {
             let seen = seen.entry(*partition).or_insert(range.start..range.start);
             (range.start, seen.end) = (range.start.max(seen.end), range.end.max(seen.end));
