@@ -8,8 +8,12 @@ from nodes import until
 from playwright.sync_api import expect
 from scenes import BUSY_PAGES, EMPTY_PAGES, empty_broker
 
-VIOLATIONS = """async options => (await axe.run({ ...options, resultTypes: ['violations'] })).violations
-  .map(rule => `${rule.id}: ${rule.nodes[0].html.slice(0, 200)} ${rule.nodes[0].failureSummary}`)"""
+# Further rows of a table repeat the markup of the first ones, and would take most of the time.
+VIOLATIONS = """async options => {
+  const context = { exclude: ['tbody tr:nth-child(n+11)'] }
+  const { violations } = await axe.run(context, { ...options, resultTypes: ['violations'] })
+  return violations.map(rule => `${rule.id}: ${rule.nodes[0].html.slice(0, 200)} ${rule.nodes[0].failureSummary}`)
+}"""
 # The other rules do not depend on colors.
 COLOR_RULES = {"runOnly": ["color-contrast", "link-in-text-block"]}
 OVERFLOW = "document.documentElement.scrollWidth - document.documentElement.clientWidth"
@@ -24,17 +28,15 @@ def with_axe(page):
     return page
 
 
-def flaws(page, has_background=True):
+def flaws(page):
     """Violations of accessibility rules, and horizontal overflow."""
     # An update would replace elements while axe looks at them.
     if (pause := page.get_by_role("button", name="Pause updates")).is_visible():
         pause.dispatch_event("click")
     found = [f"light: {text}" for text in page.evaluate(VIOLATIONS, {"preload": False})]
-    # axe takes the browser's default background for white, even where it is dark.
-    if has_background:
-        page.emulate_media(color_scheme="dark")
-        found += [f"dark: {text}" for text in page.evaluate(VIOLATIONS, {"preload": False, **COLOR_RULES})]
-        page.emulate_media(color_scheme="light")
+    page.emulate_media(color_scheme="dark")
+    found += [f"dark: {text}" for text in page.evaluate(VIOLATIONS, {"preload": False, **COLOR_RULES})]
+    page.emulate_media(color_scheme="light")
     for viewport in (NARROW, WIDE):
         page.set_viewport_size(viewport)
         if (excess := page.evaluate(OVERFLOW)) > 0:
@@ -81,7 +83,7 @@ def test_error_pages_and_the_landing_page(visit, busy, user, path, status, text)
     page = with_axe(visit(busy, user))
     assert page.goto(path).status == status
     expect(page.get_by_role("main")).to_contain_text(text)
-    assert flaws(page, has_background=bool(user)) == []
+    assert flaws(page) == []
 
 
 def test_each_running_node_shows_the_whole_cluster(visit, cluster):

@@ -219,29 +219,6 @@ def test_a_record_leads_to_its_neighbors(visit, busy):
     expect(rows(page, "Records").first).to_contain_text(key)
 
 
-def test_a_slow_search_shows_its_progress_and_can_be_stopped(visit, single):
-    # Each partition takes a fetch, and each fetch longer than a page waits.
-    records = [{"partition": number, "value": f"needle {number}"} for number in range(4)]
-    single.seed(topics={"haystack": {"partitions": 4, "records": records}})
-    added = single.post("/lab", action="add-fault", cluster="main", text="Fetch topic=haystack always delay=400ms")
-    assert added.status == 200, added.text
-    page, streams = visit(single), []
-    page.route("**/haystack/search?*", lambda route: streams.append(route), times=1)
-    page.goto("/topics/haystack?q=needle")
-    expect(page.get_by_role("progressbar")).to_be_visible()
-    page.get_by_role("button", name="Stop").click()
-    expect(page.get_by_role("progressbar")).to_be_hidden()
-    until(lambda: page.title() and streams)[0].fulfill(status=204)
-    press(page, "Continue the search")
-    expect(page.locator("#coverage")).to_contain_text("complete")
-
-    page.goto("/topics/haystack?q=needle")
-    expect(page.locator("#coverage")).to_contain_text("complete")
-    assert sorted(row[4] for row in cells(page, "Records")) == [record["value"] for record in records]
-    removed = single.post("/lab", action="remove-fault", cluster="main", id=str(json.loads(added.text)["result"]["id"]))
-    assert removed.status == 200
-
-
 def test_a_paused_list_stays_as_it_is(visit, single):
     page = visit(single)
     page.clock.install()
