@@ -150,7 +150,7 @@ impl Broker {
         additions: Additions,
         clock: Clock,
     ) -> Result<Self, StartError> {
-        Self::start_on(None, service, stopped, settings, extension, additions, clock).await
+        Box::pin(Self::start_on(None, service, stopped, settings, extension, additions, clock)).await
     }
 
     /// Starts a broker like [`Self::start_as`]. Its first listener accepts on `sockets`, if any, instead of binding.

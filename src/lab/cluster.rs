@@ -202,9 +202,10 @@ impl Home {
         let start = async move {
             let (service, stopped, additions) =
                 (Service::default(), cancel.cancelled(), Additions::default());
-            Broker::start_on(Some(sockets), &service, stopped, settings, extension, additions, pace).await
+            Box::pin(Broker::start_on(Some(sockets), &service, stopped, settings, extension, additions, pace))
+                .await
         };
-        let started = tokio::task::spawn_blocking(move || runtime.block_on(Box::pin(start))).await;
+        let started = tokio::task::spawn_blocking(move || runtime.block_on(start)).await;
         started.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
     }
 }
