@@ -1,0 +1,40 @@
+"""Large and incomplete input: results are whole, or refused."""
+
+import json
+from urllib.parse import urlencode
+
+from nodes import TIMEOUT, send, started
+
+
+def test_records_of_a_batch_that_inflates_beyond_one_step_are_read_once(single):
+    single.seed(topics={"inflating": 1})
+    limits = {"batch_size": 10_000_000, "message_max_bytes": 10_000_000, "linger_ms": 10_000}
+    producer = single.producer("packer", compression_type="zstd", **limits)
+    for number in range(12):
+        producer.produce("inflating", "a" * 500_000, str(number))
+    assert producer.flush(TIMEOUT) == 0
+    lines = single.request("/topics/inflating/download").text.splitlines()
+    assert [json.loads(line)["offset"] for line in lines] == list(range(12))
+    found = single.get("/topics/inflating")
+    assert found["is_complete"]
+    assert [record["offset"] for record in found["records"]] == list(reversed(range(12)))
+
+
+def test_a_sql_download_is_refused_if_it_is_too_large_or_incomplete(single):
+    def download(query):
+        return single.request(f"/sql?{urlencode({'q': query, 'download': 'jsonl', 'format': 'json'})}")
+
+    rows = "with recursive n(i) as (select 1 union all select i + 1 from n where i < 4000)"
+    response = download(f"{rows} select i as {'x' * 10_000} from n")
+    assert response.status == 400 and "exceeds" in response.text
+    single.seed(topics={"binary": 1})
+    assert send(single.producer("writer"), "binary", b"\xff\xfe") is None
+    response = download("select value from binary")
+    assert response.status == 400 and "incomplete" in response.text
+
+
+def test_pages_use_up_no_fault_rule():
+    with started("--lab", "--topic", "orders") as node:
+        assert node.post("/lab", cluster="main", text="Metadata cut").status == 200
+        assert node.get("/topics")["total"] == 1
+        assert [rule["hits"] for rule in node.get("/lab")["clusters"][0]["faults"]] == [0]
