@@ -15,7 +15,7 @@ EXPLANATIONS = {
     "denied": "Denied by the ACLs",
     "unknown_topic": "Did you mean orders?",
     "behind": "45 records in orders-0",
-    "no_members": "No consumer has joined",
+    "no_members": "No consumer is a member",
 }
 
 
