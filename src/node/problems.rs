@@ -46,7 +46,7 @@ fn of_store(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
                 "Replace the disk. The node then copies replicated topics from the other brokers."
             }
             (false, false) if cause.contains("disk is full") => SPACE,
-            (false, false) => "Check the disk and its free space. The node accepts writes again by itself.",
+            (false, false) => "Check the disk and its free space. The node resumes writes automatically.",
         };
         problems.push(critical(cause, fix));
     } else if let Ok(volume) = platform::volume(store.directory())

@@ -279,7 +279,7 @@ const FIXES: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::CorruptMessage,
-        "The batch was damaged on its way, or the client library encodes it wrongly. Update the library.",
+        "The batch was corrupted in transit, or the client library encodes it wrongly. Update the library.",
     ),
     (
         ErrorCode::UnknownTopicId,

@@ -89,7 +89,7 @@ fn partition_problems(brokers: &[Broker], topics: &[Summary]) -> Vec<Problem> {
             format!(
                 "Replicas of {names} are out of sync. Below min.insync.replicas, writes with acks=all fail."
             ),
-            "Start the nodes that are down. A replica that is catching up rejoins by itself.",
+            "Start the nodes that are down. A replica that is catching up rejoins automatically.",
         );
     }
     problems
