@@ -1,0 +1,1 @@
+//! Rebalancing of partitions and decommissioning of nodes.
