@@ -19,8 +19,8 @@ use klamm_base::clock::Clock;
 use klamm_base::types::{TimestampMs, datetime};
 use klamm_client::client_config::merged;
 use klamm_client::failure::Failure;
-use klamm_tools::Connect;
 use klamm_tools::registry_client::{Client, Settings};
+use klamm_tools::{Connect, size};
 
 const NAME: &str = "sql";
 /// Exit code after a result for which some keys or values could not be decoded.
@@ -97,18 +97,6 @@ fn since(text: &str) -> Result<TimestampMs, String> {
 
 fn duration(text: &str) -> Result<Duration, String> {
     datetime::parse_duration_ms(text).map(|ms| Duration::from_millis(ms.unsigned_abs()))
-}
-
-fn size(text: &str) -> Result<u64, String> {
-    let upper = text.to_ascii_uppercase();
-    let mut units = ["K", "M", "G", "T"].into_iter().zip(1..);
-    let scaled = units.find_map(|(unit, power)| Some((upper.strip_suffix(unit)?, 1024_i64.pow(power))));
-    let (digits, factor) = scaled.unwrap_or((&upper, 1));
-    let bytes =
-        digits.parse::<i64>().ok().and_then(|number| number.checked_mul(factor)).filter(|bytes| *bytes > 0);
-    bytes
-        .map(i64::unsigned_abs)
-        .ok_or_else(|| "expected a positive size such as 4096, 500K, 100M or 2G".to_owned())
 }
 
 fn memory(text: &str) -> Result<u64, String> {

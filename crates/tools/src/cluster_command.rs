@@ -65,9 +65,7 @@ impl Tool for Options {
                 writeln!(output, "Cluster ID: {}", cluster.cluster_id.as_str())?;
             }
             Action::Unregister { connect, id } => {
-                let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
-                let response = connect.open().await?.ask_controller(request).await?;
-                check(response.error_code, response.error_message.as_deref())?;
+                unregister_broker(&*connect.open().await?, id).await?;
                 writeln!(output, "Broker {id} is no longer registered.")?;
             }
             Action::UnregisterController { connect, id } => {
@@ -84,6 +82,12 @@ impl Tool for Options {
         }
         Ok(())
     }
+}
+
+pub async fn unregister_broker(cluster: &Cluster, id: NodeId) -> Result<(), Failure> {
+    let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
+    let response = cluster.ask_controller(request).await?;
+    check(response.error_code, response.error_message.as_deref())
 }
 
 pub async fn unregister_controller(cluster: &Cluster, id: NodeId) -> Result<(), Failure> {

@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::elect_leaders_response::ReplicaElectionResult;
 use kafka_protocol::messages::{ElectLeadersRequest, TopicName};
 
 use super::options::{Connect, join, read_json};
@@ -12,6 +13,7 @@ use super::partition_list::partitions_in;
 use super::{Output, Tool};
 use klamm_base::error::{ErrorCode, name};
 use klamm_base::types::TopicPartition;
+use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
 
@@ -19,7 +21,7 @@ use klamm_client::text;
 const TIMEOUT_MS: i32 = 30_000;
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-enum Election {
+pub enum Election {
     Preferred = 0,
     Unclean = 1,
 }
@@ -61,30 +63,40 @@ impl Options {
     }
 }
 
+/// Elects the leaders of these partitions, or of all.
+pub async fn elect(
+    cluster: &Cluster,
+    election: Election,
+    partitions: Option<Vec<TopicPartition>>,
+) -> Result<Vec<ReplicaElectionResult>, Failure> {
+    let topics = partitions.map(|partitions| {
+        let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for partition in partitions {
+            topics.entry(partition.topic).or_default().push(partition.partition);
+        }
+        let topic = |(name, ids): (std::sync::Arc<str>, _)| {
+            TopicPartitions::default().with_topic(TopicName(text(&name))).with_partitions(ids)
+        };
+        topics.into_iter().map(topic).collect()
+    });
+    let request = ElectLeadersRequest::default()
+        .with_election_type(election as i8)
+        .with_topic_partitions(topics)
+        .with_timeout_ms(TIMEOUT_MS);
+    let response = cluster.ask_controller(request).await?;
+    check(response.error_code, None)?;
+    Ok(response.replica_election_results)
+}
+
 impl Tool for Options {
     const SYNONYMS: &'static [(&'static str, &'static str)] = &[("--admin.config", "--command-config")];
 
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         let partitions = self.partitions()?;
         let cluster = self.connect.open().await?;
-        let topics = partitions.map(|partitions| {
-            let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
-            for partition in partitions {
-                topics.entry(partition.topic).or_default().push(partition.partition);
-            }
-            let topic = |(name, ids): (std::sync::Arc<str>, _)| {
-                TopicPartitions::default().with_topic(TopicName(text(&name))).with_partitions(ids)
-            };
-            topics.into_iter().map(topic).collect()
-        });
-        let request = ElectLeadersRequest::default()
-            .with_election_type(self.election_type as i8)
-            .with_topic_partitions(topics)
-            .with_timeout_ms(TIMEOUT_MS);
-        let response = cluster.ask_controller(request).await?;
-        check(response.error_code, None)?;
+        let results = elect(&cluster, self.election_type, partitions).await?;
         let (mut elected, mut unneeded, mut failed) = (Vec::new(), Vec::new(), Vec::new());
-        for topic in response.replica_election_results {
+        for topic in results {
             for result in topic.partition_result {
                 let partition = format!("{}-{}", topic.topic.as_str(), result.partition_id);
                 match ErrorCode::try_from_code(result.error_code) {

@@ -7,8 +7,11 @@ use super::options::{Connect, join, json_string};
 use super::{Output, Tool};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
+use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
-use klamm_protocol::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
+use klamm_protocol::messages::describe_log_dirs::{
+    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult,
+};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -51,15 +54,24 @@ impl Tool for Options {
         writeln!(output, "Querying brokers for log directories information")?;
         let mut described = Vec::new();
         for broker in &brokers {
-            let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
-            let response = cluster.ask_node(*broker, request).await?;
-            check(response.error_code, None)?;
-            described.push((*broker, response.results));
+            described.push((*broker, describe(&cluster, *broker, None).await?));
         }
         writeln!(output, "Received log directory information from brokers {}", join(&brokers, ","))?;
         writeln!(output, "{}", json(&described, &topics))?;
         Ok(())
     }
+}
+
+/// The log directories of a broker, with these partitions or with all.
+pub async fn describe(
+    cluster: &Cluster,
+    broker: NodeId,
+    topics: Option<Vec<DescribableLogDirTopic>>,
+) -> Result<Vec<DescribeLogDirsResult>, Failure> {
+    let request = DescribeLogDirsRequest { topics, ..DescribeLogDirsRequest::default() };
+    let response = cluster.ask_node(broker, request).await?;
+    check(response.error_code, None)?;
+    Ok(response.results)
 }
 
 /// The directories as JSON, with the fields in Kafka's order.

@@ -107,12 +107,7 @@ impl Tool for Options {
                     ))
                 })?;
                 if !dry_run {
-                    let request = RemoveRaftVoterRequest::default()
-                        .with_cluster_id(None)
-                        .with_voter_id(controller_id)
-                        .with_voter_directory_id(directory);
-                    let response = self.connect.open().await?.ask_controller(request).await?;
-                    check(response.error_code, response.error_message.as_deref())?;
+                    remove_voter(&*self.connect.open().await?, controller_id, directory).await?;
                 }
                 let verb = if dry_run { "DRY RUN of removing " } else { "Removed " };
                 writeln!(
@@ -146,7 +141,17 @@ pub(crate) fn quorum_request() -> DescribeQuorumRequest {
     DescribeQuorumRequest::default().with_topics(vec![topic])
 }
 
-async fn quorum(cluster: &Cluster) -> Result<(Quorum, Vec<Node>), Failure> {
+pub async fn remove_voter(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<(), Failure> {
+    let request = RemoveRaftVoterRequest::default()
+        .with_cluster_id(None)
+        .with_voter_id(id)
+        .with_voter_directory_id(directory);
+    let response = cluster.ask_controller(request).await?;
+    check(response.error_code, response.error_message.as_deref())
+}
+
+/// The state of the metadata log as its leader sees it, and the endpoints of the voters.
+pub async fn quorum(cluster: &Cluster) -> Result<(Quorum, Vec<Node>), Failure> {
     let request = quorum_request();
     cluster
         .retry(|| async {

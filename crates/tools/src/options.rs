@@ -188,6 +188,19 @@ pub(crate) fn parse_json(text: &str, source: &str) -> Result<serde_json::Value, 
         .map_err(|error| Failure::Failed(format!("{source} is not valid JSON: {error}")))
 }
 
+/// Parses a number of bytes with an optional binary unit.
+pub fn size(text: &str) -> Result<u64, String> {
+    let upper = text.to_ascii_uppercase();
+    let mut units = ["K", "M", "G", "T"].into_iter().zip(1..);
+    let scaled = units.find_map(|(unit, power)| Some((upper.strip_suffix(unit)?, 1024_i64.pow(power))));
+    let (digits, factor) = scaled.unwrap_or((&upper, 1));
+    let bytes =
+        digits.parse::<i64>().ok().and_then(|number| number.checked_mul(factor)).filter(|bytes| *bytes > 0);
+    bytes
+        .map(i64::unsigned_abs)
+        .ok_or_else(|| "expected a positive size such as 4096, 500K, 100M or 2G".to_owned())
+}
+
 /// Text as a JSON string.
 pub(crate) fn json_string(text: &str) -> String {
     serde_json::Value::from(text).to_string()

@@ -1,7 +1,9 @@
 //! Configurations of resources: topics, brokers, groups and client metrics.
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+use kafka_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult,
+};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
@@ -23,7 +25,7 @@ pub enum Kind {
 }
 
 /// Source of a value that nobody has set (`ConfigSource.DEFAULT_CONFIG`).
-pub(crate) const DEFAULT_SOURCE: i8 = 5;
+pub const DEFAULT_SOURCE: i8 = 5;
 
 /// Kafka's name for the source of a value.
 pub(crate) fn source_name(source: i8) -> &'static str {
@@ -52,21 +54,33 @@ pub async fn describe(
     kind: Kind,
     name: &str,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
-    let resource = DescribeConfigsResource::default()
-        .with_resource_type(kind as i8)
-        .with_resource_name(text(name))
-        .with_configuration_keys(None);
-    let request =
-        DescribeConfigsRequest::default().with_resources(vec![resource]).with_include_synonyms(true);
-    let response = match broker_of(cluster, kind, name) {
-        Some(broker) => cluster.ask_node(broker, request).await?,
-        None => cluster.ask(request).await?,
-    };
-    let result = response.results.into_iter().next();
+    let result = describe_many(cluster, kind, &[name], None).await?.into_iter().next();
     let result =
         result.ok_or_else(|| Failure::Failed("the response does not contain the resource".to_owned()))?;
     check(result.error_code, result.error_message.as_deref())?;
     Ok(result.configs)
+}
+
+/// Describes these keys, or all, of several resources in one request, which can name only one broker.
+pub async fn describe_many(
+    cluster: &Cluster,
+    kind: Kind,
+    names: &[&str],
+    keys: Option<&[&str]>,
+) -> Result<Vec<DescribeConfigsResult>, Failure> {
+    let resources = names.iter().map(|name| {
+        DescribeConfigsResource::default()
+            .with_resource_type(kind as i8)
+            .with_resource_name(text(name))
+            .with_configuration_keys(keys.map(|keys| keys.iter().map(|key| text(key)).collect()))
+    });
+    let request =
+        DescribeConfigsRequest::default().with_resources(resources.collect()).with_include_synonyms(true);
+    let response = match names.first().and_then(|name| broker_of(cluster, kind, name)) {
+        Some(broker) => cluster.ask_node(broker, request).await?,
+        None => cluster.ask(request).await?,
+    };
+    Ok(response.results)
 }
 
 /// Sets the configurations that have a value and removes the others.

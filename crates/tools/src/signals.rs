@@ -41,6 +41,6 @@ pub(crate) async fn supervise(
 }
 
 /// The outcome of a tool whose work a signal cuts short: the exit code of Kafka's JVM.
-pub(crate) fn exit_by(signal: Option<i32>) -> Result<(), Failure> {
+pub fn exit_by(signal: Option<i32>) -> Result<(), Failure> {
     signal.map_or(Ok(()), |number| Err(Failure::Reported(SIGNALLED + number)))
 }

@@ -26,7 +26,7 @@ pub(crate) fn print_tabbed(output: Output<'_>, headers: &[&str], rows: &[Vec<Str
 pub(crate) type Column = (&'static str, usize);
 
 /// Prints a table in which the columns are separated by a space. A width of 0 means that the column is not padded.
-pub(crate) fn print_padded<'a>(
+pub fn print_padded<'a>(
     output: Output<'_>,
     columns: &[Column],
     rows: impl IntoIterator<Item = &'a Vec<String>> + Clone,

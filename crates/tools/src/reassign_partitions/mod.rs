@@ -2,7 +2,7 @@
 
 mod directories;
 mod plan;
-mod throttle;
+pub mod throttle;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -209,7 +209,7 @@ impl Options {
         let wanted = plan.replicas.iter().map(|(partition, replicas)| (partition, Some(replicas.as_slice())));
         let errors = alter(cluster, wanted, !self.disallow_replication_factor_change).await?;
         if !errors.is_empty() {
-            writeln!(output, "Error reassigning partition(s):\n{}", join(errors, "\n"))?;
+            writeln!(output, "Error reassigning partition(s):\n{}", lines(&errors))?;
             return Err(Failure::Reported(1));
         }
         let plural = if plan.replicas.len() == 1 { "" } else { "s" };
@@ -255,7 +255,7 @@ impl Options {
             let errors = alter(cluster, cancelled.iter().map(|partition| (*partition, None)), true).await?;
             let plural = |count| if count == 1 { "" } else { "s" };
             if !errors.is_empty() {
-                let (plural, errors) = (plural(errors.len()), join(errors, "\n"));
+                let (plural, errors) = (plural(errors.len()), lines(&errors));
                 writeln!(output, "Error cancelling partition reassignment{plural} for:\n{errors}")?;
                 return Err(Failure::Reported(1));
             }
@@ -272,13 +272,13 @@ impl Options {
 
 /// A reassignment that has not ended.
 #[derive(Clone, Debug)]
-struct Ongoing {
-    replicas: Vec<NodeId>,
-    adding: Vec<NodeId>,
-    removing: Vec<NodeId>,
+pub struct Ongoing {
+    pub replicas: Vec<NodeId>,
+    pub adding: Vec<NodeId>,
+    pub removing: Vec<NodeId>,
 }
 
-async fn ongoing(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Ongoing>, Failure> {
+pub async fn ongoing(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Ongoing>, Failure> {
     let request = ListPartitionReassignmentsRequest::default().with_timeout_ms(TIMEOUT_MS).with_topics(None);
     let response = cluster.ask_controller(request).await?;
     check(response.error_code, response.error_message.as_deref())?;
@@ -334,11 +334,11 @@ async fn current_replicas(cluster: &Cluster, topics: BTreeSet<String>) -> Result
 
 /// Gives partitions new replicas, or cancels their reassignment where there are none. Returns an error for each partition
 /// that is refused.
-async fn alter<'a>(
+pub async fn alter<'a>(
     cluster: &Cluster,
     wanted: impl Iterator<Item = (&'a TopicPartition, Option<&'a [NodeId]>)>,
     allows_other_factor: bool,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<(TopicPartition, Failure)>, Failure> {
     let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (partition, replicas) in wanted {
         let replicas = replicas.map(|replicas| replicas.iter().copied().map(BrokerId).collect());
@@ -362,7 +362,11 @@ async fn alter<'a>(
         .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.as_str(), partition)));
     let errors = results.filter_map(|(topic, partition)| {
         let failure = check(partition.error_code, partition.error_message.as_deref()).err()?;
-        Some(format!("{topic}-{}: {failure}", partition.partition_index))
+        Some((TopicPartition { topic: topic.into(), partition: partition.partition_index }, failure))
     });
     Ok(errors.collect())
+}
+
+fn lines(errors: &[(TopicPartition, Failure)]) -> String {
+    join(errors.iter().map(|(partition, failure)| format!("{partition}: {failure}")), "\n")
 }
