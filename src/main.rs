@@ -36,7 +36,7 @@ const AFTER_IMPORT: &str = "Start klamm with Kafka's server.properties: its sett
 
 fn main() {
     let arguments: Vec<_> = std::env::args_os().collect();
-    let tools = [klamm_container::run, klamm_tools::run, klamm_sql::run];
+    let tools = [klamm_container::run, klamm_tools::run, klamm_sql::run, klamm_balance::run];
     if let Some(code) = tools.iter().find_map(|run| run(&arguments)) {
         end(code);
     }

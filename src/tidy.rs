@@ -27,9 +27,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
 ];
 
 /// Crates that build and run their tests without RocksDB.
-const WITHOUT_ROCKSDB: [&str; 19] = [
+const WITHOUT_ROCKSDB: [&str; 20] = [
     "activity",
     "assignor",
+    "balance",
     "base",
     "client",
     "config",
@@ -292,6 +293,7 @@ fn tests_do_not_return_early() {
 fn cores_are_deterministic() {
     let cores = [
         "crates/assignor/src",
+        "crates/balance/src/plan",
         "crates/container/src/plan",
         "crates/coordinator/src/group/classic",
         "crates/coordinator/src/group/consumer",

@@ -73,6 +73,10 @@ Examples:
   klamm cluster --nodes 3                    a cluster on this machine, for development
   klamm cluster --tls --users-file users --allow 'admin: all'
                                              the same with TLS, users and ACLs
+  klamm rebalance --replication-factor 3 --bootstrap-server kafka1:9092
+                                             even out replicas, leaders and bytes
+  klamm decommission 3 --bootstrap-server kafka1:9092
+                                             move everything off node 3 and remove it
   klamm export-metadata --data-dir DIR --to OUT
                                              the metadata log for Kafka's tools
   klamm doctor kafka1:9092                   diagnose why clients cannot reach a cluster

@@ -310,6 +310,7 @@ mod tests {
             ![
                 "activity",
                 "assignor",
+                "balance",
                 "base",
                 "container",
                 "deprecated",

@@ -453,6 +453,20 @@ impl Cluster {
         self.launch_to(id, Output::File);
     }
 
+    /// Starts a node for the first time. klamm gets an unformatted directory, and `--join` with the other node's address.
+    ///
+    /// # Panics
+    /// If the directory cannot be removed.
+    pub fn join(&mut self, id: i32, through: i32) {
+        let address = self.node(through).address();
+        let node = self.node_mut(id);
+        if node.kind == Kind::Klamm {
+            fs::remove_dir_all(node.data()).expect("the data directory can be removed");
+            node.join = Some(address);
+        }
+        node.launch(Output::File);
+    }
+
     /// Starts klamm in place of a stopped node of Apache Kafka, with the same configuration and `KLAMM_IMPORT=true`.
     pub fn launch_imported(&mut self, id: i32) {
         let node = self.node_mut(id);

@@ -49,6 +49,8 @@ pub struct Node {
     /// Injected disk errors, for klamm on a file system of its own.
     pub(super) faults: Option<Faults>,
     pub(super) environment: Vec<(&'static str, String)>,
+    /// Address for klamm's `--join`.
+    pub(super) join: Option<String>,
 }
 
 impl Node {
@@ -77,6 +79,7 @@ impl Node {
             reader: None,
             faults: None,
             environment: layout.environment.clone(),
+            join: None,
         }
     }
 
@@ -228,6 +231,7 @@ impl Node {
                 let mut command = command_in(self.namespace.as_ref(), &binary());
                 command.arg("--config").arg(self.properties());
                 command.args(["--admin-listen", &format!("{}:{}", self.host, self.admin_port)]);
+                command.args(self.join.iter().flat_map(|address| ["--join", address]));
                 command
             }
             Kind::Kafka => {

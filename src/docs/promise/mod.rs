@@ -118,7 +118,10 @@ fn add_option(lines: &mut BTreeSet<String>, command: &str, argument: &Arg) {
 }
 
 fn add_tools(lines: &mut BTreeSet<String>) {
-    for (mut command, synonyms) in tools::commands().into_iter().chain([(klamm_sql::command(), Vec::new())]) {
+    let own = klamm_balance::commands().into_iter().chain([klamm_sql::command()]);
+    for (mut command, synonyms) in
+        tools::commands().into_iter().chain(own.map(|command| (command, Vec::new())))
+    {
         command.build();
         add_command(lines, "tool ", &command);
         lines.extend(synonyms.iter().map(|option| format!("option tool {} {option}", command.get_name())));

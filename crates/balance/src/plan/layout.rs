@@ -1,0 +1,186 @@
+//! The assignment that the planner works on. Brokers, topics and partitions are indexes.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
+
+use super::{Move, Snapshot, State};
+use klamm_base::types::NodeId;
+
+#[derive(Clone, Debug)]
+pub struct Part {
+    pub topic: usize,
+    pub bytes: u64,
+    /// The replicas in the snapshot, the preferred leader first.
+    pub original: Vec<usize>,
+    /// Sorted, so that no decision depends on the steps that led here.
+    pub replicas: Vec<usize>,
+    /// The preferred leader; valid once the replicas are final.
+    pub leader: usize,
+    /// True if balancing may change it.
+    pub is_movable: bool,
+}
+
+/// Number of replicas, or of leaders, on each broker.
+#[derive(Clone, Debug)]
+pub struct Tally {
+    pub total: Vec<usize>,
+    by_topic: HashMap<(usize, usize), usize>,
+}
+
+impl Tally {
+    fn new(brokers: usize) -> Self {
+        Self { total: vec![0; brokers], by_topic: HashMap::new() }
+    }
+
+    pub fn of(&self, topic: usize, broker: usize) -> usize {
+        self.by_topic.get(&(topic, broker)).copied().unwrap_or(0)
+    }
+
+    /// True if passing one of this topic from `from` to `to` leaves the topic no less even.
+    pub fn has_surplus(&self, topic: usize, from: usize, to: usize) -> bool {
+        self.of(topic, from) > self.of(topic, to)
+    }
+
+    pub fn add(&mut self, topic: usize, broker: usize) {
+        self.total[broker] += 1;
+        *self.by_topic.entry((topic, broker)).or_default() += 1;
+    }
+
+    fn remove(&mut self, topic: usize, broker: usize) {
+        self.total[broker] -= 1;
+        *self.by_topic.entry((topic, broker)).or_default() -= 1;
+    }
+
+    /// Sums of squares of the totals, and of the topics' counts: the lower, the more even.
+    pub fn unevenness(&self) -> (usize, usize) {
+        let square = |count: &usize| count * count;
+        (self.total.iter().map(square).sum(), self.by_topic.values().map(square).sum())
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct Layout {
+    pub ids: Vec<NodeId>,
+    /// The leaving broker counts as cordoned.
+    pub states: Vec<State>,
+    /// The brokers that take new replicas.
+    pub open: Vec<usize>,
+    racks: Vec<usize>,
+    /// In the order of the snapshot.
+    pub parts: Vec<Part>,
+    /// The partitions of each topic.
+    pub topics: Vec<Range<usize>>,
+    pub replicas: Tally,
+    pub leaders: Tally,
+    pub bytes: Vec<u64>,
+}
+
+impl Layout {
+    pub fn of(snapshot: &Snapshot, leaving: Option<NodeId>) -> Self {
+        let ids: Vec<_> = snapshot.brokers.keys().copied().collect();
+        let mut rack_numbers = BTreeMap::new();
+        let (mut states, mut racks) = (Vec::new(), Vec::new());
+        for (id, broker) in &snapshot.brokers {
+            states.push(if leaving == Some(*id) { State::Cordoned } else { broker.state });
+            let next = rack_numbers.len();
+            racks.push(*rack_numbers.entry(&broker.rack).or_insert(next));
+        }
+        let mut layout = Self {
+            open: (0..ids.len()).filter(|broker| states[*broker] == State::Open).collect(),
+            replicas: Tally::new(ids.len()),
+            leaders: Tally::new(ids.len()),
+            bytes: vec![0; ids.len()],
+            parts: Vec::new(),
+            topics: Vec::new(),
+            ids,
+            states,
+            racks,
+        };
+        for partitions in snapshot.partitions.chunk_by(|one, other| one.id.topic == other.id.topic) {
+            let (topic, first) = (layout.topics.len(), layout.parts.len());
+            layout.topics.push(first..first + partitions.len());
+            for (index, partition) in (first..).zip(partitions) {
+                let original: Vec<_> =
+                    partition.replicas.iter().filter_map(|id| layout.ids.binary_search(id).ok()).collect();
+                layout.parts.push(Part {
+                    topic,
+                    bytes: partition.bytes,
+                    original: original.clone(),
+                    replicas: Vec::new(),
+                    leader: 0,
+                    is_movable: false,
+                });
+                original.into_iter().for_each(|broker| layout.add(index, broker));
+            }
+        }
+        layout
+    }
+
+    pub fn add(&mut self, index: usize, broker: usize) {
+        let part = &mut self.parts[index];
+        part.replicas.push(broker);
+        part.replicas.sort_unstable();
+        self.replicas.add(part.topic, broker);
+        self.bytes[broker] += part.bytes;
+    }
+
+    pub fn remove(&mut self, index: usize, broker: usize) {
+        let part = &mut self.parts[index];
+        part.replicas.retain(|other| *other != broker);
+        self.replicas.remove(part.topic, broker);
+        self.bytes[broker] -= part.bytes;
+    }
+
+    pub fn move_replica(&mut self, index: usize, from: usize, to: usize) {
+        self.remove(index, from);
+        self.add(index, to);
+    }
+
+    pub fn move_leader(&mut self, index: usize, to: usize) {
+        let part = &mut self.parts[index];
+        self.leaders.remove(part.topic, part.leader);
+        self.leaders.add(part.topic, to);
+        part.leader = to;
+    }
+
+    /// Number of the partition's replicas in the rack of this broker.
+    pub fn in_rack(&self, index: usize, broker: usize) -> usize {
+        self.parts[index].replicas.iter().filter(|other| self.racks[**other] == self.racks[broker]).count()
+    }
+
+    /// True if a replica can move without narrowing the partition's spread over racks.
+    pub fn fits(&self, index: usize, from: usize, to: usize) -> bool {
+        !self.parts[index].replicas.contains(&to)
+            && (self.racks[from] == self.racks[to] || self.in_rack(index, to) < self.in_rack(index, from))
+    }
+
+    pub fn copies_anything(&self) -> bool {
+        self.parts.iter().any(|part| part.replicas.iter().any(|broker| !part.original.contains(broker)))
+    }
+
+    /// The differences from the snapshot.
+    pub fn moves(&self, snapshot: &Snapshot) -> Vec<Move> {
+        let mut turns = vec![0; self.ids.len()];
+        let mut moves = Vec::new();
+        for (part, partition) in self.parts.iter().zip(&snapshot.partitions) {
+            let is_kept = part.replicas.len() == part.original.len()
+                && part.original.iter().all(|broker| part.replicas.contains(broker));
+            if is_kept && part.original.first().is_none_or(|first| *first == part.leader) {
+                continue;
+            }
+            let mut followers: Vec<_> =
+                part.replicas.iter().copied().filter(|broker| *broker != part.leader).collect();
+            // The first follower takes over when the leader fails, so the brokers take turns.
+            let turn = turns[part.leader] % followers.len().max(1);
+            followers.rotate_left(turn);
+            turns[part.leader] += 1;
+            moves.push(Move {
+                id: partition.id.clone(),
+                from: partition.replicas.clone(),
+                to: [part.leader].into_iter().chain(followers).map(|broker| self.ids[broker]).collect(),
+                bytes: part.bytes,
+            });
+        }
+        moves
+    }
+}

@@ -1,0 +1,111 @@
+//! Decides how a node leaves the metadata quorum without costing it the majority.
+
+use std::collections::BTreeSet;
+
+use klamm_base::types::NodeId;
+use klamm_tools::join;
+
+#[derive(Clone, Debug)]
+pub struct Quorum {
+    pub voters: BTreeSet<NodeId>,
+    /// The leader, and the voters and observers that fetch from it.
+    pub running: BTreeSet<NodeId>,
+    /// True if `controller.quorum.voters` fixes the voters.
+    pub is_static: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Departure {
+    NoVoter,
+    /// The voter can be removed now.
+    Remove,
+    /// It may add itself again while it runs, and the others keep their majority when it stops.
+    StopFirst,
+    /// It must be removed before it stops, and may add itself again.
+    RemoveAndWatch,
+}
+
+fn majority(voters: usize) -> usize {
+    voters / 2 + 1
+}
+
+/// `auto_joins` is the node's `controller.quorum.auto.join.enable`, if known.
+///
+/// # Errors
+/// The voter cannot leave. The text has the cause and the fix.
+pub fn departure(quorum: &Quorum, node: NodeId, auto_joins: Option<bool>) -> Result<Departure, String> {
+    if !quorum.voters.contains(&node) {
+        return Ok(Departure::NoVoter);
+    }
+    let others: BTreeSet<_> = quorum.voters.iter().copied().filter(|id| *id != node).collect();
+    if others.is_empty() {
+        return Err(format!(
+            "Node {node} is the only voter of the metadata quorum. Add another controller first."
+        ));
+    }
+    if quorum.is_static {
+        return Err(format!(
+            "Node {node} is a voter of a static quorum, which cannot change. Make the quorum dynamic first: run klamm \
+             features upgrade --feature kraft.version=1, and replace controller.quorum.voters with \
+             controller.quorum.bootstrap.servers on every node."
+        ));
+    }
+    let running = others.intersection(&quorum.running).count();
+    if running < majority(others.len()) {
+        return Err(format!(
+            "Without node {node} the metadata quorum would lose its majority, as these voters are not running: {}. \
+             Start them, or decommission them first.",
+            join(others.difference(&quorum.running), ", ")
+        ));
+    }
+    if !quorum.running.contains(&node) || auto_joins == Some(false) {
+        Ok(Departure::Remove)
+    } else if running >= majority(quorum.voters.len()) {
+        Ok(Departure::StopFirst)
+    } else if auto_joins.is_none() {
+        Ok(Departure::RemoveAndWatch)
+    } else {
+        Err(rejoins(node))
+    }
+}
+
+pub fn rejoins(node: NodeId) -> String {
+    format!(
+        "Node {node} rejoins the metadata quorum while it runs, and the quorum has no majority without it. Restart it \
+         with --override controller.quorum.auto.join.enable=false, then run this command again."
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn quorum(voters: &[NodeId], running: &[NodeId]) -> Quorum {
+        let set = |ids: &[NodeId]| ids.iter().copied().collect();
+        Quorum { voters: set(voters), running: set(running), is_static: false }
+    }
+
+    #[test]
+    fn a_voter_leaves_in_an_order_that_keeps_the_majority() {
+        let (three, two) = (quorum(&[1, 2, 3], &[1, 2, 3]), quorum(&[1, 2], &[1, 2]));
+        assert_eq!(departure(&three, 4, Some(true)), Ok(Departure::NoVoter));
+        assert_eq!(departure(&three, 1, Some(true)), Ok(Departure::StopFirst));
+        assert_eq!(departure(&three, 1, None), Ok(Departure::StopFirst));
+        assert_eq!(departure(&three, 1, Some(false)), Ok(Departure::Remove));
+        assert_eq!(departure(&quorum(&[1, 2, 3], &[2, 3]), 1, None), Ok(Departure::Remove));
+        assert_eq!(departure(&two, 1, Some(false)), Ok(Departure::Remove));
+        assert_eq!(departure(&two, 1, None), Ok(Departure::RemoveAndWatch));
+        assert_eq!(departure(&two, 1, Some(true)), Err(rejoins(1)));
+        assert_eq!(departure(&quorum(&[1, 2, 3, 4], &[1, 2, 3]), 1, Some(true)), Err(rejoins(1)));
+    }
+
+    #[test]
+    fn the_majority_and_static_voters_stay() {
+        let refuses =
+            |quorum: &Quorum, text| departure(quorum, 1, Some(false)).is_err_and(|why| why.contains(text));
+        assert!(refuses(&quorum(&[1], &[1]), "the only voter"));
+        assert!(refuses(&quorum(&[1, 2, 3], &[1, 2]), "not running: 3."));
+        assert!(refuses(&quorum(&[1, 2, 3, 4, 5], &[1, 2, 3]), "not running: 4, 5."));
+        assert!(refuses(&Quorum { is_static: true, ..quorum(&[1, 2, 3], &[1, 2, 3]) }, "static quorum"));
+    }
+}

@@ -1,0 +1,133 @@
+//! Progress of the moves: a bar on a terminal, otherwise a line now and then.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, IsTerminal as _};
+use std::time::{Duration, Instant};
+
+use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
+
+use crate::plan::Move;
+use crate::report::say;
+use crate::survey::sizes;
+use klamm_base::types::NodeId;
+use klamm_client::cluster::Cluster;
+use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
+use klamm_tools::log_dirs;
+
+const MEASURE_EVERY: Duration = Duration::from_secs(1);
+const LINE_EVERY: Duration = Duration::from_secs(10);
+/// Time without progress after which the user is told.
+const STALLED_AFTER: Duration = Duration::from_secs(60);
+/// Bytes that a move counts for in the bar besides its data, so that empty partitions advance it too.
+const MOVE_BYTES: u64 = 1 << 20;
+const STALLED: &str = "The new replicas have not gained on their leaders for a minute. If producers write faster than \
+                       the throttle allows, run the command again with a higher --throttle.";
+
+pub struct Progress {
+    bar: Option<ProgressBar>,
+    moves: u64,
+    bytes: u64,
+    finished_moves: u64,
+    finished_bytes: u64,
+    /// Bytes that the running moves have copied.
+    copied: u64,
+    /// Bytes that their new replicas lacked at the last measurement.
+    lag: u64,
+    measured: Instant,
+    printed: Instant,
+    advanced: Instant,
+}
+
+impl Progress {
+    pub fn new(moves: &[Move]) -> Self {
+        let (bytes, moves) = (moves.iter().map(Move::copied_bytes).sum(), moves.len() as u64);
+        let bar = io::stderr().is_terminal().then(|| {
+            let style = ProgressStyle::with_template("{wide_bar} {msg}, {eta} left");
+            let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
+            ProgressBar::new(bytes + moves * MOVE_BYTES).with_style(style)
+        });
+        let now = Instant::now();
+        Self {
+            bar,
+            moves,
+            bytes,
+            finished_moves: 0,
+            finished_bytes: 0,
+            copied: 0,
+            lag: u64::MAX,
+            measured: now,
+            printed: now,
+            advanced: now,
+        }
+    }
+
+    pub fn finished(&mut self, step: &Move) {
+        self.finished_moves += 1;
+        self.finished_bytes += step.copied_bytes();
+        self.copied = self.copied.saturating_sub(step.copied_bytes());
+        self.advanced = Instant::now();
+    }
+
+    pub async fn update(&mut self, cluster: &Cluster, running: &[Move]) {
+        if self.measured.elapsed() >= MEASURE_EVERY {
+            let (copied, lag) = measure(cluster, running).await;
+            self.measured = Instant::now();
+            if lag < self.lag {
+                self.advanced = self.measured;
+            }
+            (self.copied, self.lag) = (copied, lag);
+        }
+        if self.advanced.elapsed() >= STALLED_AFTER {
+            self.advanced = Instant::now();
+            self.bar.as_ref().map_or_else(|| say(STALLED), |bar| bar.println(STALLED));
+        }
+        if let Some(bar) = &self.bar {
+            bar.set_message(self.text());
+            bar.set_position(self.finished_bytes + self.copied + self.finished_moves * MOVE_BYTES);
+        } else if self.printed.elapsed() >= LINE_EVERY {
+            self.printed = Instant::now();
+            say(&self.text());
+        }
+    }
+
+    pub fn end(mut self) {
+        self.bar.take().inspect(|bar| bar.finish_and_clear());
+        say(&self.text());
+    }
+
+    fn text(&self) -> String {
+        let (copied, bytes) = (HumanBytes(self.finished_bytes + self.copied), HumanBytes(self.bytes));
+        format!("{} of {} partition(s) done, {copied} of {bytes} copied", self.finished_moves, self.moves)
+    }
+}
+
+/// The planned bytes that the new replicas have, and the bytes that they lack now.
+async fn measure(cluster: &Cluster, running: &[Move]) -> (u64, u64) {
+    let mut asked: BTreeMap<NodeId, BTreeMap<&str, BTreeSet<i32>>> = BTreeMap::new();
+    for step in running {
+        for id in step.from.iter().copied().chain(step.added()) {
+            asked.entry(id).or_default().entry(&step.id.topic).or_default().insert(step.id.partition);
+        }
+    }
+    let mut found = BTreeMap::new();
+    for (id, topics) in asked {
+        let topics = topics.into_iter().map(|(topic, partitions)| DescribableLogDirTopic {
+            topic: topic.to_owned(),
+            partitions: partitions.into_iter().collect(),
+            ..DescribableLogDirTopic::default()
+        });
+        // The mover reports a broker that is down.
+        let directories = log_dirs::describe(cluster, id, Some(topics.collect())).await.unwrap_or_default();
+        found.extend(sizes(&directories).map(|(partition, bytes)| ((partition, id), bytes)));
+    }
+    let (mut copied, mut lag) = (0, 0);
+    for step in running {
+        let size = |id: NodeId| found.get(&(step.id.clone(), id)).copied().unwrap_or(0);
+        let whole = step.from.iter().copied().map(size).max().unwrap_or(0);
+        for bytes in step.added().map(size) {
+            copied += bytes.min(step.bytes);
+            lag += whole.saturating_sub(bytes);
+        }
+    }
+    (copied, lag)
+}
