@@ -147,8 +147,8 @@ config_keys! {
     "log.cleaner.io.buffer.size" log_cleaner_io_buffer_size: i32 = "524288", ClusterWide, AtLeast(0), "Bytes, over all threads, that compaction reads between two checks of log.cleaner.io.max.bytes.per.second.";
     "log.cleaner.io.max.bytes.per.second" log_cleaner_io_max_bytes_per_second: f64 = "1.7976931348623157E308", ClusterWide, Any, "Maximum bytes per second that compaction reads and writes, over all threads.";
     "log.cleaner.backoff.ms" log_cleaner_backoff_ms: i64 = "15000", ClusterWide, AtLeast(0), "Backoff in milliseconds when there is nothing to compact.";
-    "log.local.retention.ms" log_local_retention_ms: i64 = "-2", ClusterWide, AtLeast(-2), "Time in milliseconds for which records stay on the broker after their copy to remote storage." idle reason::TIERED;
-    "log.local.retention.bytes" log_local_retention_bytes: i64 = "-2", ClusterWide, AtLeast(-2), "Bytes per partition that stay on the broker after their copy to remote storage." idle reason::TIERED;
+    "log.local.retention.ms" log_local_retention_ms: i64 = "-2", ClusterWide, AtLeast(-2), "Time in milliseconds for which records stay on the broker after their copy to tiered storage; -2 means the total retention.";
+    "log.local.retention.bytes" log_local_retention_bytes: i64 = "-2", ClusterWide, AtLeast(-2), "Bytes per partition that stay on the broker after their copy to tiered storage; -2 means the total retention.";
 
     // Groups and committed offsets.
     "group.min.session.timeout.ms" group_min_session_timeout_ms: i32 = "6000", ReadOnly, Any, "Minimum session timeout in milliseconds that a group member can request.";
@@ -250,6 +250,26 @@ config_keys! {
     without fields:
     "cordoned.log.dirs": Vec<String> = "", PerBroker, Distinct, "`*` or the data directory: new partitions are not placed on this broker, for instance before it is removed.";
     "replica.high.watermark.checkpoint.interval.ms": i64 = "5000", ReadOnly, Any, "Maximum time in milliseconds until a changed high watermark of a replicated partition is stored. Below 1, only appends and a graceful shutdown store it.";
+    "klamm.remote.url": Option<String> = null, ReadOnly, Any, "Location of tiered storage, as `--remote` sets it: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or a directory.";
+    "klamm.remote.instance.credentials": bool = "false", ReadOnly, Any, "Lets tiered storage get credentials from the cloud's instance metadata service.";
+    "klamm.remote.snapshot.interval.ms": i64 = "60000", ReadOnly, AtLeast(0), "Interval in milliseconds in which topics, configurations, committed offsets and schemas are saved to tiered storage for `klamm restore --remote`; 0 disables it.";
+    "remote.log.storage.system.enable": bool = "false", ReadOnly, Any, "Enables tiered storage; `--remote` implies it.";
+    "remote.log.storage.manager.class.name": Option<String> = null, ReadOnly, Any, "Plugin whose layout and keys klamm uses instead of `--remote`: Aiven's RemoteStorageManager, or Kafka's LocalTieredStorage.";
+    "remote.log.storage.manager.impl.prefix": Option<String> = "rsm.config.", ReadOnly, Any, "Prefix of that plugin's keys.";
+    "remote.log.metadata.manager.class.name": Option<String> = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager", ReadOnly, Any, "Store of the remote segments' metadata; klamm has only the default.";
+    "remote.log.metadata.manager.impl.prefix": Option<String> = "rlmm.config.", ReadOnly, Any, "Prefix of the keys for the topic __remote_log_metadata.";
+    "remote.log.manager.task.interval.ms": i64 = "30000", ReadOnly, AtLeast(1), "Interval in milliseconds in which segments are copied to tiered storage, and the retention of tiered topics is applied.";
+    "remote.log.manager.copy.max.bytes.per.second": i64 = "9223372036854775807", ClusterWide, AtLeast(1), "Limit of a broker's uploads to tiered storage.";
+    "remote.log.manager.copy.quota.window.num": i32 = "11", ReadOnly, AtLeast(1), "Number of windows over which the upload rate is measured.";
+    "remote.log.manager.copy.quota.window.size.seconds": i32 = "1", ReadOnly, AtLeast(1), "Length of each of those windows.";
+    "remote.log.manager.fetch.max.bytes.per.second": i64 = "9223372036854775807", ClusterWide, AtLeast(1), "Limit of a broker's downloads from tiered storage; above it, fetches get no remote records.";
+    "remote.log.manager.fetch.quota.window.num": i32 = "11", ReadOnly, AtLeast(1), "Number of windows over which the download rate is measured.";
+    "remote.log.manager.fetch.quota.window.size.seconds": i32 = "1", ReadOnly, AtLeast(1), "Length of each of those windows.";
+    "remote.fetch.max.wait.ms": i32 = "500", ClusterWide, AtLeast(1), "Time in milliseconds for which a fetch waits for records from tiered storage, even if it asks for less. The download continues afterwards.";
+    "remote.list.offsets.request.timeout.ms": i64 = "30000", ClusterWide, AtLeast(1), "Time limit in milliseconds for a search by timestamp in tiered storage, unless the request has its own.";
+    "follower.fetch.last.tiered.offset.enable": bool = "false", ClusterWide, Any, "Lets an empty follower start after the last segment in tiered storage, instead of at the leader's first local record.";
+    "log.remote.copy.lag.bytes": i64 = "-1", ClusterWide, AtLeast(-1), "Default of remote.copy.lag.bytes.";
+    "log.remote.copy.lag.ms": i64 = "0", ClusterWide, AtLeast(-1), "Default of remote.copy.lag.ms.";
 }
 
 /// Values of `compression.type`.

@@ -253,7 +253,7 @@ impl BrokerConfig {
 }
 
 /// Checks that local retention is not larger than the total retention.
-fn check_local(key: &str, local: i64, whole: &str, kept: i64) -> Result<(), ConfigError> {
+pub(crate) fn check_local(key: &str, local: i64, whole: &str, kept: i64) -> Result<(), ConfigError> {
     match local {
         -2 => Ok(()),
         _ if kept < 0 => Ok(()),

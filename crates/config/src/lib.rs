@@ -8,6 +8,7 @@
 //! - [`describe`]: output of DescribeConfigs; [`dynamic`]: changes by AlterConfigs;
 //! - [`listener`]: listeners and advertised addresses;
 //! - [`mod@file`]: `server.properties` and `KAFKA_*` environment variables; [`properties`]: the syntax of both;
+//! - [`remote`]: tiered storage;
 //! - [`security`]: TLS, SASL and access control;
 //! - [`draft`]: keys from other sources: variables of `images`, and system properties ([`java_options`]) about
 //!   security ([`java_security`]); [`unused`]: security keys without effect; [`spelling`]: misspelt keys;
@@ -39,6 +40,7 @@ pub mod properties;
 pub mod providers;
 #[cfg(any(test, feature = "test-util"))]
 pub mod reference;
+pub mod remote;
 pub mod schemas;
 pub mod security;
 pub mod spelling;

@@ -27,8 +27,8 @@ config_keys! {
     "index.interval.bytes" index_interval_bytes: i32 = "4096", Resource, AtLeast(0), "Bytes between two entries of an index." idle reason::SEGMENTS;
     "internal.segment.bytes" internal_segment_bytes: Option<i32> = null, Resource, AtLeast(1), "Segment size for tests, which may be smaller than segment.bytes allows and takes precedence over it.";
     "leader.replication.throttled.replicas" leader_replication_throttled_replicas: Vec<String> = "", Resource, Checked(check_throttled, THROTTLED), "Replicas whose replication is throttled on the leader.";
-    "local.retention.bytes" local_retention_bytes: i64 = "-2", Resource, AtLeast(-2), "Bytes per partition that stay on the broker after their copy to remote storage." idle reason::TIERED;
-    "local.retention.ms" local_retention_ms: i64 = "-2", Resource, AtLeast(-2), "Time in milliseconds for which records stay on the broker after their copy to remote storage." idle reason::TIERED;
+    "local.retention.bytes" local_retention_bytes: i64 = "-2", Resource, AtLeast(-2), "Bytes per partition that stay on the broker after their copy to tiered storage; -2 means the total retention.";
+    "local.retention.ms" local_retention_ms: i64 = "-2", Resource, AtLeast(-2), "Time in milliseconds for which records stay on the broker after their copy to tiered storage; -2 means the total retention.";
     "max.compaction.lag.ms" max_compaction_lag_ms: i64 = "9223372036854775807", Resource, AtLeast(1), "Maximum age in milliseconds at which a record must be compacted.";
     "max.decompressed.message.bytes" max_decompressed_message_bytes: i32 = "2147483639", Resource, Between(1, 2_147_483_639), "Maximum size in bytes of a record in a compressed batch, after decompression.";
     "max.message.bytes" max_message_bytes: i32 = "1048588", Resource, AtLeast(0), "Maximum size of a record batch in bytes.";
@@ -39,11 +39,11 @@ config_keys! {
     "min.compaction.lag.ms" min_compaction_lag_ms: i64 = "0", Resource, AtLeast(0), "Minimum age in milliseconds at which a record may be compacted.";
     "min.insync.replicas" min_insync_replicas: i32 = "1", Resource, AtLeast(1), "Minimum number of in-sync replicas for a write with acks=all.";
     "preallocate" preallocate: bool = "false", Resource, Any, "Preallocates segment files." idle reason::SEGMENTS;
-    "remote.copy.lag.bytes" remote_copy_lag_bytes: i64 = "-1", Resource, AtLeast(-1), "Bytes per partition that are not copied to remote storage yet." idle reason::TIERED;
-    "remote.copy.lag.ms" remote_copy_lag_ms: i64 = "0", Resource, AtLeast(-1), "Age in milliseconds at which records are copied to remote storage." idle reason::TIERED;
-    "remote.log.copy.disable" remote_log_copy_disable: bool = "false", Resource, Any, "Stops copying records to remote storage." idle reason::TIERED;
-    "remote.log.delete.on.disable" remote_log_delete_on_disable: bool = "false", Resource, Any, "Deletes remote data when remote storage is disabled." idle reason::TIERED;
-    "remote.storage.enable" remote_storage_enable: bool = "false", Resource, Any, "Copies old records to remote storage; true is rejected." idle reason::TIERED;
+    "remote.copy.lag.bytes" remote_copy_lag_bytes: i64 = "-1", Resource, AtLeast(-1), "Bytes of newer records after which a segment is copied to tiered storage, unless remote.copy.lag.ms passes first; -1 means the local retention.";
+    "remote.copy.lag.ms" remote_copy_lag_ms: i64 = "0", Resource, AtLeast(-1), "Age in milliseconds at which a closed segment is copied to tiered storage; -1 means the local retention.";
+    "remote.log.copy.disable" remote_log_copy_disable: bool = "false", Resource, Any, "Stops copying to tiered storage; its records stay readable.";
+    "remote.log.delete.on.disable" remote_log_delete_on_disable: bool = "false", Resource, Any, "Allows remote.storage.enable=false, which deletes the records in tiered storage.";
+    "remote.storage.enable" remote_storage_enable: bool = "false", Resource, Any, "Copies closed segments to tiered storage, so that the brokers need to keep only recent records.";
     "retention.bytes" retention_bytes: i64 = "-1", Resource, Any, "Maximum bytes of a partition's log; -1 means no limit.";
     "retention.ms" retention_ms: i64 = "604800000", Resource, AtLeast(-1), "Retention time in milliseconds; -1 means no limit.";
     "segment.bytes" segment_bytes: i32 = "1073741824", Resource, AtLeast(1_048_576), "Size of a log segment in bytes. Retention deletes whole segments, and a batch must fit into one.";

@@ -28,7 +28,7 @@ pub mod reason {
     pub const SEGMENTS: &str = "klamm stores batches in RocksDB and has no segment or index files";
     pub const STARTUP: &str = "klamm waits for its cluster without a time limit, and logs the reason";
     pub const THREADS: &str = "klamm has one thread pool with a thread for each processor";
-    pub const TIERED: &str = "klamm does not support tiered storage yet";
+    pub const TIERED: &str = "klamm's tiered storage is built in, and has a fixed memory budget instead of thread pools and cache files";
     pub const WARMUPS: &str = "streams groups have no warm-up tasks yet, as in Apache Kafka";
     pub const UNSTABLE: &str = "klamm has no unstable versions";
 }
@@ -184,12 +184,6 @@ static WITHOUT_EFFECT: &[ConfigKey] = &[
     row("num.io.threads", Int, Some("8"), ClusterWide, reason::THREADS).valid(AtLeast(1)),
     row("num.network.threads", Int, Some("3"), ClusterWide, reason::THREADS).valid(AtLeast(1)),
     row("num.recovery.threads.per.data.dir", Int, Some("2"), ClusterWide, reason::THREADS).valid(AtLeast(1)),
-    row("follower.fetch.last.tiered.offset.enable", Boolean, Some("false"), ClusterWide, reason::TIERED),
-    row("log.remote.copy.lag.bytes", Long, Some("-1"), ClusterWide, reason::TIERED).valid(AtLeast(-1)),
-    row("log.remote.copy.lag.ms", Long, Some("0"), ClusterWide, reason::TIERED).valid(AtLeast(-1)),
-    row("remote.fetch.max.wait.ms", Int, Some("500"), ClusterWide, reason::TIERED).valid(AtLeast(1)),
-    row("remote.list.offsets.request.timeout.ms", Long, Some("30000"), ClusterWide, reason::TIERED)
-        .valid(AtLeast(1)),
     row(
         "remote.log.index.file.cache.total.size.bytes",
         Long,
@@ -202,35 +196,9 @@ static WITHOUT_EFFECT: &[ConfigKey] = &[
         .valid(AtLeast(-1)),
     row("remote.log.manager.copier.thread.pool.size", Int, Some("10"), ClusterWide, reason::TIERED)
         .valid(AtLeast(1)),
-    row(
-        "remote.log.manager.copy.max.bytes.per.second",
-        Long,
-        Some("9223372036854775807"),
-        ClusterWide,
-        reason::TIERED,
-    )
-    .valid(AtLeast(1)),
-    row("remote.log.manager.copy.quota.window.num", Int, Some("11"), ReadOnly, reason::TIERED)
-        .valid(AtLeast(1)),
-    row("remote.log.manager.copy.quota.window.size.seconds", Int, Some("1"), ReadOnly, reason::TIERED)
-        .valid(AtLeast(1)),
     row("remote.log.manager.expiration.thread.pool.size", Int, Some("10"), ClusterWide, reason::TIERED)
         .valid(AtLeast(1)),
-    row(
-        "remote.log.manager.fetch.max.bytes.per.second",
-        Long,
-        Some("9223372036854775807"),
-        ClusterWide,
-        reason::TIERED,
-    )
-    .valid(AtLeast(1)),
-    row("remote.log.manager.fetch.quota.window.num", Int, Some("11"), ReadOnly, reason::TIERED)
-        .valid(AtLeast(1)),
-    row("remote.log.manager.fetch.quota.window.size.seconds", Int, Some("1"), ReadOnly, reason::TIERED)
-        .valid(AtLeast(1)),
     row("remote.log.manager.follower.thread.pool.size", Int, Some("2"), ClusterWide, reason::TIERED)
-        .valid(AtLeast(1)),
-    row("remote.log.manager.task.interval.ms", Long, Some("30000"), ReadOnly, reason::TIERED)
         .valid(AtLeast(1)),
     row("remote.log.manager.task.retry.backoff.max.ms", Long, Some("30000"), ReadOnly, reason::TIERED)
         .valid(AtLeast(1)),
@@ -241,22 +209,11 @@ static WITHOUT_EFFECT: &[ConfigKey] = &[
     row("remote.log.manager.thread.pool.size", Int, Some("2"), ReadOnly, reason::TIERED).valid(AtLeast(1)),
     row("remote.log.metadata.custom.metadata.max.bytes", Int, Some("128"), ReadOnly, reason::TIERED)
         .valid(AtLeast(0)),
-    row(
-        "remote.log.metadata.manager.class.name",
-        String,
-        Some("org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"),
-        ReadOnly,
-        reason::TIERED,
-    ),
     row("remote.log.metadata.manager.class.path", String, None, ReadOnly, reason::TIERED),
-    row("remote.log.metadata.manager.impl.prefix", String, Some("rlmm.config."), ReadOnly, reason::TIERED),
     row("remote.log.metadata.manager.listener.name", String, None, ReadOnly, reason::TIERED),
     row("remote.log.reader.max.pending.tasks", Int, Some("100"), ReadOnly, reason::TIERED).valid(AtLeast(1)),
     row("remote.log.reader.threads", Int, Some("10"), ClusterWide, reason::TIERED).valid(AtLeast(1)),
-    row("remote.log.storage.manager.class.name", String, None, ReadOnly, reason::TIERED),
     row("remote.log.storage.manager.class.path", String, None, ReadOnly, reason::TIERED),
-    row("remote.log.storage.manager.impl.prefix", String, Some("rsm.config."), ReadOnly, reason::TIERED),
-    row("remote.log.storage.system.enable", Boolean, Some("false"), ReadOnly, reason::TIERED),
     row("transaction.state.log.load.buffer.size", Int, Some("5242880"), ReadOnly, reason::COORDINATOR)
         .valid(AtLeast(1)),
     row("transaction.two.phase.commit.enable", Boolean, Some("false"), ReadOnly, reason::UNSTABLE),

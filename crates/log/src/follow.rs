@@ -100,7 +100,7 @@ impl Partition {
 fn check_continues(inner: &Inner, batch: &BatchView) -> Result<(), AppendError> {
     let (first, last) = (batch.base_offset(), batch.last_offset());
     // The leader's log may start within a batch, which is sent as a whole.
-    let is_first = inner.log_end == inner.log_start && last >= inner.log_end;
+    let is_first = inner.log_end == inner.local_start && last >= inner.log_end;
     if first >= inner.log_end || is_first {
         return Ok(());
     }

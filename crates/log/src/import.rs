@@ -48,6 +48,7 @@ impl LogImport {
             inner.role = Role::Offline;
             if inner.log_end < log_start {
                 (inner.log_start, inner.log_end, inner.high_watermark) = (log_start, log_start, log_start);
+                inner.local_start = log_start;
                 inner.active = Segment::new(log_start, modified_ms);
             }
         }

@@ -58,6 +58,9 @@ impl Partition {
         if read.aborted.is_some() {
             read.aborted = Some(self.aborted_between(offset, walk.offset)?);
         }
+        if self.is_remote(offset) {
+            return Ok(None);
+        }
         self.check_still_readable(offset)?;
         Ok(Some((read, parts, walk.offset)))
     }

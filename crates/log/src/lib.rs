@@ -16,6 +16,7 @@
 //!   consumers, and the index of aborted transactions. `verification` ensures that no transaction begins
 //!   without the knowledge of its coordinator.
 //! - `conditional` appends only at an expected end of the log, for writers that decide on what they have read.
+//! - `tier` lets a [`RemoteLog`] move the oldest records to tiered storage, and serves reads of them from it.
 //! - [`LogImport`] fills a log from Apache Kafka's files.
 //! - `compaction` keeps the newest record of each key in compacted topics.
 //! - [`batch`](klamm_protocol::batch) encodes and decodes record batches, and [`compression`](klamm_protocol::compression) their records.
@@ -43,6 +44,7 @@ mod state;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod tier;
 mod transactions;
 mod truncate;
 mod types;
@@ -60,11 +62,13 @@ pub use leadership::{
     ANY_BROKER_EPOCH, BrokerStatus, Brokers, FollowerFetch, IsrAccepted, IsrMember, IsrOutcome, IsrProposal,
     LeaderAssignment, LeaderContext, Leadership,
 };
-pub use manager::{LogManager, LogSettings};
+pub use manager::{LogManager, LogSettings, RetentionClock};
 pub use partition::{Partition, PendingAppend};
+pub use read::record_at_least;
 pub use role::{FollowerAssignment, IsrChanges, ReplicaFetch};
 #[cfg(any(test, feature = "test-util"))]
 pub use simulated::{SequencedRecord, SimulatedProducers};
+pub use tier::{LocalSegment, RemoteLog, RemoteReply, RemoteStart, TierState};
 pub use transactions::{AbortedTransaction, Marker};
 pub use types::{
     Acks, ActiveProducer, AppendError, Appended, FoundOffset, Isolation, OffsetQuery, Offsets, Origin, Read,

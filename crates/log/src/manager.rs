@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, RwLock};
@@ -107,6 +107,7 @@ impl LogManager {
             isr_candidates: IsrCandidates::default(),
             isr_changes: Mutex::default(),
             checkpoints: Checkpoints::default(),
+            remote: OnceLock::new(),
         });
         let config = Arc::new(TopicConfig::default());
         let mut topics: HashMap<Uuid, Topic> = HashMap::new();
@@ -439,17 +440,18 @@ impl LogManager {
 
 /// Clock of retention, protected against a clock that is set forward by mistake, which must not delete all
 /// records. A forward jump takes effect one interval later, unless the clock was corrected by then.
-struct RetentionClock {
+pub struct RetentionClock {
     wall_ms: TimestampMs,
     steady_ms: i64,
 }
 
 impl RetentionClock {
-    fn new(clock: &StoryClock) -> Self {
+    pub fn new(clock: &StoryClock) -> Self {
         Self { wall_ms: clock.now_ms(), steady_ms: clock.steady_ms() }
     }
 
-    fn now_ms(&mut self, clock: &StoryClock) -> TimestampMs {
+    /// Returns the time for one round of retention.
+    pub fn now_ms(&mut self, clock: &StoryClock) -> TimestampMs {
         let now = Self::new(clock);
         let before = std::mem::replace(self, now);
         let jump_ms = (self.wall_ms - before.wall_ms) - (self.steady_ms - before.steady_ms);

@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, ready};
 
 use arc_swap::ArcSwap;
@@ -20,6 +20,7 @@ use super::role::{IsrCandidates, IsrChanges, Role};
 use super::settings::LogConfig;
 use super::state::{PartitionState, Segment};
 use super::tail::{Tail, Tails};
+use super::tier::RemoteLog;
 use super::types::{Acks, ActiveProducer, AppendError, Appended, Offsets, Origin};
 use super::validate::{ValidBatch, into_mut, validate};
 use super::verification::Verification;
@@ -53,6 +54,8 @@ pub struct Shared {
     pub isr_candidates: IsrCandidates,
     pub isr_changes: Mutex<IsrChanges>,
     pub(crate) checkpoints: Checkpoints,
+    /// Set if this broker has tiered storage.
+    pub(crate) remote: OnceLock<Weak<dyn RemoteLog>>,
 }
 
 impl Shared {
@@ -85,6 +88,10 @@ pub struct Partition {
 /// Mutable state of a partition.
 pub struct Inner {
     pub log_start: Offset,
+    /// First offset in the store. The records before it are in tiered storage.
+    pub(crate) local_start: Offset,
+    /// Offset after the last record that was copied to tiered storage, if that is known.
+    pub(crate) copied_end: Option<Offset>,
     /// Offset of the next record. Batches below it may still be queued for the store.
     pub log_end: Offset,
     /// End of the stored log.
@@ -149,6 +156,8 @@ impl From<StoredPartition> for Inner {
         producers.transactions.on_high_watermark(state.high_watermark);
         Self {
             log_start: state.log_start,
+            local_start: state.local_start,
+            copied_end: None,
             log_end: state.log_end,
             stored_end: state.log_end,
             high_watermark: state.high_watermark,
@@ -214,7 +223,7 @@ impl Partition {
         restored.commits = std::mem::take(&mut inner.commits);
         restored.deletions = std::mem::take(&mut inner.deletions);
         restored.role = std::mem::replace(&mut inner.role, Role::Offline);
-        restored.high_watermark = inner.high_watermark.min(restored.log_end).max(restored.log_start);
+        restored.high_watermark = inner.high_watermark.min(restored.log_end).max(restored.local_start);
         restored.replicated_bytes = inner.replicated_bytes;
         (restored.leaderships_ended, restored.truncations) = (inner.leaderships_ended, inner.truncations + 1);
         // Kept for the callers that wait for the coordinator, and so that no number is used twice.
@@ -775,6 +784,7 @@ impl Inner {
     pub fn state(&self) -> PartitionState {
         PartitionState {
             log_start: self.log_start,
+            local_start: self.local_start,
             log_end: self.log_end,
             high_watermark: if self.role.is_alone() { self.log_end } else { self.high_watermark },
             leader_epoch: self.leader_epoch,
@@ -799,10 +809,14 @@ impl Inner {
         let segment_bytes = config.segment_bytes;
         let segment_ms = config.roll_ms(partition, self.active.base_offset);
         if self.active.is_full_for(bytes, max_timestamp, now_ms, segment_bytes, segment_ms) {
-            let full = std::mem::replace(&mut self.active, Segment::new(self.log_end, now_ms));
-            ops.put(&Key::Segment { partition, base_offset: full.base_offset }, full.encode());
-            self.closed.push_back(full);
+            self.roll(partition, now_ms, ops);
         }
+    }
+
+    pub(crate) fn roll(&mut self, partition: PartitionId, now_ms: TimestampMs, ops: &mut Ops) {
+        let full = std::mem::replace(&mut self.active, Segment::new(self.log_end, now_ms));
+        ops.put(&Key::Segment { partition, base_offset: full.base_offset }, full.encode());
+        self.closed.push_back(full);
     }
 
     /// Notifies the watches of a change other than the high watermark.

@@ -16,10 +16,12 @@ const SLICE_PART_MIN: usize = 4;
 impl Partition {
     /// Reads whole batches, starting with the one that holds `offset`, up to `max_bytes`. With
     /// `at_least_one_batch` the first one may be larger. Ignores batches that are not stored yet, whatever
-    /// `upto` is. May block for the disk.
+    /// `upto` is. May block for the disk. Records in tiered storage are left out until they are downloaded, which the
+    /// partition's watches learn of.
     ///
     /// # Errors
-    /// `OFFSET_OUT_OF_RANGE`, and `KAFKA_STORAGE_ERROR` when the store cannot be read.
+    /// `OFFSET_OUT_OF_RANGE`, `KAFKA_STORAGE_ERROR` when the store cannot be read, and for replicas
+    /// `OFFSET_MOVED_TO_TIERED_STORAGE`.
     pub fn read(
         &self,
         offset: Offset,
@@ -76,11 +78,31 @@ impl Partition {
     fn read_from(
         &self,
         offset: Offset,
+        budget: Budget,
+        upto: ReadUpTo,
+        sources: Sources,
+    ) -> Result<Option<Read>, ApiError> {
+        match self.read_local(offset, budget, upto, sources) {
+            Err(error) if error.code == ErrorCode::OffsetMovedToTieredStorage && upto != ReadUpTo::LogEnd => {
+                let (mut read, end) = self.readable(offset, upto)?;
+                if offset < end && !budget.is_spent() {
+                    self.remote()?.read(self, offset, budget.left, budget.at_least_one, &mut read)?;
+                }
+                Ok(Some(read))
+            }
+            read => read,
+        }
+    }
+
+    fn read_local(
+        &self,
+        offset: Offset,
         mut budget: Budget,
         upto: ReadUpTo,
         sources: Sources,
     ) -> Result<Option<Read>, ApiError> {
         let (mut read, end) = self.readable(offset, upto)?;
+        self.check_still_readable(offset)?;
         if offset >= end || budget.is_spent() {
             return Ok(Some(read));
         }
@@ -101,14 +123,17 @@ impl Partition {
         Ok(Some(read))
     }
 
-    /// Repeats the checks after a read. If the log start moved or the topic was deleted meanwhile, records or
+    /// Repeats the checks after a read. If a start offset moved or the topic was deleted meanwhile, records or
     /// the index of aborted transactions may have been missing.
     pub(crate) fn check_still_readable(&self, offset: Offset) -> Result<(), ApiError> {
         let inner = self.inner.lock();
         if inner.is_deleted {
             return Err(ErrorCode::UnknownTopicOrPartition.into());
         }
-        if offset < inner.log_start { Err(ErrorCode::OffsetOutOfRange.into()) } else { Ok(()) }
+        if offset < inner.log_start {
+            return Err(ErrorCode::OffsetOutOfRange.into());
+        }
+        if offset < inner.local_start { Err(ErrorCode::OffsetMovedToTieredStorage.into()) } else { Ok(()) }
     }
 
     /// Reads from the tail and the store's cache. Returns false if the disk may have more.
@@ -169,16 +194,16 @@ impl Partition {
         Ok(())
     }
 
-    /// Finds an offset; `None` if no record matches.
+    /// Finds an offset; `None` if no record matches. Searches only the records on this broker's disk.
     ///
     /// # Errors
     /// When the store cannot be read.
     pub fn offset_for(&self, query: OffsetQuery) -> Result<Option<FoundOffset>, ApiError> {
-        let (offsets, earliest_epoch, leader_epoch) = {
-            let inner = self.inner.lock();
-            (inner.offsets(), inner.epochs.at(inner.log_start), inner.leader_epoch)
-        };
+        let inner = self.inner.lock();
+        let (offsets, leader_epoch) = (inner.offsets(), inner.leader_epoch);
         let special = |offset, leader_epoch| Ok(Some(FoundOffset { offset, timestamp: -1, leader_epoch }));
+        let with_epoch = |offset| special(offset, inner.epochs.at(offset).unwrap_or(-1));
+        let is_tiered = self.config_now().1.is_tiered;
         match query {
             OffsetQuery::Latest(super::Isolation::ReadUncommitted) => {
                 special(offsets.high_watermark, leader_epoch)
@@ -187,18 +212,29 @@ impl Partition {
                 special(offsets.last_stable, leader_epoch)
             }
             OffsetQuery::LogEnd => special(offsets.log_end, leader_epoch),
-            OffsetQuery::Earliest | OffsetQuery::EarliestLocal => {
-                special(offsets.log_start, earliest_epoch.unwrap_or(-1))
+            OffsetQuery::Earliest => with_epoch(offsets.log_start),
+            OffsetQuery::EarliestLocal => with_epoch(inner.local_start),
+            OffsetQuery::LatestTiered | OffsetQuery::EarliestPendingUpload if !is_tiered => special(-1, -1),
+            OffsetQuery::LatestTiered => with_epoch(inner.copied_end.map_or(-1, |end| end - 1)),
+            OffsetQuery::EarliestPendingUpload => match inner.copied_end {
+                // The metadata of the remote segments is not loaded yet.
+                None if inner.local_start > offsets.log_start => special(-1, -1),
+                end => with_epoch(end.unwrap_or(0).max(offsets.log_start)),
+            },
+            OffsetQuery::MaxTimestamp => {
+                drop(inner);
+                self.max_timestamp()
             }
-            OffsetQuery::LatestTiered | OffsetQuery::EarliestPendingUpload => special(-1, -1),
-            OffsetQuery::MaxTimestamp => self.max_timestamp(),
-            OffsetQuery::Timestamp(target) => self.first_at_least(target),
+            OffsetQuery::Timestamp(target) => {
+                drop(inner);
+                self.first_at_least(target)
+            }
         }
     }
 
     /// Finds the first record with the largest timestamp.
     fn max_timestamp(&self) -> Result<Option<FoundOffset>, ApiError> {
-        let (segment, log_start, high_watermark) = {
+        let (segment, local_start, high_watermark) = {
             let inner = self.inner.lock();
             let segments = inner.closed.iter().chain(std::iter::once(&inner.active));
             // The first of equal ones.
@@ -206,21 +242,21 @@ impl Partition {
                 if segment.max_timestamp > latest.max_timestamp { segment } else { latest }
             });
             let Some(latest) = latest else { return Ok(None) };
-            (latest, inner.log_start, inner.high_watermark)
+            (latest, inner.local_start, inner.high_watermark)
         };
         if segment.max_timestamp < 0 {
             return Ok(None);
         }
-        let from = segment.max_timestamp_offset.max(log_start);
-        if segment.max_timestamp_offset < log_start {
+        let from = segment.max_timestamp_offset.max(local_start);
+        if segment.max_timestamp_offset < local_start {
             // The record was deleted, but its segment remains: search what is left.
-            return self.largest_from(log_start);
+            return self.largest_from(local_start);
         }
         match self.walk_from(from, segment.max_timestamp)? {
             Some(found) => Ok(Some(found)),
             None if from >= high_watermark => Ok(None),
             // Compaction removed the record, and the segment's value was not updated.
-            None => self.largest_from(log_start),
+            None => self.largest_from(local_start),
         }
     }
 
@@ -258,7 +294,7 @@ impl Partition {
             let inner = self.inner.lock();
             let mut segments = inner.closed.iter().chain(std::iter::once(&inner.active));
             let found = segments.find(|segment| segment.max_timestamp >= target);
-            found.map(|segment| segment.base_offset.max(inner.log_start))
+            found.map(|segment| segment.base_offset.max(inner.local_start))
         };
         let Some(from) = segment else { return Ok(None) };
         // All records before the extent that first raised the largest timestamp to the target are older. If
@@ -274,8 +310,7 @@ impl Partition {
     /// Finds the first record from `from` on, and below the high watermark, whose timestamp is at least
     /// `target`.
     fn walk_from(&self, from: Offset, target: TimestampMs) -> Result<Option<FoundOffset>, ApiError> {
-        let Offsets { log_start, high_watermark, .. } = self.offsets();
-        let from = from.max(log_start);
+        let (from, high_watermark) = (from.max(self.local_start()), self.offsets().high_watermark);
         let reader = self.shared.store.reader()?;
         let mut extents = reader.extents(self.id(), from);
         while let Some((_, extent)) = extents.next_extent()? {
@@ -302,7 +337,11 @@ impl Partition {
     }
 }
 
-fn record_at_least(
+/// Finds the first record of a batch from `from` on whose timestamp is at least `target`.
+///
+/// # Errors
+/// The batch is damaged.
+pub fn record_at_least(
     batch: &BatchView,
     from: Offset,
     target: TimestampMs,
@@ -386,7 +425,7 @@ impl ReadProgress<'_> {
 }
 
 /// Remaining size of a read.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget {
     left: usize,
     at_least_one: bool,

@@ -67,7 +67,8 @@ impl Partition {
     /// Applies the topic's retention settings.
     pub(crate) fn apply_retention(&self, now_ms: TimestampMs) {
         let config = self.log_config();
-        if !config.deletes {
+        // Tiered storage applies the retention of its topics, to both tiers.
+        if !config.deletes || (config.is_tiered && self.shared.remote.get().is_some()) {
             return;
         }
         let mut inner = self.inner.lock();
@@ -111,11 +112,25 @@ impl Partition {
     pub(crate) fn move_log_start(&self, inner: &mut Inner, before: Offset) -> Committed {
         let partition = self.id();
         let mut ops = Ops::new();
-        // A read error must not prevent the deletion. The space is freed by the next one.
-        if let Err(error) = self.cut(inner, before, &mut ops) {
-            klamm_base::error!(partition = self.name(), %error, "cannot free the space of deleted records yet");
+        if before >= inner.local_start {
+            self.move_local_start(inner, before, &mut ops);
         }
         inner.log_start = before;
+        let changes = inner.epochs.truncate_front(before);
+        put_epochs(&mut ops, partition, changes);
+        ops.put(&Key::PartitionState { partition }, inner.state().encode());
+        inner.wake();
+        self.shared.store.commit(ops, Durability::Process)
+    }
+
+    /// Deletes the records below a stored offset from the store, but keeps their leader epochs.
+    pub(crate) fn move_local_start(&self, inner: &mut Inner, before: Offset, ops: &mut Ops) {
+        let partition = self.id();
+        // A read error must not prevent the deletion. The space is freed by the next one.
+        if let Err(error) = self.cut(inner, before, ops) {
+            klamm_base::error!(partition = self.name(), %error, "cannot free the space of deleted records yet");
+        }
+        inner.local_start = before;
         let active_base = inner.active.base_offset;
         while let Some(first) = inner.closed.front().copied() {
             let next = inner.closed.get(1).map_or(active_base, |segment| segment.base_offset);
@@ -125,12 +140,7 @@ impl Partition {
             ops.delete(&Key::Segment { partition, base_offset: first.base_offset });
             inner.closed.pop_front();
         }
-        let changes = inner.epochs.truncate_front(before);
-        put_epochs(&mut ops, partition, changes);
-        inner.producers.transactions.trim_aborted(partition, before, &mut ops);
-        ops.put(&Key::PartitionState { partition }, inner.state().encode());
-        inner.wake();
-        self.shared.store.commit(ops, Durability::Process)
+        inner.producers.transactions.trim_aborted(partition, before, ops);
     }
 
     /// Deletes the extents below an offset, and their entries in the time index.
@@ -180,7 +190,7 @@ fn by_size(inner: &Inner, retention_bytes: i64) -> Offset {
     let Ok(retention_bytes) = u64::try_from(retention_bytes) else { return 0 };
     let Some(mut excess) = inner.size_bytes().checked_sub(retention_bytes) else { return 0 };
     let mut before = 0;
-    for (segment, end) in segments(inner) {
+    for (segment, end) in inner.segments() {
         if segment.size_bytes > excess || end > inner.high_watermark || is_empty_end(inner, segment) {
             break;
         }
@@ -197,7 +207,7 @@ fn by_time(inner: &Inner, retention_ms: i64, now_ms: TimestampMs, from: Offset) 
         return 0;
     }
     let mut before = 0;
-    for (segment, end) in segments(inner).filter(|(_, end)| *end > from) {
+    for (segment, end) in inner.segments().filter(|(_, end)| *end > from) {
         let age_ms = now_ms.saturating_sub(segment.largest_timestamp());
         if age_ms <= retention_ms || end > inner.high_watermark || is_empty_end(inner, segment) {
             break;
@@ -213,9 +223,11 @@ fn is_empty_end(inner: &Inner, segment: &Segment) -> bool {
     segment.size_bytes == 0 && segment.base_offset == inner.active.base_offset
 }
 
-/// Iterates over all segments with the end offset of each.
-fn segments(inner: &Inner) -> impl Iterator<Item = (&Segment, Offset)> {
-    let all = || inner.closed.iter().chain(std::iter::once(&inner.active));
-    let ends = all().skip(1).map(|segment| segment.base_offset).chain(std::iter::once(inner.log_end));
-    all().zip(ends)
+impl Inner {
+    /// Iterates over all segments with the end offset of each.
+    pub(crate) fn segments(&self) -> impl Iterator<Item = (&Segment, Offset)> {
+        let all = || self.closed.iter().chain(std::iter::once(&self.active));
+        let ends = all().skip(1).map(|segment| segment.base_offset).chain(std::iter::once(self.log_end));
+        all().zip(ends)
+    }
 }

@@ -14,6 +14,8 @@ pub struct LogConfig {
     pub(crate) max_decompressed_message_bytes: usize,
     pub compacts: bool,
     pub deletes: bool,
+    /// `remote.storage.enable`.
+    pub(crate) is_tiered: bool,
     pub(crate) log_append_time: bool,
     pub(crate) timestamp_before_max_ms: i64,
     pub(crate) timestamp_after_max_ms: i64,
@@ -44,7 +46,9 @@ impl From<&TopicConfig> for LogConfig {
             max_message_bytes: usize::try_from(config.max_message_bytes).unwrap_or(0),
             max_decompressed_message_bytes: usize::try_from(config.max_decompressed_message_bytes)
                 .unwrap_or(0),
-            compacts: config.compacts(),
+            // A tiered topic can only get this policy from a changed default of the broker.
+            compacts: config.compacts() && !config.remote_storage_enable,
+            is_tiered: config.remote_storage_enable,
             deletes: config.deletes(),
             log_append_time: config.uses_log_append_time(),
             timestamp_before_max_ms: config.message_timestamp_before_max_ms,

@@ -8,6 +8,9 @@ use klamm_storage::{Key, KeyPrefix, Ops};
 
 /// Version of these encodings.
 const VERSION: u8 = 1;
+/// Version of a [`PartitionState`] with records in tiered storage. A klamm without it would serve a log with a gap, so it
+/// must fail to open the store.
+const VERSION_WITH_LOCAL_START: u8 = 2;
 
 /// Part of the log that retention removes as a whole. klamm has no segment files. Segments exist to apply
 /// Kafka's rules for `segment.bytes`, `segment.ms` and retention.
@@ -120,6 +123,8 @@ impl Segment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionState {
     pub log_start: Offset,
+    /// First offset in the store. The records before it are in tiered storage.
+    pub local_start: Offset,
     pub log_end: Offset,
     pub high_watermark: Offset,
     pub leader_epoch: LeaderEpoch,
@@ -136,6 +141,7 @@ impl PartitionState {
     pub fn new(now_ms: TimestampMs) -> Self {
         Self {
             log_start: 0,
+            local_start: 0,
             log_end: 0,
             high_watermark: 0,
             leader_epoch: 0,
@@ -145,33 +151,46 @@ impl PartitionState {
     }
 
     /// Encodes the value of [`klamm_storage::Key::PartitionState`]: version u8, log start i64, log end i64,
-    /// high watermark i64, leader epoch i32, largest timestamp i64, active segment.
+    /// high watermark i64, leader epoch i32, largest timestamp i64, active segment. Version 2 adds the local start
+    /// i64.
     pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(STATE_BYTES);
-        out.put_u8(VERSION);
+        let is_tiered = self.local_start > self.log_start;
+        let mut out = BytesMut::with_capacity(STATE_BYTES + 8);
+        out.put_u8(if is_tiered { VERSION_WITH_LOCAL_START } else { VERSION });
         out.put_i64(self.log_start);
         out.put_i64(self.log_end);
         out.put_i64(self.high_watermark);
         out.put_i32(self.leader_epoch);
         out.put_i64(self.largest_timestamp);
         self.active.put(&mut out);
+        if is_tiered {
+            out.put_i64(self.local_start);
+        }
         out.freeze()
     }
 
     pub fn decode(mut value: &[u8]) -> Option<Self> {
-        if value.len() != STATE_BYTES || value.get_u8() != VERSION {
+        let version = match value.len().checked_sub(STATE_BYTES)? {
+            0 => VERSION,
+            8 => VERSION_WITH_LOCAL_START,
+            _ => return None,
+        };
+        if value.get_u8() != version {
             return None;
         }
+        let log_start = value.get_i64();
         let state = Self {
-            log_start: value.get_i64(),
+            log_start,
             log_end: value.get_i64(),
             high_watermark: value.get_i64(),
             leader_epoch: value.get_i32(),
             largest_timestamp: value.get_i64(),
             active: Segment::take(&mut value),
+            local_start: value.try_get_i64().unwrap_or(log_start),
         };
         let in_order = 0 <= state.log_start
-            && state.log_start <= state.high_watermark
+            && state.log_start <= state.local_start
+            && state.local_start <= state.high_watermark
             && state.high_watermark <= state.log_end;
         in_order.then_some(state)
     }
@@ -216,6 +235,9 @@ mod tests {
         state.log_end = 3;
         assert_eq!(PartitionState::decode(&state.encode()), Some(state));
         assert_eq!(PartitionState::decode(&state.encode()[1..]), None);
+        let tiered = PartitionState { local_start: 2, high_watermark: 3, ..state };
+        assert_eq!(PartitionState::decode(&tiered.encode()), Some(tiered));
+        assert_eq!((state.encode()[0], tiered.encode()[0]), (1, 2));
         state.log_start = 4;
         assert_eq!(PartitionState::decode(&state.encode()), None, "start above end");
         assert_eq!(Segment::decode(&state.active.encode()), Some(state.active));

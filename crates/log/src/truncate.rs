@@ -55,7 +55,9 @@ impl Partition {
                 self.remove_empty_epochs(&mut inner);
                 return Ok(inner.log_end);
             }
-            if offset < inner.log_start {
+            if offset < inner.local_start {
+                // The state of the producers at an offset in tiered storage is unknown, so the log starts over.
+                let offset = offset.min(inner.log_start);
                 drop(inner);
                 return self.restart_log_at(offset).map(|()| offset);
             }
@@ -94,8 +96,17 @@ impl Partition {
     /// # Errors
     /// When the store cannot be written.
     pub fn restart_log_at(self: &Arc<Self>, offset: Offset) -> Result<(), StorageError> {
+        self.restart_with(offset, |_, _| {})
+    }
+
+    /// Restarts the log, and applies `fill` to the empty state in the same write.
+    pub(crate) fn restart_with(
+        self: &Arc<Self>,
+        offset: Offset,
+        fill: impl FnOnce(&mut Inner, &mut Ops),
+    ) -> Result<(), StorageError> {
         self.begin_truncation(&mut self.inner.lock())?;
-        let restarted = self.flush().and_then(|()| self.restart(offset));
+        let restarted = self.flush().and_then(|()| self.restart(offset, fill));
         self.inner.lock().is_truncating = false;
         restarted
     }
@@ -296,10 +307,10 @@ impl Partition {
         producers: &Producers,
         affected: HashSet<ProducerId>,
     ) -> Result<Rebuilding, StorageError> {
-        let log_start = self.inner.lock().log_start;
+        let local_start = self.local_start();
         let mut rebuilding = producers.rebuilding(end, affected);
         let mut before = end;
-        while before > log_start && !rebuilding.is_done() {
+        while before > local_start && !rebuilding.is_done() {
             let reader = self.shared.store.reader()?;
             let mut extents = reader.extents(self.id(), before - 1);
             let Some((base, extent)) = extents.next_extent()? else { break };
@@ -341,7 +352,8 @@ impl Partition {
         }
         (inner.log_end, inner.stored_end) = (end, inner.stored_end.min(end));
         // The log may have started within a removed batch.
-        inner.log_start = inner.log_start.min(end);
+        (inner.log_start, inner.local_start) = (inner.log_start.min(end), inner.local_start.min(end));
+        inner.copied_end = inner.copied_end.filter(|copied_end| *copied_end <= end);
         inner.high_watermark = inner.high_watermark.min(end);
         inner.uncommitted_bytes = 0;
         self.tail.truncate(end);
@@ -350,10 +362,17 @@ impl Partition {
         Ok(end)
     }
 
-    fn restart(self: &Arc<Self>, offset: Offset) -> Result<(), StorageError> {
+    fn restart(
+        self: &Arc<Self>,
+        offset: Offset,
+        fill: impl FnOnce(&mut Inner, &mut Ops),
+    ) -> Result<(), StorageError> {
         let partition = self.id();
         let now_ms = self.shared.clock.now_ms();
         let mut inner = self.inner.lock();
+        if inner.is_deleted {
+            return Ok(());
+        }
         let mut ops = Ops::new();
         delete_records(&mut ops, partition);
         inner.epochs = Epochs::default();
@@ -362,8 +381,9 @@ impl Partition {
         inner.active = Segment::new(offset, now_ms);
         (inner.cleaned_to, inner.largest_timestamp) = (None, TimestampMs::MIN);
         (inner.log_start, inner.log_end, inner.stored_end) = (offset, offset, offset);
-        inner.high_watermark = offset;
+        (inner.local_start, inner.copied_end, inner.high_watermark) = (offset, None, offset);
         inner.uncommitted_bytes = 0;
+        fill(&mut inner, &mut ops);
         self.tail.clear();
         klamm_base::info!(partition = self.name(), offset, "log restarted");
         self.write_truncation(inner, ops, offset)

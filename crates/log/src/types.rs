@@ -151,12 +151,11 @@ pub enum OffsetQuery {
     Earliest,
     /// Record with the largest timestamp (-3).
     MaxTimestamp,
-    /// First offset on this broker's disk (-4). It is the start of the log, because klamm has no tiered
-    /// storage.
+    /// First offset on this broker's disk (-4).
     EarliestLocal,
-    /// Last offset in tiered storage (-5), which never exists.
+    /// Last offset in tiered storage (-5).
     LatestTiered,
-    /// First offset that waits for its upload to tiered storage (-6), which never exists.
+    /// First offset that waits for its upload to tiered storage (-6).
     EarliestPendingUpload,
     /// First record whose timestamp is at least this.
     Timestamp(TimestampMs),

@@ -1,6 +1,6 @@
 //! Kafka's `.snapshot` files, with the state of a partition's producers at an offset (`ProducerStateManager`).
 
-use bytes::Buf as _;
+use bytes::{Buf as _, BufMut as _};
 
 use klamm_base::types::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 
@@ -22,6 +22,23 @@ pub struct ProducerEntry {
     pub coordinator_epoch: i32,
     /// First offset of the open transaction.
     pub transaction_start: Option<Offset>,
+}
+
+/// Encodes the contents of a file.
+pub fn encode(entries: &[ProducerEntry]) -> Vec<u8> {
+    let mut checked = Vec::with_capacity(4 + entries.len() * ENTRY_BYTES);
+    checked.put_u32(u32::try_from(entries.len()).unwrap_or(u32::MAX));
+    for entry in entries {
+        checked.put_i64(entry.producer_id);
+        checked.put_i16(entry.producer_epoch);
+        checked.put_i32(entry.last_sequence);
+        checked.put_i64(entry.last_offset);
+        checked.put_i32(entry.offset_delta);
+        checked.put_i64(entry.timestamp);
+        checked.put_i32(entry.coordinator_epoch);
+        checked.put_i64(entry.transaction_start.unwrap_or(-1));
+    }
+    [&VERSION.to_be_bytes()[..], &crc32c::crc32c(&checked).to_be_bytes(), &checked].concat()
 }
 
 /// Decodes the contents of a file.

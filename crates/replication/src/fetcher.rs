@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use super::errors::{Errors, LASTING_MS};
 use super::follower::{FetchFrom, Fetched, Follower, FollowerLog, LeaderRequest, LogChange};
@@ -19,12 +19,12 @@ use super::leader::{self, FetchAnswer, FetchLimits, FetchedPartition, OffsetsReq
 use super::replica_throttle::{ReplicationQuota, is_listed};
 use super::session::{FetchSession, SessionPartition};
 use klamm_base::clock::Clock;
-use klamm_base::error::{ErrorCode, name};
+use klamm_base::error::{ApiError, ErrorCode, name};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
 use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, Peer, PeerOptions};
 use klamm_config::BrokerConfig;
-use klamm_log::{LeaderResponse, LogManager, Ops, Partition, PendingAppend};
+use klamm_log::{LeaderResponse, LogManager, Ops, Partition, PendingAppend, RemoteStart};
 use klamm_storage::{Durability, Health};
 
 /// Interval in which changed log start offsets are reported to the leader.
@@ -89,6 +89,8 @@ struct FollowedPartition {
     log: Arc<Partition>,
     follower: Follower,
     errors: Errors,
+    /// Set while a task loads the state of the log from tiered storage.
+    tiered_load: Option<AbortOnDropHandle<()>>,
 }
 
 #[derive(Default)]
@@ -174,7 +176,7 @@ impl Fetcher {
             }
         }
         let mut partitions = self.partitions.lock();
-        partitions.by_key.insert(key, FollowedPartition { log, follower, errors });
+        partitions.by_key.insert(key, FollowedPartition { log, follower, errors, tiered_load: None });
         partitions.to_check.push(key);
         partitions.has_unflushed = true;
         drop(partitions);
@@ -198,7 +200,7 @@ impl Fetcher {
     /// Calls `visit` for every partition with its lag, and whether it has stopped or has a lasting error.
     pub(crate) fn visit(&self, mut visit: impl FnMut(&Partition, Option<i64>, bool)) {
         let now_ms = self.environment.clock.steady_ms();
-        for FollowedPartition { log, follower, errors } in self.partitions.lock().by_key.values() {
+        for FollowedPartition { log, follower, errors, .. } in self.partitions.lock().by_key.values() {
             visit(log, follower.lag(), follower.is_failed() || errors.is_lasting(now_ms));
         }
     }
@@ -284,7 +286,8 @@ impl Fetcher {
         let mut offsets_requests = Vec::new();
         let mut stalled = BTreeMap::<String, Vec<String>>::new();
         for key in std::mem::take(&mut state.to_check) {
-            let Some(FollowedPartition { log, follower, errors }) = partitions.by_key.get_mut(&key) else {
+            let Some(FollowedPartition { log, follower, errors, .. }) = partitions.by_key.get_mut(&key)
+            else {
                 state.session.remove(&key);
                 continue;
             };
@@ -362,11 +365,15 @@ impl Fetcher {
                 let Some(asked) = state.session.get(&key).map(asked) else { continue };
                 let Some(followed) = partitions.by_key.get_mut(&key) else { continue };
                 state.to_check.push(key);
-                let view = PartitionLog(&followed.log);
                 if let Fetched::Error(code) = answer.fetched {
                     klamm_base::debug!(partition = followed.log.name(), leader = self.leader, %code, "partition fetch failed");
-                    followed.errors.record(now_ms, describe(code));
+                    if code == ErrorCode::OffsetMovedToTieredStorage {
+                        self.skip_tiered(key, followed, now_ms);
+                    } else {
+                        followed.errors.record(now_ms, name(code));
+                    }
                 }
+                let view = PartitionLog(&followed.log);
                 match followed.follower.fetched(asked, answer.fetched, &view, now_ms, backoff_ms) {
                     LogChange::Nothing => {}
                     LogChange::Append => {
@@ -393,6 +400,54 @@ impl Fetcher {
                 followed.errors.clear();
             }
         }
+    }
+
+    /// Continues a log after the records that its leader has moved to tiered storage (`TierStateMachine`). The other
+    /// partitions do not wait for that.
+    fn skip_tiered(self: &Arc<Self>, key: TopicIdPartition, followed: &mut FollowedPartition, now_ms: i64) {
+        if followed.tiered_load.as_ref().is_some_and(|task| !task.is_finished()) {
+            return;
+        }
+        let Ok(remote) = followed.log.remote() else {
+            let code = name(ErrorCode::OffsetMovedToTieredStorage);
+            let error = format!("{code}: start this broker with the leader's tiered storage (--remote)");
+            return followed.errors.record(now_ms, error);
+        };
+        let (leader_epoch, log_end) = (followed.follower.leader_epoch(), followed.log.offsets().log_end);
+        let loading = remote.follower_start(Arc::clone(&followed.log), self.leader, leader_epoch);
+        let fetcher = Arc::clone(self);
+        let task = self.environment.tasks.spawn(async move {
+            let Some(start) = fetcher.stopping.run_until_cancelled(loading).await else { return };
+            let restart = move || fetcher.restart_after_remote(key, (leader_epoch, log_end), start);
+            if let Err(error) = tokio::task::spawn_blocking(restart).await {
+                klamm_base::error!(%error, "truncation failed");
+            }
+        });
+        followed.tiered_load = Some(AbortOnDropHandle::new(task));
+    }
+
+    /// Applies the state from tiered storage, unless the leader epoch or the log end offset has changed since `asked`.
+    fn restart_after_remote(
+        &self,
+        key: TopicIdPartition,
+        asked: (LeaderEpoch, Offset),
+        start: Result<RemoteStart, ApiError>,
+    ) {
+        let now_ms = self.environment.clock.steady_ms();
+        let mut partitions = self.partitions.lock();
+        let Some(FollowedPartition { log, follower, errors, .. }) = partitions.by_key.get_mut(&key) else {
+            return;
+        };
+        if (follower.leader_epoch(), log.offsets().log_end) != asked || follower.is_failed() {
+            return;
+        }
+        if let Err(error) = start.and_then(|start| Ok(log.restart_after_remote(&start)?)) {
+            return errors.record(now_ms, error);
+        }
+        follower.log_changed(&PartitionLog(log));
+        follower.back_off(now_ms, 0);
+        partitions.to_check.push(key);
+        self.changed.notify_one();
     }
 
     /// Truncates logs under the lock, so that their leaders do not change meanwhile.
@@ -446,13 +501,14 @@ impl Fetcher {
             let mut partitions = self.partitions.lock();
             for OffsetsRequest { key, leader_epoch, .. } in wanted {
                 state.to_check.push(*key);
-                let Some(FollowedPartition { log, follower, errors }) = partitions.by_key.get_mut(key) else {
+                let Some(FollowedPartition { log, follower, errors, .. }) = partitions.by_key.get_mut(key)
+                else {
                     continue;
                 };
                 let answer = answers.get(key).copied().unwrap_or(Err(ErrorCode::UnknownServerError));
                 klamm_base::info!(partition = log.name(), ?answer, "fetch offset out of range");
                 if let Err(code) = answer {
-                    errors.record(now_ms, describe(code));
+                    errors.record(now_ms, name(code));
                 }
                 match follower.leader_offsets(*leader_epoch, answer, &PartitionLog(log), now_ms, backoff_ms) {
                     LogChange::Nothing | LogChange::Append => {}
@@ -471,7 +527,7 @@ impl Fetcher {
     fn restart(&self, key: TopicIdPartition, leader_epoch: LeaderEpoch, error: &str) {
         let now_ms = self.environment.clock.steady_ms();
         let mut partitions = self.partitions.lock();
-        if let Some(FollowedPartition { log, follower, errors }) = partitions.by_key.get_mut(&key)
+        if let Some(FollowedPartition { log, follower, errors, .. }) = partitions.by_key.get_mut(&key)
             && follower.leader_epoch() == leader_epoch
         {
             follower.log_changed(&PartitionLog(log));
@@ -558,17 +614,6 @@ impl FollowedPartition {
             }
         }
     }
-}
-
-/// Describes the leader's error for a partition.
-fn describe(code: ErrorCode) -> String {
-    if code == ErrorCode::OffsetMovedToTieredStorage {
-        return format!(
-            "{}: klamm cannot replicate records in tiered storage; cancel the reassignment",
-            name(code)
-        );
-    }
-    name(code).to_owned()
 }
 
 fn asked(partition: &SessionPartition) -> FetchFrom {

@@ -265,8 +265,8 @@ impl SharePartitionLeader {
         let mut stored = Vec::new();
         let loaded = match read.map_err(|error| member_error(&error)) {
             Ok(state) => {
-                let loaded =
-                    self.initial_offset(&state).and_then(|offset| SharePartitionState::load(&state, offset));
+                let offset = self.initial_offset(&state).await;
+                let loaded = offset.and_then(|offset| SharePartitionState::load(&state, offset));
                 self.inner.lock().stored = (state.state_epoch, state.start_offset..=state.start_offset);
                 stored = state.batches;
                 loaded
@@ -302,7 +302,7 @@ impl SharePartitionLeader {
     }
 
     /// Returns the start offset, which depends on the group's configuration if the state has none.
-    fn initial_offset(&self, state: &PartitionState) -> Result<Offset, ApiError> {
+    async fn initial_offset(&self, state: &PartitionState) -> Result<Offset, ApiError> {
         if state.start_offset != UNINITIALIZED_START_OFFSET {
             return Ok(state.start_offset);
         }
@@ -314,7 +314,7 @@ impl SharePartitionLeader {
                 OffsetQuery::Timestamp(self.log.clock().now_ms().saturating_sub(ms))
             }
         };
-        let found = match self.log.offset_for(query)? {
+        let found = match self.log.offset_in_any_tier(query).await? {
             Some(found) => Some(found),
             // No record is recent enough.
             None => self.log.offset_for(end)?,

@@ -262,6 +262,27 @@ metrics! {
     Counter RAFT_CHANNEL_REQUESTS = "kafka_server_raftchannelmetrics_request_total" [] also ["kafka_server_raft_channel_metrics_request"], "Requests of the quorum to other nodes.";
     Counter RAFT_CHANNEL_RESPONSES = "kafka_server_raftchannelmetrics_response_total" [] also ["kafka_server_raft_channel_metrics_response"], "Responses from other nodes to requests of the quorum.";
 
+    Counter REMOTE_COPY_BYTES_TOTAL = "kafka_server_brokertopicmetrics_remotecopybytes_total" ["topic"] also ["kafka_server_brokertopicmetrics_remotecopybytespersec_total"], "Bytes of segments copied to tiered storage.";
+    Counter REMOTE_COPY_REQUESTS_TOTAL = "kafka_server_brokertopicmetrics_remotecopyrequests_total" ["topic"] also ["kafka_server_brokertopicmetrics_remotecopyrequestspersec_total"], "Attempts to copy a segment to tiered storage.";
+    Counter REMOTE_COPY_ERRORS_TOTAL = "kafka_server_brokertopicmetrics_remotecopyerrors_total" ["topic"] also ["kafka_server_brokertopicmetrics_remotecopyerrorspersec_total"], "Failed attempts to copy a segment to tiered storage.";
+    Counter REMOTE_FETCH_BYTES_TOTAL = "kafka_server_brokertopicmetrics_remotefetchbytes_total" ["topic"] also ["kafka_server_brokertopicmetrics_remotefetchbytespersec_total"], "Bytes of record batches downloaded from tiered storage.";
+    Counter REMOTE_FETCH_REQUESTS_TOTAL = "kafka_server_brokertopicmetrics_remotefetchrequests_total" ["topic"] also ["kafka_server_brokertopicmetrics_remotefetchrequestspersec_total"], "Downloads of records from tiered storage.";
+    Counter REMOTE_FETCH_ERRORS_TOTAL = "kafka_server_brokertopicmetrics_remotefetcherrors_total" ["topic"] also ["kafka_server_brokertopicmetrics_remotefetcherrorspersec_total"], "Failed downloads of records from tiered storage.";
+    Counter REMOTE_DELETE_REQUESTS_TOTAL = "kafka_server_brokertopicmetrics_remotedeleterequests_total" ["topic"] also ["kafka_server_brokertopicmetrics_remotedeleterequestspersec_total"], "Attempts to delete a segment from tiered storage.";
+    Counter REMOTE_DELETE_ERRORS_TOTAL = "kafka_server_brokertopicmetrics_remotedeleteerrors_total" ["topic"] also ["kafka_server_brokertopicmetrics_remotedeleteerrorspersec_total"], "Failed attempts to delete a segment from tiered storage.";
+    Counter REMOTE_AUX_STATE_REQUESTS_TOTAL = "kafka_server_brokertopicmetrics_buildremotelogauxstaterequests_total" ["topic"] also ["kafka_server_brokertopicmetrics_buildremotelogauxstaterequestspersec_total"], "Attempts of followers to load leader epochs and producer state from tiered storage.";
+    Counter REMOTE_AUX_STATE_ERRORS_TOTAL = "kafka_server_brokertopicmetrics_buildremotelogauxstateerrors_total" ["topic"] also ["kafka_server_brokertopicmetrics_buildremotelogauxstateerrorspersec_total"], "Failed attempts of followers to load leader epochs and producer state from tiered storage.";
+    Gauge REMOTE_COPY_LAG_BYTES = "kafka_server_brokertopicmetrics_remotecopylagbytes" ["topic"], "Bytes of closed segments that are not in tiered storage yet, in the partitions that this broker leads.";
+    Gauge REMOTE_COPY_LAG_SEGMENTS = "kafka_server_brokertopicmetrics_remotecopylagsegments" ["topic"], "Closed segments that are not in tiered storage yet.";
+    Gauge REMOTE_DELETE_LAG_BYTES = "kafka_server_brokertopicmetrics_remotedeletelagbytes" ["topic"], "Bytes of expired segments that are still in tiered storage.";
+    Gauge REMOTE_DELETE_LAG_SEGMENTS = "kafka_server_brokertopicmetrics_remotedeletelagsegments" ["topic"], "Expired segments that are still in tiered storage.";
+    Gauge REMOTE_LOG_SIZE_BYTES = "kafka_server_brokertopicmetrics_remotelogsizebytes" ["topic"], "Bytes of segments in tiered storage, in the partitions that this broker leads.";
+    Gauge REMOTE_LOG_METADATA_COUNT = "kafka_server_brokertopicmetrics_remotelogmetadatacount" ["topic"], "Segments in tiered storage, including incomplete ones.";
+    Gauge REMOTE_READER_QUEUE = "org_apache_kafka_storage_internals_log_remotestoragethreadpool_remotelogreadertaskqueuesize" [], "Downloads from tiered storage that are in progress or wait.";
+    Gauge REMOTE_FAILING = "klamm_remote_failing_partitions" [], "Partitions whose last copy to or deletion from tiered storage failed.";
+    Gauge REMOTE_STALLED_SECONDS = "klamm_remote_stalled_seconds" [], "Longest time for which a request to tiered storage has been unanswered.";
+    Gauge REMOTE_SNAPSHOT_TIME = "klamm_remote_snapshot_timestamp_seconds" [], "When this broker last confirmed that tiered storage has a current snapshot of the cluster, if it is the one that writes them.";
+
     Counter REGISTRY_REQUESTS_TOTAL = "klamm_schema_registry_requests_total" ["status"], "Requests to the schema registry, by HTTP status.";
     Gauge REGISTRY_FOLLOWING = "klamm_schema_registry_following" [], "1 while this node has loaded _schemas and can read its new records.";
     Gauge REGISTRY_OFFSET = "klamm_schema_registry_offset" [], "Offset of _schemas up to which this node has applied the records.";

@@ -241,12 +241,7 @@ fn validate_topic(values: &BTreeMap<String, String>, broker: &BrokerConfig) -> R
             "conflict topic config setting min.compaction.lag.ms ({least}) > max.compaction.lag.ms ({most})"
         )));
     }
-    if config.remote_storage_enable {
-        return Err(invalid_config(
-            "remote.storage.enable cannot be true: tiered storage is disabled in this broker.",
-        ));
-    }
-    Ok(())
+    super::remote::check_topic(&config, broker).map_err(|error| invalid_config(error.0))
 }
 
 fn validate_group(values: &BTreeMap<String, String>, broker: &BrokerConfig) -> Result<(), ApiError> {

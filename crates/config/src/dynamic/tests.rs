@@ -56,7 +56,9 @@ fn changes_topic_values_like_kafka() {
             &[],
             "remote.storage.enable",
             set("true"),
-            Err("remote.storage.enable cannot be true: tiered storage is disabled in this broker."),
+            Err(
+                "remote.storage.enable cannot be true: tiered storage is disabled in this broker. Start all nodes with --remote.",
+            ),
         ),
         (
             &[],

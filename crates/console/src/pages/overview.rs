@@ -77,7 +77,7 @@ fn partition_problems(brokers: &[Broker], topics: &[Summary]) -> Vec<Problem> {
                 broker.address
             ),
             &format!(
-                "Start it, or read its log. If it is gone for good, reassign its replicas and run `kafka-cluster.sh unregister --id {}`.",
+                "Start it, or read its log. If it is gone for good, run `klamm decommission {}`.",
                 broker.id
             ),
         );

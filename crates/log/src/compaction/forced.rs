@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::range::Dirtiness;
 use super::{InProgress, LogManager, Partition};
-use crate::state::Segment;
 use klamm_base::types::{Offset, TimestampMs};
 use klamm_storage::{Durability, Key, Ops};
 
@@ -17,11 +16,8 @@ impl Partition {
     fn roll(&self, now_ms: TimestampMs) -> Offset {
         let mut inner = self.inner.lock();
         if inner.active.base_offset < inner.log_end && !inner.is_truncating && !inner.is_deleted {
-            let (partition, next) = (self.id(), Segment::new(inner.log_end, now_ms));
-            let full = std::mem::replace(&mut inner.active, next);
-            inner.closed.push_back(full);
-            let mut ops = Ops::new();
-            ops.put(&Key::Segment { partition, base_offset: full.base_offset }, full.encode());
+            let (partition, mut ops) = (self.id(), Ops::new());
+            inner.roll(partition, now_ms, &mut ops);
             ops.put(&Key::PartitionState { partition }, inner.state().encode());
             drop(self.shared.store.commit(ops, Durability::Process));
         }

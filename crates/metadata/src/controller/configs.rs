@@ -10,6 +10,7 @@ use crate::publisher::broker_config;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::BrokerConfig;
 use klamm_config::dynamic::{self, MIN_ISR_OF_FILES};
+use klamm_config::remote;
 use klamm_records::features::ELR_VERSION;
 use klamm_records::metadata_record::{ClearElrRecord, ConfigRecord, Record};
 
@@ -40,6 +41,7 @@ pub fn alter_incrementally(
         let records = records(resource, &before, &after, changes.iter().map(|(name, _)| name));
         check_min_isr(context, resource, &records)?;
         check_cordons(context, resource, &records)?;
+        check_tiering(resource, &before, &after)?;
         Ok(records)
     };
     let results: Vec<_> = changes.iter().map(one).collect();
@@ -60,10 +62,22 @@ pub fn replace(
         let records = records(resource, &before, values, values.keys().chain(gone));
         check_min_isr(context, resource, &records)?;
         check_cordons(context, resource, &records)?;
+        check_tiering(resource, &before, values)?;
         Ok(records)
     };
     let results: Vec<_> = replacements.iter().map(one).collect();
     decide(context, results, validate_only)
+}
+
+fn check_tiering(
+    resource: &ConfigResource,
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+) -> Result<(), ApiError> {
+    if resource.kind != ResourceType::Topic {
+        return Ok(());
+    }
+    remote::check_change(before, after).map_err(|error| ApiError::with(ErrorCode::InvalidConfig, error.0))
 }
 
 fn decide(

@@ -1,0 +1,271 @@
+//! Part of a log in tiered storage. The records from the log start to the local start offset exist only there, while
+//! the leader epochs still cover the whole log.
+//!
+//! The log decides nothing about the tiers. A [`RemoteLog`] reads its [`TierState`], and tells it what to delete.
+
+use std::collections::HashMap;
+use std::pin::Pin;
+use std::sync::{Arc, Weak};
+
+use super::manager::LogManager;
+use super::partition::{Inner, Partition};
+use super::state::Segment;
+use super::types::{FoundOffset, OffsetQuery, Offsets, Read, ReadUpTo};
+use super::watch::Watch;
+use klamm_base::error::{ApiError, ErrorCode, StorageError};
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
+use klamm_protocol::producer_snapshot::ProducerEntry;
+use klamm_storage::{Durability, Key, Ops};
+
+pub type RemoteReply<T> = Pin<Box<dyn Future<Output = Result<T, ApiError>> + Send>>;
+
+/// Tiered storage, as logs and their readers use it.
+pub trait RemoteLog: Send + Sync {
+    /// Fills `read` with batches as [`Partition::read`] does, without blocking. If they have to be downloaded, it stays
+    /// empty, and [`Partition::notify_readers`] follows.
+    ///
+    /// # Errors
+    /// The last download failed.
+    fn read(
+        self: Arc<Self>,
+        log: &Partition,
+        offset: Offset,
+        max_bytes: usize,
+        at_least_one_batch: bool,
+        read: &mut Read,
+    ) -> Result<(), ApiError>;
+
+    /// Finds the first record below `end` whose timestamp is at least `target`.
+    fn search(
+        self: Arc<Self>,
+        log: Arc<Partition>,
+        target: TimestampMs,
+        end: Offset,
+    ) -> RemoteReply<Option<FoundOffset>>;
+
+    /// Returns the state with which a follower continues whose leader has moved its next records to tiered storage.
+    fn follower_start(
+        self: Arc<Self>,
+        log: Arc<Partition>,
+        leader: NodeId,
+        leader_epoch: LeaderEpoch,
+    ) -> RemoteReply<RemoteStart>;
+}
+
+/// State of a log whose records are all in tiered storage.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RemoteStart {
+    pub log_start: Offset,
+    pub log_end: Offset,
+    /// Start offsets of the leader epochs.
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+    pub producers: Vec<ProducerEntry>,
+}
+
+/// Segment of the local log. Its first records may be deleted, and still count for its size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LocalSegment {
+    pub start: Offset,
+    /// Offset after its last record.
+    pub end: Offset,
+    pub bytes: u64,
+    /// Timestamp that retention uses.
+    pub largest_timestamp: TimestampMs,
+}
+
+/// Snapshot of a log for decisions about its tiers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TierState {
+    pub offsets: Offsets,
+    pub local_start: Offset,
+    /// Start offsets of the leader epochs.
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+    /// The last one is the active segment.
+    pub segments: Vec<LocalSegment>,
+    /// Changes with every truncation, after which the rest of this snapshot is invalid.
+    pub generation: u32,
+}
+
+impl LogManager {
+    /// Hands the retention of tiered topics, and reads of their remote records, to `remote`.
+    pub fn set_remote(&self, remote: Weak<dyn RemoteLog>) {
+        self.shared().remote.get_or_init(|| remote);
+    }
+}
+
+impl Partition {
+    /// Returns the first offset on this broker's disk.
+    pub fn local_start(&self) -> Offset {
+        self.inner.lock().local_start
+    }
+
+    /// True if the record at this offset exists only in tiered storage.
+    pub fn is_remote(&self, offset: Offset) -> bool {
+        let inner = self.inner.lock();
+        (inner.log_start..inner.local_start).contains(&offset)
+    }
+
+    /// Returns the start offsets of the leader epochs.
+    pub fn epochs(&self) -> Vec<(LeaderEpoch, Offset)> {
+        self.inner.lock().epochs.entries().to_vec()
+    }
+
+    pub fn tier_state(&self) -> TierState {
+        let inner = self.inner.lock();
+        let local = |(segment, end): (&Segment, Offset)| LocalSegment {
+            start: segment.base_offset,
+            end,
+            bytes: segment.size_bytes,
+            largest_timestamp: segment.largest_timestamp(),
+        };
+        TierState {
+            offsets: inner.offsets(),
+            local_start: inner.local_start,
+            epochs: inner.epochs.entries().to_vec(),
+            segments: inner.segments().map(local).collect(),
+            generation: inner.truncations,
+        }
+    }
+
+    /// Returns the present [`TierState::generation`].
+    pub fn generation(&self) -> u32 {
+        self.inner.lock().truncations
+    }
+
+    /// True if the log is unchanged below its end since the snapshot with this [`TierState::generation`].
+    pub fn is_generation(&self, generation: u32) -> bool {
+        self.can_change(&self.inner.lock(), generation)
+    }
+
+    fn can_change(&self, inner: &Inner, generation: u32) -> bool {
+        inner.truncations == generation
+            && !inner.is_deleted
+            && !inner.is_truncating
+            && self.shared.store.failure().is_none()
+    }
+
+    /// Deletes the local records below an offset up to which tiered storage has them. Does nothing after a truncation. May
+    /// block on the disk.
+    pub fn delete_local_before(&self, before: Offset, generation: u32) {
+        let mut inner = self.inner.lock();
+        if !self.can_change(&inner, generation)
+            || before <= inner.local_start
+            || before > inner.high_watermark
+        {
+            return;
+        }
+        let mut ops = Ops::new();
+        self.move_local_start(&mut inner, before, &mut ops);
+        ops.put(&Key::PartitionState { partition: self.id() }, inner.state().encode());
+        drop(self.shared.store.commit(ops, Durability::Process));
+    }
+
+    /// Moves the log start of both tiers. Does nothing after a truncation. May block on the disk.
+    pub fn expire_before(&self, before: Offset, generation: u32) {
+        let mut inner = self.inner.lock();
+        if self.can_change(&inner, generation) && before > inner.log_start && before <= inner.high_watermark {
+            drop(self.move_log_start(&mut inner, before));
+        }
+    }
+
+    /// Closes the active segment if it starts at this offset and has records.
+    pub fn roll_segment(&self, start: Offset, generation: u32) {
+        let now_ms = self.shared.clock.now_ms();
+        let mut inner = self.inner.lock();
+        if self.can_change(&inner, generation) && inner.active.base_offset == start && inner.log_end > start {
+            let mut ops = Ops::new();
+            inner.roll(self.id(), now_ms, &mut ops);
+            ops.put(&Key::PartitionState { partition: self.id() }, inner.state().encode());
+            drop(self.shared.store.commit(ops, Durability::Process));
+        }
+    }
+
+    /// Notes that tiered storage has the records below this offset; `None` once it has none.
+    pub fn set_copied_end(&self, end: Option<Offset>, generation: u32) {
+        let mut inner = self.inner.lock();
+        if self.can_change(&inner, generation) {
+            inner.copied_end = end.and(end.max(inner.copied_end));
+        }
+    }
+
+    /// Removes all local records, and continues after those in tiered storage. Blocks like [`Self::truncate_to`].
+    ///
+    /// # Errors
+    /// When the store cannot be written.
+    pub fn restart_after_remote(self: &Arc<Self>, start: &RemoteStart) -> Result<(), StorageError> {
+        self.restart_with(start.log_end, |inner, ops| {
+            inner.log_start = start.log_start.clamp(0, start.log_end);
+            for (epoch, offset) in start.epochs.iter().filter(|(_, offset)| *offset < start.log_end) {
+                super::partition::put_epochs(ops, self.id(), inner.epochs.assign(*epoch, *offset));
+            }
+            let log_start = inner.log_start;
+            super::partition::put_epochs(ops, self.id(), inner.epochs.truncate_front(log_start));
+            inner.leader_epoch = inner.leader_epoch.max(inner.epochs.latest().unwrap_or(0));
+            let producers: HashMap<_, _> =
+                start.producers.iter().map(|one| (one.producer_id, *one)).collect();
+            inner.producers.adopt(&producers, self.id(), ops);
+        })
+    }
+
+    /// Wakes the fetches that wait for this partition.
+    pub fn notify_readers(&self) {
+        self.inner.lock().wake();
+    }
+
+    /// Returns the tiered storage of this broker.
+    ///
+    /// # Errors
+    /// `KAFKA_STORAGE_ERROR` if it has none.
+    pub fn remote(&self) -> Result<Arc<dyn RemoteLog>, ApiError> {
+        self.shared.remote.get().and_then(Weak::upgrade).ok_or_else(|| {
+            let message = format!(
+                "Partition {} has records in tiered storage, which this broker is not configured for: set --remote",
+                self.name()
+            );
+            ApiError::with(ErrorCode::KafkaStorageError, message)
+        })
+    }
+
+    /// Like [`Self::read`] up to the high watermark, but waits for records in tiered storage.
+    ///
+    /// # Errors
+    /// Those of [`Self::read`].
+    pub async fn read_any_tier(self: &Arc<Self>, offset: Offset, max_bytes: usize) -> Result<Read, ApiError> {
+        let watch = Arc::new(Watch::default());
+        self.watch(&watch, 0);
+        loop {
+            let log = Arc::clone(self);
+            let reading = move || log.read(offset, max_bytes, true, ReadUpTo::HighWatermark);
+            let read = tokio::task::spawn_blocking(reading).await.or(Err(ErrorCode::KafkaStorageError))??;
+            if !read.is_empty() || !self.is_remote(offset) {
+                return Ok(read);
+            }
+            watch.changed(u64::MAX).await;
+            watch.take();
+        }
+    }
+
+    /// Like [`Self::offset_for`], but a search by timestamp includes tiered storage.
+    ///
+    /// # Errors
+    /// When the store or tiered storage cannot be read.
+    pub async fn offset_in_any_tier(
+        self: &Arc<Self>,
+        query: OffsetQuery,
+    ) -> Result<Option<FoundOffset>, ApiError> {
+        let OffsetQuery::Timestamp(target) = query else { return self.offset_for(query) };
+        loop {
+            let local_start = self.local_start();
+            if self.is_remote(local_start - 1)
+                && let Some(found) = self.remote()?.search(Arc::clone(self), target, local_start).await?
+            {
+                return Ok(Some(found));
+            }
+            let found = self.offset_for(query)?;
+            // Records that left the disk meanwhile were in neither search.
+            if !self.is_remote(local_start) {
+                return Ok(found);
+            }
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Clients of the cloud object stores.
+//!
+//! Without credentials, each of them would ask the cloud's instance metadata service. That needs the user's consent, so
+//! the credentials are checked first.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as S3};
+use object_store::azure::{AzureConfigKey as Azure, MicrosoftAzureBuilder};
+use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey as Google};
+use object_store::{ObjectStore, RetryConfig};
+
+use super::http::Http;
+use super::location::{Cloud, INSTANCE_CREDENTIALS, Location};
+use klamm_config::java_options::JavaOptions;
+use klamm_http_client::{Options, Proxies, Redirects, TIMEOUT};
+use klamm_security::tls::TlsSettings;
+
+/// Environment variables by name.
+pub type Variables = BTreeMap<String, String>;
+
+/// Retries within one request are few: the next round or fetch tries again, and failures must become visible.
+fn retries() -> RetryConfig {
+    RetryConfig { max_retries: 2, retry_timeout: Duration::from_secs(30), ..RetryConfig::default() }
+}
+
+/// Builds the client of a bucket. It sends no request yet.
+pub(super) fn connect(
+    cloud: Cloud,
+    bucket: &str,
+    location: &Location,
+    variables: &Variables,
+) -> Result<Arc<dyn ObjectStore>, String> {
+    let mut variables = variables.clone();
+    variables.extend(location.settings.clone());
+    variables.retain(|_, value| !value.trim().is_empty());
+    let require = |has_credentials: bool, names: &str| {
+        let fix =
+            format!("set {names}, or allow the instance metadata service with {INSTANCE_CREDENTIALS}=true");
+        let is_allowed = has_credentials || location.allows_instance_credentials;
+        is_allowed.then_some(()).ok_or_else(|| format!("no credentials for {location}: {fix}"))
+    };
+    let http = http(&variables)?;
+    let built: object_store::Result<Arc<dyn ObjectStore>> = match cloud {
+        Cloud::S3 => {
+            let builder = settings(&variables, "AWS_")
+                .fold(AmazonS3Builder::new(), |all, (key, value)| all.with_config(key, value));
+            let has = |keys: &[S3]| keys.iter().all(|key| builder.get_config_value(key).is_some());
+            let has_credentials = has(&[S3::AccessKeyId]) || has(&[S3::WebIdentityTokenFile, S3::RoleArn]);
+            require(has_credentials, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")?;
+            let builder = builder.with_bucket_name(bucket).with_retry(retries()).with_http_connector(http);
+            builder.build().map(|store| Arc::new(store) as _)
+        }
+        Cloud::Azure => {
+            expand_connection_string(&mut variables);
+            let builder = settings(&variables, "AZURE_")
+                .fold(MicrosoftAzureBuilder::new(), |all, (key, value)| all.with_config(key, value));
+            let has = |keys: &[Azure]| keys.iter().all(|key| builder.get_config_value(key).is_some());
+            let kinds = [
+                ("access_key", has(&[Azure::AccessKey])),
+                ("sas_token", has(&[Azure::SasKey])),
+                ("client_secret", has(&[Azure::ClientId, Azure::ClientSecret, Azure::AuthorityId])),
+                ("workload_identity", has(&[Azure::ClientId, Azure::FederatedTokenFile, Azure::AuthorityId])),
+            ];
+            let kind = kinds.into_iter().find_map(|(kind, is_set)| is_set.then_some(kind));
+            require(kind.is_some(), "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY")?;
+            let builder = builder.with_credential_type(kind.unwrap_or("managed_identity"));
+            let builder = builder.with_container_name(bucket).with_retry(retries()).with_http_connector(http);
+            builder.build().map(|store| Arc::new(store) as _)
+        }
+        Cloud::Google => {
+            let builder = settings(&variables, "GOOGLE_")
+                .fold(GoogleCloudStorageBuilder::new(), |all, (key, value)| all.with_config(key, value));
+            let keys = [Google::ServiceAccount, Google::ServiceAccountKey, Google::ApplicationCredentials];
+            let has_credentials = keys.iter().any(|key| builder.get_config_value(key).is_some());
+            require(has_credentials, "GOOGLE_APPLICATION_CREDENTIALS")?;
+            let builder = builder.with_bucket_name(bucket).with_retry(retries()).with_http_connector(http);
+            builder.build().map(|store| Arc::new(store) as _)
+        }
+    };
+    built.map_err(|error| format!("cannot use {location}: {error}"))
+}
+
+/// Returns the variables with this prefix that the object store knows.
+fn settings<'a, K: FromStr>(variables: &'a Variables, prefix: &'a str) -> impl Iterator<Item = (K, &'a str)> {
+    let own = variables.iter().filter(move |(name, _)| name.starts_with(prefix));
+    own.filter_map(|(name, value)| Some((name.to_ascii_lowercase().parse().ok()?, value.trim())))
+}
+
+/// Sets the variables that the parts of Azure's connection string stand for.
+fn expand_connection_string(variables: &mut Variables) {
+    let text = variables.remove("AZURE_STORAGE_CONNECTION_STRING").unwrap_or_default();
+    let parts: BTreeMap<&str, &str> =
+        text.split(';').filter_map(|part| part.trim().split_once('=')).collect();
+    let mut set =
+        |name: &str, value: String| drop(variables.entry(format!("AZURE_STORAGE_{name}")).or_insert(value));
+    for (part, name) in [
+        ("AccountName", "ACCOUNT_NAME"),
+        ("AccountKey", "ACCOUNT_KEY"),
+        ("SharedAccessSignature", "SAS_TOKEN"),
+        ("BlobEndpoint", "ENDPOINT"),
+    ] {
+        if let Some(value) = parts.get(part) {
+            set(name, (*value).to_owned());
+        }
+    }
+    if let (Some(account), Some(suffix)) = (parts.get("AccountName"), parts.get("EndpointSuffix")) {
+        set("ENDPOINT", format!("https://{account}.blob.{suffix}"));
+    }
+}
+
+fn http(variables: &Variables) -> Result<Http, String> {
+    let variable = |name: &str| variables.get(name).cloned();
+    let tls = TlsSettings::new(|key| match key {
+        "ssl.truststore.location" => variable("AWS_CA_BUNDLE"),
+        "ssl.truststore.type" => variable("AWS_CA_BUNDLE").map(|_| "PEM".to_owned()),
+        _ => None,
+    });
+    Ok(Http::new(Options {
+        tls: tls.map_err(|error| error.to_string())?,
+        proxies: Arc::new(Proxies::new(&JavaOptions::read(variable), variable)),
+        redirects: Redirects::SameOrigin,
+        connect_timeout: TIMEOUT,
+    }))
+}

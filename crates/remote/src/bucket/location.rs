@@ -1,0 +1,197 @@
+//! Location of tiered storage: from a URL, or from the keys of one of Kafka's plugins.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use klamm_config::remote::{AIVEN, PLUGIN, URL};
+use klamm_config::{BrokerConfig, ConfigError};
+
+pub(super) const INSTANCE_CREDENTIALS: &str = "klamm.remote.instance.credentials";
+
+/// Kind of an object store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cloud {
+    S3,
+    Azure,
+    Google,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Place {
+    Bucket(Cloud, String),
+    Directory(PathBuf),
+}
+
+/// Names and contents of a segment's objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Layout {
+    /// Batches, joined index files and a manifest, as Aiven's plugin has them.
+    Manifests,
+    /// Batches and each index file, as Kafka's `LocalTieredStorage` has them.
+    Files,
+}
+
+/// Where the segments are. It has no `Debug`, as the settings may be credentials.
+#[derive(Clone)]
+pub struct Location {
+    pub(super) place: Place,
+    /// Start of the name of every object.
+    pub(super) prefix: String,
+    pub(super) layout: Layout,
+    /// Settings of the object store, named like its environment variables, over which they take precedence.
+    pub(super) settings: BTreeMap<String, String>,
+    pub(super) allows_instance_credentials: bool,
+    /// Keys of the plugin that have no effect, without their prefix.
+    pub unused: Vec<String>,
+}
+
+/// Keys of Aiven's plugin, with the settings that they become.
+const AIVEN_SETTINGS: [(&str, &str); 12] = [
+    ("storage.s3.region", "AWS_REGION"),
+    ("storage.s3.endpoint.url", "AWS_ENDPOINT_URL_S3"),
+    ("storage.aws.access.key.id", "AWS_ACCESS_KEY_ID"),
+    ("storage.aws.secret.access.key", "AWS_SECRET_ACCESS_KEY"),
+    ("storage.aws.session.token", "AWS_SESSION_TOKEN"),
+    ("storage.azure.account.name", "AZURE_STORAGE_ACCOUNT_NAME"),
+    ("storage.azure.account.key", "AZURE_STORAGE_ACCOUNT_KEY"),
+    ("storage.azure.sas.token", "AZURE_STORAGE_SAS_TOKEN"),
+    ("storage.azure.endpoint.url", "AZURE_STORAGE_ENDPOINT"),
+    ("storage.azure.connection.string", "AZURE_STORAGE_CONNECTION_STRING"),
+    ("storage.gcs.credentials.json", "GOOGLE_SERVICE_ACCOUNT_KEY"),
+    ("storage.gcs.credentials.path", "GOOGLE_APPLICATION_CREDENTIALS"),
+];
+
+/// Keys of Aiven's plugin that change what is stored or where it goes, with the only value that klamm supports.
+const AIVEN_FIXED: [(&str, &str); 7] = [
+    ("encryption.enabled", "false"),
+    ("compression.enabled", "false"),
+    ("segment.format", "kafka"),
+    ("storage.aws.credentials.file", ""),
+    ("storage.gcs.endpoint.url", ""),
+    ("storage.proxy.host", ""),
+    ("storage.s3.storage.class", "STANDARD"),
+];
+
+impl Location {
+    /// Reads the location from the keys; `None` if they do not ask for tiered storage.
+    ///
+    /// # Errors
+    /// They do, and klamm cannot provide it.
+    pub fn of(config: &BrokerConfig) -> Result<Option<Self>, ConfigError> {
+        if !config.wants_tiered_storage() || !config.roles().broker {
+            return Ok(None);
+        }
+        config.check_tiered_storage()?;
+        let mut keys = config.remote_storage_keys();
+        let mut location = match (config.text(URL), config.text(PLUGIN)) {
+            (Some(url), _) => Self::parse(url)?,
+            (None, Some(AIVEN)) => Self::of_aiven(&mut keys)?,
+            (None, _) => {
+                let directory = required(&mut keys, "dir")?;
+                Self { layout: Layout::Files, ..Self::at(Place::Directory(directory.into()), "")? }
+            }
+        };
+        location.unused = keys.into_keys().map(str::to_owned).collect();
+        Ok(Some(location.with_instance_credentials(config.is_enabled(INSTANCE_CREDENTIALS))))
+    }
+
+    /// Reads `s3://BUCKET/PREFIX`, `az://…`, `gs://…` or the path of a directory.
+    ///
+    /// # Errors
+    /// Anything else. The message does not repeat it, as it may hold a password.
+    pub fn parse(url: &str) -> Result<Self, ConfigError> {
+        let invalid = |problem: &str| {
+            ConfigError(format!(
+                "{problem}: expected s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or a directory"
+            ))
+        };
+        let (cloud, rest) = match url.split_once("://") {
+            Some(("s3", rest)) => (Cloud::S3, rest),
+            Some(("az", rest)) => (Cloud::Azure, rest),
+            Some(("gs", rest)) => (Cloud::Google, rest),
+            Some(("file", path)) if path.starts_with('/') => {
+                return Self::at(Place::Directory(path.into()), "");
+            }
+            // Catches `s3:/bucket`, which would silently become a directory.
+            None if !url.is_empty() && !url.split('/').next().is_some_and(|first| first.contains(':')) => {
+                return Self::at(Place::Directory(url.into()), "");
+            }
+            Some(_) | None => return Err(invalid("unknown kind of location")),
+        };
+        let (bucket, prefix) =
+            rest.trim_end_matches('/').split_once('/').unwrap_or((rest.trim_end_matches('/'), ""));
+        let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+        if bucket.is_empty() || !bucket.bytes().all(is_name) || prefix.contains(['?', '#']) {
+            return Err(invalid("credentials, endpoints and options belong in environment variables"));
+        }
+        let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
+        Self::at(Place::Bucket(cloud, bucket.to_owned()), &prefix)
+    }
+
+    /// Allows or forbids credentials from the cloud's instance metadata service.
+    #[must_use]
+    pub fn with_instance_credentials(self, allows_instance_credentials: bool) -> Self {
+        Self { allows_instance_credentials, ..self }
+    }
+
+    fn at(place: Place, prefix: &str) -> Result<Self, ConfigError> {
+        let name = format!("{prefix}name");
+        if !object_store::path::Path::parse(&name).is_ok_and(|path| path.as_ref() == name) {
+            let problem = "it must not start with /, or contain //, /./, /../ or control characters";
+            return Err(ConfigError(format!("invalid prefix {prefix:?}: {problem}")));
+        }
+        Ok(Self {
+            place,
+            prefix: prefix.to_owned(),
+            layout: Layout::Manifests,
+            settings: BTreeMap::new(),
+            allows_instance_credentials: false,
+            unused: Vec::new(),
+        })
+    }
+
+    fn of_aiven(keys: &mut BTreeMap<&str, &str>) -> Result<Self, ConfigError> {
+        for (key, supported) in AIVEN_FIXED {
+            if keys
+                .remove(key)
+                .is_some_and(|value| !value.is_empty() && !value.eq_ignore_ascii_case(supported))
+            {
+                return Err(ConfigError(format!(
+                    "klamm does not support this value of the plugin's key {key}."
+                )));
+            }
+        }
+        let class = required(keys, "storage.backend.class")?;
+        let mut bucket = |cloud, key| required(keys, key).map(|name| Place::Bucket(cloud, name.to_owned()));
+        let place = match class.strip_prefix("io.aiven.kafka.tieredstorage.storage.") {
+            Some("s3.S3Storage") => bucket(Cloud::S3, "storage.s3.bucket.name")?,
+            Some("azure.AzureBlobStorage") => bucket(Cloud::Azure, "storage.azure.container.name")?,
+            Some("gcs.GcsStorage") => bucket(Cloud::Google, "storage.gcs.bucket.name")?,
+            Some("filesystem.FileSystemStorage") => Place::Directory(required(keys, "storage.root")?.into()),
+            Some(_) | None => return Err(ConfigError(format!("klamm cannot run the Java class {class}."))),
+        };
+        let mut location = Self::at(place, keys.remove("key.prefix").unwrap_or_default())?;
+        let set = AIVEN_SETTINGS.into_iter().filter_map(|(key, name)| Some((name, keys.remove(key)?)));
+        location.settings.extend(set.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        // klamm always puts the bucket into the path.
+        keys.retain(|key, value| (*key, *value) != ("storage.s3.path.style.access.enabled", "true"));
+        Ok(location)
+    }
+}
+
+impl std::fmt::Display for Location {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.place {
+            Place::Bucket(Cloud::S3, name) => write!(f, "s3://{name}"),
+            Place::Bucket(Cloud::Azure, name) => write!(f, "az://{name}"),
+            Place::Bucket(Cloud::Google, name) => write!(f, "gs://{name}"),
+            Place::Directory(path) => write!(f, "{}", path.display()),
+        }?;
+        write!(f, "/{}", self.prefix)
+    }
+}
+
+fn required<'a>(keys: &mut BTreeMap<&str, &'a str>, key: &str) -> Result<&'a str, ConfigError> {
+    let value = keys.remove(key).filter(|value| !value.is_empty());
+    value.ok_or_else(|| ConfigError(format!("Set the plugin's key {key}.")))
+}

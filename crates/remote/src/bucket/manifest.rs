@@ -1,0 +1,189 @@
+//! Manifest of a segment, as Aiven's plugin writes it: the sizes of its parts, and its metadata.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::index::IndexFiles;
+use crate::record::checked;
+use crate::segment::{Segment, State};
+use klamm_base::types::{
+    LeaderEpoch, NodeId, Offset, TimestampMs, TopicIdPartition, kafka_id, parse_kafka_id,
+};
+
+/// Unit in which the plugin downloads a segment.
+const CHUNK_BYTES: u64 = 4 << 20;
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Manifest {
+    version: String,
+    #[serde(skip_deserializing)]
+    chunk_index: Option<Chunks>,
+    segment_indexes: Indexes,
+    compression: bool,
+    #[serde(skip_serializing)]
+    encryption: Option<serde::de::IgnoredAny>,
+    remote_log_segment_metadata: Metadata,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Chunks {
+    r#type: &'static str,
+    original_chunk_size: u64,
+    original_file_size: u64,
+    transformed_chunk_size: u64,
+    final_transformed_chunk_size: u64,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Indexes {
+    offset: Part,
+    timestamp: Part,
+    producer_snapshot: Part,
+    leader_epoch: Part,
+    transaction: Option<Part>,
+}
+
+/// Place of an index file in the object that joins them.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+struct Part {
+    position: usize,
+    size: usize,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Metadata {
+    remote_log_segment_id: SegmentId,
+    start_offset: Offset,
+    end_offset: Offset,
+    max_timestamp_ms: TimestampMs,
+    broker_id: NodeId,
+    event_timestamp_ms: TimestampMs,
+    segment_leader_epochs: BTreeMap<LeaderEpoch, Offset>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct SegmentId {
+    topic_id_partition: PartitionId,
+    id: String,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PartitionId {
+    topic_id: String,
+    topic_partition: PartitionName,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+struct PartitionName {
+    topic: String,
+    partition: i32,
+}
+
+impl Manifest {
+    /// Returns the manifest, and the joined index files that it describes.
+    pub fn of(segment: &Segment, files: &IndexFiles) -> (Self, Bytes) {
+        let mut joined = Vec::new();
+        let mut append = |file: &Bytes| {
+            let part = Part { position: joined.len(), size: file.len() };
+            joined.extend_from_slice(file);
+            part
+        };
+        let segment_indexes = Indexes {
+            offset: append(&files.offsets),
+            timestamp: append(&files.times),
+            producer_snapshot: append(&files.producers),
+            leader_epoch: append(&files.epochs),
+            transaction: Some(append(&files.aborted)).filter(|part| part.size > 0),
+        };
+        let chunks = Chunks {
+            r#type: "fixed",
+            original_chunk_size: CHUNK_BYTES,
+            original_file_size: segment.bytes,
+            transformed_chunk_size: CHUNK_BYTES,
+            final_transformed_chunk_size: segment.bytes
+                - segment.bytes.saturating_sub(1) / CHUNK_BYTES * CHUNK_BYTES,
+        };
+        let topic_partition =
+            PartitionName { topic: segment.topic.to_string(), partition: segment.partition.partition };
+        let topic_id_partition =
+            PartitionId { topic_id: kafka_id(segment.partition.topic_id), topic_partition };
+        let manifest = Self {
+            version: "1".to_owned(),
+            chunk_index: Some(chunks),
+            segment_indexes,
+            compression: false,
+            encryption: None,
+            remote_log_segment_metadata: Metadata {
+                remote_log_segment_id: SegmentId { topic_id_partition, id: kafka_id(segment.id) },
+                start_offset: segment.start,
+                end_offset: segment.end - 1,
+                max_timestamp_ms: segment.max_timestamp,
+                broker_id: segment.broker,
+                event_timestamp_ms: segment.began_ms,
+                segment_leader_epochs: segment.epochs.iter().copied().collect(),
+            },
+        };
+        (manifest, joined.into())
+    }
+
+    pub fn parse(text: &[u8]) -> Result<Self, String> {
+        let manifest: Self = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+        if manifest.version != "1" {
+            return Err("its version is unknown".to_owned());
+        }
+        if manifest.compression || manifest.encryption.is_some() {
+            return Err(
+                "Aiven's plugin has compressed or encrypted the segment, which klamm cannot read".to_owned()
+            );
+        }
+        Ok(manifest)
+    }
+
+    /// Splits the joined index files.
+    pub fn split(&self, joined: &Bytes) -> Result<IndexFiles, String> {
+        let file = |Part { position, size }| match position.checked_add(size) {
+            Some(end) if end <= joined.len() => Ok(joined.slice(position..end)),
+            Some(_) | None => Err("the index files are shorter than it says".to_owned()),
+        };
+        let Indexes { offset, timestamp, producer_snapshot, leader_epoch, transaction } =
+            self.segment_indexes;
+        Ok(IndexFiles {
+            offsets: file(offset)?,
+            times: file(timestamp)?,
+            producers: file(producer_snapshot)?,
+            epochs: file(leader_epoch)?,
+            aborted: file(transaction.unwrap_or_default())?,
+        })
+    }
+
+    /// Returns the segment as it was announced. `bytes` is the size of its batches.
+    pub fn segment(self, bytes: u64) -> Result<Segment, String> {
+        let metadata = self.remote_log_segment_metadata;
+        let SegmentId { topic_id_partition: PartitionId { topic_id, topic_partition }, id } =
+            metadata.remote_log_segment_id;
+        let parse = |id: &str| parse_kafka_id(id).ok_or("an id is invalid");
+        checked(Segment {
+            topic: topic_partition.topic.into(),
+            partition: TopicIdPartition { topic_id: parse(&topic_id)?, partition: topic_partition.partition },
+            id: parse(&id)?,
+            start: metadata.start_offset,
+            end: metadata.end_offset.saturating_add(1),
+            bytes,
+            max_timestamp: metadata.max_timestamp_ms,
+            epochs: metadata.segment_leader_epochs.into_iter().collect(),
+            broker: metadata.broker_id,
+            began_ms: metadata.event_timestamp_ms,
+            may_have_aborts: self.segment_indexes.transaction.is_some(),
+            custom: None,
+            state: State::Copying,
+        })
+    }
+}

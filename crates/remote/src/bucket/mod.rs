@@ -1,0 +1,233 @@
+//! The object store: objects by name, and which cluster may change them.
+//!
+//! - `location`, `cloud`, `http`: where it is, and the client for it;
+//! - `segments`, `manifest`: the objects of a segment.
+
+mod cloud;
+mod http;
+mod location;
+mod manifest;
+mod segments;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::TryStreamExt as _;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
+use parking_lot::Mutex;
+use uuid::Uuid;
+
+use super::RemoteError;
+use klamm_base::clock::Clock;
+use klamm_base::process::private;
+use klamm_base::types::kafka_id;
+use klamm_config::ConfigError;
+use location::{Layout, Place};
+
+pub use cloud::Variables;
+pub use location::Location;
+pub(crate) use segments::{PART_BYTES, Upload};
+
+/// Object that names the cluster to which the others belong, by the id of its `__remote_log_metadata`. Unlike the
+/// cluster id, that is new after a restart with empty disks.
+const OWNER: &str = "klamm/owner";
+/// Limit of an object that is read as a whole.
+const OBJECT_BYTES_MAX: u64 = 256 << 20;
+
+/// Object store with a prefix. Names are relative to that.
+pub struct Bucket {
+    store: Arc<dyn ObjectStore>,
+    /// Location, for messages.
+    url: String,
+    prefix: String,
+    layout: Layout,
+    /// Root of a store that is a directory.
+    directory: Option<PathBuf>,
+    clock: Clock,
+    /// Number of unanswered requests, by their start time.
+    requests: Mutex<BTreeMap<i64, usize>>,
+}
+
+/// Counts a request as unanswered until it is dropped.
+struct Unanswered<'a>(&'a Bucket, i64);
+
+impl Drop for Unanswered<'_> {
+    fn drop(&mut self) {
+        let mut requests = self.0.requests.lock();
+        match requests.get_mut(&self.1) {
+            Some(count @ 2..) => *count -= 1,
+            Some(_) | None => drop(requests.remove(&self.1)),
+        }
+    }
+}
+
+impl Location {
+    /// Checks the settings and that there are credentials, without a request or a change of the disk.
+    ///
+    /// # Errors
+    /// Those of [`Bucket::open`].
+    pub fn check(&self, variables: &Variables) -> Result<(), ConfigError> {
+        match &self.place {
+            Place::Bucket(cloud, name) => {
+                cloud::connect(*cloud, name, self, variables).map(drop).map_err(ConfigError)
+            }
+            Place::Directory(_) => Ok(()),
+        }
+    }
+}
+
+impl Bucket {
+    /// Opens a location without a request. Creates a directory that is missing.
+    ///
+    /// # Errors
+    /// Invalid settings, no credentials, or a directory that cannot be created.
+    pub fn open(location: &Location, variables: &Variables, clock: Clock) -> Result<Self, ConfigError> {
+        let (store, directory) = match &location.place {
+            Place::Bucket(cloud, name) => {
+                (cloud::connect(*cloud, name, location, variables).map_err(ConfigError)?, None)
+            }
+            Place::Directory(path) => {
+                let unusable = |error: &dyn std::error::Error| {
+                    ConfigError(format!("cannot use the directory {}: {error}", path.display()))
+                };
+                private::create_directory(path).map_err(|error| unusable(&error))?;
+                let store = LocalFileSystem::new_with_prefix(path).map_err(|error| unusable(&error))?;
+                (Arc::new(store.with_fsync(true).with_automatic_cleanup(true)) as _, Some(path.clone()))
+            }
+        };
+        let (url, prefix, layout) = (location.to_string(), location.prefix.clone(), location.layout);
+        Ok(Self { store, url, prefix, layout, directory, clock, requests: Mutex::default() })
+    }
+
+    /// Replaces the store by one that wraps it.
+    #[cfg(test)]
+    pub(crate) fn wrapped(self, wrap: impl FnOnce(Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore>) -> Self {
+        Self { store: wrap(Arc::clone(&self.store)), ..self }
+    }
+
+    /// Returns the location, which ends with the prefix.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Returns the time for which the oldest request has been unanswered.
+    pub fn stalled_ms(&self) -> i64 {
+        self.requests.lock().first_key_value().map_or(0, |(began_ms, _)| self.clock.steady_ms() - began_ms)
+    }
+
+    async fn timed<T>(
+        &self,
+        request: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T, RemoteError> {
+        let unanswered = Unanswered(self, self.clock.steady_ms());
+        *self.requests.lock().entry(unanswered.1).or_default() += 1;
+        Ok(request.await?)
+    }
+
+    fn path(&self, name: &str) -> Result<Path, RemoteError> {
+        Path::parse(format!("{}{name}", self.prefix)).map_err(|error| RemoteError::new(error.to_string()))
+    }
+
+    fn damaged(&self, name: &str, problem: impl std::fmt::Display) -> RemoteError {
+        RemoteError::new(format!("cannot read {}{name}: {problem}", self.url))
+    }
+
+    /// Reads a whole object.
+    ///
+    /// # Errors
+    /// The request fails, or the object is too large.
+    pub async fn get(&self, name: &str) -> Result<Bytes, RemoteError> {
+        let object = self.timed(self.store.get(&self.path(name)?)).await?;
+        if object.meta.size > OBJECT_BYTES_MAX {
+            return Err(self.damaged(name, format_args!("it has more than {OBJECT_BYTES_MAX} bytes")));
+        }
+        self.timed(object.bytes()).await
+    }
+
+    /// Reads a part of an object.
+    async fn get_range(&self, name: &str, range: Range<u64>) -> Result<Bytes, RemoteError> {
+        let bytes = self.timed(self.store.get_range(&self.path(name)?, range.clone())).await?;
+        if bytes.len() as u64 != range.end - range.start {
+            return Err(self.damaged(name, "it is truncated"));
+        }
+        Ok(bytes)
+    }
+
+    /// Writes an object atomically.
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn put(&self, name: &str, content: impl Into<PutPayload>) -> Result<(), RemoteError> {
+        self.timed(self.store.put(&self.path(name)?, content.into())).await.map(drop)
+    }
+
+    /// Deletes an object if it exists.
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn delete(&self, name: &str) -> Result<(), RemoteError> {
+        let path = self.path(name)?;
+        if let Some(directory) = &self.directory {
+            // A write that was killed leaves a file `NAME#NUMBER`, which the store neither lists nor deletes.
+            let staged = |number: u32| directory.join(format!("{path}#{number}"));
+            let mut number = 1;
+            while tokio::fs::remove_file(staged(number)).await.is_ok() {
+                number += 1;
+            }
+        }
+        RemoteError::optional(self.timed(self.store.delete(&path)).await).map(drop)
+    }
+
+    /// Returns the names and sizes of the objects in a directory and below it.
+    ///
+    /// # Errors
+    /// A request fails.
+    pub async fn list(&self, directory: &str) -> Result<BTreeMap<String, u64>, RemoteError> {
+        let mut objects = self.store.list(Some(&self.path(directory)?));
+        let mut found = BTreeMap::new();
+        while let Some(object) = self.timed(objects.try_next()).await? {
+            let name = object.location.as_ref().strip_prefix(&self.prefix);
+            found.extend(name.map(|name| (name.to_owned(), object.size)));
+        }
+        Ok(found)
+    }
+
+    /// Checks that this cluster may write and delete here. The first one that asks may.
+    ///
+    /// # Errors
+    /// Another cluster owns the location, or a request fails.
+    pub async fn claim(&self, owner: Uuid) -> Result<(), RemoteError> {
+        let id = kafka_id(owner);
+        let found = match RemoteError::optional(self.get(OWNER).await)? {
+            Some(found) => found,
+            None => {
+                let path = self.path(OWNER)?;
+                let created =
+                    self.timed(self.store.put_opts(&path, id.clone().into(), PutMode::Create.into())).await;
+                // Another node may have been first.
+                self.get(OWNER).await.map_err(|error| created.err().unwrap_or(error))?
+            }
+        };
+        if found.trim_ascii() == id.as_bytes() {
+            return Ok(());
+        }
+        let url = &self.url;
+        Err(RemoteError::new(format!(
+            "{url} belongs to another cluster. Use another prefix, or rebuild that cluster with klamm restore --remote. \
+             If it no longer exists and this one is to take over, delete {url}{OWNER}"
+        )))
+    }
+
+    /// Makes a cluster the owner. The previous one stops copying and deleting within seconds.
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn take_over(&self, owner: Uuid) -> Result<(), RemoteError> {
+        self.put(OWNER, kafka_id(owner)).await
+    }
+}

@@ -1,0 +1,245 @@
+//! Objects of a segment. The manifest is written last and deleted first, so a segment that has one is complete.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::{MultipartUpload, ObjectStoreExt as _, PutPayload};
+use tokio_util::task::AbortOnDropHandle;
+use uuid::Uuid;
+
+use super::Bucket;
+use super::location::Layout;
+use super::manifest::Manifest;
+use crate::RemoteError;
+use crate::index::IndexFiles;
+use crate::segment::Segment;
+use klamm_base::types::{TopicIdPartition, kafka_id, parse_kafka_id};
+
+/// Size of the parts of an upload: the minimum of S3. Some stores also need all parts to be equal.
+pub(crate) const PART_BYTES: usize = 5 << 20;
+/// Manifests that are downloaded at the same time.
+const DOWNLOADS: usize = 16;
+
+const LOG: &str = ".log";
+const INDEXES: &str = ".indexes";
+const MANIFEST: &str = ".rsm-manifest";
+/// Index files of [`Layout::Files`], in the order of [`IndexFiles`].
+const FILES: [&str; 5] = [".index", ".timeindex", ".snapshot", ".leader_epoch_checkpoint", ".txnindex"];
+/// Length of an id in Kafka's Base64.
+const ID_LETTERS: usize = 22;
+
+impl Bucket {
+    fn directory_of(&self, topic: &str, partition: TopicIdPartition) -> String {
+        let (topic_id, number) = (kafka_id(partition.topic_id), partition.partition);
+        match self.layout {
+            Layout::Manifests => format!("{topic}-{topic_id}/{number}"),
+            Layout::Files => format!("kafka-tiered-storage/{topic}-{number}-{topic_id}"),
+        }
+    }
+
+    fn name_of(&self, segment: &Segment, suffix: &str) -> String {
+        let directory = self.directory_of(&segment.topic, segment.partition);
+        format!("{directory}/{:020}-{}{suffix}", segment.start, kafka_id(segment.id))
+    }
+
+    /// Returns an error about the batches of a segment.
+    pub(crate) fn damaged_segment(&self, segment: &Segment, problem: impl std::fmt::Display) -> RemoteError {
+        self.damaged(&self.name_of(segment, LOG), problem)
+    }
+
+    /// Reads a part of a segment's batches.
+    ///
+    /// # Errors
+    /// The request fails, or the object is too short.
+    pub async fn read_segment(&self, segment: &Segment, range: Range<u64>) -> Result<Bytes, RemoteError> {
+        self.get_range(&self.name_of(segment, LOG), range).await
+    }
+
+    /// Checks that this object store has the batches of a segment. Another broker may have copied them to a different one.
+    ///
+    /// # Errors
+    /// It does not, or the request fails.
+    pub async fn confirm(&self, segment: &Segment) -> Result<(), RemoteError> {
+        let name = self.name_of(segment, LOG);
+        let found = RemoteError::optional(self.timed(self.store.head(&self.path(&name)?)).await)?;
+        if found.is_some_and(|object| object.size == segment.bytes) {
+            return Ok(());
+        }
+        let problem = format!(
+            "it is missing or has another size, though broker {} has copied it. All brokers need the same location",
+            segment.broker
+        );
+        Err(self.damaged(&name, problem))
+    }
+
+    /// Reads the index files of a segment.
+    ///
+    /// # Errors
+    /// A request fails, or the manifest is invalid.
+    pub async fn index_files(&self, segment: &Segment) -> Result<IndexFiles, RemoteError> {
+        let get = async |suffix| self.get(&self.name_of(segment, suffix)).await;
+        match self.layout {
+            Layout::Manifests => {
+                let (manifest, joined) = tokio::try_join!(get(MANIFEST), get(INDEXES))?;
+                let files = Manifest::parse(&manifest).and_then(|manifest| manifest.split(&joined));
+                files.map_err(|problem| self.damaged(&self.name_of(segment, MANIFEST), problem))
+            }
+            Layout::Files => Ok(IndexFiles {
+                offsets: get(FILES[0]).await?,
+                times: get(FILES[1]).await?,
+                producers: get(FILES[2]).await?,
+                epochs: get(FILES[3]).await?,
+                aborted: RemoteError::optional(get(FILES[4]).await)?.unwrap_or_default(),
+            }),
+        }
+    }
+
+    /// Writes the objects that follow the batches.
+    pub(crate) async fn put_index_files(
+        &self,
+        segment: &Segment,
+        files: IndexFiles,
+    ) -> Result<(), RemoteError> {
+        match self.layout {
+            Layout::Manifests => {
+                let (manifest, joined) = Manifest::of(segment, &files);
+                let manifest =
+                    serde_json::to_vec(&manifest).map_err(|error| RemoteError::new(error.to_string()))?;
+                self.put(&self.name_of(segment, INDEXES), joined).await?;
+                self.put(&self.name_of(segment, MANIFEST), manifest).await
+            }
+            Layout::Files => {
+                let IndexFiles { offsets, times, producers, epochs, aborted } = files;
+                let aborted = Some(aborted).filter(|file| !file.is_empty());
+                for (suffix, file) in
+                    FILES.into_iter().zip([offsets, times, producers, epochs].into_iter().chain(aborted))
+                {
+                    self.put(&self.name_of(segment, suffix), file).await?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Deletes whichever objects of a segment exist.
+    pub(crate) async fn delete_segment(&self, segment: &Segment) -> Result<(), RemoteError> {
+        let first: &[&str] = if self.layout == Layout::Manifests { &[MANIFEST, INDEXES] } else { &FILES };
+        for suffix in first.iter().chain([&LOG]) {
+            self.delete(&self.name_of(segment, suffix)).await?;
+        }
+        Ok(())
+    }
+
+    /// Finds the complete segments of a partition by their manifests, except for those that `is_known`.
+    ///
+    /// # Errors
+    /// A request fails, or a manifest is invalid.
+    pub async fn find_segments(
+        &self,
+        topic: &str,
+        partition: TopicIdPartition,
+        is_known: impl Fn(Uuid) -> bool,
+    ) -> Result<Vec<Segment>, RemoteError> {
+        let objects = self.list(&self.directory_of(topic, partition)).await?;
+        let complete = |name: &String| {
+            let stem = name.strip_suffix(MANIFEST)?;
+            let id = parse_kafka_id(stem.get(stem.len().checked_sub(ID_LETTERS)?..)?)?;
+            let bytes = *objects.get(&format!("{stem}{LOG}"))?;
+            (!is_known(id) && objects.contains_key(&format!("{stem}{INDEXES}")))
+                .then(|| (name.clone(), bytes))
+        };
+        let manifests: Vec<(String, u64)> = objects.keys().filter_map(complete).collect();
+        let downloads = manifests.into_iter().map(|(name, bytes)| self.read_manifest(name, bytes));
+        let found: Vec<_> =
+            stream::iter(downloads.collect::<Vec<_>>()).buffered(DOWNLOADS).try_collect().await?;
+        Ok(found.into_iter().flatten().collect())
+    }
+
+    /// Returns `None` for a segment that was deleted since the listing.
+    async fn read_manifest(&self, name: String, bytes: u64) -> Result<Option<Segment>, RemoteError> {
+        let Some(text) = RemoteError::optional(self.get(&name).await)? else { return Ok(None) };
+        let segment = Manifest::parse(&text).and_then(|manifest| manifest.segment(bytes));
+        let segment = segment.map_err(|problem| self.damaged(&name, problem))?;
+        if self.name_of(&segment, MANIFEST) != name {
+            return Err(self.damaged(&name, "it describes another segment"));
+        }
+        Ok(Some(segment))
+    }
+}
+
+/// Upload of a segment's batches. One part is sent while the next is collected.
+pub(crate) struct Upload<'a> {
+    bucket: &'a Bucket,
+    name: String,
+    /// Begun with the first full part. A smaller object takes a single request.
+    multipart: Option<Box<dyn MultipartUpload>>,
+    sending: Option<AbortOnDropHandle<object_store::Result<()>>>,
+    part: Vec<Bytes>,
+    part_bytes: usize,
+}
+
+impl<'a> Upload<'a> {
+    pub fn new(bucket: &'a Bucket, segment: &Segment) -> Self {
+        let name = bucket.name_of(segment, LOG);
+        Self { bucket, name, multipart: None, sending: None, part: Vec::new(), part_bytes: 0 }
+    }
+
+    pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), RemoteError> {
+        while !bytes.is_empty() {
+            if self.part_bytes == PART_BYTES {
+                self.send_part().await?;
+            }
+            let piece = bytes.split_to(bytes.len().min(PART_BYTES - self.part_bytes));
+            self.part_bytes += piece.len();
+            self.part.push(piece);
+        }
+        Ok(())
+    }
+
+    fn take_part(&mut self) -> PutPayload {
+        self.part_bytes = 0;
+        self.part.drain(..).collect()
+    }
+
+    async fn wait_for_part(&mut self) -> Result<(), RemoteError> {
+        let Some(sending) = self.sending.take() else { return Ok(()) };
+        self.bucket.timed(async { sending.await? }).await
+    }
+
+    async fn send_part(&mut self) -> Result<(), RemoteError> {
+        self.wait_for_part().await?;
+        let (bucket, part) = (self.bucket, self.take_part());
+        let multipart = match self.multipart.take() {
+            Some(multipart) => multipart,
+            None => bucket.timed(bucket.store.put_multipart(&bucket.path(&self.name)?)).await?,
+        };
+        let sending = self.multipart.insert(multipart).put_part(part);
+        self.sending = Some(AbortOnDropHandle::new(tokio::spawn(sending)));
+        Ok(())
+    }
+
+    pub async fn finish(&mut self) -> Result<(), RemoteError> {
+        if self.multipart.is_none() {
+            let whole = self.take_part();
+            return self.bucket.put(&self.name, whole).await;
+        }
+        self.send_part().await?;
+        self.wait_for_part().await?;
+        if let Some(multipart) = &mut self.multipart {
+            self.bucket.timed(multipart.complete()).await?;
+        }
+        self.multipart = None;
+        Ok(())
+    }
+
+    /// Discards the parts of an unfinished upload, which the store would keep and bill.
+    pub async fn abort(mut self) {
+        self.sending = None;
+        if let Some(multipart) = &mut self.multipart
+            && let Err(error) = self.bucket.timed(multipart.abort()).await
+        {
+            klamm_base::debug!(object = self.name, %error, "cannot abort a multipart upload");
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Start of a follower whose leader has moved its next records to the bucket (Kafka's `TierStateMachine`). It continues
+//! after a remote segment, with that segment's leader epochs and producer state.
+
+use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use kafka_protocol::messages::{BrokerId, OffsetForLeaderEpochRequest, TopicName};
+
+use super::journal::{Journal as _, only};
+use super::segment::Segment;
+use super::tier::key_of;
+use super::{RemoteError, RemoteStorage};
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
+use klamm_client::failure::check;
+use klamm_client::offsets::EARLIEST;
+use klamm_client::text;
+use klamm_log::{Partition, RemoteStart};
+
+/// Special timestamps of ListOffsets.
+const EARLIEST_LOCAL: TimestampMs = -4;
+const EARLIEST_PENDING_UPLOAD: TimestampMs = -6;
+
+pub(crate) struct Follower<'a> {
+    pub storage: &'a RemoteStorage,
+    pub log: &'a Partition,
+    pub leader: NodeId,
+    pub leader_epoch: LeaderEpoch,
+}
+
+impl Follower<'_> {
+    pub async fn start(&self) -> Result<RemoteStart, RemoteError> {
+        let Self { storage, log, .. } = *self;
+        let (offsets, config) = (log.offsets(), storage.host.metadata.broker_config());
+        let mut next = self.offset(EARLIEST_LOCAL).await?;
+        if offsets.log_start == offsets.log_end
+            && config.is_enabled("follower.fetch.last.tiered.offset.enable")
+        {
+            // A leader that does not know this offset, or this request, still has its local records.
+            next = next.max(self.offset(EARLIEST_PENDING_UPLOAD).await.unwrap_or(-1));
+        }
+        let log_start = self.offset(EARLIEST).await?;
+        if next <= log_start {
+            return Ok(RemoteStart { log_start, log_end: log_start, ..RemoteStart::default() });
+        }
+        let view = storage.journal.current_view(key_of(log)).await?;
+        let candidates: Vec<_> = view.copied_after(next - 1).filter(|segment| segment.start < next).collect();
+        for segment in candidates {
+            if self.leader_has(segment).await? {
+                let parsed =
+                    storage.tier.parse_indexes(segment, |files| Ok((files.epochs()?, files.producers()?)));
+                let (epochs, producers) = parsed.await?;
+                return Ok(RemoteStart { log_start, log_end: segment.end, epochs, producers });
+            }
+        }
+        Err(RemoteError::new(format!(
+            "no segment in tiered storage has the leader's record at offset {}",
+            next - 1
+        )))
+    }
+
+    async fn offset(&self, timestamp: TimestampMs) -> Result<Offset, RemoteError> {
+        let wanted = ListOffsetsPartition::default()
+            .with_partition_index(self.log.index())
+            .with_current_leader_epoch(self.leader_epoch)
+            .with_timestamp(timestamp);
+        Ok(self.storage.journal.list_offset(self.leader, self.log.topic(), wanted).await?)
+    }
+
+    /// True if the leader's log has the records of a segment, which it may not after an unclean election.
+    async fn leader_has(&self, segment: &Segment) -> Result<bool, RemoteError> {
+        let Some(epoch) = segment.last_epoch() else { return Ok(false) };
+        let partition = OffsetForLeaderPartition::default()
+            .with_partition(self.log.index())
+            .with_current_leader_epoch(self.leader_epoch)
+            .with_leader_epoch(epoch);
+        let topic = OffsetForLeaderTopic::default()
+            .with_topic(TopicName(text(self.log.topic())))
+            .with_partitions(vec![partition]);
+        let request =
+            OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
+        let found = only(only(self.storage.journal.ask(self.leader, request).await?.topics)?.partitions)?;
+        check(found.error_code, None)?;
+        Ok(found.leader_epoch == epoch && found.end_offset >= segment.end)
+    }
+}

@@ -1,0 +1,519 @@
+//! `__remote_log_metadata`: every broker follows all of its partitions as a client, and leaders append to it.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{
+    BrokerId, CreateTopicsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest, TopicName,
+};
+use tokio::sync::{OnceCell, watch};
+use tokio::time::{sleep, timeout};
+use uuid::Uuid;
+
+use super::record::{self, metadata_partition};
+use super::segment::Event;
+use super::view::View;
+use super::{Host, RemoteError};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs, TopicIdPartition};
+use klamm_client::client_config::ClientConfig;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::{Failure, check, refuse};
+use klamm_client::offsets::{EARLIEST, LATEST};
+use klamm_client::text;
+use klamm_config::{BrokerConfig, ConfigError};
+use klamm_metadata::{Image, TopicImage};
+use klamm_protocol::batch::{BatchBuilder, BatchView, batch_length};
+use klamm_protocol::messages::{Body as _, Request};
+
+pub const TOPIC: &str = "__remote_log_metadata";
+const CLIENT_ID: &str = "klamm-tiered-storage";
+const FETCH_WAIT_MS: i32 = 2_000;
+const FETCH_BYTES: i32 = 1 << 20;
+/// Time for which a broker waits for replicas or for the controller.
+const BROKER_TIMEOUT_MS: i32 = 5_000;
+const REQUEST_TIMEOUT_MS: i64 = 7_000;
+/// Time for which a request is repeated during an election, and for which this broker may lag behind the topic.
+const PATIENCE: Duration = Duration::from_secs(10);
+const RETRY: Duration = Duration::from_millis(200);
+/// Events in one batch, which then stays below the default `max.message.bytes`.
+const BATCH_EVENTS: usize = 200;
+
+pub(crate) type Reply<'a, T> = BoxFuture<'a, Result<T, RemoteError>>;
+
+/// Ordered, durable log of the events of remote segments.
+pub(crate) trait Journal: Send + Sync {
+    /// Identifies the journal, and so the cluster; `None` until it exists.
+    fn id(&self) -> Option<Uuid>;
+
+    /// Returns what this broker has read; `None` until it has reached the end once.
+    fn view(&self, partition: TopicIdPartition) -> Option<View>;
+
+    /// Returns a view with all events that were committed before this call.
+    fn current_view(&self, partition: TopicIdPartition) -> Reply<'_, View>;
+
+    /// Appends events of a partition, and returns a view with them. After an error they may be appended, even later.
+    fn publish(&self, partition: TopicIdPartition, events: Vec<Event>) -> Reply<'_, View>;
+}
+
+/// Settings of the topic, from the keys of Kafka's `TopicBasedRemoteLogMetadataManager`.
+#[derive(Clone, Debug)]
+pub struct TopicSettings {
+    pub partitions: i32,
+    replicas: Option<i16>,
+    min_in_sync: Option<i16>,
+    retention_ms: i64,
+    /// Keys that have no effect, without their prefix.
+    pub unused: Vec<String>,
+}
+
+impl TopicSettings {
+    /// # Errors
+    /// A value is invalid.
+    pub fn of(config: &BrokerConfig) -> Result<Self, ConfigError> {
+        fn take<T: TryFrom<i64>>(
+            keys: &mut BTreeMap<&str, &str>,
+            name: &str,
+            least: i64,
+        ) -> Result<Option<T>, ConfigError> {
+            let key = format!("remote.log.metadata.topic.{name}");
+            let Some(text) = keys.remove(key.as_str()) else { return Ok(None) };
+            let number = text
+                .parse()
+                .ok()
+                .filter(|number| *number >= least)
+                .and_then(|number| T::try_from(number).ok());
+            number
+                .map(Some)
+                .ok_or_else(|| ConfigError::value(&key, text, format!("Value must be at least {least}")))
+        }
+        let mut keys = config.remote_metadata_keys();
+        Ok(Self {
+            partitions: take(&mut keys, "num.partitions", 1)?.unwrap_or(50),
+            replicas: take(&mut keys, "replication.factor", 1)?,
+            min_in_sync: take(&mut keys, "min.isr", 1)?,
+            retention_ms: take(&mut keys, "retention.ms", -1)?.unwrap_or(-1),
+            unused: keys.into_keys().map(str::to_owned).collect(),
+        })
+    }
+
+    /// Returns the replication factor and the configuration for a cluster with this many brokers. An event on which a
+    /// replica relies must outlast a power failure.
+    pub fn for_brokers(&self, brokers: usize) -> (i16, [(&'static str, String); 5]) {
+        let replicas = self.replicas.unwrap_or_else(|| i16::try_from(brokers.clamp(1, 3)).unwrap_or(1));
+        let min_in_sync = self.min_in_sync.unwrap_or(if replicas < 3 { 1 } else { 2 });
+        let configs = [
+            ("cleanup.policy", "delete".to_owned()),
+            ("retention.ms", self.retention_ms.to_string()),
+            ("retention.bytes", "-1".to_owned()),
+            ("flush.messages", "1".to_owned()),
+            ("min.insync.replicas", min_in_sync.to_string()),
+        ];
+        (replicas, configs)
+    }
+}
+
+/// Next record to read in a partition of the topic.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Position {
+    offset: Offset,
+    /// Leader epoch of the last batch.
+    epoch: Option<LeaderEpoch>,
+    /// True once the position has reached the high watermark.
+    is_loaded: bool,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    topic_id: Uuid,
+    positions: HashMap<i32, Position>,
+    views: HashMap<TopicIdPartition, View>,
+    /// Why the last fetch failed.
+    failure: Option<RemoteError>,
+}
+
+/// [`Journal`] in the topic.
+pub(crate) struct TopicJournal {
+    host: Arc<Host>,
+    settings: TopicSettings,
+    /// Clients for requests, and for fetches, which would delay those.
+    clients: OnceCell<[Arc<Cluster>; 2]>,
+    state: watch::Sender<State>,
+}
+
+fn name() -> TopicName {
+    TopicName(text(TOPIC))
+}
+
+pub(crate) fn only<T>(items: impl IntoIterator<Item = T>) -> Result<T, Failure> {
+    items.into_iter().next().ok_or_else(|| Failure::Failed("the response lacks the partition".to_owned()))
+}
+
+impl TopicJournal {
+    pub fn new(host: Arc<Host>, settings: TopicSettings) -> Self {
+        Self { host, settings, clients: OnceCell::new(), state: watch::Sender::default() }
+    }
+
+    async fn clients(&self) -> Result<&[Arc<Cluster>; 2], Failure> {
+        let connect = || async {
+            let config = ClientConfig::new(&BTreeMap::new(), CLIENT_ID)?;
+            let config = ClientConfig { request_timeout_ms: REQUEST_TIMEOUT_MS, ..config };
+            let cluster =
+                Cluster::over(Arc::clone(&self.host.transport), self.host.address.clone(), config).await?;
+            Ok([cluster.with_own_connections(), cluster])
+        };
+        self.clients.get_or_try_init(connect).await
+    }
+
+    /// Returns a client with the principal of this node.
+    pub async fn client(&self) -> Result<&Arc<Cluster>, Failure> {
+        Ok(&self.clients().await?[0])
+    }
+
+    /// Sends a request to a broker.
+    pub async fn ask<R: Request + Send + 'static>(
+        &self,
+        node: NodeId,
+        request: R,
+    ) -> Result<R::Response, Failure> {
+        call(self.client().await?, node, request, R::VERSIONS).await
+    }
+
+    fn topic(&self, image: &Image) -> Result<Arc<TopicImage>, Failure> {
+        let Some(topic) = image.topics.get(TOPIC) else { return refuse(ErrorCode::UnknownTopicOrPartition) };
+        let (count, expected) = (topic.partition_count(), self.settings.partitions);
+        if count != expected {
+            return Err(Failure::Failed(format!(
+                "it has {count} partitions instead of {expected}: set rlmm.config.remote.log.metadata.topic.num.partitions"
+            )));
+        }
+        Ok(Arc::clone(topic))
+    }
+
+    /// Creates the topic unless it exists.
+    pub async fn create(&self) -> Result<(), RemoteError> {
+        let image = self.host.metadata.image();
+        if image.topics.get(TOPIC).is_some() {
+            return Ok(());
+        }
+        let (replicas, configs) = self.settings.for_brokers(image.brokers.len());
+        let unclean = ("unclean.leader.election.enable", "false".to_owned());
+        let config = |(key, value): (&str, String)| {
+            CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(&value)))
+        };
+        let topic = CreatableTopic::default()
+            .with_name(name())
+            .with_num_partitions(self.settings.partitions)
+            .with_replication_factor(replicas)
+            .with_configs(configs.into_iter().chain([unclean]).map(config).collect());
+        let request =
+            CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(BROKER_TIMEOUT_MS);
+        let creating = async {
+            let created = only(self.client().await?.ask(request).await?.topics)?;
+            let exists = created.error_code == ErrorCode::TopicAlreadyExists.code();
+            if exists { Ok(()) } else { check(created.error_code, created.error_message.as_deref()) }
+        };
+        creating.await.map_err(|failure| failed("create", failure))
+    }
+
+    /// Returns the views of the partitions whose events are in a partition that this broker leads.
+    pub fn views_led_here(&self, image: &Image) -> Vec<(TopicIdPartition, View)> {
+        let Ok(topic) = self.topic(image) else { return Vec::new() };
+        let is_led = |key: &TopicIdPartition| {
+            let partition = topic.partition(self.index(*key));
+            partition.is_some_and(|partition| partition.leader == self.host.metadata.node_id())
+        };
+        let keys: Vec<_> = self.state.borrow().views.keys().copied().filter(is_led).collect();
+        keys.into_iter().filter_map(|key| Some((key, self.view(key)?))).collect()
+    }
+
+    fn index(&self, partition: TopicIdPartition) -> i32 {
+        metadata_partition(partition, self.settings.partitions)
+    }
+
+    /// Follows the topic from when it exists. Never returns.
+    pub async fn follow(&self) {
+        let (mut followed, mut fetches) = (BTreeSet::new(), FuturesUnordered::new());
+        loop {
+            let new_leader = |image: &Image| {
+                let topic = self.topic(image).ok()?;
+                let mut leaders = topic.partitions().map(|(_, partition)| partition.leader);
+                leaders.find(|leader| *leader >= 0 && !followed.contains(leader))
+            };
+            let Host { metadata, clock, .. } = &*self.host;
+            if let Some(leader) = new_leader(&metadata.image()) {
+                followed.insert(leader);
+                fetches.push(self.follow_leader(leader));
+                continue;
+            }
+            let ended = tokio::select! {
+                Some(leader) = fetches.next() => Some(leader),
+                _ = metadata.wait_until(clock, i64::from(i32::MAX), |image| new_leader(image).is_some()) => None,
+            };
+            followed.retain(|leader| Some(*leader) != ended);
+        }
+    }
+
+    /// Fetches from a broker for as long as it leads partitions of the topic.
+    async fn follow_leader(&self, leader: NodeId) -> NodeId {
+        while let Ok(topic) = self.topic(&self.host.metadata.image()) {
+            let led = topic.partitions().filter(|(_, partition)| partition.leader == leader);
+            let led: Vec<_> = led.map(|(index, partition)| (index, partition.leader_epoch)).collect();
+            if led.is_empty() {
+                break;
+            }
+            if let Err(failure) = self.fetch(topic.id, leader, &led).await {
+                self.state.send_modify(|state| state.failure = Some(failed("read", failure)));
+                sleep(RETRY).await;
+            }
+        }
+        leader
+    }
+
+    async fn fetch(&self, topic_id: Uuid, leader: NodeId, led: &[(i32, LeaderEpoch)]) -> Result<(), Failure> {
+        self.state.send_if_modified(|state| {
+            let is_new = state.topic_id != topic_id;
+            if is_new {
+                *state = State { topic_id, ..State::default() };
+            }
+            is_new
+        });
+        let asked = self.state.borrow().positions.clone();
+        let position = |index: i32| asked.get(&index).copied().unwrap_or_default();
+        let wanted = led.iter().map(|(index, leader_epoch)| {
+            FetchPartition::default()
+                .with_partition(*index)
+                .with_current_leader_epoch(*leader_epoch)
+                .with_fetch_offset(position(*index).offset)
+                .with_last_fetched_epoch(position(*index).epoch.unwrap_or(-1))
+                .with_partition_max_bytes(FETCH_BYTES)
+        });
+        let is_loaded = led.iter().all(|(index, _)| position(*index).is_loaded);
+        let wanted = FetchTopic::default().with_topic_id(topic_id).with_partitions(wanted.collect());
+        let request = FetchRequest::default()
+            .with_replica_id(BrokerId(-1))
+            .with_max_wait_ms(if is_loaded { FETCH_WAIT_MS } else { 0 })
+            .with_min_bytes(1)
+            .with_max_bytes(FETCH_BYTES)
+            .with_session_epoch(-1)
+            .with_topics(vec![wanted]);
+        let response = call(&self.clients().await?[1], leader, request, FetchRequest::VERSIONS).await?;
+        check(response.error_code, None)?;
+        let mut result = Ok(());
+        for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
+            let asked = position(data.partition_index);
+            result = self.apply(topic_id, leader, asked, data).await.and(result);
+        }
+        result
+    }
+
+    async fn apply(
+        &self,
+        topic_id: Uuid,
+        leader: NodeId,
+        asked: Position,
+        data: PartitionData,
+    ) -> Result<(), Failure> {
+        let index = data.partition_index;
+        let is_lost =
+            data.error_code == ErrorCode::OffsetOutOfRange.code() || data.diverging_epoch.epoch >= 0;
+        let (events, position) = if is_lost {
+            let offset = self.offset(leader, index, EARLIEST).await?;
+            klamm_base::warn!(
+                partition = index,
+                offset,
+                "{TOPIC} has lost records, reading it from its start"
+            );
+            (Vec::new(), Position { offset, ..Position::default() })
+        } else {
+            check(data.error_code, None)?;
+            let (events, position) = parse(data.records.unwrap_or_default(), asked)?;
+            (
+                events,
+                Position { is_loaded: asked.is_loaded || position.offset >= data.high_watermark, ..position },
+            )
+        };
+        self.state.send_if_modified(|state| {
+            // During an election, two brokers are asked.
+            let is_current = state.topic_id == topic_id
+                && state.positions.get(&index).copied().unwrap_or_default() == asked;
+            if is_current {
+                if is_lost {
+                    state.views.retain(|key, _| self.index(*key) != index);
+                }
+                events
+                    .into_iter()
+                    .for_each(|event| state.views.entry(event.partition()).or_default().apply(event));
+                state.positions.insert(index, position);
+            }
+            is_current && position != asked
+        });
+        Ok(())
+    }
+
+    async fn offset(&self, leader: NodeId, index: i32, timestamp: TimestampMs) -> Result<Offset, Failure> {
+        let wanted = ListOffsetsPartition::default().with_partition_index(index).with_timestamp(timestamp);
+        self.list_offset(leader, TOPIC, wanted).await
+    }
+
+    /// Asks the leader of any partition for an offset.
+    pub async fn list_offset(
+        &self,
+        leader: NodeId,
+        topic: &str,
+        wanted: ListOffsetsPartition,
+    ) -> Result<Offset, Failure> {
+        let topic =
+            ListOffsetsTopic::default().with_name(TopicName(text(topic))).with_partitions(vec![wanted]);
+        let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
+        let found = only(only(self.ask(leader, request).await?.topics)?.partitions)?;
+        check(found.error_code, None).map(|()| found.offset)
+    }
+
+    /// Returns the offset after the batch.
+    async fn append(
+        &self,
+        topic_id: Uuid,
+        leader: NodeId,
+        index: i32,
+        batch: Bytes,
+    ) -> Result<Offset, Failure> {
+        let count = BatchView::trusted(batch.clone()).record_count();
+        let data = PartitionProduceData::default().with_index(index).with_records(Some(batch));
+        let data = TopicProduceData::default()
+            .with_name(name())
+            .with_topic_id(topic_id)
+            .with_partition_data(vec![data]);
+        let request = ProduceRequest::default()
+            .with_acks(-1)
+            .with_timeout_ms(BROKER_TIMEOUT_MS)
+            .with_topic_data(vec![data]);
+        let answer = only(only(self.ask(leader, request).await?.responses)?.partition_responses)?;
+        check(answer.error_code, answer.error_message.as_deref())
+            .map(|()| answer.base_offset + i64::from(count))
+    }
+
+    /// Repeats a request to the leader of a partition of the topic, and then reads up to the offset that it returns.
+    async fn up_to<F: Future<Output = Result<Offset, Failure>>>(
+        &self,
+        purpose: &str,
+        partition: TopicIdPartition,
+        request: impl Fn(Uuid, NodeId, i32) -> F,
+    ) -> Result<View, RemoteError> {
+        let (index, began) = (self.index(partition), tokio::time::Instant::now());
+        let (topic_id, end) = loop {
+            let attempt = async {
+                let topic = self.topic(&self.host.metadata.image())?;
+                let leader = topic.partition(index).map_or(-1, |partition| partition.leader);
+                Ok::<_, Failure>((topic.id, request(topic.id, leader, index).await?))
+            };
+            match attempt.await {
+                Err(failure) if failure.is_retriable() && began.elapsed() < PATIENCE => sleep(RETRY).await,
+                result => break result.map_err(|failure| failed(purpose, failure))?,
+            }
+        };
+        let has_read = |state: &State| {
+            let position = state.positions.get(&index).filter(|_| state.topic_id == topic_id);
+            position.is_some_and(|position| position.is_loaded && position.offset >= end)
+        };
+        let mut state = self.state.subscribe();
+        if let Ok(Ok(state)) = timeout(PATIENCE, state.wait_for(has_read)).await {
+            return Ok(state.views.get(&partition).cloned().unwrap_or_default());
+        }
+        let failure = self.state.borrow().failure.clone();
+        Err(failure.unwrap_or_else(|| RemoteError::new(format!("this broker is still loading {TOPIC}"))))
+    }
+}
+
+impl Journal for TopicJournal {
+    fn id(&self) -> Option<Uuid> {
+        self.host.metadata.image().topics.get(TOPIC).map(|topic| topic.id)
+    }
+
+    fn view(&self, partition: TopicIdPartition) -> Option<View> {
+        let (id, state) = (self.id()?, self.state.borrow());
+        let is_loaded = state.topic_id == id && state.positions.get(&self.index(partition))?.is_loaded;
+        is_loaded.then(|| state.views.get(&partition).cloned().unwrap_or_default())
+    }
+
+    fn current_view(&self, partition: TopicIdPartition) -> Reply<'_, View> {
+        Box::pin(self.up_to("read", partition, |_, leader, index| self.offset(leader, index, LATEST)))
+    }
+
+    fn publish(&self, partition: TopicIdPartition, events: Vec<Event>) -> Reply<'_, View> {
+        Box::pin(async move {
+            let mut view = None;
+            for events in events.chunks(BATCH_EVENTS) {
+                let mut batch = BatchBuilder::new();
+                for event in events {
+                    let value = record::encode(event).map_err(|error| RemoteError::new(error.to_string()))?;
+                    batch = batch.record(self.host.logs.clock().now_ms(), None, Some(&value));
+                }
+                let batch = batch.build();
+                let append = |topic_id, leader, index| self.append(topic_id, leader, index, batch.clone());
+                view = Some(self.up_to("write to", partition, append).await?);
+            }
+            match view {
+                Some(view) => Ok(view),
+                None => self.current_view(partition).await,
+            }
+        })
+    }
+}
+
+async fn call<R: Request + Send + 'static>(
+    cluster: &Cluster,
+    node: NodeId,
+    request: R,
+    versions: RangeInclusive<i16>,
+) -> Result<R::Response, Failure> {
+    let result = match cluster.peer(node) {
+        Ok(peer) => cluster.call_in(&peer, request, versions).await,
+        Err(_) => refuse(ErrorCode::LeaderNotAvailable),
+    };
+    if result.is_err() {
+        // Refreshes the addresses of the brokers for the next attempt.
+        let _ = cluster.metadata(Some(Vec::new()), false).await;
+    }
+    result
+}
+
+fn failed(purpose: &str, failure: Failure) -> RemoteError {
+    RemoteError::new(format!("cannot {purpose} topic {TOPIC}: {}", RemoteError::from(failure)))
+}
+
+/// Returns the events from a position on, and the position after them.
+fn parse(mut records: Bytes, mut position: Position) -> Result<(Vec<Event>, Position), Failure> {
+    let corrupt = |error: klamm_protocol::batch::BatchError| Failure::Failed(error.to_string());
+    let mut events = Vec::new();
+    // The last batch may be cut off.
+    while let Some(length) = batch_length(&records).map_err(corrupt)? {
+        let batch = BatchView::first(&records.split_to(length)).map_err(corrupt)?;
+        if !batch.crc_matches() {
+            return refuse(ErrorCode::CorruptMessage);
+        }
+        for found in batch.records().map_err(corrupt)?.filter(|_| !batch.is_control()) {
+            let found = found.map_err(corrupt)?;
+            let Some(value) = found.value.filter(|_| found.offset >= position.offset) else { continue };
+            // A copy, so that a segment's custom metadata does not keep the response in memory.
+            match record::decode(Bytes::copy_from_slice(&value)) {
+                Ok(event) => events.extend(event),
+                Err(error) => {
+                    klamm_base::warn!(offset = found.offset, error, "skipping an invalid record of {TOPIC}")
+                }
+            }
+        }
+        (position.offset, position.epoch) = (batch.last_offset() + 1, Some(batch.leader_epoch()));
+    }
+    Ok((events, position))
+}

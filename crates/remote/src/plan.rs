@@ -1,0 +1,206 @@
+//! Decides what a replica of a tiered partition copies and deletes.
+//!
+//! These rules keep every record readable, whichever replica leads next, and whatever a former leader still does:
+//! - Only stable records are copied, so every copy is right for every later leader.
+//! - A replica deletes local records only up to the end of a chain of copied segments that begins at the log start.
+//! - A copied segment is deleted only after the log start has passed it.
+//! - An incomplete segment is deleted only when others have its records, as it may yet be completed and relied on.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::segment::{Segment, State};
+use super::view::View;
+use klamm_base::types::{NodeId, Offset, TimestampMs};
+use klamm_config::TopicConfig;
+use klamm_log::{LocalSegment, TierState};
+
+/// Age at which another broker's incomplete copy is deleted. Objects that it wrote after the deletion would stay forever.
+pub const ABANDONED_MS: i64 = 600_000;
+
+/// Limits by age and size. `None` is no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Limits {
+    pub ms: Option<i64>,
+    pub bytes: Option<u64>,
+}
+
+impl Limits {
+    fn of(ms: i64, bytes: i64) -> Self {
+        Self { ms: (ms >= 0).then_some(ms), bytes: u64::try_from(bytes).ok() }
+    }
+}
+
+/// Configuration of a tiered topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Policy {
+    /// False with `remote.log.copy.disable`.
+    pub copies: bool,
+    /// Retention of both tiers together.
+    pub total: Limits,
+    pub local: Limits,
+    /// A closed segment is copied at this age, or with this many bytes after it.
+    pub lag: Limits,
+}
+
+impl From<&TopicConfig> for Policy {
+    fn from(config: &TopicConfig) -> Self {
+        let (local_ms, local_bytes) =
+            (config.effective_local_retention_ms(), config.effective_local_retention_bytes());
+        let or_local = |lag: i64, local: i64| if lag < 0 { local } else { lag };
+        let total = Limits::of(config.retention_ms, config.retention_bytes);
+        Self {
+            copies: !config.remote_log_copy_disable,
+            total: if config.deletes() { total } else { Limits::default() },
+            local: Limits::of(local_ms, local_bytes),
+            lag: Limits::of(
+                or_local(config.remote_copy_lag_ms, local_ms),
+                or_local(config.remote_copy_lag_bytes, local_bytes),
+            ),
+        }
+    }
+}
+
+/// What a replica knows.
+#[derive(Clone, Copy, Debug)]
+pub struct Situation<'a> {
+    pub log: &'a TierState,
+    pub view: &'a View,
+    pub policy: Policy,
+    pub is_leader: bool,
+    pub node: NodeId,
+    pub now_ms: TimestampMs,
+    /// Incomplete segment that this process will try to copy again.
+    pub pending: Option<Uuid>,
+}
+
+/// Next steps of a replica. It plans again after each one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// End of the chain of copied segments, if there is one.
+    pub copied_end: Option<Offset>,
+    /// Records that are neither local nor in a known segment. Nothing is copied or deleted locally meanwhile.
+    pub missing: Option<Range<Offset>>,
+    /// New log start offset.
+    pub expire_before: Option<Offset>,
+    /// Start of the active segment, which retention wants to be closed.
+    pub roll: Option<Offset>,
+    /// Consecutive remote segments whose local records can be deleted.
+    pub release: Vec<Arc<Segment>>,
+    /// Local segment to copy, and the offset in it from which on.
+    pub copy: Option<(LocalSegment, Offset)>,
+    /// Remote segments to delete, once the log start is on disk.
+    pub delete: Vec<Arc<Segment>>,
+    /// Closed local segments that are not copied.
+    pub uncopied: Vec<LocalSegment>,
+}
+
+/// Plans the next steps.
+pub fn plan(situation: &Situation<'_>) -> Plan {
+    let Situation { log, view, policy, is_leader, now_ms, .. } = *situation;
+    let (log_start, high_watermark) = (log.offsets.log_start, log.offsets.high_watermark);
+    let chain: Vec<&Arc<Segment>> = view.chain(log_start, &log.epochs, high_watermark).collect();
+    let copied_end = chain.last().map(|segment| segment.end);
+    let covered = copied_end.unwrap_or(log_start);
+    let (closed, active) = log.segments.split_at(log.segments.len().saturating_sub(1));
+    let mut plan = Plan { copied_end, ..Plan::default() };
+    plan.uncopied.extend(closed.iter().filter(|segment| segment.end > covered));
+    if is_leader {
+        plan.delete.extend(view.all().filter(|segment| is_garbage(segment, situation, covered)).cloned());
+    }
+    if covered < log.local_start {
+        let later = view.copied_after(covered).filter(|segment| segment.matches(&log.epochs, high_watermark));
+        let next = later.map(|segment| segment.start).fold(log.local_start, Offset::min);
+        // A former leader has deleted these segments, and this replica did not learn of its log start.
+        if view.deleted_end() > covered {
+            plan.expire_before = is_leader.then_some(next.min(view.deleted_end()));
+        } else {
+            plan.missing = Some(covered..next);
+        }
+        return plan;
+    }
+    let expired = if is_leader { expired_end(situation, &chain) } else { None };
+    let local = log.segments.iter().copied();
+    let unwanted = exceeding_end(local.clone(), local, policy.local, now_ms).filter(|_| policy.copies);
+    let active = active.first().filter(|active| active.bytes > 0 && active.end <= high_watermark);
+    plan.roll = active.map(|active| active.start).filter(|start| expired.max(unwanted) > Some(*start));
+    let closed_end = log.segments.last().map_or(log_start, |active| active.start).max(covered);
+    plan.expire_before =
+        expired.map(|end| end.min(closed_end)).filter(|end| *end > log_start && *end <= high_watermark);
+    // An open transaction keeps its records local, as a truncation may need them to find its start.
+    let releasable = log.local_start + 1..=unwanted.unwrap_or(0).min(log.offsets.last_stable);
+    plan.release.extend(chain.into_iter().filter(|segment| releasable.contains(&segment.end)).cloned());
+    if is_leader && policy.copies && !log.epochs.is_empty() {
+        let next = plan.uncopied.first().filter(|next| next.end <= log.offsets.last_stable);
+        plan.copy = next.filter(|next| is_due(next, situation)).map(|next| (*next, next.start.max(covered)));
+    }
+    plan
+}
+
+fn is_garbage(segment: &Segment, situation: &Situation<'_>, covered: Offset) -> bool {
+    match segment.state {
+        State::Copying if situation.pending == Some(segment.id) => {
+            segment.end <= situation.log.offsets.log_start
+        }
+        State::Copying => is_abandoned(segment, situation.node, situation.now_ms) && segment.end <= covered,
+        State::Copied => segment.end <= situation.log.offsets.log_start,
+        State::Deleting | State::Deleted => true,
+    }
+}
+
+/// True if no broker is expected to write the objects of this segment any more. This node has no copy in progress while
+/// it plans.
+pub fn is_abandoned(segment: &Segment, node: NodeId, now_ms: TimestampMs) -> bool {
+    segment.state != State::Copying
+        || segment.broker == node
+        || now_ms.saturating_sub(segment.began_ms) >= ABANDONED_MS
+}
+
+/// Returns the end of the segments that exceed the total retention. Uncopied ones stay, unless copying is disabled.
+fn expired_end(situation: &Situation<'_>, chain: &[&Arc<Segment>]) -> Option<Offset> {
+    let Situation { log, policy, now_ms, .. } = *situation;
+    let mut covered = Offset::MIN;
+    let mut sized = |segment: &Segment| {
+        // Each byte counts once, so an overlap is taken off in proportion.
+        let start = segment.start.max(std::mem::replace(&mut covered, segment.end));
+        let (own, all) = (segment.end.abs_diff(start), segment.end.abs_diff(segment.start));
+        let bytes = u64::try_from(u128::from(segment.bytes) * u128::from(own) / u128::from(all)).unwrap_or(0);
+        LocalSegment { start, end: segment.end, bytes, largest_timestamp: segment.max_timestamp }
+    };
+    let mut all: Vec<LocalSegment> = chain.iter().map(|segment| sized(segment)).collect();
+    let only_local = log.segments.iter().filter(|segment| segment.end > covered);
+    all.extend(only_local.map(|segment| LocalSegment {
+        bytes: if segment.start < covered { 0 } else { segment.bytes },
+        ..*segment
+    }));
+    let expirable = if policy.copies { chain.len() } else { all.len() };
+    exceeding_end(all.iter().copied().take(expirable), all.iter().copied(), policy.total, now_ms)
+}
+
+/// Returns the end of the first `candidates` that are too old, or without which `all` is not below the size limit.
+fn exceeding_end(
+    candidates: impl Iterator<Item = LocalSegment>,
+    all: impl Iterator<Item = LocalSegment>,
+    limits: Limits,
+    now_ms: TimestampMs,
+) -> Option<Offset> {
+    let mut left: u64 = all.map(|segment| segment.bytes).sum();
+    let exceeds = |segment: &LocalSegment| {
+        let is_full = limits.bytes.is_some_and(|bytes| left > bytes);
+        left -= segment.bytes;
+        (is_full && limits.bytes.is_some_and(|bytes| left >= bytes))
+            || limits.ms.is_some_and(|ms| now_ms.saturating_sub(segment.largest_timestamp) > ms)
+    };
+    candidates.take_while(exceeds).last().map(|segment| segment.end)
+}
+
+/// True if a segment's copy is not delayed any more (KIP-1241).
+fn is_due(segment: &LocalSegment, situation: &Situation<'_>) -> bool {
+    let Limits { ms, bytes } = situation.policy.lag;
+    let age_ms = situation.now_ms.saturating_sub(segment.largest_timestamp);
+    let newer = situation.log.segments.iter().filter(|other| other.start >= segment.end);
+    ms.is_some_and(|ms| !(0..ms).contains(&age_ms))
+        || bytes.is_some_and(|bytes| newer.map(|other| other.bytes).sum::<u64>() >= bytes)
+}

@@ -1,0 +1,72 @@
+//! Reads of records in the bucket.
+//!
+//! A fetch never waits for the bucket itself. It takes batches from a downloaded window, or starts a download and is woken
+//! by its end. So a download outlives a fetch that times out, and local partitions in the same fetch are not delayed.
+//!
+//! - `download`: gets batches from the bucket, and searches them by timestamp;
+//! - `windows`: the downloads in memory, within one budget.
+
+mod download;
+mod windows;
+
+use std::sync::Arc;
+
+use super::RemoteStorage;
+use super::metrics::Counter;
+use super::tier::key_of;
+use klamm_base::error::ApiError;
+use klamm_base::types::Offset;
+use klamm_log::{Partition, Read};
+
+pub(crate) use download::Reader;
+pub(crate) use windows::{Download, Wanted, Window, Windows};
+
+/// Shortest time until a failed download is reported, so that consumers do not retry in a busy loop.
+const FAILURE_MS: i64 = 250;
+
+impl RemoteStorage {
+    pub(crate) fn read_window(
+        self: Arc<Self>,
+        log: &Partition,
+        offset: Offset,
+        max_bytes: usize,
+        at_least_one_batch: bool,
+        read: &mut Read,
+    ) -> Result<(), ApiError> {
+        let (partition, generation, local_start) = (log.id(), log.generation(), log.local_start());
+        let wanted = Wanted { partition, generation, offset, local_start, max_bytes, at_least_one_batch };
+        let download = self.windows.lock().read(&wanted, self.host.clock.steady_ms(), read)?;
+        if let Some(download) = download {
+            let (key, stopping) = (key_of(log), self.host.stopping.clone());
+            let (tasks, runtime) = (self.host.tasks.clone(), self.runtime.clone());
+            let downloading = async move {
+                match self.host.logs.get(key.topic_id, key.partition) {
+                    Some(log) => Box::pin(self.download(&log, download)).await,
+                    None => self.windows.lock().finish(download.number, Ok(Window::default())),
+                }
+            };
+            tasks.spawn_on(stopping.run_until_cancelled_owned(downloading), &runtime);
+        }
+        Ok(())
+    }
+
+    async fn download(&self, log: &Arc<Partition>, download: Download) {
+        let (tier, began_ms) = (&self.tier, self.host.clock.steady_ms());
+        tier.throttle(&tier.fetch_quota).await;
+        let window =
+            async { Reader::new(tier, log).await?.window(download.offset, download.bytes).await }.await;
+        let window =
+            tier.metrics.attempt(log.topic(), [Counter::FetchRequests, Counter::FetchErrors], window);
+        if let Err(error) = &window {
+            // Retention may have deleted the segment meanwhile.
+            if log.is_remote(download.offset) && tier.metrics.should_log("read", began_ms) {
+                klamm_base::warn!(partition = log.name(), offset = download.offset, %error, "cannot read from tiered storage");
+            }
+            // The next round may find the segment.
+            self.wake.notify_one();
+            self.host.clock.sleep_until(began_ms + FAILURE_MS).await;
+        }
+        self.windows.lock().finish(download.number, window.map_err(ApiError::from));
+        log.notify_readers();
+    }
+}

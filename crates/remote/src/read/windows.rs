@@ -1,0 +1,209 @@
+//! Downloaded batches in memory. Decides what to download and what to evict, without IO.
+//!
+//! A download is only as large as the fetch that needs it, so that many partitions fit into the budget. While there is
+//! room, a consumer that reads on gets the next window in advance. No window is evicted before its reader had time to come.
+
+use bytes::Bytes;
+
+use klamm_base::error::ApiError;
+use klamm_base::types::{Offset, PartitionId};
+use klamm_log::{AbortedTransaction, Read};
+use klamm_protocol::batch::BatchView;
+
+/// Memory of all windows together.
+const BUDGET_BYTES: usize = 24 << 20;
+const WINDOW_BYTES_MIN: usize = 256 << 10;
+const WINDOW_BYTES_MAX: usize = 4 << 20;
+/// Time after which a window is given up that nobody has asked for.
+const IDLE_MS: i64 = 5_000;
+
+/// Consecutive batches of a log.
+#[derive(Debug, Default)]
+pub(crate) struct Window {
+    pub batches: Bytes,
+    /// Offset after the last batch.
+    pub end: Offset,
+    /// Offset up to which `aborted` is complete.
+    pub stable_end: Offset,
+    pub aborted: Vec<AbortedTransaction>,
+}
+
+/// Read of a fetch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Wanted {
+    pub partition: PartitionId,
+    /// Windows from before a truncation are invalid.
+    pub generation: u32,
+    pub offset: Offset,
+    pub local_start: Offset,
+    pub max_bytes: usize,
+    pub at_least_one_batch: bool,
+}
+
+/// Download that the caller has to make, and to report with [`Windows::finish`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Download {
+    pub number: u64,
+    pub offset: Offset,
+    pub bytes: usize,
+}
+
+/// How far a window has been read. Later stages are evicted first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Use {
+    /// A fetch waits for it.
+    Awaited,
+    /// It was downloaded in advance, or read in part.
+    Optional,
+    Finished,
+}
+
+#[derive(Debug)]
+struct Slot {
+    log: (PartitionId, u32),
+    download: Download,
+    /// `None` during the download.
+    window: Option<Result<Window, ApiError>>,
+    stage: Use,
+    /// `None` from the end of the download until the next look at the clock.
+    used_ms: Option<i64>,
+}
+
+impl Slot {
+    fn bytes(&self) -> usize {
+        let window = self.window.as_ref().and_then(|window| window.as_ref().ok());
+        window.map_or(self.download.bytes, |window| window.batches.len().max(WINDOW_BYTES_MIN))
+    }
+
+    fn has(&self, offset: Offset, is_committed: bool) -> bool {
+        match &self.window {
+            Some(Ok(window)) => {
+                (self.download.offset..if is_committed { window.stable_end } else { window.end })
+                    .contains(&offset)
+            }
+            Some(Err(_)) | None => offset == self.download.offset,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Windows {
+    slots: Vec<Slot>,
+    downloads: u64,
+}
+
+impl Windows {
+    /// Fills `read` if a window has the offset. Returns a download to start, for this read or the next.
+    ///
+    /// # Errors
+    /// That of the last download from this offset, once.
+    pub fn read(
+        &mut self,
+        wanted: &Wanted,
+        now_ms: i64,
+        read: &mut Read,
+    ) -> Result<Option<Download>, ApiError> {
+        self.expire(now_ms);
+        let (log, is_committed) = ((wanted.partition, wanted.generation), read.aborted.is_some());
+        let find = |slots: &[Slot], offset| {
+            slots.iter().position(|slot| slot.log == log && slot.has(offset, is_committed))
+        };
+        let Some(index) = find(&self.slots, wanted.offset) else {
+            let bytes = wanted.max_bytes.clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX);
+            return Ok(self.reserve(log, wanted.offset, bytes, Use::Awaited));
+        };
+        let slot = &mut self.slots[index];
+        slot.used_ms = Some(now_ms);
+        let window = match &slot.window {
+            Some(Ok(window)) => window,
+            Some(Err(error)) => {
+                let error = error.clone();
+                self.slots.swap_remove(index);
+                return Err(error);
+            }
+            None => {
+                slot.stage = Use::Awaited;
+                return Ok(None);
+            }
+        };
+        let (end, Some(next)) = (window.end, take(window, wanted, read)) else { return Ok(None) };
+        slot.stage = if next == end { Use::Finished } else { Use::Optional };
+        // A client that takes one batch looks up a record, and does not read on.
+        let reads_on = wanted.max_bytes >= WINDOW_BYTES_MIN || next == end;
+        let needed: usize =
+            self.slots.iter().filter(|slot| slot.stage != Use::Finished).map(Slot::bytes).sum();
+        if reads_on
+            && end < wanted.local_start
+            && needed <= BUDGET_BYTES / 2
+            && find(&self.slots, end).is_none()
+        {
+            return Ok(self.reserve(log, end, WINDOW_BYTES_MAX, Use::Optional));
+        }
+        Ok(None)
+    }
+
+    /// Makes room for a download; `None` if all windows are awaited.
+    fn reserve(
+        &mut self,
+        log: (PartitionId, u32),
+        offset: Offset,
+        bytes: usize,
+        stage: Use,
+    ) -> Option<Download> {
+        while self.slots.iter().map(Slot::bytes).sum::<usize>() + bytes > BUDGET_BYTES {
+            let evictable =
+                self.slots.iter().enumerate().filter(|(_, slot)| slot.window.is_some() && slot.stage > stage);
+            let (index, _) =
+                evictable.max_by_key(|(_, slot)| (slot.stage, std::cmp::Reverse(slot.used_ms)))?;
+            self.slots.swap_remove(index);
+        }
+        self.downloads += 1;
+        let download = Download { number: self.downloads, offset, bytes };
+        self.slots.push(Slot { log, download, window: None, stage, used_ms: None });
+        Some(download)
+    }
+
+    pub fn finish(&mut self, number: u64, window: Result<Window, ApiError>) {
+        if let Some(slot) = self.slots.iter_mut().find(|slot| slot.download.number == number) {
+            (slot.window, slot.used_ms) = (Some(window), None);
+        }
+    }
+
+    /// Frees the windows that nobody has asked for lately.
+    pub fn expire(&mut self, now_ms: i64) {
+        self.slots.retain_mut(|slot| {
+            slot.window.is_none() || now_ms - *slot.used_ms.get_or_insert(now_ms) < IDLE_MS
+        });
+    }
+
+    /// Returns the number of downloads in progress.
+    pub fn downloading(&self) -> usize {
+        self.slots.iter().filter(|slot| slot.window.is_none()).count()
+    }
+}
+
+/// Takes the batches that fit. Returns the offset after them; `None` if none fits.
+fn take(window: &Window, wanted: &Wanted, read: &mut Read) -> Option<Offset> {
+    let end = if read.aborted.is_some() { window.stable_end } else { window.end };
+    let (mut chosen, mut next) = (0..0, None);
+    for batch in BatchView::all(&window.batches).map_while(Result::ok) {
+        if batch.last_offset() < wanted.offset {
+            chosen = chosen.end + batch.len()..chosen.end + batch.len();
+            continue;
+        }
+        let fits =
+            chosen.len() + batch.len() <= wanted.max_bytes || (next.is_none() && wanted.at_least_one_batch);
+        if !fits || batch.last_offset() >= end {
+            break;
+        }
+        (chosen.end, next) = (chosen.end + batch.len(), Some(batch.last_offset() + 1));
+    }
+    let next = next?;
+    read.batches.push(window.batches.slice(chosen));
+    if let Some(aborted) = &mut read.aborted {
+        let within =
+            window.aborted.iter().filter(|one| one.last_offset >= wanted.offset && one.first_offset < next);
+        aborted.extend(within.map(|one| (one.producer_id, one.first_offset)));
+    }
+    Some(next)
+}

@@ -1,0 +1,181 @@
+//! Carries out the plans of one replica.
+
+use std::sync::Arc;
+
+use tokio::task::spawn_blocking;
+
+use super::RemoteError;
+use super::copy::{Attempt, SegmentCopy};
+use super::metrics::Counter;
+use super::plan::{Plan, Policy, Situation, is_abandoned, plan};
+use super::segment::{Event, Segment, State};
+use super::tier::{Tier, key_of};
+use super::view::View;
+use klamm_base::types::{TimestampMs, TopicIdPartition};
+use klamm_log::{Ops, Partition, TierState};
+use klamm_storage::Durability;
+
+/// Segments that one step confirms or deletes, so that the other steps get their turn.
+const STEP_SEGMENTS: usize = 64;
+
+/// One round of a tiered replica: steps until nothing is left to do.
+pub(crate) struct Round<'a> {
+    pub tier: &'a Tier,
+    pub log: &'a Arc<Partition>,
+    /// Time for retention at the start of the round.
+    pub now_ms: TimestampMs,
+    /// `producer.id.expiration.ms`.
+    pub producer_expiration_ms: i64,
+}
+
+/// Kinds of steps that need the bucket. One that fails waits for the next round, and the others go on.
+#[derive(Default)]
+struct Failures {
+    release: Option<RemoteError>,
+    delete: Option<RemoteError>,
+    copy: Option<RemoteError>,
+}
+
+impl Round<'_> {
+    pub async fn run(&self, attempt: &mut Attempt) -> Result<(), RemoteError> {
+        let Self { tier, log, producer_expiration_ms, .. } = *self;
+        let began_ms = tier.clock().steady_ms();
+        let mut view = tier.view(key_of(log)).await?;
+        let (mut failures, mut is_current, mut may_roll) = (Failures::default(), false, true);
+        while log.config().remote_storage_enable {
+            let (state, is_leader) = (log.tier_state(), log.is_leader());
+            if !log.is_generation(state.generation) {
+                break;
+            }
+            let plan = plan(&Situation {
+                log: &state,
+                view: &view,
+                policy: Policy::from(&*log.config()),
+                is_leader,
+                node: tier.node,
+                now_ms: self.now_ms + (tier.clock().steady_ms() - began_ms),
+                pending: attempt.pending.as_ref().map(|(segment, _)| segment.id),
+            });
+            if plan.copied_end.is_some() {
+                log.set_copied_end(plan.copied_end, state.generation);
+            }
+            tier.metrics.observe(log.topic(), key_of(log), is_leader.then_some((&plan, &view)));
+            let needs_current = is_leader && (plan.copy.is_some() || plan.missing.is_some());
+            if needs_current && !is_current {
+                // A former leader may have copied more.
+                (view, is_current) = (tier.journal.current_view(key_of(log)).await?, true);
+            } else if let Some(start) = plan.roll.filter(|_| std::mem::take(&mut may_roll)) {
+                log.roll_segment(start, state.generation);
+            } else if let Some(before) = plan.expire_before {
+                klamm_base::info!(partition = log.name(), log_start = before, "retention deleted records");
+                let log = Arc::clone(log);
+                spawn_blocking(move || log.expire_before(before, state.generation)).await?;
+            } else if plan.missing.is_some() && is_leader {
+                view = self.adopt(&state, &plan, &view).await?;
+            } else {
+                let mut is_idle = true;
+                if !plan.release.is_empty() && failures.release.is_none() {
+                    (failures.release, is_idle) = (self.release(&state, &plan.release).await.err(), false);
+                }
+                if !plan.delete.is_empty() && failures.delete.is_none() {
+                    let deleted = delete(tier, key_of(log), &plan.delete).await;
+                    (failures.delete, is_idle) = (deleted.map(|new| view = new).err(), false);
+                }
+                if let Some((local, start)) = plan.copy.filter(|_| failures.copy.is_none()) {
+                    let copy = SegmentCopy { tier, log, state: &state, local, start, producer_expiration_ms };
+                    let copied = Box::pin(copy.run(&view, attempt)).await.map(|new| view = new);
+                    // An election or DeleteRecords during the copy is no failure.
+                    let is_outdated = !log.is_leader() || log.offsets().log_start > start;
+                    (failures.copy, is_idle) = (copied.err().filter(|_| !is_outdated), false);
+                }
+                if is_idle {
+                    break;
+                }
+            }
+        }
+        failures.copy.or(failures.release).or(failures.delete).map_or(Ok(()), Err)
+    }
+
+    /// Deletes the local records of the first segments that this broker finds in its bucket.
+    async fn release(&self, state: &TierState, segments: &[Arc<Segment>]) -> Result<(), RemoteError> {
+        let (mut confirmed, mut result) = (None, Ok(()));
+        for segment in segments.iter().take(STEP_SEGMENTS) {
+            result = self.tier.bucket.confirm(segment).await;
+            if result.is_err() {
+                break;
+            }
+            confirmed = Some(segment.end);
+        }
+        if let Some(before) = confirmed.filter(|_| self.log.config().remote_storage_enable) {
+            let (log, generation) = (Arc::clone(self.log), state.generation);
+            spawn_blocking(move || log.delete_local_before(before, generation)).await?;
+        }
+        result
+    }
+
+    /// Announces the segments in the bucket that the metadata topic lacks, after a restore or its loss.
+    async fn adopt(&self, state: &TierState, plan: &Plan, view: &View) -> Result<View, RemoteError> {
+        let Self { tier, log, .. } = *self;
+        let mut found =
+            tier.bucket.find_segments(log.topic(), key_of(log), |id| view.get(id).is_some()).await?;
+        found.retain(|one| {
+            one.end <= state.offsets.log_start || one.matches(&state.epochs, state.offsets.high_watermark)
+        });
+        if found.is_empty() {
+            let (start, end) = plan.missing.as_ref().map_or((0, 0), |missing| (missing.start, missing.end));
+            return Err(RemoteError::new(format!(
+                "the records from offset {start} to {} are neither on this broker nor in {}. Restore their objects, or \
+                 give them up with klamm delete-records before offset {end}",
+                end - 1,
+                tier.bucket.url()
+            )));
+        }
+        klamm_base::info!(partition = log.name(), segments = found.len(), "found segments in tiered storage");
+        let now_ms = tier.logs.clock().now_ms();
+        let events = found.into_iter().flat_map(|segment| {
+            let copied = segment.change(State::Copied, tier.node, now_ms);
+            [Event::Added(segment), copied]
+        });
+        tier.journal.publish(key_of(log), events.collect()).await
+    }
+}
+
+/// Marks segments of a partition as being deleted, and deletes the first ones.
+async fn delete(
+    tier: &Tier,
+    partition: TopicIdPartition,
+    segments: &[Arc<Segment>],
+) -> Result<View, RemoteError> {
+    let change = |segment: &Arc<Segment>, state| segment.change(state, tier.node, tier.logs.clock().now_ms());
+    tier.claim().await?;
+    // After a power failure, the log must not start before these segments again.
+    tier.logs.store().commit(Ops::new(), Durability::Disk).await?;
+    let unmarked = segments.iter().filter(|segment| segment.state != State::Deleting);
+    tier.journal
+        .publish(partition, unmarked.map(|segment| change(segment, State::Deleting)).collect())
+        .await?;
+    let (mut deleted, mut result) = (Vec::new(), Ok(()));
+    for segment in segments.iter().take(STEP_SEGMENTS) {
+        let counters = [Counter::DeleteRequests, Counter::DeleteErrors];
+        result = tier.metrics.attempt(&segment.topic, counters, tier.bucket.delete_segment(segment).await);
+        if result.is_err() {
+            break;
+        }
+        deleted.push(change(segment, State::Deleted));
+    }
+    let view = tier.journal.publish(partition, deleted).await?;
+    result.map(|()| view)
+}
+
+/// Deletes the segments of a view whose topic was deleted or is no longer tiered. The caller has checked that after it
+/// got the view, as later segments may belong to a topic that is tiered again.
+pub(crate) async fn purge(tier: &Tier, partition: TopicIdPartition, view: &View) -> Result<(), RemoteError> {
+    let now_ms = tier.logs.clock().now_ms();
+    let mut segments: Vec<_> =
+        view.all().filter(|one| is_abandoned(one, tier.node, now_ms)).cloned().collect();
+    while !segments.is_empty() {
+        let view = delete(tier, partition, &segments).await?;
+        segments = segments.iter().filter_map(|segment| view.get(segment.id).cloned()).collect();
+    }
+    Ok(())
+}

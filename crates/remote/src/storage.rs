@@ -1,0 +1,161 @@
+//! Tiered storage of a broker.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::bucket::Bucket;
+use super::follower::Follower;
+use super::journal::{TopicJournal, TopicSettings};
+use super::metrics::Counter;
+use super::read::{Reader, Windows};
+use super::tier::Tier;
+use klamm_base::clock::Clock;
+use klamm_base::error::ApiError;
+use klamm_base::metrics::{Sheet, table};
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
+use klamm_client::Address;
+use klamm_client::transport::Transport;
+use klamm_log::{FoundOffset, LogManager, Partition, Read, RemoteLog, RemoteReply, RemoteStart};
+use klamm_metadata::Metadata;
+
+/// Time after which an unanswered request is a problem.
+const STALLED_MS: i64 = 30_000;
+/// Searches by timestamp that download at the same time.
+const SEARCHES: usize = 8;
+
+/// What tiered storage uses of its broker.
+pub struct Host {
+    pub metadata: Arc<Metadata>,
+    pub logs: Arc<LogManager>,
+    pub clock: Clock,
+    /// Opens connections as the node's own principal.
+    pub transport: Arc<dyn Transport>,
+    /// Address under which the metadata lists the node.
+    pub address: Address,
+    /// Tasks that have to end before the logs are closed.
+    pub tasks: TaskTracker,
+    pub stopping: CancellationToken,
+}
+
+/// Tiered storage of a broker. It does nothing until a topic is tiered.
+pub struct RemoteStorage {
+    pub(crate) host: Arc<Host>,
+    pub(crate) journal: Arc<TopicJournal>,
+    pub(crate) tier: Tier,
+    pub(crate) windows: Mutex<Windows>,
+    /// Starts the next round early.
+    pub(crate) wake: Notify,
+    /// Downloads may start on threads of the blocking pool, or of none.
+    pub(crate) runtime: Handle,
+    searches: tokio::sync::Semaphore,
+}
+
+impl RemoteStorage {
+    /// Takes over the retention and the remote reads of tiered topics. Has to be called on a tokio runtime.
+    pub fn new(host: Host, bucket: Bucket, settings: TopicSettings) -> Arc<Self> {
+        let host = Arc::new(host);
+        let journal = Arc::new(TopicJournal::new(Arc::clone(&host), settings));
+        let tier = Tier::new(bucket, journal.clone(), Arc::clone(&host.logs), &host.metadata.broker_config());
+        let storage = Arc::new(Self {
+            host,
+            journal,
+            tier,
+            windows: Mutex::default(),
+            wake: Notify::new(),
+            runtime: Handle::current(),
+            searches: tokio::sync::Semaphore::new(SEARCHES),
+        });
+        storage.host.logs.set_remote(Arc::<Self>::downgrade(&storage));
+        storage
+    }
+
+    /// Copies and deletes until the broker stops. The broker must have caught up with the metadata.
+    pub async fn run(self: Arc<Self>) {
+        let working = async { tokio::join!(self.journal.follow(), self.keep_up(), self.follow_quotas()) };
+        self.host.stopping.run_until_cancelled(Box::pin(working)).await;
+    }
+
+    async fn follow_quotas(&self) {
+        let Host { metadata, clock, .. } = &*self.host;
+        loop {
+            let config = metadata.broker_config();
+            self.tier.set_quotas(&config);
+            metadata
+                .wait_until(clock, i32::MAX.into(), |_| !Arc::ptr_eq(&config, &metadata.broker_config()))
+                .await;
+        }
+    }
+
+    /// Describes what an operator should act on. It names no topic.
+    pub fn problem(&self) -> Option<String> {
+        let stalled_ms = self.tier.bucket.stalled_ms();
+        if stalled_ms >= STALLED_MS {
+            return Some(format!("Tiered storage has not answered a request for {} s.", stalled_ms / 1_000));
+        }
+        let failing = self.tier.metrics.failing();
+        (failing > 0).then(|| format!("Tiered storage fails for {failing} of this node's partitions."))
+    }
+
+    pub fn put_metrics(&self, sheet: &Sheet) {
+        self.tier.metrics.put_on(sheet);
+        sheet.put(
+            &table::REMOTE_READER_QUEUE,
+            &[],
+            i64::try_from(self.windows.lock().downloading()).unwrap_or(0),
+        );
+        sheet.put(&table::REMOTE_STALLED_SECONDS, &[], self.tier.bucket.stalled_ms() / 1_000);
+    }
+}
+
+impl RemoteLog for RemoteStorage {
+    fn read(
+        self: Arc<Self>,
+        log: &Partition,
+        offset: Offset,
+        max_bytes: usize,
+        at_least_one_batch: bool,
+        read: &mut Read,
+    ) -> Result<(), ApiError> {
+        self.read_window(log, offset, max_bytes, at_least_one_batch, read)
+    }
+
+    fn search(
+        self: Arc<Self>,
+        log: Arc<Partition>,
+        target: TimestampMs,
+        end: Offset,
+    ) -> RemoteReply<Option<FoundOffset>> {
+        Box::pin(async move {
+            // The semaphore is never closed.
+            let _turn = self.searches.acquire().await.ok();
+            let found = async { Reader::new(&self.tier, &log).await?.search(target, end).await }.await;
+            if let Err(error) = &found
+                && self.tier.metrics.should_log("search", self.host.clock.steady_ms())
+            {
+                klamm_base::warn!(partition = log.name(), %error, "cannot search tiered storage");
+            }
+            Ok(found?)
+        })
+    }
+
+    fn follower_start(
+        self: Arc<Self>,
+        log: Arc<Partition>,
+        leader: NodeId,
+        leader_epoch: LeaderEpoch,
+    ) -> RemoteReply<RemoteStart> {
+        Box::pin(async move {
+            let start = Follower { storage: &self, log: &log, leader, leader_epoch }.start().await;
+            Ok(self.tier.metrics.attempt(
+                log.topic(),
+                [Counter::FollowerRequests, Counter::FollowerErrors],
+                start,
+            )?)
+        })
+    }
+}

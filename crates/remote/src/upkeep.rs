@@ -1,0 +1,191 @@
+//! Runs a round for every partition that has, or will have, segments in the bucket. Partitions do not wait for each other.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::{DescribeQuorumRequest, TopicName};
+use tokio::sync::OnceCell;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::copy::Attempt;
+use super::journal::{Journal as _, only};
+use super::replica::{Round, purge};
+use super::tier::key_of;
+use super::view::View;
+use super::{RemoteError, RemoteStorage};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC, TimestampMs, TopicIdPartition};
+use klamm_client::failure::check;
+use klamm_client::text;
+use klamm_log::{Partition, RetentionClock};
+use klamm_metadata::Image;
+
+/// Time for which this broker's metadata may lag behind the controller's.
+const METADATA_TIMEOUT_MS: i64 = 10_000;
+/// Shortest pause between two rounds, however often readers ask for one.
+const PAUSE_MS_MIN: i64 = 1_000;
+
+/// Metadata as of some time after the start of a round. The partitions of the round share the request for it.
+type CurrentImage = OnceCell<Result<Arc<Image>, RemoteError>>;
+
+enum Job {
+    Tiered(Arc<Partition>),
+    /// The topic has records in the bucket, but is no longer tiered.
+    Disabled(Arc<Partition>, View),
+    /// The topic does not exist. The leader of its partition of the metadata topic cleans up, as it has no replicas.
+    Deleted(View),
+}
+
+impl RemoteStorage {
+    /// Starts rounds at the configured interval. Never returns.
+    pub(crate) async fn keep_up(self: &Arc<Self>) {
+        let (clock, story) = (&self.host.clock, self.host.logs.clock());
+        let mut retention = RetentionClock::new(story);
+        let mut running = FuturesUnordered::new();
+        // `None` while the partition's round runs.
+        let mut attempts = HashMap::<TopicIdPartition, Option<Attempt>>::new();
+        let mut unknown = HashSet::new();
+        loop {
+            let config = self.host.metadata.broker_config();
+            let jobs = self.jobs(&mut unknown);
+            let image = self.host.metadata.image();
+            attempts.retain(|key, attempt| attempt.is_none() || jobs.contains_key(key));
+            self.tier.metrics.retain(|key| jobs.contains_key(key), |topic| image.topics.get(topic).is_some());
+            self.windows.lock().expire(clock.steady_ms());
+            let created = if jobs.is_empty() { Ok(()) } else { self.journal.create().await };
+            let (now_ms, current) = (retention.now_ms(story), Arc::new(CurrentImage::new()));
+            for (key, job) in jobs {
+                let Some(mut attempt) =
+                    attempts.insert(key, None).unwrap_or_else(|| Some(Attempt::default()))
+                else {
+                    continue;
+                };
+                let (storage, current, created) = (Arc::clone(self), Arc::clone(&current), created.clone());
+                let task = self.host.tasks.spawn(async move {
+                    let working = async {
+                        created.map(|()| storage.work(key, &job, now_ms, &current, &mut attempt))?.await
+                    };
+                    storage.report(key, &job, Box::pin(working).await);
+                    attempt
+                });
+                running.push(async move { (key, AbortOnDropHandle::new(task).await.unwrap_or_default()) });
+            }
+            let interval_ms = config.number("remote.log.manager.task.interval.ms").unwrap_or(PAUSE_MS_MIN);
+            let began_ms = clock.steady_ms();
+            let mut pause = std::pin::pin!(async {
+                clock.sleep_until(began_ms + interval_ms.min(PAUSE_MS_MIN)).await;
+                tokio::select! {
+                    () = clock.sleep_until(began_ms.saturating_add(interval_ms)) => {}
+                    () = self.wake.notified() => {}
+                }
+            });
+            loop {
+                tokio::select! {
+                    () = &mut pause => break,
+                    Some((key, attempt)) = running.next() => drop(attempts.insert(key, Some(attempt))),
+                }
+            }
+        }
+    }
+
+    /// Lists the work of a round. A topic counts as deleted once it has been `unknown` in two rounds.
+    fn jobs(&self, unknown: &mut HashSet<TopicIdPartition>) -> HashMap<TopicIdPartition, Job> {
+        let image = self.host.metadata.image();
+        let mut jobs = HashMap::new();
+        for log in self.host.logs.all() {
+            let key = key_of(&log);
+            if log.config().remote_storage_enable {
+                jobs.insert(key, Job::Tiered(log));
+                continue;
+            }
+            let view = self.journal.view(key).filter(|_| log.is_leader()).unwrap_or_default();
+            if !view.is_empty() || log.is_remote(log.local_start() - 1) {
+                jobs.insert(key, Job::Disabled(log, view));
+            }
+        }
+        let before = std::mem::take(unknown);
+        for (key, view) in self.journal.views_led_here(&image) {
+            if !view.is_empty() && image.topics.by_id(key.topic_id).is_none() {
+                unknown.insert(key);
+                jobs.extend(before.contains(&key).then_some((key, Job::Deleted(view))));
+            }
+        }
+        jobs
+    }
+
+    async fn work(
+        &self,
+        key: TopicIdPartition,
+        job: &Job,
+        now_ms: TimestampMs,
+        current: &CurrentImage,
+        attempt: &mut Attempt,
+    ) -> Result<(), RemoteError> {
+        let tier = &self.tier;
+        // This broker may not have learned yet of a new topic, or that one is tiered again.
+        let current_image = || async { current.get_or_init(|| self.current_image()).await.clone() };
+        match job {
+            Job::Tiered(log) => {
+                let producer_expiration_ms =
+                    self.host.metadata.broker_config().producer_id_expiration_ms.into();
+                Round { tier, log, now_ms, producer_expiration_ms }.run(attempt).await
+            }
+            Job::Disabled(log, view) => {
+                current_image().await?;
+                if self.host.metadata.topic_config(log.topic()).remote_storage_enable {
+                    return Ok(());
+                }
+                let (state, log) = (log.tier_state(), Arc::clone(log));
+                log.set_copied_end(None, state.generation);
+                tier.metrics.observe(log.topic(), key, None);
+                tokio::task::spawn_blocking(move || log.expire_before(state.local_start, state.generation))
+                    .await?;
+                purge(tier, key, view).await
+            }
+            Job::Deleted(view) if current_image().await?.topics.by_id(key.topic_id).is_none() => {
+                purge(tier, key, view).await
+            }
+            Job::Deleted(_) => Ok(()),
+        }
+    }
+
+    /// Returns metadata with all changes that the controller had committed before this call.
+    pub(crate) async fn current_image(&self) -> Result<Arc<Image>, RemoteError> {
+        let topic = TopicData::default()
+            .with_topic_name(TopicName(text(CLUSTER_METADATA_TOPIC)))
+            .with_partitions(vec![PartitionData::default()]);
+        let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
+        let response = self.journal.client().await?.ask(request).await?;
+        check(response.error_code, None)?;
+        let quorum = only(only(response.topics)?.partitions)?;
+        check(quorum.error_code, None)?;
+        let (metadata, end) = (&self.host.metadata, quorum.high_watermark);
+        if end < 0
+            || !metadata
+                .wait_until(&self.host.clock, METADATA_TIMEOUT_MS, |image| image.offset + 1 >= end)
+                .await
+        {
+            return Err(RemoteError::new("this broker's metadata is behind the controller's"));
+        }
+        Ok(metadata.image())
+    }
+
+    fn report(&self, key: TopicIdPartition, job: &Job, result: Result<(), RemoteError>) {
+        let partition = match job {
+            Job::Tiered(log) | Job::Disabled(log, _) => log.name().to_owned(),
+            Job::Deleted(view) => {
+                view.all().next().map_or_else(String::new, |one| format!("{}-{}", one.topic, key.partition))
+            }
+        };
+        let metrics = &self.tier.metrics;
+        if let Err(error) = &result
+            && metrics.should_log("upkeep", self.host.clock.steady_ms())
+        {
+            klamm_base::warn!(partition, %error, "tiered storage fails, so records stay on the local disk");
+        }
+        if metrics.set_failed(key, result.is_err()) {
+            klamm_base::info!("tiered storage works again");
+        }
+    }
+}

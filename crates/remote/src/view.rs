@@ -1,0 +1,91 @@
+//! Remote segments of one partition, as the events so far describe them.
+//!
+//! Replicas roll their segments at different offsets, so remote segments may overlap. After an unclean election some hold
+//! records that the log no longer has.
+
+use std::sync::Arc;
+
+use imbl::{HashMap, OrdMap};
+use uuid::Uuid;
+
+use super::segment::{Epochs, Event, Segment, State};
+use klamm_base::types::Offset;
+
+/// Remote segments of a partition. Clones are cheap.
+#[derive(Clone, Debug, Default)]
+pub struct View {
+    /// By end offset.
+    segments: OrdMap<(Offset, Uuid), Arc<Segment>>,
+    ends: HashMap<Uuid, Offset>,
+    deleted_end: Offset,
+}
+
+impl View {
+    /// Applies an event. Like Kafka, ignores invalid transitions, which retries and former leaders cause.
+    pub fn apply(&mut self, event: Event) {
+        match event {
+            Event::Added(segment) if segment.state == State::Copying && self.get(segment.id).is_none() => {
+                self.ends.insert(segment.id, segment.end);
+                self.segments.insert((segment.end, segment.id), Arc::new(segment));
+            }
+            Event::Added(_) => {}
+            Event::Changed(change) => {
+                let Some(old) = self.get(change.id).filter(|old| old.state.leads_to(change.state)).cloned()
+                else {
+                    return;
+                };
+                if old.state == State::Copied {
+                    self.deleted_end = self.deleted_end.max(old.end);
+                }
+                if change.state == State::Deleted {
+                    self.ends.remove(&old.id);
+                    self.segments.remove(&(old.end, old.id));
+                } else {
+                    let new = Segment { state: change.state, custom: change.custom, ..Segment::clone(&old) };
+                    self.segments.insert((old.end, old.id), Arc::new(new));
+                }
+            }
+        }
+    }
+
+    pub fn get(&self, id: Uuid) -> Option<&Arc<Segment>> {
+        self.segments.get(&(*self.ends.get(&id)?, id))
+    }
+
+    /// Iterates over all segments, in the order of their end offsets.
+    pub fn all(&self) -> impl Iterator<Item = &Arc<Segment>> {
+        self.segments.values()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.segments.is_empty()
+    }
+
+    /// Returns the largest end offset of a copied segment whose deletion has begun.
+    pub fn deleted_end(&self) -> Offset {
+        self.deleted_end
+    }
+
+    /// Iterates over the copied segments that end after an offset, in the order of their end offsets.
+    pub fn copied_after(&self, offset: Offset) -> impl Iterator<Item = &Arc<Segment>> {
+        let later = self.segments.range((offset.saturating_add(1), Uuid::nil())..);
+        later.map(|(_, segment)| segment).filter(|segment| segment.state == State::Copied)
+    }
+
+    /// Iterates over segments that hold the records of a log from `offset` on, up to the first gap.
+    pub fn chain<'a>(
+        &'a self,
+        mut offset: Offset,
+        epochs: &'a Epochs,
+        high_watermark: Offset,
+    ) -> impl Iterator<Item = &'a Arc<Segment>> {
+        self.copied_after(offset).filter(move |segment| {
+            let continues = (segment.start..segment.end).contains(&offset);
+            let is_next = continues && segment.matches(epochs, high_watermark);
+            if is_next {
+                offset = segment.end;
+            }
+            is_next
+        })
+    }
+}
