@@ -6,9 +6,9 @@ import re
 import shutil
 
 from machines import Machine, Network, until
-from manual import Example, Text, runs
+from manual import Example, runs
 from pages import ROOT
-from probes import DATA, Client, is_completed, login, voters
+from probes import DATA, Client, login
 from programs import JARS, JAVA
 
 TRANSACTION = """
@@ -31,15 +31,12 @@ def join(node: int) -> str:
     return f"klamm --listen :9092 --join first:9092 --override node.id={node}"
 
 
-def reassign(machine: Machine, plan: Text, execute: Text, verify: Text) -> None:
-    machine.run(plan)
-    machine.run(execute)
-    until("the reassignment", lambda: is_completed(machine.attempt(verify).stdout))
-
-
-@runs(*(f"operations/{name}" for name in ("replicate", "elect", "min-insync", "replace", "cordon", "remove")))
+@runs(
+    *(f"operations/{name}" for name in ("replicate", "min-insync", "replace", "add", "cordon", "remove")),
+    "balancing/uncordon",
+)
 def test_a_cluster_grows_and_changes_its_nodes(network: Network, examples: list[Example]) -> None:
-    replicate, elect, min_insync, replace, cordon, removal = examples
+    replicate, min_insync, replace, add, cordon, remove, uncordon = examples
     first, second, third, spare, fourth = network.several("first", "second", "third", "spare", "fourth")
     few = "--override offsets.topic.num.partitions=3 --override transaction.state.log.num.partitions=3"
     first.serve(f"klamm --listen :9092 --topic orders:3 {few}")
@@ -51,12 +48,13 @@ def test_a_cluster_grows_and_changes_its_nodes(network: Network, examples: list[
     dying = third.serve(join(3))
     client.await_voters(1, 2, 3)
 
-    plan, execute, verify = replicate.parts
-    reassign(first, plan, execute, verify)
+    preview, execute = replicate.parts
+    assert "  orders-0: 1 -> " in first.run(preview)
+    assert {tuple(one.replicas) for one in client.partitions()} == {(1,)}
+    first.run(execute)
     client.await_replicas(1, 2, 3)
     assert set(client.topics()) == {"orders", "__consumer_offsets", "__transaction_state"}
-    first.run(elect)
-    until("the preferred leaders", lambda: [one.leader for one in client.partitions()] == [1, 2, 3] * 3)
+    assert sorted(one.leader for one in client.partitions()) == [1, 1, 1, 2, 2, 2, 3, 3, 3]
     first.run(min_insync)
     for topic in client.topics():
         assert " min.insync.replicas=2 " in client.tool(f"configs --describe --all --topic {topic}")
@@ -70,16 +68,19 @@ def test_a_cluster_grows_and_changes_its_nodes(network: Network, examples: list[
 
     fourth.serve(join(4))
     client.await_voters(1, 2, 3, 4)
+    first.run(add)
+    assert sum(4 in one.replicas for one in client.partitions()) == 6
     first.run(cordon)
     client.tool("topics --create --topic later --partitions 8 --replication-factor 3")
     until("the new topic", lambda: "later" in client.topics())
     assert all(3 not in one.replicas for one in client.partitions() if one.topic == "later")
-    reassign(first, plan.replace('"1 2 3"', '"1 2 4"'), execute, verify)
+    first.run(uncordon)
+    until("node 3 to be open", lambda: re.search(r"^3 +- +up ", client.tool("rebalance --dry-run"), re.MULTILINE))
+    removal = first.start(remove)
+    removal.line("Stop it now")
     client.await_replicas(1, 2, 4)
     leaving.stop()
-    describe, remove, unregister = removal.parts
-    first.run(remove.replace("VPsMM3a7Q0OpqjCwsQt4Cg", voters(first.run(describe))[3]))
-    first.run(unregister)
+    removal.line("Node 3 is decommissioned")
     client.await_voters(1, 2, 4)
     endpoints = "kafka-cluster.sh list-endpoints --include-fenced-brokers --bootstrap-server localhost:9092"
     until("node 3 to be gone", lambda: not re.search(r"^3\s", first.run(endpoints), re.MULTILINE))

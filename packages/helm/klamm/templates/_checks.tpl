@@ -76,7 +76,7 @@
 
 {{- range untilStep $replicas $nodes 1 }}
 {{- if not (has . $removed) }}
-{{- fail (printf "replicas=%d would remove node %d, which may hold the only replica of a partition: reassign its partitions, then add it to removedNodes" $replicas .) }}
+{{- fail (printf "replicas=%d would remove node %d, which may hold the only replica of a partition: drain it with klamm decommission --no-wait, then add it to removedNodes" $replicas .) }}
 {{- end }}
 {{- end }}
 {{- end }}
