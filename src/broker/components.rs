@@ -1,7 +1,7 @@
 //! Creates the components of a node and connects them.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::{Semaphore, SetOnce};
 use tokio_util::sync::CancellationToken;
@@ -20,6 +20,7 @@ use crate::node::security::logins::Logins;
 use crate::node::security::{authorizer, outbound, token_keys};
 use crate::node::{BrokerHandles, StartError, quotas};
 use crate::telemetry::Telemetry;
+use klamm_backup::Checkpoints;
 use klamm_base::clock::{Clock, StoryClock};
 use klamm_base::metrics::Metrics;
 use klamm_client::{ControllerChannel, PeerOptions};
@@ -53,6 +54,7 @@ pub(super) async fn open(
         replica_lag_time_max_ms: config.replica_lag_time_max_ms,
         ..LogSettings::default()
     };
+    let checkpoints = Checkpoints::new(store.clone(), clock.clone());
     let logs = LogManager::open(store.clone(), story, settings)?;
     if is_rewound {
         logs.rewind();
@@ -99,6 +101,7 @@ pub(super) async fn open(
         controller,
         logs,
         replicas,
+        remote: OnceLock::new(),
         groups,
         transactions: transactions.coordinator,
         share_state: shares.coordinator,
@@ -109,6 +112,7 @@ pub(super) async fn open(
         verifier: transactions.verifier,
         metrics: Metrics::new(),
         activity: Activity::new(clock.now_ms()),
+        checkpoints,
         faults,
         levels,
         telemetry: Arc::new(Telemetry::new(usize::try_from(config.telemetry_max_bytes).unwrap_or(0))),

@@ -10,6 +10,7 @@ mod join;
 mod listeners;
 mod node;
 mod registry;
+mod remote;
 mod settings;
 mod tasks;
 mod topics;
@@ -202,6 +203,7 @@ impl Broker {
         clock: Clock,
     ) -> Result<(Self, Vec<NewTopic>, Option<Grants>), StartError> {
         let Prepared { settings, is_new, listeners, admin, certificates, console } = prepared;
+        let remote = remote::Prepared::new(&settings.config, extension.faults.is_some())?;
         let config = Arc::new(settings.config);
         let (data, temporary) = match settings.data {
             DataDirectory::Kept(path) => (path, None),
@@ -226,6 +228,7 @@ impl Broker {
             certificates,
         };
         let store = Store::open_in(&data, &options, memory)?;
+        let remote = remote.map(|remote| remote.open(&environment.clock)).transpose()?;
         let address = endpoints.address.clone();
         let handles = components::open(store, &config, endpoints, environment).await?;
         handles.is_seeding.store(has_seed, Ordering::Relaxed);
@@ -273,6 +276,9 @@ impl Broker {
             ));
             local
         });
+        if let Some(remote) = remote {
+            remote.run(&handles, &node, &tasks);
+        }
         tasks::run_retention(&handles, &config, &tasks);
         tasks::run_cleaner(&handles, &tasks);
         upkeep::run_token_expiry(&handles, &config, &tasks);

@@ -21,6 +21,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use super::invocation::REMOTE;
 use super::topics::{self, SeedTopic};
 use super::{ClusterOptions, Environment, Invocation, LogFormat, Options, Settings, secrets, users};
 use klamm_base::clock::Clock;
@@ -346,6 +347,7 @@ impl Nodes {
                 .arg("--end-with-stdin")
                 .env_remove(USERS_VARIABLE)
                 .envs(environment.console_variables())
+                .envs(environment.path(REMOTE).map(|url| (REMOTE, url)))
                 // Never written to. Stays open as long as this process lives.
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())

@@ -11,16 +11,18 @@ use super::{Command, Environment, Options, console, import};
 
 pub(super) const USERS_FILE: &str = "KLAMM_USERS_FILE";
 pub(super) const SECRETS_DIR: &str = "KLAMM_SECRETS_DIR";
+pub(super) const REMOTE: &str = "KLAMM_REMOTE";
 
 /// Options that may also follow `cluster`. They are not global: clap would drop the values before a subcommand if
 /// there are some after it.
-const OF_NODES: [&str; 9] = [
+const OF_NODES: [&str; 10] = [
     "tls",
     "users",
     "allow",
     USERS_FILE,
     SECRETS_DIR,
     SCHEMA_REGISTRY,
+    REMOTE,
     console::MODE,
     console::HOSTS,
     console::REGISTRY,
@@ -31,7 +33,7 @@ const OF_NODES: [&str; 9] = [
 #[non_exhaustive]
 pub struct Invocation {
     pub options: Options,
-    /// Variables, with the values of `--users-file`, `--secrets-dir`, `--schema-registry` and the console's options.
+    /// Variables, with the values of `--users-file`, `--secrets-dir`, `--schema-registry`, `--remote` and the console's options.
     pub environment: Environment,
     /// Warnings about the arguments and variables.
     pub warnings: Vec<String>,
@@ -67,6 +69,10 @@ pub(crate) fn command() -> clap::Command {
                      first connection (variable: KLAMM_SCHEMA_REGISTRY, true or HOST:PORT)",
                 ),
         )
+        .arg(path(REMOTE, "remote").value_name("URL").help(
+            "Tiered storage for topics with remote.storage.enable=true: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, \
+             gs://BUCKET/PREFIX or a directory; all nodes of a cluster need the same (variable: KLAMM_REMOTE)",
+        ))
         .args(console::arguments());
     let of_nodes = command.get_arguments().filter(|one| OF_NODES.contains(&one.get_id().as_str()));
     let of_nodes: Vec<Arg> = of_nodes.cloned().collect();
@@ -100,6 +106,7 @@ impl Invocation {
             (USERS_FILE, "--users-file"),
             (SECRETS_DIR, "--secrets-dir"),
             (SCHEMA_REGISTRY, "--schema-registry"),
+            (REMOTE, "--remote"),
             (console::MODE, "--console"),
             (console::HOSTS, "--console-host"),
             (console::REGISTRY, "--console-schema-registry"),

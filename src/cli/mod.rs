@@ -13,7 +13,7 @@ use klamm_config::draft::Draft;
 use klamm_config::dynamic::{self, ConfigResource};
 use klamm_config::key::ConfigError;
 use klamm_config::listener::{self, Listener, SecurityProtocol};
-use klamm_config::{BrokerConfig, file, overrides, providers};
+use klamm_config::{BrokerConfig, file, overrides, providers, remote};
 use klamm_security::acl::AclParts;
 
 mod clients;
@@ -77,6 +77,9 @@ Examples:
                                              even out replicas, leaders and bytes
   klamm decommission 3 --bootstrap-server kafka1:9092
                                              move everything off node 3 and remove it
+  klamm backup DIR --bootstrap-server kafka1:9092
+                                             a verified copy of a running cluster
+  klamm restore DIR --data-dir NEW           a single-node cluster from that copy
   klamm export-metadata --data-dir DIR --to OUT
                                              the metadata log for Kafka's tools
   klamm doctor kafka1:9092                   diagnose why clients cannot reach a cluster
@@ -337,6 +340,7 @@ impl Options {
         values.extend(listener::with_derived(environment.keys()?, &values));
         let overrides = self.overrides(environment)?;
         values.extend(overrides.clone());
+        values.extend(environment.first(&[invocation::REMOTE])?.map(|url| (remote::URL.to_owned(), url)));
         warnings.extend(providers::resolve(&mut values, &environment.texts())?);
         let given = |items: &[String]| items.iter().any(|item| !item.trim().is_empty());
         if given(&self.listen) {

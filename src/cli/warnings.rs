@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::Environment;
-use super::invocation::{SECRETS_DIR, USERS_FILE};
+use super::invocation::{REMOTE, SECRETS_DIR, USERS_FILE};
 use klamm_config::broker::{self, BROKER_KEYS};
 use klamm_config::key::{ConfigError, ConfigKey};
 use klamm_config::security::SECURITY_KEYS;
 use klamm_config::spelling::nearest;
 use klamm_config::topic::TOPIC_KEYS;
 use klamm_config::unsupported::{self, reason};
-use klamm_config::{BrokerConfig, file, providers, unused};
+use klamm_config::{BrokerConfig, file, providers, remote, unused};
 use klamm_import::startup;
 
 /// Returns an error if a key is set that must not be ignored.
@@ -33,6 +33,9 @@ pub(super) fn collect(values: &BTreeMap<String, String>) -> Vec<String> {
     let mut without_effect: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     let (mut warnings, mut has_pem_lines) = (Vec::new(), false);
     for (name, value) in values {
+        if is_of_plugin(name, values) {
+            continue;
+        }
         match key_status(name, value) {
             KeyStatus::Supported => {}
             KeyStatus::NoEffect(why) => without_effect.entry(why).or_default().push(name),
@@ -60,6 +63,7 @@ pub(super) fn of_variables(variables: &BTreeMap<String, String>) -> Vec<String> 
         SECRETS_DIR,
         "KLAMM_OVERRIDE",
         "KLAMM_CONFIG",
+        REMOTE,
         super::console::MODE,
     ];
     let meant = |name: &str| match name.strip_prefix("KLAMM_")? {
@@ -99,6 +103,17 @@ pub(super) fn of_import(broker: &BrokerConfig, environment: &Environment) -> Opt
             effects.join(", and ")
         )
     })
+}
+
+/// True for a key that tiered storage reads, or warns of itself.
+fn is_of_plugin(name: &str, values: &BTreeMap<String, String>) -> bool {
+    let is_enabled = values.contains_key(remote::URL)
+        || values.get(remote::ENABLE).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
+    let prefixes = ["storage", "metadata"].into_iter().filter_map(|plugin| {
+        let key = format!("remote.log.{plugin}.manager.impl.prefix");
+        values.get(&key).map(|prefix| prefix.trim()).or_else(|| key_in(BROKER_KEYS, &key)?.default)
+    });
+    is_enabled && prefixes.filter(|prefix| !prefix.is_empty()).any(|prefix| name.starts_with(prefix))
 }
 
 enum KeyStatus {

@@ -73,6 +73,9 @@ fn write(exporter: &Exporter, collected: &Collected) -> String {
     if let Some(registry) = broker.schemas.started() {
         registry.put_metrics(&sheet);
     }
+    if let Some(remote) = broker.remote.get() {
+        remote.put_metrics(&sheet);
+    }
     broker.metrics.render(&sheet) + &of_clients
 }
 

@@ -26,9 +26,10 @@ const DEFAULT_FILTER: &str = "warn,klamm=info";
 const ROOT: &str = "root";
 
 /// Modules of klamm, each of which is a logger.
-const MODULES: [&str; 31] = [
+const MODULES: [&str; 33] = [
     "admin",
     "api",
+    "backup",
     "broker",
     "cli",
     "client",
@@ -51,6 +52,7 @@ const MODULES: [&str; 31] = [
     "quorum",
     "quota",
     "registry_server",
+    "remote",
     "replication",
     "security",
     "share_partition",

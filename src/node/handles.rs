@@ -1,9 +1,9 @@
 //! Components of a running node, which handlers, connections and background tasks share.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::{Semaphore, SetOnce};
 use tokio::task::spawn_blocking;
@@ -24,6 +24,7 @@ use crate::faults::Faults;
 use crate::logging::LogLevels;
 use crate::quota::Quotas;
 use crate::telemetry::Telemetry;
+use klamm_backup::Checkpoints;
 use klamm_base::clock::Clock;
 use klamm_base::metrics::Metrics;
 use klamm_base::types::NodeId;
@@ -35,6 +36,7 @@ use klamm_coordinator::transaction::coordinator::TransactionCoordinator;
 use klamm_coordinator::transaction::markers::MarkerSink;
 use klamm_log::LogManager;
 use klamm_metadata::Metadata;
+use klamm_remote::RemoteStorage;
 use klamm_replication::manager::ReplicaManager;
 use klamm_security::principal::Principal;
 use klamm_share_partition::manager::SharePartitionManager;
@@ -50,6 +52,8 @@ pub(crate) struct BrokerHandles {
     pub(crate) controller: Arc<ControllerChannel>,
     pub(crate) logs: Arc<LogManager>,
     pub(crate) replicas: Arc<ReplicaManager>,
+    /// Set if this broker has tiered storage.
+    pub(crate) remote: OnceLock<Arc<RemoteStorage>>,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) share_state: Arc<ShareCoordinator>,
@@ -90,6 +94,8 @@ pub(crate) struct BrokerHandles {
     pub(crate) schemas: Schemas,
     /// True until the seed of the start is applied.
     pub(crate) is_seeding: AtomicBool,
+    /// Checkpoints of running backups.
+    pub(crate) checkpoints: Arc<Checkpoints>,
     /// Rules of a test about requests; `None` outside of the lab.
     pub(crate) faults: Option<Arc<Faults>>,
     /// Set once the broker has loaded the metadata up to its own registration. Clients are not served before: they would

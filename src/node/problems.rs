@@ -28,6 +28,7 @@ pub(crate) fn find(broker: &BrokerHandles) -> Vec<Problem> {
     of_store(broker, &mut problems);
     of_cluster(broker, &mut problems);
     of_security(broker, &mut problems);
+    problems.extend(of_tiered_storage(broker));
     problems.extend(hanging_transactions(broker));
     problems.sort_by_key(|problem| !problem.is_critical);
     problems
@@ -112,6 +113,21 @@ fn of_security(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
             "Add the ACLs that `/denied` lists, then restart the node without the dry run.",
         ));
     }
+}
+
+fn of_tiered_storage(broker: &BrokerHandles) -> Option<Problem> {
+    if let Some(remote) = broker.remote.get() {
+        let fix = "Check the object store and its credentials. The node's log has the errors. Until then, records stay \
+                   on the local disk, which may fill up.";
+        return remote.problem().map(|cause| warning(cause, fix));
+    }
+    let count = broker.logs.all().iter().filter(|log| log.config().remote_storage_enable).count();
+    (count > 0).then(|| {
+        critical(
+            format!("The node has no tiered storage, but {count} of its partitions belong to tiered topics."),
+            "Restart it with the `--remote` of the other nodes. Until then, it cannot serve the records in the bucket.",
+        )
+    })
 }
 
 fn hanging_transactions(broker: &BrokerHandles) -> Option<Problem> {

@@ -17,6 +17,8 @@ use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
 use klamm_protocol::producer_snapshot::ProducerEntry;
 use klamm_storage::{Durability, Key, Ops};
 
+const RETRY_MS: i64 = 500;
+
 pub type RemoteReply<T> = Pin<Box<dyn Future<Output = Result<T, ApiError>> + Send>>;
 
 /// Tiered storage, as logs and their readers use it.
@@ -240,7 +242,12 @@ impl Partition {
             if !read.is_empty() || !self.is_remote(offset) {
                 return Ok(read);
             }
-            watch.changed(u64::MAX).await;
+            // No download has started, and none will notify, if the memory for them is in use.
+            let clock = self.shared.clock.pace();
+            tokio::select! {
+                () = watch.changed(u64::MAX) => {}
+                () = clock.sleep_until(clock.steady_ms() + RETRY_MS) => {}
+            }
             watch.take();
         }
     }

@@ -22,7 +22,7 @@ pub mod imported;
 pub(crate) mod loader;
 mod publisher;
 pub mod recover;
-pub(crate) mod snapshot;
+pub mod snapshot;
 mod start;
 mod status;
 

@@ -6,13 +6,15 @@
 //! The core has no clock, randomness or IO:
 //! - [`segment`]: metadata of a remote segment, and its changes;
 //! - [`view`]: the remote segments of a partition, and which of them belong to a log;
-//! - [`plan`]: what to copy and delete.
+//! - [`plan`]: what to copy and delete;
+//! - [`lineage`]: what a lost partition is restored from.
 //!
 //! Around it:
 //! - [`bucket`]: the object store, and the objects of a segment, whose formats are in [`index`];
 //! - `journal`, `record`: the metadata topic;
 //! - `replica`, `copy`: carry out the plans of one partition; `upkeep` runs them for all;
 //! - `read`: downloads for fetches, and searches; `follower`: the start of a new replica;
+//! - [`snapshot`]: the rest of the cluster, for a restore;
 //! - [`RemoteStorage`] connects them to a broker.
 
 pub mod bucket;
@@ -21,6 +23,7 @@ mod error;
 mod follower;
 pub mod index;
 mod journal;
+pub mod lineage;
 mod metrics;
 pub mod plan;
 mod producers;
@@ -28,6 +31,7 @@ mod read;
 mod record;
 mod replica;
 pub mod segment;
+pub mod snapshot;
 mod storage;
 #[cfg(test)]
 mod tests;

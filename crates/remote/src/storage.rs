@@ -13,6 +13,7 @@ use super::follower::Follower;
 use super::journal::{TopicJournal, TopicSettings};
 use super::metrics::Counter;
 use super::read::{Reader, Windows};
+use super::snapshot;
 use super::tier::Tier;
 use klamm_base::clock::Clock;
 use klamm_base::error::ApiError;
@@ -48,6 +49,7 @@ pub struct RemoteStorage {
     pub(crate) journal: Arc<TopicJournal>,
     pub(crate) tier: Tier,
     pub(crate) windows: Mutex<Windows>,
+    pub(crate) snapshots: Mutex<snapshot::Status>,
     /// Starts the next round early.
     pub(crate) wake: Notify,
     /// Downloads may start on threads of the blocking pool, or of none.
@@ -66,6 +68,7 @@ impl RemoteStorage {
             journal,
             tier,
             windows: Mutex::default(),
+            snapshots: Mutex::default(),
             wake: Notify::new(),
             runtime: Handle::current(),
             searches: tokio::sync::Semaphore::new(SEARCHES),
@@ -76,7 +79,9 @@ impl RemoteStorage {
 
     /// Copies and deletes until the broker stops. The broker must have caught up with the metadata.
     pub async fn run(self: Arc<Self>) {
-        let working = async { tokio::join!(self.journal.follow(), self.keep_up(), self.follow_quotas()) };
+        let working = async {
+            tokio::join!(self.journal.follow(), self.keep_up(), self.keep_snapshot(), self.follow_quotas())
+        };
         self.host.stopping.run_until_cancelled(Box::pin(working)).await;
     }
 
@@ -98,7 +103,11 @@ impl RemoteStorage {
             return Some(format!("Tiered storage has not answered a request for {} s.", stalled_ms / 1_000));
         }
         let failing = self.tier.metrics.failing();
-        (failing > 0).then(|| format!("Tiered storage fails for {failing} of this node's partitions."))
+        if failing > 0 {
+            return Some(format!("Tiered storage fails for {failing} of this node's partitions."));
+        }
+        let text = "The snapshot of the cluster cannot be saved to tiered storage.";
+        self.snapshots.lock().has_failed.then(|| text.to_owned())
     }
 
     pub fn put_metrics(&self, sheet: &Sheet) {
@@ -108,6 +117,9 @@ impl RemoteStorage {
             &[],
             i64::try_from(self.windows.lock().downloading()).unwrap_or(0),
         );
+        if let Some(written_ms) = self.snapshots.lock().written_ms {
+            sheet.put(&table::REMOTE_SNAPSHOT_TIME, &[], written_ms / 1_000);
+        }
         sheet.put(&table::REMOTE_STALLED_SECONDS, &[], self.tier.bucket.stalled_ms() / 1_000);
     }
 }

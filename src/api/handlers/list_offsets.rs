@@ -7,9 +7,12 @@
 //! - After a leader change the end is unknown until the followers have fetched: OFFSET_NOT_AVAILABLE, or
 //!   LEADER_NOT_AVAILABLE before version 5. Brokers see all records up to the log end offset.
 //! - A duplicate partition has one result, with INVALID_REQUEST.
+//! - Searches by timestamp in tiered storage run at the same time, and end with REQUEST_TIMED_OUT (KIP-1075).
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
+use futures_util::future::join_all;
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -52,7 +55,7 @@ pub(in crate::api) async fn handle(
         }
     }
     let mut answered = HashSet::new();
-    let mut response = ListOffsetsResponse::default();
+    let (mut response, mut remote) = (ListOffsetsResponse::default(), Vec::new());
     for topic in &request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for partition in &topic.partitions {
@@ -60,16 +63,36 @@ pub(in crate::api) async fn handle(
             if !answered.insert(key) {
                 continue;
             }
-            let found = if named.get(&key).is_some_and(|times| *times > 1) {
+            let search = if named.get(&key).is_some_and(|times| *times > 1) {
                 context.check_topic(Operation::Describe, &topic.name).and(Err(ErrorCode::InvalidRequest))
             } else {
-                find(context, &image, &topic.name, partition, access, version)
+                check(context, &image, &topic.name, partition, access, version)
+            };
+            let found = match search {
+                Ok(search) if search.needs_tiered_storage() => {
+                    remote.push((response.topics.len(), partitions.len(), search));
+                    Ok(None)
+                }
+                Ok(search) => search.run().await,
+                Err(code) => Err(code),
             };
             partitions.push(answer(partition.partition_index, found, version));
         }
         if !partitions.is_empty() {
             let topic = ListOffsetsTopicResponse::default().with_name(topic.name.clone());
             response.topics.push(topic.with_partitions(partitions));
+        }
+    }
+    if !remote.is_empty() {
+        let default_ms =
+            context.broker.metadata.broker_config().number("remote.list.offsets.request.timeout.ms");
+        let timeout_ms = Some(request.timeout_ms.into()).filter(|ms| *ms > 0).or(default_ms);
+        let deadline_ms = context.broker.clock.steady_ms().saturating_add(timeout_ms.unwrap_or(0));
+        let results =
+            join_all(remote.iter().map(|(_, _, search)| search.run_until(context, deadline_ms))).await;
+        for ((topic, partition, _), found) in remote.into_iter().zip(results) {
+            let result = &mut response.topics[topic].partitions[partition];
+            *result = answer(result.partition_index, found, version);
         }
     }
     Ok(response)
@@ -83,14 +106,14 @@ struct Access {
     any_replica: bool,
 }
 
-fn find(
+fn check(
     context: &Context,
     image: &Image,
     topic: &str,
     requested: &ListOffsetsPartition,
     access: Access,
     version: i16,
-) -> Result<Option<FoundOffset>, ErrorCode> {
+) -> Result<Search, ErrorCode> {
     let isolation = access.isolation;
     context.check_topic(Operation::Describe, topic)?;
     let query = query(requested.timestamp, isolation, version)?;
@@ -111,19 +134,49 @@ fn find(
     if lags && matches!(query, OffsetQuery::Latest(_)) {
         return Err(not_available);
     }
-    let found = partition.offset_for(query).map_err(|error| error.code)?;
-    let hidden = |found: &FoundOffset| found.offset >= end(&partition, isolation);
-    match query {
-        OffsetQuery::Timestamp(_) | OffsetQuery::MaxTimestamp => {
-            let found = found.filter(|found| !hidden(found));
-            if found.is_none() && lags { Err(not_available) } else { Ok(found) }
+    Ok(Search { partition, query, isolation, not_available: lags.then_some(not_available) })
+}
+
+/// Query that has passed the checks.
+struct Search {
+    partition: Arc<Partition>,
+    query: OffsetQuery,
+    isolation: Option<Isolation>,
+    /// Error if nothing is found while the high watermark is uncertain.
+    not_available: Option<ErrorCode>,
+}
+
+impl Search {
+    fn needs_tiered_storage(&self) -> bool {
+        matches!(self.query, OffsetQuery::Timestamp(_))
+            && self.partition.is_remote(self.partition.local_start() - 1)
+    }
+
+    async fn run(&self) -> Result<Option<FoundOffset>, ErrorCode> {
+        let found = self.partition.offset_in_any_tier(self.query).await.map_err(|error| error.code)?;
+        match self.query {
+            OffsetQuery::Timestamp(_)
+            | OffsetQuery::MaxTimestamp
+            | OffsetQuery::LatestTiered
+            | OffsetQuery::EarliestPendingUpload => {
+                match found.filter(|found| found.offset < end(&self.partition, self.isolation)) {
+                    None => self.not_available.map_or(Ok(None), Err),
+                    found => Ok(found),
+                }
+            }
+            OffsetQuery::Latest(_)
+            | OffsetQuery::LogEnd
+            | OffsetQuery::Earliest
+            | OffsetQuery::EarliestLocal => Ok(found),
         }
-        OffsetQuery::Latest(_)
-        | OffsetQuery::LogEnd
-        | OffsetQuery::Earliest
-        | OffsetQuery::EarliestLocal
-        | OffsetQuery::LatestTiered
-        | OffsetQuery::EarliestPendingUpload => Ok(found),
+    }
+
+    async fn run_until(&self, context: &Context, deadline_ms: i64) -> Result<Option<FoundOffset>, ErrorCode> {
+        tokio::select! {
+            found = self.run() => found,
+            () = context.broker.clock.sleep_until(deadline_ms) => Err(ErrorCode::RequestTimedOut),
+            () = context.broker.stopping.cancelled() => Err(ErrorCode::NotLeaderOrFollower),
+        }
     }
 }
 

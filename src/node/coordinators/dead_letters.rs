@@ -17,7 +17,7 @@ use crate::node::cluster::peers::Peers;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::Offset;
 use klamm_config::GroupConfig;
-use klamm_log::{Partition, ReadUpTo};
+use klamm_log::Partition;
 use klamm_metadata::command::NewTopic;
 use klamm_metadata::image::ConfigResource;
 use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
@@ -214,9 +214,9 @@ async fn read(
     first: Offset,
     last: Offset,
 ) -> (BTreeMap<Offset, RecordView>, Offset) {
-    let log = Arc::clone(source);
+    let read = source.read_any_tier(first, READ_BYTES_MAX).await;
     let reading = tokio::task::spawn_blocking(move || {
-        let read = log.read(first, READ_BYTES_MAX, true, ReadUpTo::HighWatermark).ok()?;
+        let read = read.ok()?;
         let batches = read.batches.iter().flat_map(BatchView::all).map_while(Result::ok);
         let mut records = BTreeMap::new();
         let mut read_to = None;

@@ -22,6 +22,12 @@ use klamm_security::tls::TlsSettings;
 /// Environment variables by name.
 pub type Variables = BTreeMap<String, String>;
 
+/// Returns the variables of this process that are valid UTF-8.
+pub fn process_variables() -> Variables {
+    let texts = std::env::vars_os().map(|(name, value)| (name.into_string(), value.into_string()));
+    texts.filter_map(|(name, value)| name.ok().zip(value.ok())).collect()
+}
+
 /// Retries within one request are few: the next round or fetch tries again, and failures must become visible.
 fn retries() -> RetryConfig {
     RetryConfig { max_retries: 2, retry_timeout: Duration::from_secs(30), ..RetryConfig::default() }
@@ -95,8 +101,9 @@ fn expand_connection_string(variables: &mut Variables) {
     let text = variables.remove("AZURE_STORAGE_CONNECTION_STRING").unwrap_or_default();
     let parts: BTreeMap<&str, &str> =
         text.split(';').filter_map(|part| part.trim().split_once('=')).collect();
-    let mut set =
-        |name: &str, value: String| drop(variables.entry(format!("AZURE_STORAGE_{name}")).or_insert(value));
+    let mut set = |name: &str, value: String| {
+        variables.entry(format!("AZURE_STORAGE_{name}")).or_insert(value);
+    };
     for (part, name) in [
         ("AccountName", "ACCOUNT_NAME"),
         ("AccountKey", "ACCOUNT_KEY"),

@@ -17,7 +17,7 @@ const CHUNK_BYTES: u64 = 4 << 20;
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Manifest {
+pub(crate) struct Manifest {
     version: String,
     #[serde(skip_deserializing)]
     chunk_index: Option<Chunks>,

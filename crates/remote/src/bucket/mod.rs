@@ -29,8 +29,10 @@ use klamm_base::types::kafka_id;
 use klamm_config::ConfigError;
 use location::{Layout, Place};
 
-pub use cloud::Variables;
+pub use cloud::{Variables, process_variables};
 pub use location::Location;
+#[cfg(test)]
+pub(crate) use manifest::Manifest;
 pub(crate) use segments::{PART_BYTES, Upload};
 
 /// Object that names the cluster to which the others belong, by the id of its `__remote_log_metadata`. Unlike the
@@ -104,10 +106,9 @@ impl Bucket {
         Ok(Self { store, url, prefix, layout, directory, clock, requests: Mutex::default() })
     }
 
-    /// Replaces the store by one that wraps it.
     #[cfg(test)]
-    pub(crate) fn wrapped(self, wrap: impl FnOnce(Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore>) -> Self {
-        Self { store: wrap(Arc::clone(&self.store)), ..self }
+    pub(crate) fn with_store(self, store: Arc<dyn ObjectStore>) -> Self {
+        Self { store, directory: None, ..self }
     }
 
     /// Returns the location, which ends with the prefix.
@@ -133,7 +134,7 @@ impl Bucket {
         Path::parse(format!("{}{name}", self.prefix)).map_err(|error| RemoteError::new(error.to_string()))
     }
 
-    fn damaged(&self, name: &str, problem: impl std::fmt::Display) -> RemoteError {
+    pub(crate) fn damaged(&self, name: &str, problem: impl std::fmt::Display) -> RemoteError {
         RemoteError::new(format!("cannot read {}{name}: {problem}", self.url))
     }
 
@@ -164,6 +165,17 @@ impl Bucket {
     /// The request fails.
     pub async fn put(&self, name: &str, content: impl Into<PutPayload>) -> Result<(), RemoteError> {
         self.timed(self.store.put(&self.path(name)?, content.into())).await.map(drop)
+    }
+
+    /// Writes an object that [`Self::get`] has to be able to read.
+    pub(crate) async fn put_whole(&self, name: &str, content: Bytes) -> Result<(), RemoteError> {
+        if content.len() as u64 > OBJECT_BYTES_MAX {
+            return Err(RemoteError::new(format!(
+                "{}{name} would have more than {OBJECT_BYTES_MAX} bytes",
+                self.url
+            )));
+        }
+        self.put(name, content).await
     }
 
     /// Deletes an object if it exists.

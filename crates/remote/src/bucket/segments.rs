@@ -141,9 +141,26 @@ impl Bucket {
         partition: TopicIdPartition,
         is_known: impl Fn(Uuid) -> bool,
     ) -> Result<Vec<Segment>, RemoteError> {
-        let objects = self.list(&self.directory_of(topic, partition)).await?;
+        self.segments_in(&self.directory_of(topic, partition), is_known).await
+    }
+
+    /// Finds the complete segments of all partitions.
+    ///
+    /// # Errors
+    /// A request fails, or a manifest is invalid.
+    pub async fn all_segments(&self) -> Result<Vec<Segment>, RemoteError> {
+        self.segments_in("", |_| false).await
+    }
+
+    async fn segments_in(
+        &self,
+        directory: &str,
+        is_known: impl Fn(Uuid) -> bool,
+    ) -> Result<Vec<Segment>, RemoteError> {
+        let objects = self.list(directory).await?;
         let complete = |name: &String| {
-            let stem = name.strip_suffix(MANIFEST)?;
+            // Deeper objects belong to a cluster with a longer prefix.
+            let stem = name.strip_suffix(MANIFEST).filter(|stem| stem.matches('/').count() == 2)?;
             let id = parse_kafka_id(stem.get(stem.len().checked_sub(ID_LETTERS)?..)?)?;
             let bytes = *objects.get(&format!("{stem}{LOG}"))?;
             (!is_known(id) && objects.contains_key(&format!("{stem}{INDEXES}")))

@@ -81,6 +81,8 @@ impl<'a> Reader<'a> {
         }
         // An entry of the index names a batch that ends at or before the offset. Otherwise records would be skipped.
         let mut must_precede = position > 0;
+        // The checksum does not cover the base offset.
+        let mut previous_end = 0;
         while position < segment.bytes {
             let end = segment.bytes.min(position + length);
             let data = tier.bucket.read_segment(segment, position..end).await?;
@@ -94,6 +96,7 @@ impl<'a> Reader<'a> {
                 }
                 let batch = BatchView::first(&data.slice(at..)).map_err(|error| damaged(&error))?;
                 let is_misplaced = !(segment.start..segment.end).contains(&batch.last_offset())
+                    || batch.base_offset() < std::mem::replace(&mut previous_end, batch.last_offset() + 1)
                     || (std::mem::take(&mut must_precede) && batch.base_offset() > offset);
                 if is_misplaced || !batch.crc_matches() {
                     return Err(damaged(&format_args!(

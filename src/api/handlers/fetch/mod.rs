@@ -16,6 +16,8 @@
 //!   partitions again that have changed. The size of all responses together is limited
 //!   ([`fetch_bounds`](crate::node::fetch_bounds)), so one may be smaller than the client allows. Its partitions then share
 //!   it ([`room`]).
+//! - Records in tiered storage are downloaded in the background. A fetch that has nothing else waits for them, for at
+//!   least `remote.fetch.max.wait.ms`. Followers get OFFSET_MOVED_TO_TIERED_STORAGE instead.
 
 mod activity;
 mod encode;
@@ -206,6 +208,11 @@ impl PartitionAnswer {
     /// True if there are records, but the next batch did not fit.
     fn lacks_room(&self) -> bool {
         self.records.is_empty() && !self.is_at_end && self.error_code == 0 && self.no_records.is_none()
+    }
+
+    fn awaits_download(&self, target: &Target) -> bool {
+        self.lacks_room()
+            && target.partition.as_ref().is_ok_and(|log| log.is_remote(target.requested.fetch_offset))
     }
 
     fn state(&self) -> PartitionState {
@@ -542,6 +549,11 @@ fn read_one(
         Ok(read) => {
             read.map(|(read, in_place)| PartitionAnswer::read(target, limits, budget, read, in_place))
         }
+        Err(error) if error.code == ErrorCode::OffsetMovedToTieredStorage => {
+            // A follower of Apache Kafka takes its log start from this response.
+            let Offsets { log_start: log_start_offset, high_watermark, .. } = partition.offsets();
+            failed(error.code).map(|answer| PartitionAnswer { high_watermark, log_start_offset, ..answer })
+        }
         Err(error) => {
             let is_behind = !partition.is_leader() && requested.fetch_offset > partition.offsets().log_end;
             failed(limits.reader.refusal(error.code, is_behind))
@@ -654,8 +666,13 @@ async fn read_or_wait(
     } else {
         Room::undivided(all.len())
     };
-    let limits = &Limits { share, ..limits };
+    let limits = &mut Limits { share, ..limits };
     let mut reads = read_some(context, fetch, Reads::default(), order, limits).await?;
+    let mut answered = fetch.targets.iter().zip(&reads.answers);
+    if reads.bytes == 0 && answered.any(|(target, answer)| answer.awaits_download(target)) {
+        let wait_ms = context.broker.metadata.broker_config().number("remote.fetch.max.wait.ms");
+        (limits.min_bytes, limits.wait_ms_max) = (1, limits.wait_ms_max.max(wait_ms.unwrap_or(0)));
+    }
     if limits.wait_ms_max <= 0 || reads.is_enough(limits) || fetch.is_empty() {
         return Ok(reads);
     }
@@ -694,6 +711,7 @@ fn has_changed(fetch: &FetchContext, reads: &Reads, position: usize, upto: ReadU
         != (answer.log_start_offset, answer.high_watermark, answer.last_stable_offset)
         || partition.check_leader_epoch(target.requested.current_leader_epoch).is_err()
         || partition.is_deleted()
+        || answer.awaits_download(target)
         || (upto == ReadUpTo::LogEnd && partition.stored_end() != answer.stored_end)
 }
 

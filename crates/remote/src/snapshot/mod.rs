@@ -1,0 +1,106 @@
+//! Snapshot of the cluster in the bucket: what `klamm restore --remote` needs besides the segments.
+//!
+//! Each of its two objects is one record batch, for its checksum, and is replaced atomically. `take` writes them.
+
+mod take;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::RemoteError;
+use crate::bucket::Bucket;
+use klamm_base::types::{Offset, TimestampMs};
+use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
+use klamm_protocol::compression::Compression;
+
+pub(crate) use take::Status;
+
+/// Object with the [`State`] as JSON, followed by the metadata records.
+const CLUSTER: &str = "klamm/snapshot";
+/// Object with the records of `_schemas`. It is large and rarely changes.
+const SCHEMAS: &str = "klamm/schemas";
+/// Key of the first record of [`CLUSTER`].
+const FORMAT: &[u8] = b"klamm snapshot 1";
+
+/// Values by topic and partition.
+pub type ByPartition<T> = BTreeMap<String, BTreeMap<i32, T>>;
+
+/// Committed offset with its metadata.
+pub type Commit = (Offset, String);
+
+/// What the brokers have outside the metadata log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct State {
+    pub taken_ms: TimestampMs,
+    /// Interval in which a running cluster replaces the snapshot.
+    pub interval_ms: i64,
+    /// Last known log start offsets and high watermarks of the tiered partitions, by topic id.
+    pub ranges: ByPartition<(Offset, Offset)>,
+    /// Committed offsets by group and topic name.
+    pub groups: BTreeMap<String, ByPartition<Commit>>,
+    /// True if the cluster has `_schemas`.
+    pub has_schemas: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Snapshot {
+    pub state: State,
+    /// Metadata records, without nodes, their own configuration and delegation tokens.
+    pub metadata: Vec<Bytes>,
+}
+
+impl Snapshot {
+    /// Reads the snapshot; `None` if the bucket has none.
+    ///
+    /// # Errors
+    /// The request fails, or the object is damaged.
+    pub async fn read(bucket: &Bucket) -> Result<Option<Self>, RemoteError> {
+        let object = RemoteError::optional(bucket.get(CLUSTER).await)?;
+        object
+            .map(|object| Self::decode(&object).map_err(|problem| bucket.damaged(CLUSTER, problem)))
+            .transpose()
+    }
+
+    /// Reads the records of `_schemas`.
+    ///
+    /// # Errors
+    /// The request fails, or the object is missing or damaged.
+    pub async fn schemas(&self, bucket: &Bucket) -> Result<Vec<RecordView>, RemoteError> {
+        if !self.state.has_schemas {
+            return Ok(Vec::new());
+        }
+        let object = bucket.get(SCHEMAS).await?;
+        if object.is_empty() { Ok(Vec::new()) } else { records(&object) }
+            .map_err(|problem| bucket.damaged(SCHEMAS, problem))
+    }
+
+    pub(crate) fn encode(&self) -> Result<Bytes, RemoteError> {
+        let state = serde_json::to_vec(&self.state).map_err(|error| RemoteError::new(error.to_string()))?;
+        let at_ms = self.state.taken_ms;
+        let batch = BatchBuilder::new().record(at_ms, Some(FORMAT), Some(&state));
+        Ok(self.metadata.iter().fold(batch, |batch, value| batch.record(at_ms, None, Some(value))).build())
+    }
+
+    pub(crate) fn decode(object: &Bytes) -> Result<Self, String> {
+        let mut records = records(object)?.into_iter();
+        let first = records.next().filter(|first| first.key.as_deref() == Some(FORMAT));
+        let state = first.and_then(|first| first.value).ok_or("its format is unknown: use a newer klamm")?;
+        Ok(Self {
+            state: serde_json::from_slice(&state).map_err(|error| error.to_string())?,
+            metadata: records.filter_map(|record| record.value).collect(),
+        })
+    }
+}
+
+fn records(object: &Bytes) -> Result<Vec<RecordView>, String> {
+    let batch = BatchView::first(object).map_err(|error| error.to_string())?;
+    if batch.len() != object.len() || batch.compression() != Some(Compression::None) {
+        return Err("it is not one uncompressed record batch".to_owned());
+    }
+    if !batch.crc_matches() {
+        return Err("its checksum is wrong".to_owned());
+    }
+    batch.records().and_then(Iterator::collect).map_err(|error| error.to_string())
+}

@@ -1,0 +1,231 @@
+//! Writes the snapshot, on the leader of the first partition of the metadata topic.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::{ByPartition, CLUSTER, Commit, SCHEMAS, Snapshot, State};
+use crate::{RemoteError, RemoteStorage, TOPIC};
+use klamm_base::types::{
+    CONSUMER_OFFSETS_TOPIC, LeaderEpoch, NodeId, Offset, TimestampMs, TopicPartition, kafka_id,
+};
+use klamm_client::cluster::Cluster;
+use klamm_client::consumer::{Consumer, ConsumerConfig, StartAt};
+use klamm_client::failure::Failure;
+use klamm_client::groups;
+use klamm_client::offsets::{self, EARLIEST, LATEST};
+use klamm_metadata::{Image, ResourceType, snapshot};
+use klamm_protocol::batch::BatchBuilder;
+use klamm_records::metadata_record::Record;
+use klamm_registry::TOPIC as SCHEMAS_TOPIC;
+
+/// Groups whose offsets are requested at the same time.
+const GROUPS_TOGETHER: usize = 8;
+/// Time after which unchanged schemas are written again, as a former leader may have replaced them by older ones.
+const SCHEMAS_MS: i64 = 600_000;
+const SCHEMAS_TIMEOUT: Duration = Duration::from_secs(60);
+/// Pause after a failure, unless the interval is shorter.
+const RETRY_MS: i64 = 10_000;
+
+/// Outcome of the snapshots, while this broker writes them.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Status {
+    pub written_ms: Option<TimestampMs>,
+    pub has_failed: bool,
+}
+
+/// Schemas that this broker wrote last: the topic's id and end offset, and the time.
+type WrittenSchemas = Option<((Uuid, Offset), i64)>;
+
+impl RemoteStorage {
+    /// Writes snapshots from when a topic is tiered. Returns only if they are disabled.
+    pub(crate) async fn keep_snapshot(&self) {
+        let (metadata, clock) = (&self.host.metadata, &self.host.clock);
+        let interval_ms = metadata.broker_config().number("klamm.remote.snapshot.interval.ms").unwrap_or(0);
+        let is_writer = |image: &Image| {
+            let first = image.topics.get(TOPIC).and_then(|topic| topic.partition(0));
+            first.is_some_and(|partition| partition.leader == self.tier.node)
+        };
+        let mut schemas = None;
+        while interval_ms > 0 {
+            if !is_writer(&metadata.image()) {
+                (*self.snapshots.lock(), schemas) = (Status::default(), None);
+                metadata.wait_until(clock, i32::MAX.into(), is_writer).await;
+                continue;
+            }
+            let began_ms = clock.steady_ms();
+            let written = Box::pin(self.write_snapshot(interval_ms, &mut schemas)).await;
+            if let Err(error) = &written
+                && self.tier.metrics.should_log("snapshot", began_ms)
+            {
+                klamm_base::warn!(%error, "cannot save the snapshot of the cluster to tiered storage");
+            }
+            let (has_failed, before_ms) = (written.is_err(), self.snapshots.lock().written_ms);
+            *self.snapshots.lock() = Status { written_ms: written.ok().or(before_ms), has_failed };
+            let pause_ms = if has_failed { interval_ms.min(RETRY_MS) } else { interval_ms };
+            clock.sleep_until(began_ms.saturating_add(pause_ms)).await;
+        }
+    }
+
+    async fn write_snapshot(
+        &self,
+        interval_ms: i64,
+        schemas: &mut WrittenSchemas,
+    ) -> Result<TimestampMs, RemoteError> {
+        self.tier.claim().await?;
+        let (taken_ms, client) = (self.host.clock.now_ms(), self.journal.client().await?);
+        // Fails on a broker that is cut off, which could otherwise replace a newer snapshot.
+        let image = self.current_image().await?;
+        let mut state = State {
+            taken_ms,
+            interval_ms,
+            ranges: self.ranges(client, &image).await?,
+            groups: committed(client).await?,
+            has_schemas: self.write_schemas(client, &image, schemas).await?,
+        };
+        let later = self.current_image().await?;
+        // A broker lists only the groups that it coordinates at that moment.
+        let coordinators = coordinators(&image);
+        if coordinators.iter().any(|(leader, _)| *leader < 0) || coordinators != self::coordinators(&later) {
+            return Err(RemoteError::new("a group coordinator is offline or has changed"));
+        }
+        // The offsets must not be those of a topic that was deleted and created again meanwhile.
+        let id = |image: &Image, name: &str| image.topics.get(name).map(|topic| topic.id);
+        for topics in state.groups.values_mut() {
+            topics.retain(|name, _| id(&image, name) == id(&later, name));
+        }
+        let encoding = move || Snapshot { state, metadata: metadata(&later)? }.encode();
+        let object = tokio::task::spawn_blocking(encoding).await??;
+        self.tier.claim().await?;
+        self.tier.bucket.put_whole(CLUSTER, object).await.map(|()| taken_ms)
+    }
+
+    /// A partition without a leader keeps its range of the previous snapshot, or its deleted records would come back.
+    async fn ranges(
+        &self,
+        client: &Cluster,
+        image: &Image,
+    ) -> Result<ByPartition<(Offset, Offset)>, RemoteError> {
+        let tiered = image
+            .topics
+            .iter()
+            .filter(|topic| self.host.metadata.topic_config(&topic.name).remote_storage_enable);
+        let partitions: Vec<(Uuid, TopicPartition)> = tiered
+            .flat_map(|topic| {
+                let key = |partition| TopicPartition { topic: Arc::clone(&topic.name), partition };
+                topic.partitions().map(move |(partition, _)| (topic.id, key(partition)))
+            })
+            .collect();
+        let at = |time| partitions.iter().map(|(_, key)| (key.clone(), time)).collect::<Vec<_>>();
+        let starts = offsets::list_offsets(client, at(EARLIEST)).await?;
+        let ends = offsets::list_offsets(client, at(LATEST)).await?;
+        let mut before = None;
+        if starts.values().chain(ends.values()).any(Result::is_err) {
+            before = Snapshot::read(&self.tier.bucket).await?.map(|snapshot| snapshot.state.ranges);
+        }
+        let mut ranges = ByPartition::new();
+        for (id, key) in partitions {
+            let id = kafka_id(id);
+            let offset = |found: &offsets::Offsets| Some(found.get(&key)?.as_ref().ok()?.offset);
+            let known = || before.as_ref()?.get(&id)?.get(&key.partition).copied();
+            if let Some(range) = offset(&starts).zip(offset(&ends)).or_else(known) {
+                ranges.entry(id).or_default().insert(key.partition, range);
+            }
+        }
+        Ok(ranges)
+    }
+
+    /// Returns false if the cluster has no schemas.
+    async fn write_schemas(
+        &self,
+        client: &Arc<Cluster>,
+        image: &Image,
+        written: &mut WrittenSchemas,
+    ) -> Result<bool, RemoteError> {
+        // The registry does not use a topic with more partitions.
+        let Some(topic) = image.topics.get(SCHEMAS_TOPIC).filter(|topic| topic.partition_count() == 1) else {
+            return Ok(false);
+        };
+        let (partition, (_, end)) =
+            crate::journal::only(offsets::ends(client, vec![SCHEMAS_TOPIC.to_owned()]).await?)?;
+        let (version, now_ms) = ((topic.id, end), self.host.clock.steady_ms());
+        if written.is_none_or(|(before, at_ms)| before != version || now_ms - at_ms >= SCHEMAS_MS) {
+            let object = records_until(client, partition, end).await?;
+            self.tier.claim().await?;
+            self.tier.bucket.put_whole(SCHEMAS, object).await?;
+            *written = Some((version, now_ms));
+        }
+        Ok(true)
+    }
+}
+
+/// Encodes the metadata that a restored cluster keeps. A broker's own configuration may have passwords.
+fn metadata(image: &Image) -> Result<Vec<Bytes>, RemoteError> {
+    let is_kept = |record: &Record| {
+        let is_of_node = matches!(record, Record::RegisterBroker(_) | Record::RegisterController(_))
+            || matches!(record, Record::Config(config)
+                if config.resource_type == ResourceType::Broker.id() && !config.resource_name.is_empty());
+        !is_of_node && !matches!(record, Record::DelegationToken(_))
+    };
+    let level = image.metadata_version().unwrap_or(0);
+    let values =
+        snapshot::records(image).filter(is_kept).map(|record| record.encode(record.version_at(level)));
+    values.collect::<Result<_, _>>().map_err(|error| RemoteError::new(error.to_string()))
+}
+
+fn coordinators(image: &Image) -> Vec<(NodeId, LeaderEpoch)> {
+    let partitions =
+        image.topics.get(CONSUMER_OFFSETS_TOPIC).into_iter().flat_map(|topic| topic.partitions());
+    partitions.map(|(_, partition)| (partition.leader, partition.leader_epoch)).collect()
+}
+
+/// Returns the offsets of all groups, or fails.
+async fn committed(client: &Arc<Cluster>) -> Result<BTreeMap<String, ByPartition<Commit>>, Failure> {
+    // Refreshes the list of brokers.
+    client.metadata(Some(Vec::new()), false).await?;
+    let kinds = ["classic", "consumer", "streams"].map(str::to_owned);
+    let names: Vec<String> =
+        groups::list(client, &[], &kinds).await?.iter().map(|group| group.group_id.to_string()).collect();
+    let of_group = |name: String| {
+        let client = Arc::clone(client);
+        async move {
+            let mut offsets = ByPartition::new();
+            for (key, (committed, metadata)) in groups::committed_with_metadata(&client, &name).await? {
+                offsets
+                    .entry(key.topic.to_string())
+                    .or_default()
+                    .insert(key.partition, (committed.offset, metadata));
+            }
+            Ok((name, offsets))
+        }
+    };
+    stream::iter(names).map(of_group).buffer_unordered(GROUPS_TOGETHER).try_collect().await
+}
+
+/// Returns the records of a partition as one batch, or nothing if it has none.
+async fn records_until(
+    client: &Arc<Cluster>,
+    partition: TopicPartition,
+    end: Offset,
+) -> Result<Bytes, Failure> {
+    let config = ConsumerConfig::new(&BTreeMap::new())?;
+    let mut consumer =
+        Consumer::assign(client, config, vec![(partition.clone(), StartAt::Time(EARLIEST))]).await?;
+    let (mut batch, deadline) = (BatchBuilder::new(), Instant::now() + SCHEMAS_TIMEOUT);
+    while !consumer.has_consumed(&partition, end) {
+        if Instant::now() >= deadline {
+            return Err(Failure::Failed(format!("cannot read topic {} to its end", partition.topic)));
+        }
+        // The position may also advance without a record, over a gap from compaction.
+        if let Some(found) = consumer.next(Some(Instant::now() + Duration::from_secs(1))).await? {
+            let record = found.record;
+            batch = batch.record(record.timestamp, record.key.as_deref(), record.value.as_deref());
+        }
+    }
+    Ok(if batch.record_count() == 0 { Bytes::new() } else { batch.build() })
+}
