@@ -12,6 +12,7 @@ use klamm::cli::{self, ClientSettings, Command, FormatOptions, Formatting, Invoc
 use klamm::faults::Faults;
 use klamm::lab::Lab;
 use klamm::logging::LogLevels;
+use klamm_backup::repair::Repairs;
 use klamm_base::clock::{Clock, StoryClock};
 use klamm_base::process::end::{FAILED, STORE_BROKEN, end, exit_on_panic};
 use klamm_base::process::{descriptors, output, signals};
@@ -36,7 +37,8 @@ const AFTER_IMPORT: &str = "Start klamm with Kafka's server.properties: its sett
 
 fn main() {
     let arguments: Vec<_> = std::env::args_os().collect();
-    let tools = [klamm_container::run, klamm_tools::run, klamm_sql::run, klamm_balance::run];
+    let tools =
+        [klamm_container::run, klamm_tools::run, klamm_sql::run, klamm_balance::run, klamm_backup::run];
     if let Some(code) = tools.iter().find_map(|run| run(&arguments)) {
         end(code);
     }
@@ -143,8 +145,11 @@ async fn denied(address: &str, ca: Option<&Path>) -> Result<(), Box<dyn Error>> 
 
 fn recover(settings: &cli::Settings, accept_data_loss: bool) -> Result<(), Box<dyn Error>> {
     let recovery = Recovery::examine(&settings.data_dir, &settings.controllers)?;
-    output::stdout().say(&recovery.report().to_string());
+    let repairs = Repairs::of_recovery(&recovery)?;
+    output::stdout().say(&format!("{}{repairs}", recovery.report()));
     if accept_data_loss {
+        // First, so that no node starts without them.
+        repairs.apply(recovery.image(), recovery.logs())?;
         recovery.apply()?;
         let directory = settings.data_dir.display();
         output::stdout().say(&format!("{directory} is now a single-node cluster: start klamm on it"));

@@ -6,6 +6,7 @@
 mod access;
 mod activity;
 mod api_entry;
+mod backup;
 mod chunk;
 mod client_address;
 mod connection;

@@ -1,10 +1,9 @@
-//! Progress of the moves: a bar on a terminal, otherwise a line now and then.
+//! Progress of the moves.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 
-use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
+use indicatif::HumanBytes;
 
 use crate::plan::Move;
 use crate::report::say;
@@ -12,10 +11,9 @@ use crate::survey::sizes;
 use klamm_base::types::NodeId;
 use klamm_client::cluster::Cluster;
 use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
-use klamm_tools::log_dirs;
+use klamm_tools::{log_dirs, progress};
 
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
-const LINE_EVERY: Duration = Duration::from_secs(10);
 /// Time without progress after which the user is told.
 const STALLED_AFTER: Duration = Duration::from_secs(60);
 /// Bytes that a move counts for in the bar besides its data, so that empty partitions advance it too.
@@ -24,7 +22,7 @@ const STALLED: &str = "The new replicas have not gained on their leaders for a m
                        the throttle allows, run the command again with a higher --throttle.";
 
 pub struct Progress {
-    bar: Option<ProgressBar>,
+    bar: progress::Progress,
     moves: u64,
     bytes: u64,
     finished_moves: u64,
@@ -34,18 +32,13 @@ pub struct Progress {
     /// Bytes that their new replicas lacked at the last measurement.
     lag: u64,
     measured: Instant,
-    printed: Instant,
     advanced: Instant,
 }
 
 impl Progress {
     pub fn new(moves: &[Move]) -> Self {
         let (bytes, moves) = (moves.iter().map(Move::copied_bytes).sum(), moves.len() as u64);
-        let bar = io::stderr().is_terminal().then(|| {
-            let style = ProgressStyle::with_template("{wide_bar} {msg}, {eta} left");
-            let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
-            ProgressBar::new(bytes + moves * MOVE_BYTES).with_style(style)
-        });
+        let bar = progress::Progress::new(bytes + moves * MOVE_BYTES);
         let now = Instant::now();
         Self {
             bar,
@@ -56,7 +49,6 @@ impl Progress {
             copied: 0,
             lag: u64::MAX,
             measured: now,
-            printed: now,
             advanced: now,
         }
     }
@@ -79,20 +71,15 @@ impl Progress {
         }
         if self.advanced.elapsed() >= STALLED_AFTER {
             self.advanced = Instant::now();
-            self.bar.as_ref().map_or_else(|| say(STALLED), |bar| bar.println(STALLED));
+            self.bar.say(STALLED);
         }
-        if let Some(bar) = &self.bar {
-            bar.set_message(self.text());
-            bar.set_position(self.finished_bytes + self.copied + self.finished_moves * MOVE_BYTES);
-        } else if self.printed.elapsed() >= LINE_EVERY {
-            self.printed = Instant::now();
-            say(&self.text());
-        }
+        self.bar.show(self.finished_bytes + self.copied + self.finished_moves * MOVE_BYTES, &self.text());
     }
 
-    pub fn end(mut self) {
-        self.bar.take().inspect(|bar| bar.finish_and_clear());
-        say(&self.text());
+    pub fn end(self) {
+        let text = self.text();
+        drop(self.bar);
+        say(&text);
     }
 
     fn text(&self) -> String {

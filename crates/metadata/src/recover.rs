@@ -7,6 +7,7 @@
 
 use std::fmt;
 use std::path::Path;
+use std::sync::Arc;
 
 use uuid::Uuid;
 
@@ -15,8 +16,9 @@ use super::image::{Image, LOST, PartitionImage};
 use super::loader::Loader;
 use super::snapshot;
 use klamm_base::error::StorageError;
-use klamm_base::types::NodeId;
+use klamm_base::types::{LeaderEpoch, NodeId};
 use klamm_config::cluster::Controllers;
+use klamm_log::LogManager;
 use klamm_quorum::core::DurableState;
 use klamm_quorum::offline::OfflineLog;
 use klamm_quorum::{ReplicaKey, VersionRange, Voter};
@@ -24,6 +26,9 @@ use klamm_records::metadata_record::{PartitionChangeRecord, Record};
 
 /// Number of producer ids to skip, as other nodes may have got blocks that this one does not know of.
 const PRODUCER_IDS_SKIPPED: i64 = 1_000_000;
+/// Number of leader epochs to skip, as other nodes may have begun epochs that this one does not know of. Clients,
+/// committed offsets, transaction markers and tiered segments remember them, and would take a lower one for stale.
+const LEADER_EPOCHS_SKIPPED: LeaderEpoch = 1_000;
 /// Limit of partitions that a report names.
 const NAMED_MAX: usize = 20;
 
@@ -32,6 +37,7 @@ pub struct Recovery {
     log: OfflineLog,
     durable_state: DurableState,
     voter: Voter,
+    original_image: Image,
     image: Image,
     report: Report,
 }
@@ -82,9 +88,29 @@ impl Recovery {
             lost_writes: durable_state.lost_writes,
             ..Report::default()
         };
-        let image = without_other_nodes(loader.image(), local, &mut report)
+        let original_image = loader.image().clone();
+        let image = without_other_nodes(&original_image, local, &mut report)
+            .and_then(|image| with_later_epochs(&image, log.logs()))
             .map_err(|problem| StorageError::Damaged(problem.to_string()))?;
-        Ok(Self { log, durable_state, voter, image, report })
+        Ok(Self { log, durable_state, voter, original_image, image, report })
+    }
+
+    /// Returns the metadata as the node has it.
+    #[doc(hidden)]
+    pub fn original_image(&self) -> &Image {
+        &self.original_image
+    }
+
+    /// Returns the metadata of the new cluster.
+    #[doc(hidden)]
+    pub fn image(&self) -> &Image {
+        &self.image
+    }
+
+    /// Returns the node's logs.
+    #[doc(hidden)]
+    pub fn logs(&self) -> &Arc<LogManager> {
+        self.log.logs()
     }
 
     /// Returns the summary of what is kept and lost.
@@ -145,6 +171,20 @@ fn without_other_nodes(
         }
     }
     Ok(restored)
+}
+
+/// Raises the leader epoch of each partition above all that were in use.
+fn with_later_epochs(image: &Image, logs: &LogManager) -> Result<Image, super::image::ImageError> {
+    let mut raised = image.clone();
+    for topic in image.topics.iter() {
+        for (number, partition) in topic.partitions() {
+            let mut record = partition.to_record(topic.id, number);
+            let of_log = logs.get(topic.id, number).map_or(0, |log| log.leader_epoch());
+            record.leader_epoch = record.leader_epoch.max(of_log).saturating_add(LEADER_EPOCHS_SKIPPED);
+            raised.apply(&Record::from(record))?;
+        }
+    }
+    Ok(raised)
 }
 
 fn is_only_replica(partition: &PartitionImage, local: ReplicaKey) -> bool {

@@ -21,6 +21,7 @@ use klamm_storage::Store;
 /// Metadata log of a data directory. The directory stays locked while this value lives.
 pub struct OfflineLog {
     disk: Disk,
+    logs: Arc<LogManager>,
 }
 
 impl OfflineLog {
@@ -40,11 +41,16 @@ impl OfflineLog {
         let logs = LogManager::open(store.clone(), Clock::system(), LogSettings::default())?;
         let log = logs.get(CLUSTER_METADATA_TOPIC_ID, 0).ok_or_else(nothing)?;
         let files = SnapshotFiles::of(store.directory());
-        Ok(Self { disk: Disk { store, log, files, clock: Clock::system() } })
+        Ok(Self { disk: Disk { store, log, files, clock: Clock::system() }, logs })
     }
 
     pub fn log(&self) -> &Arc<Partition> {
         &self.disk.log
+    }
+
+    /// Returns all logs of the node.
+    pub fn logs(&self) -> &Arc<LogManager> {
+        &self.logs
     }
 
     /// Returns the id and directory id of the node.

@@ -27,6 +27,7 @@
 mod batch;
 mod blob_file;
 mod blob_index;
+mod checkpoint;
 mod commits;
 mod database;
 mod directory;
@@ -69,6 +70,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
+pub use checkpoint::CHECKPOINTS_DIRECTORY;
 use database::Database;
 pub use database::Reader;
 use disk_space::DiskSpace;

@@ -245,10 +245,10 @@ impl Rocks {
     }
 
     /// Calls `entry` for each non-internal entry of a snapshot, in key order.
-    pub fn each(
+    pub fn each<E: From<StorageError>>(
         &self,
-        mut entry: impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,
-    ) -> Result<(), StorageError> {
+        mut entry: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
         let mut options = ReadOptions::default();
         options.fill_cache(false);
         options.set_iterate_upper_bound(internal_key::PREFIX);

@@ -14,7 +14,7 @@ use super::batch::Batch;
 use super::directory;
 use super::key::Key;
 use super::rocks::Rocks;
-use super::{Durability, Memory, Store, quarantine};
+use super::{CHECKPOINTS_DIRECTORY, Durability, Memory, Store, quarantine};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
 use klamm_base::types::SECRETS_DIRECTORY;
@@ -187,7 +187,12 @@ fn files(directory: &Path) -> io::Result<Vec<(PathBuf, Vec<u8>)>> {
     let mut files = Vec::new();
     for folder in fs::read_dir(directory)? {
         let folder = folder?.path();
-        let skipped = [store_path(directory), quarantine::path(directory), directory.join(SECRETS_DIRECTORY)];
+        let skipped = [
+            store_path(directory),
+            quarantine::path(directory),
+            directory.join(SECRETS_DIRECTORY),
+            directory.join(CHECKPOINTS_DIRECTORY),
+        ];
         if !folder.is_dir() || skipped.contains(&folder) {
             continue;
         }

@@ -32,6 +32,7 @@ pub mod metadata_quorum;
 mod options;
 mod partition_list;
 mod producer_perf;
+pub mod progress;
 pub mod reassign_partitions;
 pub mod registry_client;
 mod reset_offsets;

@@ -2,7 +2,7 @@
 //!
 //! Version 1 has the type of endpoints (KIP-919): a controller listener only lists controllers, a broker listener
 //! only brokers. Version 2 can include fenced brokers (KIP-1073). A request for brokers may carry a query for this node's
-//! [activity](klamm_activity) in a tagged field.
+//! [activity](klamm_activity) in a tagged field, or a request of a [backup].
 
 use std::sync::Arc;
 
@@ -12,8 +12,9 @@ use kafka_protocol::protocol::StrBytes;
 use super::metadata;
 use crate::api::activity::report;
 use crate::api::context::{Context, Disconnect};
-use crate::api::nodes;
+use crate::api::{backup, nodes};
 use klamm_activity::TAG;
+use klamm_backup::wire::TAG as BACKUP_TAG;
 use klamm_base::error::ErrorCode;
 use klamm_metadata::image::ControllerImage;
 use klamm_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
@@ -54,13 +55,18 @@ pub(in crate::api) async fn handle(
         refuse(ErrorCode::MismatchedEndpointType, message)
     };
     match request.endpoint_type {
-        BROKERS if kind.serves_broker() => match request.unknown_tagged_fields.get(&TAG.into()) {
-            None => Ok(brokers(context, &request)),
-            Some(query) => match Box::pin(report::answer(context, query)).await {
-                Ok(report) => Ok(brokers(context, &request).with_unknown_tagged_field(TAG.into(), report)),
+        BROKERS if kind.serves_broker() => {
+            let field = |tag: u16| request.unknown_tagged_fields.get(&tag.into());
+            let (tag, answer) = match (field(TAG), field(BACKUP_TAG)) {
+                (None, None) => return Ok(brokers(context, &request)),
+                (Some(query), _) => (TAG, Box::pin(report::answer(context, query)).await),
+                (None, Some(asked)) => (BACKUP_TAG, Box::pin(backup::answer(context, asked)).await),
+            };
+            match answer {
+                Ok(answer) => Ok(brokers(context, &request).with_unknown_tagged_field(tag.into(), answer)),
                 Err(error) => refuse(error.code, error.to_string()),
-            },
-        },
+            }
+        }
         BROKERS => mismatch("controllers", "brokers"),
         CONTROLLERS if kind.serves_controller() => Ok(controllers(context, &request)),
         CONTROLLERS => mismatch("brokers", "controllers"),

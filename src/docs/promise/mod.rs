@@ -118,7 +118,8 @@ fn add_option(lines: &mut BTreeSet<String>, command: &str, argument: &Arg) {
 }
 
 fn add_tools(lines: &mut BTreeSet<String>) {
-    let own = klamm_balance::commands().into_iter().chain([klamm_sql::command()]);
+    let own =
+        klamm_balance::commands().into_iter().chain(klamm_backup::commands()).chain([klamm_sql::command()]);
     for (mut command, synonyms) in
         tools::commands().into_iter().chain(own.map(|command| (command, Vec::new())))
     {

@@ -27,4 +27,4 @@ pub mod settings;
 pub mod state;
 #[cfg(test)]
 pub(crate) mod tests;
-pub(crate) mod transaction_record;
+pub mod transaction_record;

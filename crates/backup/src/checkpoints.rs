@@ -1,0 +1,203 @@
+//! The checkpoints that a node holds for running backups.
+//!
+//! A checkpoint has hard links to the store's files, so it keeps the space of deleted records in use. It ends when its
+//! client says so or falls silent, when the disk fills up, and with the node. It outlasts a connection, which a client
+//! replaces when its SASL session expires.
+
+use std::collections::HashMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::task::spawn_blocking;
+
+use crate::layout::{self, OPTIONAL, SNAPSHOTS};
+use crate::wire::{CHUNK_BYTES, Listing, Request};
+use klamm_base::clock::Clock;
+use klamm_base::error::explain::unusable;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::platform::FileExt as _;
+use klamm_base::types::Offset;
+use klamm_storage::{CHECKPOINTS_DIRECTORY, Purpose, Store};
+
+pub(crate) const CHECKPOINTS_MAX: usize = 4;
+/// Time without a request after which a checkpoint is removed.
+pub(crate) const IDLE_MS: i64 = 60_000;
+const CHECK_INTERVAL_MS: i64 = 1_000;
+const REQUEST_BYTES_MAX: usize = 1 << 10;
+/// Attempts to copy the metadata snapshots while newer ones replace them.
+const SNAPSHOT_ATTEMPTS: usize = 5;
+
+/// Checkpoints of a node.
+pub struct Checkpoints {
+    store: Store,
+    clock: Clock,
+    held: Mutex<HashMap<u64, Arc<Checkpoint>>>,
+    /// Locked while a checkpoint is made.
+    making: Mutex<()>,
+}
+
+struct Checkpoint {
+    directory: PathBuf,
+    files: Vec<(String, u64)>,
+    used_ms: AtomicI64,
+    /// True if the store accepted records at the start. A node whose disk is full already can still be backed up.
+    had_space: bool,
+}
+
+impl Drop for Checkpoint {
+    fn drop(&mut self) {
+        remove(&self.directory);
+    }
+}
+
+fn remove(directory: &Path) {
+    if let Err(error) = layout::remove(directory) {
+        klamm_base::warn!(directory = %directory.display(), %error, "cannot remove the checkpoint of a backup");
+    }
+}
+
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::with(ErrorCode::InvalidRequest, message)
+}
+
+impl Checkpoints {
+    /// Removes the checkpoints of an earlier process.
+    pub fn new(store: Store, clock: Clock) -> Arc<Self> {
+        remove(&store.directory().join(CHECKPOINTS_DIRECTORY));
+        Arc::new(Self { store, clock, held: Mutex::default(), making: Mutex::default() })
+    }
+
+    /// Serves the field of a request that the caller has authorized. `metadata_offset` is that of the node's image.
+    ///
+    /// # Errors
+    /// `INVALID_REQUEST`, also for a checkpoint that has ended; `KAFKA_STORAGE_ERROR`.
+    pub async fn answer(self: &Arc<Self>, field: &[u8], metadata_offset: Offset) -> Result<Bytes, ApiError> {
+        let request =
+            (field.len() <= REQUEST_BYTES_MAX).then(|| serde_json::from_slice(field).ok()).flatten();
+        let request =
+            request.ok_or_else(|| invalid("invalid backup request: use the node's version of klamm"))?;
+        let this = Arc::clone(self);
+        let served = spawn_blocking(move || match request {
+            Request::Begin => this.begin(metadata_offset),
+            Request::Read { checkpoint, file, position, bytes } => {
+                this.read(checkpoint, file, position, bytes)
+            }
+            Request::End { checkpoint } => {
+                this.end(checkpoint, "the client is done");
+                Ok(Bytes::new())
+            }
+        });
+        served.await.map_err(|error| ApiError::with(ErrorCode::UnknownServerError, error.to_string()))?
+    }
+
+    fn begin(self: &Arc<Self>, metadata_offset: Offset) -> Result<Bytes, ApiError> {
+        let _making = self.making.lock();
+        if self.held.lock().len() >= CHECKPOINTS_MAX {
+            let seconds = IDLE_MS / 1_000;
+            return Err(invalid(format!(
+                "{CHECKPOINTS_MAX} backups are running, or were killed in the last {seconds} s: try again later"
+            )));
+        }
+        let id: u64 = rand::random();
+        let data = self.store.directory();
+        let mut checkpoint = Checkpoint {
+            directory: data.join(CHECKPOINTS_DIRECTORY).join(format!("{id:016x}")),
+            files: Vec::new(),
+            used_ms: AtomicI64::default(),
+            had_space: self.store.refusal(Purpose::Records).is_none(),
+        };
+        self.store.checkpoint(&checkpoint.directory)?;
+        checkpoint.files = complete(data, &checkpoint.directory).map_err(|error| unusable(data, &error))?;
+        checkpoint.used_ms = self.clock.steady_ms().into();
+        let cluster_id = self.store.properties().cluster_id.clone();
+        let listing =
+            Listing { checkpoint: id, cluster_id, metadata_offset, files: checkpoint.files.clone() };
+        self.held.lock().insert(id, Arc::new(checkpoint));
+        self.watch(id);
+        klamm_base::info!(checkpoint = id, bytes = listing.bytes(), "checkpoint for a backup created");
+        let json = serde_json::to_vec(&listing);
+        json.map(Bytes::from)
+            .map_err(|error| ApiError::with(ErrorCode::UnknownServerError, error.to_string()))
+    }
+
+    fn read(&self, id: u64, file: usize, position: u64, bytes: u64) -> Result<Bytes, ApiError> {
+        let checkpoint = self.held.lock().get(&id).cloned().ok_or_else(|| {
+            invalid(format!(
+                "the checkpoint is gone, because the node restarted, ran low on disk space or got no request for {} s: \
+                 run the backup again",
+                IDLE_MS / 1_000
+            ))
+        })?;
+        checkpoint.used_ms.store(self.clock.steady_ms(), Ordering::Relaxed);
+        let is_inside = |size: u64| bytes <= CHUNK_BYTES && position <= size && bytes <= size - position;
+        let found = checkpoint.files.get(file).filter(|(_, size)| is_inside(*size));
+        let (name, _) = found.ok_or_else(|| invalid("the checkpoint has no such part of a file"))?;
+        let path = checkpoint.directory.join(name);
+        let mut chunk = vec![0; usize::try_from(bytes).unwrap_or_default()];
+        let read = File::open(&path).and_then(|file| file.read_exact_at(&mut chunk, position));
+        read.map_err(|error| unusable(&path, &error))?;
+        Ok(chunk.into())
+    }
+
+    fn end(&self, id: u64, reason: &str) {
+        // The files are deleted outside the lock.
+        let removed = self.held.lock().remove(&id);
+        if removed.is_some() {
+            klamm_base::info!(checkpoint = id, reason, "checkpoint for a backup removed");
+        }
+    }
+
+    /// Ends a checkpoint that must not stay. Returns true if it stays.
+    pub(crate) fn review(&self, id: u64, now_ms: i64) -> bool {
+        let Some(checkpoint) = self.held.lock().get(&id).cloned() else { return false };
+        let reason = if now_ms - checkpoint.used_ms.load(Ordering::Relaxed) >= IDLE_MS {
+            "the client sends no requests"
+        } else if checkpoint.had_space && self.store.refusal(Purpose::Records).is_some() {
+            "the store refuses records"
+        } else {
+            return true;
+        };
+        self.end(id, reason);
+        false
+    }
+
+    fn watch(self: &Arc<Self>, id: u64) {
+        let (weak, clock) = (Arc::downgrade(self), self.clock.clone());
+        tokio::spawn(async move {
+            loop {
+                clock.sleep_until(clock.steady_ms().saturating_add(CHECK_INTERVAL_MS)).await;
+                let (weak, now_ms) = (weak.clone(), clock.steady_ms());
+                let stays =
+                    spawn_blocking(move || weak.upgrade().is_some_and(|this| this.review(id, now_ms)));
+                if !stays.await.unwrap_or(false) {
+                    break;
+                }
+            }
+        });
+    }
+}
+
+/// Adds the files beside the store to a checkpoint, and lists all files. It follows the store's checkpoint, because
+/// metadata records are deleted once a snapshot has them.
+fn complete(data: &Path, checkpoint: &Path) -> io::Result<Vec<(String, u64)>> {
+    layout::create(checkpoint)?;
+    let copy = |path: &str| fs::copy(data.join(path), checkpoint.join(path)).map(drop);
+    let is_missing =
+        |result: &io::Result<()>| matches!(result, Err(error) if error.kind() == io::ErrorKind::NotFound);
+    let copy_snapshots = || {
+        let mut names = layout::names(&data.join(SNAPSHOTS))?;
+        names.retain(|name| name.ends_with(".checkpoint"));
+        names.iter().try_for_each(|name| copy(&format!("{SNAPSHOTS}/{name}")))
+    };
+    let mut attempts = std::iter::repeat_with(copy_snapshots).take(SNAPSHOT_ATTEMPTS);
+    attempts.find(|result| !is_missing(result)).unwrap_or_else(|| Err(io::ErrorKind::NotFound.into()))?;
+    OPTIONAL.into_iter().map(copy).filter(|result| !is_missing(result)).collect::<io::Result<()>>()?;
+    let with_size =
+        |path: String| fs::metadata(checkpoint.join(&path)).map(|metadata| (path, metadata.len()));
+    layout::paths(checkpoint)?.into_iter().map(with_size).collect()
+}

@@ -1,0 +1,202 @@
+//! The command lines.
+
+use std::ffi::OsString;
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use clap::{CommandFactory as _, Parser as _, value_parser};
+use tokio::runtime::Handle;
+
+use crate::error::{BackupError, Result};
+use crate::pace::Pace;
+use crate::wire::{Request, TAG};
+use crate::{backup, restore};
+use klamm_base::platform::Interrupts;
+use klamm_base::process::descriptors;
+use klamm_base::types::NodeId;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::{Failure, check};
+use klamm_protocol::messages::DescribeClusterRequest;
+use klamm_tools::{Connect, execute_with, exit_by, size};
+
+const BACKUP: &str = "backup";
+const RESTORE: &str = "restore";
+/// Time that an interrupted command gets to release its checkpoints.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
+
+/// Options of both commands.
+#[derive(Debug, clap::Args)]
+struct Copying {
+    /// Check everything and print the result, but write nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Bytes per second to copy or verify, such as 50M [default: no limit]
+    #[arg(long, value_name = "RATE", value_parser = size)]
+    throttle: Option<u64>,
+}
+
+/// Copy a running cluster into a directory
+///
+/// Downloads a consistent checkpoint of each broker, and verifies it. The backup has all records and credentials, so the
+/// user must be a super user or have ALL on the cluster. It is safe to interrupt and to run again.
+#[derive(Debug, clap::Parser)]
+#[command(name = BACKUP, bin_name = "klamm backup")]
+struct Backup {
+    /// Empty or missing directory for the backup
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+    #[command(flatten)]
+    connect: Connect,
+    /// Copy only these brokers; repeatable [default: all]
+    #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = value_parser!(NodeId).range(0..))]
+    node: Vec<NodeId>,
+    #[command(flatten)]
+    copying: Copying,
+}
+
+/// Create a data directory from a backup
+///
+/// Verifies the backup, and restores it as a new single-node cluster with the most advanced replica of each partition.
+/// It never overwrites data, and is safe to interrupt and to run again.
+#[derive(Debug, clap::Parser)]
+#[command(name = RESTORE, bin_name = "klamm restore")]
+struct Restore {
+    /// Directory that klamm backup wrote
+    #[arg(value_name = "BACKUP")]
+    backup: PathBuf,
+    /// Empty or missing directory for the node's data
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    #[command(flatten)]
+    copying: Copying,
+}
+
+/// The command lines of `klamm backup` and `klamm restore`.
+pub fn commands() -> [clap::Command; 2] {
+    [Backup::command(), Restore::command()]
+}
+
+/// Runs one of the commands, or `klamm help` for it, and returns the exit code; `None` for any other command line.
+pub fn run(arguments: &[OsString]) -> Option<i32> {
+    let line = arguments.get(1..)?;
+    match line {
+        [name, ..] if name == BACKUP => {
+            let options = Backup::parse_from(line);
+            Some(execute_with(BACKUP, async |output| Ok(writeln!(output, "{}", options.run().await?)?)))
+        }
+        [name, ..] if name == RESTORE => {
+            let Restore { backup, data_dir, copying } = Restore::parse_from(line);
+            let (data, is_dry_run) = (data_dir.clone(), copying.dry_run);
+            let work = copying.supervise(move |pace| restore::run(&backup, &data, is_dry_run, pace));
+            Some(execute_with(RESTORE, async |output| work.await?.print(output, &data_dir)))
+        }
+        [help, name, ..] if help == "help" => {
+            // A closed standard output has no reader.
+            let _ = commands().into_iter().find(|command| name == command.get_name())?.print_long_help();
+            Some(0)
+        }
+        _ => None,
+    }
+}
+
+impl Copying {
+    /// Does blocking work until it ends or a signal arrives.
+    async fn supervise<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(Pace<'_>) -> Result<T> + Send + 'static,
+    ) -> std::result::Result<T, Failure> {
+        descriptors::raise_limit();
+        let (mut signals, stop) = (Interrupts::new()?, Arc::new(AtomicBool::new(false)));
+        let (stopped, throttle) = (Arc::clone(&stop), self.throttle);
+        let mut task = tokio::task::spawn_blocking(move || {
+            work(Pace { throttle, is_interrupted: &|| stopped.load(Ordering::Relaxed) })
+        });
+        let ended = tokio::select! {
+            ended = &mut task => ended,
+            signal = signals.receive() => {
+                stop.store(true, Ordering::Relaxed);
+                match tokio::time::timeout(STOP_TIMEOUT, task).await {
+                    Ok(Ok(Ok(done))) => return Ok(done),
+                    Ok(_) | Err(_) => {
+                        // A closed standard error has no reader.
+                        let _ = writeln!(io::stderr(), "{}", BackupError::Interrupted);
+                        exit_by(Some(signal))?;
+                        Ok(Err(BackupError::Interrupted))
+                    }
+                }
+            }
+        };
+        let failure = |error: &dyn std::error::Error| Failure::Failed(error.to_string());
+        ended.map_err(|error| failure(&error))?.map_err(|error| failure(&error))
+    }
+}
+
+impl Backup {
+    async fn run(self) -> std::result::Result<String, Failure> {
+        let Self { directory, connect, node, copying } = self;
+        let cluster = connect.open().await?;
+        let (nodes, runtime, is_dry_run) =
+            (brokers(&cluster, node).await?, Handle::current(), copying.dry_run);
+        let work = move |pace: Pace<'_>| {
+            let ask = |node, request| Ok(runtime.block_on(ask(&cluster, node, request))?);
+            if is_dry_run {
+                return Ok(backup::dry_run(&directory, &nodes, &ask)? + "Dry run: nothing was changed.");
+            }
+            let nodes = backup::run(&directory, &nodes, &ask, pace)?;
+            Ok(format!("{nodes}The backup in {} is complete and verified.", directory.display()))
+        };
+        copying.supervise(work).await
+    }
+}
+
+/// Returns the brokers to copy. All of them must be live: a backup must not lack partitions unnoticed.
+async fn brokers(cluster: &Cluster, mut wanted: Vec<NodeId>) -> std::result::Result<Vec<NodeId>, Failure> {
+    let described = match cluster.describe(true).await {
+        // Older brokers cannot list the fenced ones, and fail at the next request.
+        Err(Failure::Client(_)) => cluster.describe(false).await?,
+        described => described?,
+    };
+    let ids = |is_fenced| {
+        described.brokers.iter().filter(move |one| one.is_fenced == is_fenced).map(|one| one.broker_id.0)
+    };
+    let live: Vec<_> = ids(false).collect();
+    if wanted.is_empty() {
+        wanted.extend(ids(false).chain(ids(true)));
+    }
+    wanted.sort_unstable();
+    wanted.dedup();
+    match wanted.iter().find(|id| !live.contains(id)) {
+        None => Ok(wanted),
+        Some(id) => Err(Failure::Failed(format!(
+            "broker {id} is not running. Start it, or copy the live brokers with --node {}",
+            klamm_tools::join(&live, ",")
+        ))),
+    }
+}
+
+/// Sends a request to a broker. A read is repeated while the connection fails, within the API timeout.
+async fn ask(cluster: &Cluster, node: NodeId, request: Request) -> std::result::Result<Bytes, Failure> {
+    let field = serde_json::to_vec(&request).map_err(|error| Failure::Failed(error.to_string()))?;
+    let asked = DescribeClusterRequest::default().with_unknown_tagged_field(TAG.into(), field.into());
+    let deadline = Instant::now() + cluster.config().api_timeout;
+    let may_repeat = || matches!(request, Request::Read { .. }) && Instant::now() < deadline;
+    let of_node = |failure: Failure| Failure::Failed(format!("node {node}: {failure}"));
+    let mut response = loop {
+        match cluster.ask_node(node, asked.clone()).await {
+            Err(failure) if failure.is_temporary() && may_repeat() => tokio::time::sleep(RETRY_BACKOFF).await,
+            response => break response.map_err(of_node)?,
+        }
+    };
+    check(response.error_code, response.error_message.as_deref()).map_err(of_node)?;
+    response.unknown_tagged_fields.remove(&TAG.into()).ok_or_else(|| {
+        Failure::Failed(format!(
+            "node {node} cannot make a backup: it is Apache Kafka or an older klamm. Upgrade it, or copy its topics with \
+             klamm dump"
+        ))
+    })
+}

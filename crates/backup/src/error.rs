@@ -1,0 +1,39 @@
+//! Errors of backup and restore.
+
+use std::io;
+use std::path::Path;
+
+use klamm_base::error::StorageError;
+use klamm_client::failure::Failure;
+
+/// Error with its cause and its fix.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    #[error("Interrupted. Run the command again to start over.")]
+    Interrupted,
+    #[error("{0}")]
+    Failed(String),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Client(#[from] Failure),
+}
+
+pub(crate) type Result<T> = std::result::Result<T, BackupError>;
+
+pub(crate) fn failed<T>(message: String) -> Result<T> {
+    Err(BackupError::Failed(message))
+}
+
+/// Adds the path to an error of the file system.
+pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> BackupError {
+    move |error| BackupError::Failed(format!("{}: {error}", path.display()))
+}
+
+/// Error for a backup that cannot be trusted.
+pub(crate) fn damaged(path: &Path, problem: &str) -> BackupError {
+    BackupError::Failed(format!(
+        "the backup is damaged: {} {problem}. Use another copy of it",
+        path.display()
+    ))
+}

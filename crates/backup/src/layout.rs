@@ -1,0 +1,80 @@
+//! The files of a data directory that a backup has.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+use klamm_base::process::private;
+use klamm_config::meta_properties;
+
+pub(crate) const STORE: &str = "store";
+pub(crate) const SNAPSHOTS: &str = "__cluster_metadata-0";
+pub(crate) const LAST_COMMIT: &str = "last-commit";
+/// Files that a node may have beside its store.
+pub(crate) const OPTIONAL: [&str; 2] = ["dynamic-tls.json", "imported-directories"];
+/// All entries but `meta.properties`.
+pub(crate) const ENTRIES: [&str; 5] = [STORE, SNAPSHOTS, LAST_COMMIT, OPTIONAL[0], OPTIONAL[1]];
+
+/// True for the path of such a file. It cannot lead out of its directory.
+pub(crate) fn is_valid(path: &str) -> bool {
+    let is_plain = |name: &str| {
+        name.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte))
+    };
+    match path.split_once('/') {
+        Some((directory, name)) => [STORE, SNAPSHOTS].contains(&directory) && is_plain(name),
+        None => [meta_properties::FILE, LAST_COMMIT].contains(&path) || OPTIONAL.contains(&path),
+    }
+}
+
+/// True for a file that RocksDB never changes.
+pub(crate) fn is_immutable(path: &str) -> bool {
+    Path::new(path).extension().is_some_and(|extension| extension == "sst" || extension == "blob")
+}
+
+/// Creates a private directory for such files.
+pub(crate) fn create(directory: &Path) -> io::Result<()> {
+    private::create_directory(directory)?;
+    [STORE, SNAPSHOTS].iter().try_for_each(|name| private::create_directory(&directory.join(name)))
+}
+
+/// Fsyncs the directories of [`create`].
+pub(crate) fn sync(directory: &Path) -> io::Result<()> {
+    [STORE, SNAPSHOTS, "."].iter().try_for_each(|name| File::open(directory.join(name))?.sync_all())
+}
+
+/// Sorted names in a directory; none if it is missing. Leaves out the hidden files that file managers and NFS add.
+pub(crate) fn names(directory: &Path) -> io::Result<Vec<String>> {
+    let entries = match fs::read_dir(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+    let mut names = names.collect::<io::Result<Vec<_>>>()?;
+    names.retain(|name| !name.starts_with('.'));
+    names.sort_unstable();
+    Ok(names)
+}
+
+/// Paths of everything in a directory of [`create`].
+pub(crate) fn paths(directory: &Path) -> io::Result<Vec<String>> {
+    let mut paths = Vec::new();
+    for name in names(directory)? {
+        if [STORE, SNAPSHOTS].contains(&name.as_str()) {
+            paths.extend(names(&directory.join(&name))?.iter().map(|file| format!("{name}/{file}")));
+        } else {
+            paths.push(name);
+        }
+    }
+    Ok(paths)
+}
+
+/// Removes a file or a directory, if it exists.
+pub(crate) fn remove(path: &Path) -> io::Result<()> {
+    match fs::symlink_metadata(path) {
+        Ok(metadata) if metadata.is_dir() => fs::remove_dir_all(path),
+        Ok(_) => fs::remove_file(path),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error),
+    }
+}

@@ -1,0 +1,84 @@
+//! Gathers the most advanced replica of each partition in one store.
+
+use std::sync::Arc;
+
+use crate::error::Result;
+use crate::pace::Pace;
+use crate::repair::{Logs, logs_of};
+use klamm_base::error::StorageError;
+use klamm_base::types::PartitionId;
+use klamm_log::{LogManager, Partition};
+use klamm_metadata::Image;
+use klamm_storage::{Durability, Key, KeyPrefix, Ops};
+
+const WRITE_BYTES: usize = 1 << 20;
+
+/// Chooses as an unclean election does: the latest leader epoch, then the longest log, then the first of the stores.
+pub(crate) fn choose<'a>(image: &Image, stores: impl Iterator<Item = &'a LogManager>) -> Logs {
+    let rank = |log: &Partition| (log.epochs().last().map(|(epoch, _)| *epoch), log.offsets().log_end);
+    let mut chosen = Logs::new();
+    for (key, log) in stores.flat_map(|manager| logs_of(image, manager)) {
+        if chosen.get(&key).is_none_or(|other| rank(other) < rank(&log)) {
+            chosen.insert(key, log);
+        }
+    }
+    chosen
+}
+
+/// Replaces logs of a store by the chosen ones of other stores. The manager must be opened again afterwards.
+pub(crate) fn gather(chosen: &Logs, manager: &LogManager, pace: Pace<'_>) -> Result<()> {
+    let is_own = |log: &Arc<Partition>| {
+        manager.get(log.topic_id(), log.index()).is_some_and(|own| Arc::ptr_eq(&own, log))
+    };
+    let others: Vec<_> = chosen.values().filter(|log| !is_own(log)).collect();
+    let stage = pace.stage("merged", others.iter().map(|log| log.size_bytes()).sum());
+    for log in others {
+        manager.delete_partitions(log.topic_id(), &[log.index()])?;
+        let id = manager.create(log.topic(), log.topic_id(), log.index(), log.config())?.id();
+        let write = |ops: Ops| {
+            stage.advance(ops.bytes as u64)?;
+            Ok(manager.store().commit_blocking(ops, Durability::Process)?)
+        };
+        copy(log, id, write)?;
+    }
+    Ok(())
+}
+
+/// Copies all keys of a log unchanged, but for the partition id. A coordinator rebuilds its view from the log.
+fn copy(log: &Partition, to: PartitionId, write: impl Fn(Ops) -> Result<()>) -> Result<()> {
+    let (reader, partition) = (log.shared.store.reader()?, log.id());
+    let mut ops = Ops::new();
+    for key in
+        [|partition| Key::PartitionState { partition }, |partition| Key::CleanerCheckpoint { partition }]
+    {
+        if let Some(value) = reader.get(&key(partition))? {
+            ops.put(&key(to), value);
+        }
+    }
+    let prefixes = [
+        KeyPrefix::SegmentsOf { partition },
+        KeyPrefix::LeaderEpochsOf { partition },
+        KeyPrefix::ProducersOf { partition },
+        KeyPrefix::AbortedTransactionsOf { partition },
+        KeyPrefix::TimeIndexOf { partition },
+        KeyPrefix::ExtentsOf { partition },
+    ];
+    for entry in prefixes.iter().flat_map(|prefix| reader.scan(prefix)) {
+        let (mut key, value) = entry?;
+        let (Key::Segment { partition, .. }
+        | Key::LeaderEpoch { partition, .. }
+        | Key::Producer { partition, .. }
+        | Key::AbortedTransaction { partition, .. }
+        | Key::TimeIndex { partition, .. }
+        | Key::Extent { partition, .. }) = &mut key
+        else {
+            return Err(StorageError::Damaged(format!("unexpected key {key:?} in {}", log.name())).into());
+        };
+        *partition = to;
+        ops.put(&key, value);
+        if ops.bytes >= WRITE_BYTES {
+            write(std::mem::take(&mut ops))?;
+        }
+    }
+    write(ops)
+}

@@ -1,0 +1,203 @@
+//! Reconciles the coordinators' state with partitions that have lost their newest records, or have newer ones.
+//!
+//! Without this, a transaction could stay open for ever, a producer could get an epoch that a partition has seen, so that
+//! its records count as duplicates, and groups would skip new records below their old positions. The repairs are ordinary
+//! records and markers, which the coordinators replay at their start.
+
+mod positions;
+mod transactions;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use uuid::Uuid;
+
+use klamm_base::error::StorageError;
+use klamm_base::types::Offset;
+use klamm_log::{AppendError, LeaderAssignment, LogManager, Marker, Origin, Partition, ReadUpTo};
+use klamm_metadata::Image;
+use klamm_metadata::recover::Recovery;
+use klamm_protocol::batch::{BatchBuilder, BatchView};
+use klamm_storage::{Durability, Ops};
+
+const READ_BYTES: usize = 4 << 20;
+const BATCH_BYTES: usize = 256 << 10;
+
+/// Topic id and number of a partition.
+pub type PartitionKey = (Uuid, i32);
+/// Logs of a cluster's partitions. They may be in different stores.
+pub type Logs = BTreeMap<PartitionKey, Arc<Partition>>;
+
+/// Transactional ids that are reset: their open transactions end, and their next producer gets a new producer id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reset {
+    /// Those whose state a partition contradicts. Other producers can continue.
+    Contradicted,
+    /// All, because their producers have gone on since.
+    All,
+}
+
+/// Planned repairs.
+#[derive(Debug, Default)]
+pub struct Repairs {
+    markers: BTreeMap<PartitionKey, Vec<Marker>>,
+    /// Keys and values for the coordinators' topics.
+    records: BTreeMap<PartitionKey, Vec<(Bytes, Option<Bytes>)>>,
+    transactional_ids: usize,
+    positions: usize,
+}
+
+/// Returns the logs that a store has of the image's partitions.
+pub fn logs_of(image: &Image, manager: &LogManager) -> Logs {
+    let keys = image.topics.iter().flat_map(|topic| topic.partitions().map(|(number, _)| (topic.id, number)));
+    keys.filter_map(|key| Some((key, manager.get(key.0, key.1)?))).collect()
+}
+
+impl Repairs {
+    /// Reads the coordinators' topics, and changes nothing.
+    ///
+    /// # Errors
+    /// If they cannot be read.
+    pub fn plan(image: &Image, logs: &Logs, reset: Reset) -> Result<Self, StorageError> {
+        let mut repairs = Self::default();
+        transactions::plan(&mut repairs, logs, reset)?;
+        positions::plan_committed_offsets(&mut repairs, image, logs)?;
+        positions::plan_share_groups(&mut repairs, image, logs)?;
+        Ok(repairs)
+    }
+
+    /// Plans the repairs of `klamm recover`.
+    ///
+    /// # Errors
+    /// See [`Self::plan`].
+    pub fn of_recovery(recovery: &Recovery) -> Result<Self, StorageError> {
+        Self::plan(recovery.image(), &logs_of(recovery.image(), recovery.logs()), Reset::Contradicted)
+    }
+
+    /// Appends the repairs durably, in the leader epochs of the image, in which this node is the only replica.
+    ///
+    /// # Errors
+    /// If they cannot be written. Another plan then has the rest.
+    pub fn apply(&self, image: &Image, manager: &LogManager) -> Result<(), StorageError> {
+        let refused =
+            |error: AppendError| StorageError::Write(error.message.unwrap_or_else(|| error.code.to_string()));
+        // Markers first: the transactional ids say how transactions end.
+        for (key, markers) in &self.markers {
+            let log = lead(image, manager, *key)?;
+            for marker in markers {
+                drop(log.append_marker(marker, Origin::Internal, Ops::new()).map_err(refused)?);
+            }
+        }
+        let now_ms = manager.clock().now_ms();
+        for (key, records) in &self.records {
+            let (log, mut batch) = (lead(image, manager, *key)?, BatchBuilder::new());
+            for (index, (key, value)) in records.iter().enumerate() {
+                batch = batch.record(now_ms, Some(key), value.as_deref());
+                if batch.size_bytes() >= BATCH_BYTES || index + 1 == records.len() {
+                    let full = std::mem::replace(&mut batch, BatchBuilder::new()).build();
+                    drop(log.append(full, Origin::Internal, Ops::new()).map_err(refused)?);
+                }
+            }
+        }
+        // This fails if an earlier write did.
+        manager.store().commit_blocking(Ops::new(), Durability::Disk)
+    }
+}
+
+fn lead(
+    image: &Image,
+    manager: &LogManager,
+    (topic_id, number): PartitionKey,
+) -> Result<Arc<Partition>, StorageError> {
+    let partition = image.topics.by_id(topic_id).and_then(|topic| topic.partition(number));
+    let missing = || StorageError::Write(format!("partition {number} of topic {topic_id} is missing"));
+    let (partition, log) = partition.zip(manager.get(topic_id, number)).ok_or_else(missing)?;
+    log.lead(LeaderAssignment {
+        node_id: partition.leader,
+        leader_epoch: partition.leader_epoch,
+        partition_epoch: partition.partition_epoch,
+        replicas: partition.replicas.clone(),
+        isr: partition.isr.clone(),
+        ..LeaderAssignment::default()
+    });
+    Ok(log)
+}
+
+/// A line for each kind of repair.
+impl fmt::Display for Repairs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ended = |is_commit| {
+            self.markers.values().flatten().filter(|marker| marker.is_commit == is_commit).count()
+        };
+        let counts = [
+            (ended(false), "transaction(s) that are open in a partition are aborted"),
+            (
+                ended(true),
+                "transaction(s) that are open in a partition are committed, as their coordinator had decided",
+            ),
+            (self.transactional_ids, "transactional id(s) get a new producer id: restart their producers"),
+            (
+                self.positions,
+                "position(s) of groups are beyond the end of their partition, and are set to it",
+            ),
+        ];
+        counts
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .try_for_each(|(count, what)| writeln!(f, "{count} {what}."))
+    }
+}
+
+/// Entry of a coordinator's topic.
+enum Entry {
+    Record { offset: Offset, key: Bytes, value: Option<Bytes>, transaction: Option<i64> },
+    Marker(Marker),
+}
+
+fn of_topic<'a>(logs: &'a Logs, topic: &'a str) -> impl Iterator<Item = (PartitionKey, &'a Partition)> {
+    logs.iter().filter(move |(_, log)| **log.topic() == *topic).map(|(key, log)| (*key, &**log))
+}
+
+fn damaged(log: &Partition, problem: &dyn fmt::Display) -> StorageError {
+    StorageError::Damaged(format!("{}: {problem}", log.name()))
+}
+
+/// Visits all entries of a log, in order.
+fn replay<E: fmt::Display>(
+    log: &Partition,
+    mut visit: impl FnMut(Entry) -> Result<(), E>,
+) -> Result<(), StorageError> {
+    let offsets = log.offsets();
+    let mut next = offsets.log_start;
+    while next < offsets.log_end {
+        let read =
+            log.read(next, READ_BYTES, true, ReadUpTo::LogEnd).map_err(|error| damaged(log, &error))?;
+        let from = next;
+        for batch in read.batches.iter().flat_map(BatchView::all) {
+            let batch = batch.map_err(|error| damaged(log, &error))?;
+            if batch.last_offset() < next {
+                continue;
+            }
+            next = batch.last_offset() + 1;
+            if batch.is_control() {
+                let visited = Marker::of(&batch).map_or(Ok(()), |marker| visit(Entry::Marker(marker)));
+                visited.map_err(|error| damaged(log, &error))?;
+                continue;
+            }
+            let transaction = batch.is_transactional().then(|| batch.producer_id());
+            for record in batch.records().map_err(|error| damaged(log, &error))? {
+                let record = record.map_err(|error| damaged(log, &error))?;
+                let Some(key) = record.key else { continue };
+                let entry = Entry::Record { offset: record.offset, key, value: record.value, transaction };
+                visit(entry).map_err(|error| damaged(log, &error))?;
+            }
+        }
+        // Compaction may have removed the last batches.
+        if next == from {
+            break;
+        }
+    }
+    Ok(())
+}

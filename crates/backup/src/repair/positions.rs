@@ -1,0 +1,126 @@
+//! Moves positions of groups that are beyond the end of their partition back to it.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use super::{Entry, Logs, PartitionKey, Repairs, damaged, of_topic, replay};
+use klamm_base::error::StorageError;
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, Offset, ProducerId, SHARE_GROUP_STATE_TOPIC};
+use klamm_coordinator::RecordError;
+use klamm_coordinator::group::group_record::Record;
+use klamm_coordinator::group::offsets::CommittedOffset;
+use klamm_coordinator::share_state::share_state_record::{self, Snapshot, Value};
+use klamm_log::Marker;
+use klamm_metadata::Image;
+
+/// End of a partition; `None` if it does not exist. One without a log restarts empty.
+fn end_of(image: &Image, logs: &Logs, key: PartitionKey) -> Option<Offset> {
+    image.topics.by_id(key.0)?.partition(key.1)?;
+    Some(logs.get(&key).map_or(0, |log| log.offsets().log_end))
+}
+
+/// Committed offsets by group, topic and partition, each with the offset of its record.
+type Committed = BTreeMap<(Arc<str>, Arc<str>, i32), (Offset, Option<CommittedOffset>)>;
+
+/// Committed offsets in one partition of `__consumer_offsets`.
+#[derive(Default)]
+struct Offsets {
+    committed: Committed,
+    pending: HashMap<ProducerId, Committed>,
+}
+
+impl Offsets {
+    fn add(&mut self, entry: Entry) -> Result<(), RecordError> {
+        match entry {
+            Entry::Marker(marker) => self.end(&marker),
+            Entry::Record { offset, key, value, transaction } => {
+                if let Some(Record::Offset { group_id, topic, partition, value }) =
+                    Record::decode(key, value)?
+                {
+                    let offsets =
+                        transaction.map_or(&mut self.committed, |id| self.pending.entry(id).or_default());
+                    offsets.insert((group_id, topic, partition), (offset, value));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn end(&mut self, marker: &Marker) {
+        let pending = self.pending.remove(&marker.producer_id).filter(|_| marker.is_commit);
+        for (key, (offset, value)) in pending.into_iter().flatten() {
+            if self.committed.get(&key).is_none_or(|(other, _)| *other < offset) {
+                self.committed.insert(key, (offset, value));
+            }
+        }
+    }
+}
+
+/// Has to follow the plan for transactions, whose markers may commit offsets.
+pub(super) fn plan_committed_offsets(
+    repairs: &mut Repairs,
+    image: &Image,
+    logs: &Logs,
+) -> Result<(), StorageError> {
+    for (key, log) in of_topic(logs, CONSUMER_OFFSETS_TOPIC) {
+        let mut offsets = Offsets::default();
+        replay(log, |entry| offsets.add(entry))?;
+        repairs.markers.get(&key).into_iter().flatten().for_each(|marker| offsets.end(marker));
+        for ((group_id, topic, partition), (_, value)) in offsets.committed {
+            let end = image.topics.get(&topic).and_then(|topic| end_of(image, logs, (topic.id, partition)));
+            let Some((value, end)) = value.zip(end).filter(|(value, end)| value.offset > *end) else {
+                continue;
+            };
+            let value = Some(CommittedOffset { offset: end, leader_epoch: -1, ..value });
+            let record = Record::Offset { group_id, topic, partition, value }.encode();
+            repairs.records.entry(key).or_default().push(record.map_err(|error| damaged(log, &error))?);
+            repairs.positions += 1;
+        }
+    }
+    Ok(())
+}
+
+/// A share partition that is moved back delivers the records from its start offset on again.
+pub(super) fn plan_share_groups(
+    repairs: &mut Repairs,
+    image: &Image,
+    logs: &Logs,
+) -> Result<(), StorageError> {
+    for (key, log) in of_topic(logs, SHARE_GROUP_STATE_TOPIC) {
+        let mut states = BTreeMap::<_, Snapshot>::new();
+        replay(log, |entry| {
+            let Entry::Record { key, value, .. } = entry else { return Ok(()) };
+            let Some(record) = share_state_record::Record::decode(key, value)? else { return Ok(()) };
+            match (record.value, states.get_mut(&record.key)) {
+                (Value::Snapshot(snapshot), _) => drop(states.insert(record.key, snapshot)),
+                (Value::Deleted, _) => drop(states.remove(&record.key)),
+                (Value::Update(update), Some(state)) => {
+                    state.start_offset = state.start_offset.max(update.start_offset);
+                    state.batches.extend(update.batches);
+                }
+                (Value::Update(_), None) => {}
+            }
+            Ok::<_, RecordError>(())
+        })?;
+        for (share, state) in states {
+            let is_beyond = |end: &Offset| {
+                state.start_offset > *end || state.batches.iter().any(|batch| batch.last_offset >= *end)
+            };
+            let Some(end) = end_of(image, logs, (share.topic_id, share.partition)).filter(is_beyond) else {
+                continue;
+            };
+            let value = Value::Snapshot(Snapshot {
+                snapshot_epoch: state.snapshot_epoch.saturating_add(1),
+                start_offset: state.start_offset.min(end),
+                delivery_complete_count: 0,
+                batches: Vec::new(),
+                ..state
+            });
+            let record = share_state_record::Record { key: share, value };
+            let encoded = record.key().and_then(|key| Ok((key, record.value()?)));
+            repairs.records.entry(key).or_default().push(encoded.map_err(|error| damaged(log, &error))?);
+            repairs.positions += 1;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,52 @@
+//! What a restore brings back of each partition.
+
+use std::io::{self, Write};
+use std::ops::Range;
+
+use klamm_base::types::{Offset, TopicPartition, is_internal_topic};
+use klamm_tools::print_padded;
+
+const COLUMNS: [(&str, usize); 5] = [("TOPIC", 5), ("PARTITION", 9), ("START", 5), ("END", 3), ("SOURCE", 0)];
+
+/// Result for one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Restored {
+    pub partition: TopicPartition,
+    /// Offsets of the records that came back; `None` if the partition restarts empty.
+    pub offsets: Option<Range<Offset>>,
+    /// Where they came from.
+    pub source: String,
+    /// True if newer records are known to be missing.
+    pub is_behind: bool,
+}
+
+/// Prints a table, without the complete partitions of the coordinators, and a summary.
+///
+/// # Errors
+/// Those of the output.
+pub fn print(output: &mut (dyn Write + Send), partitions: &[Restored]) -> io::Result<()> {
+    let row = |Restored { partition: TopicPartition { topic, partition }, offsets, source, is_behind }: &Restored| {
+        let (start, end, source) = match offsets {
+            None => ("-".to_owned(), "-".to_owned(), "MISSING".to_owned()),
+            Some(offsets) => {
+                let source = if *is_behind { format!("{source}, NOT IN SYNC") } else { source.clone() };
+                (offsets.start.to_string(), offsets.end.to_string(), source)
+            }
+        };
+        vec![topic.to_string(), partition.to_string(), start, end, source]
+    };
+    let is_shown =
+        |one: &&Restored| one.is_behind || one.offsets.is_none() || !is_internal_topic(&one.partition.topic);
+    let rows: Vec<_> = partitions.iter().filter(is_shown).map(row).collect();
+    if !rows.is_empty() {
+        print_padded(output, &COLUMNS, &rows)?;
+    }
+    let missing = partitions.iter().filter(|one| one.offsets.is_none()).count();
+    let behind = partitions.iter().filter(|one| one.offsets.is_some() && one.is_behind).count();
+    writeln!(
+        output,
+        "With the internal topics: {} partition(s) are complete, {behind} lack their latest records, {missing} are missing \
+         and restart empty.",
+        partitions.len() - missing - behind
+    )
+}

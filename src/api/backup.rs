@@ -1,0 +1,77 @@
+//! Serves the [requests of `klamm backup`](klamm_backup::wire) to users with full permission.
+//!
+//! A backup has all records, and credentials that no API reveals. So neither `klamm.acl.dry.run` nor
+//! `allow.everyone.if.no.acl.found` grants it, and every request is checked.
+
+use bytes::Bytes;
+
+use super::context::Context;
+use crate::node::failure_log::FailureKind;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_config::broker::known;
+use klamm_config::key::ConfigKey;
+use klamm_metadata::{Image, ResourceType as ConfigType};
+use klamm_security::acl::{CLUSTER, Operation, Permission, ResourceType};
+use klamm_security::authorizer::{Authorizer, Requester, Rule};
+
+/// # Errors
+/// `CLUSTER_AUTHORIZATION_FAILED` with the fix, and those of the checkpoints.
+pub(super) async fn answer(context: &Context, field: &[u8]) -> Result<Bytes, ApiError> {
+    let (broker, connection) = (&context.broker, &context.connection);
+    let Some(reason) = refusal(context) else {
+        return broker.checkpoints.answer(field, broker.metadata.image().offset).await;
+    };
+    let (peer, principal) = (connection.peer, connection.principal().as_str());
+    if let Some(more) =
+        broker.logins.failures.count(FailureKind::Request, peer.ip(), broker.clock.steady_ms())
+    {
+        klamm_base::info!(%peer, principal, reason, more, "backup refused");
+    }
+    Err(ApiError::with(
+        ErrorCode::ClusterAuthorizationFailed,
+        format!("{principal} may not make a backup: {reason}"),
+    ))
+}
+
+fn refusal(context: &Context) -> Option<&'static str> {
+    let (broker, connection) = (&context.broker, &context.connection);
+    let (principal, host, image) = (connection.principal(), connection.host(), broker.metadata.image());
+    if connection.is_by_token() {
+        return Some("log in without a delegation token");
+    }
+    let Some(access) = &broker.access else {
+        let config = broker.metadata.broker_config();
+        let super_users = Authorizer::new(config.layers.get("super.users").unwrap_or_default(), false);
+        let is_super_user = super_users.is_ok_and(|users| users.is_super_user(principal));
+        let is_like_node =
+            *principal == broker.principal && !(principal.is_anonymous() && has_secrets(&image));
+        return (!is_super_user && !is_like_node)
+            .then_some("without an authorizer, add the user to super.users");
+    };
+    let rule = access.decide(
+        broker,
+        Requester { principal, host },
+        Operation::All,
+        (ResourceType::Cluster, CLUSTER),
+    );
+    let mut denials = image.security.acls().iter().filter(|acl| acl.permission == Permission::Deny);
+    match rule {
+        Rule::SuperUser => None,
+        Rule::Acl(_) if denials.any(|acl| acl.applies_to(principal.as_str(), host)) => {
+            Some("a DENY ACL applies to the user; remove it, or use a super user")
+        }
+        Rule::Acl(acl) if acl.permission == Permission::Allow => None,
+        Rule::Acl(_) | Rule::DefaultAllow | Rule::DefaultDeny => Some(
+            "it needs ALL on the cluster; grant that with klamm acls, or name another user in --command-config",
+        ),
+    }
+}
+
+/// True if the metadata has credentials, or broker configurations that DescribeConfigs hides.
+fn has_secrets(image: &Image) -> bool {
+    let mut of_brokers = image.configs().filter(|(resource, _)| resource.kind == ConfigType::Broker);
+    image.security.credentials().next().is_some()
+        || image.security.tokens().next().is_some()
+        || of_brokers
+            .any(|(_, values)| values.keys().any(|key| known(key).is_none_or(ConfigKey::is_sensitive)))
+}
