@@ -16,10 +16,11 @@ const REBALANCE: &str = "rebalance";
 const DECOMMISSION: &str = "decommission";
 
 const INTERRUPTED: &str = "Interrupted. Moves that have started continue in the cluster, under their throttle. Run the \
-                           command again to finish, or klamm rebalance --cancel to undo those moves.";
+                           command again to finish, or klamm rebalance --cancel to undo all moves in progress. Both \
+                           remove the throttle.";
 const PERMISSIONS: &str = "This command needs DESCRIBE, ALTER, DESCRIBE_CONFIGS and ALTER_CONFIGS on the cluster, and \
-                           DESCRIBE_CONFIGS and ALTER_CONFIGS on all topics. Grant them with klamm acls, or name \
-                           another user in --command-config.";
+                           DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS on all topics. Grant them with klamm acls, or \
+                           name another user in --command-config.";
 
 /// Options of both commands.
 #[derive(Debug, clap::Args)]

@@ -63,7 +63,7 @@ pub async fn run(options: &Decommission) -> Result<(), Failure> {
     }
     let (quorum, departure) = job.departure().await?;
     let is_broker = found.snapshot.brokers.contains_key(&node);
-    if !is_broker && departure == Departure::NoVoter && !quorum.running.contains(&node) {
+    if !is_broker && departure == Departure::NoVoter && !quorum.hears_from(node) {
         // An interrupted run may have left the registration of a dedicated controller.
         if !moving.dry_run {
             job.unregister_controller().await?;
@@ -117,7 +117,7 @@ fn steps(snapshot: &Snapshot, quorum: &Quorum, departure: Departure, node: NodeI
         (snapshot.is_open(node), format!("cordon node {node}")),
         (has_replicas, "move its replicas".to_owned()),
         (matches!(departure, Departure::Remove | Departure::RemoveAndWatch), "remove its voter".to_owned()),
-        (is_up(snapshot, node) || quorum.running.contains(&node), "wait until you stop it".to_owned()),
+        (is_up(snapshot, node) || quorum.hears_from(node), "wait until you stop it".to_owned()),
         (departure == Departure::StopFirst, "remove its voter".to_owned()),
         (true, format!("unregister node {node}")),
     ];
@@ -278,7 +278,7 @@ impl Job<'_> {
     async fn is_running(&self) -> Result<bool, Failure> {
         patiently(self.cluster, || self.cluster.metadata(Some(Vec::new()), false)).await?;
         Ok(self.cluster.node_ids().contains(&self.node)
-            || survey::quorum(self.cluster).await?.0.running.contains(&self.node))
+            || survey::quorum(self.cluster).await?.0.hears_from(self.node))
     }
 
     async fn await_stop(&self) -> Result<(), Failure> {

@@ -195,7 +195,8 @@ async fn advise(cluster: &Cluster, found: &Survey, after: &Snapshot, goal: &Goal
     let voters = survey::quorum(cluster).await?.0.voters.len();
     if factor > 1 && voters < REDUNDANT {
         note(&format!(
-            "the metadata quorum has {voters} voter(s). It needs three to survive the loss of a node."
+            "the metadata quorum has {voters} voter(s). It needs three to survive the loss of a node: start \
+             nodes with --join, or add controllers with klamm metadata-quorum add-controller."
         ));
     }
     Ok(())

@@ -19,6 +19,8 @@ const MIN_IN_SYNC: &str = "min.insync.replicas";
 const TOPICS_PER_REQUEST: usize = 1_000;
 /// Sources of a value that is set for one topic or one broker (`ConfigSource`).
 const OWN_SOURCES: [i8; 2] = [1, 2];
+/// Source of a value that is set for all brokers.
+const CLUSTER_SOURCE: i8 = 3;
 /// A running node fetches the metadata log about twice a second.
 pub const FETCHES_WITHIN_MS: u32 = 3_000;
 
@@ -27,6 +29,8 @@ pub struct Setting {
     pub value: Option<String>,
     /// The value that is set for this very topic or broker, as it was written.
     pub own: Option<String>,
+    /// The value that is set for all brokers.
+    pub inherited: Option<String>,
     pub is_default: bool,
 }
 
@@ -183,10 +187,14 @@ pub async fn configs(
             check(result.error_code, result.error_message.as_deref())
                 .map_err(|failure| about(&format!("Cannot read the settings of {kind:?} {name}"), failure))?;
             let settings = result.configs.iter().map(|config| {
-                let own = config.synonyms.iter().find(|synonym| OWN_SOURCES.contains(&synonym.source));
+                let from = |sources: &[i8]| {
+                    let synonym = config.synonyms.iter().find(|synonym| sources.contains(&synonym.source))?;
+                    Some(synonym.value.as_deref().unwrap_or_default().to_owned())
+                };
                 let setting = Setting {
                     value: config.value.as_deref().map(str::to_owned),
-                    own: own.map(|own| own.value.as_deref().unwrap_or_default().to_owned()),
+                    own: from(&OWN_SOURCES),
+                    inherited: from(&[CLUSTER_SOURCE]),
                     is_default: config.config_source == DEFAULT_SOURCE,
                 };
                 (config.name.to_string(), setting)
@@ -207,16 +215,22 @@ pub async fn broker_config(cluster: &Cluster, id: NodeId, keys: &[&str]) -> Resu
 /// The metadata quorum, and the directory id of each voter.
 pub async fn quorum(cluster: &Cluster) -> Result<(Quorum, BTreeMap<NodeId, uuid::Uuid>), Failure> {
     let (state, _) = patiently(cluster, || metadata_quorum::quorum(cluster)).await?;
-    let members = || state.current_voters.iter().chain(&state.observers);
+    let members = state.current_voters.iter().chain(&state.observers);
     // The leader reports its own clock as its last fetch.
-    let now_ms = members().map(|member| member.last_fetch_timestamp).max().unwrap_or(0);
-    let running =
-        members().filter(|member| member.last_fetch_timestamp >= now_ms - i64::from(FETCHES_WITHIN_MS));
+    let now_ms = members.map(|member| member.last_fetch_timestamp).max().unwrap_or(0);
+    let [mut running, observers] = [&state.current_voters, &state.observers].map(|members| {
+        let fetching = members
+            .iter()
+            .filter(|member| member.last_fetch_timestamp >= now_ms - i64::from(FETCHES_WITHIN_MS));
+        fetching.map(|member| member.replica_id.0).collect::<BTreeSet<_>>()
+    });
+    running.insert(state.leader_id.0);
     let directories: BTreeMap<_, _> =
         state.current_voters.iter().map(|voter| (voter.replica_id.0, voter.replica_directory_id)).collect();
     let quorum = Quorum {
         voters: directories.keys().copied().collect(),
-        running: running.map(|member| member.replica_id.0).chain([state.leader_id.0]).collect(),
+        running,
+        observers,
         is_static: directories.values().any(uuid::Uuid::is_nil),
     };
     Ok((quorum, directories))

@@ -144,7 +144,7 @@ impl<'a> Throttle<'a> {
         let config = survey::broker_config(self.cluster, id, &RATES).await?;
         // The broker may not have applied this run's own change yet.
         let is_ours = |key: &&str| own(&config, key).map_or(self.limited.contains(&id), is_marked);
-        let change = |key: &str| (key.to_owned(), rate.map(|rate| format!("0{rate}")));
+        let change = |key: &str| (key.to_owned(), rate.and_then(|rate| marked_rate(&config, key, rate)));
         let changes: Vec<_> = RATES.into_iter().filter(is_ours).map(change).collect();
         if changes.is_empty() {
             return Ok(());
@@ -153,6 +153,13 @@ impl<'a> Throttle<'a> {
         let altered = patiently(self.cluster, || alter(self.cluster, Kind::Broker, &name, &changes)).await;
         altered.map_err(|failure| about(&format!("Cannot change the throttle of broker {id}"), failure))
     }
+}
+
+/// The rate to set on a broker; `None` if it would override a lower one that is set for all brokers.
+fn marked_rate(config: &Config, key: &str, rate: u64) -> Option<String> {
+    let inherited =
+        config.get(key).and_then(|setting| setting.inherited.as_ref()?.trim().parse::<u64>().ok());
+    inherited.is_none_or(|inherited| inherited > rate).then(|| format!("0{rate}"))
 }
 
 /// Somebody else's rate is never overwritten, as a killed run could not restore it.
@@ -201,10 +208,23 @@ mod tests {
     }
 
     #[test]
+    fn a_lower_rate_for_all_brokers_stays_in_force() {
+        for (inherited, expected) in
+            [(None, Some("01000")), (Some("1001"), Some("01000")), (Some("999"), None)]
+        {
+            let inherited = inherited.map(str::to_owned);
+            let setting = Setting { value: None, own: None, inherited, is_default: false };
+            let config = Config::from([(LEADER_RATE.to_owned(), setting)]);
+            assert_eq!(marked_rate(&config, LEADER_RATE, 1_000).as_deref(), expected);
+        }
+    }
+
+    #[test]
     fn a_higher_rate_of_the_operator_is_refused() {
         for (own, is_accepted) in [("1000", true), ("0", true), ("01001", true), ("1001", false), ("", false)]
         {
-            let setting = Setting { value: None, own: Some(own.to_owned()), is_default: false };
+            let setting =
+                Setting { value: None, own: Some(own.to_owned()), inherited: None, is_default: false };
             let config = Config::from([(FOLLOWER_RATE.to_owned(), setting)]);
             assert_eq!(check_own_rates(1, &config, 1_000).is_ok(), is_accepted, "{own}");
         }

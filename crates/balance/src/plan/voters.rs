@@ -8,10 +8,18 @@ use klamm_tools::join;
 #[derive(Clone, Debug)]
 pub struct Quorum {
     pub voters: BTreeSet<NodeId>,
-    /// The leader, and the voters and observers that fetch from it.
+    /// The leader, and the voters that fetch from it.
     pub running: BTreeSet<NodeId>,
+    /// The observers that fetch from it. A node with a new disk is one, while its old voter counts as stopped.
+    pub observers: BTreeSet<NodeId>,
     /// True if `controller.quorum.voters` fixes the voters.
     pub is_static: bool,
+}
+
+impl Quorum {
+    pub fn hears_from(&self, node: NodeId) -> bool {
+        self.running.contains(&node) || self.observers.contains(&node)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,11 +62,11 @@ pub fn departure(quorum: &Quorum, node: NodeId, auto_joins: Option<bool>) -> Res
     if running < majority(others.len()) {
         return Err(format!(
             "Without node {node} the metadata quorum would lose its majority, as these voters are not running: {}. \
-             Start them, or decommission them first.",
+             Start, replace or decommission them first.",
             join(others.difference(&quorum.running), ", ")
         ));
     }
-    if !quorum.running.contains(&node) || auto_joins == Some(false) {
+    if !quorum.hears_from(node) || auto_joins == Some(false) {
         Ok(Departure::Remove)
     } else if running >= majority(quorum.voters.len()) {
         Ok(Departure::StopFirst)
@@ -82,7 +90,7 @@ mod tests {
 
     fn quorum(voters: &[NodeId], running: &[NodeId]) -> Quorum {
         let set = |ids: &[NodeId]| ids.iter().copied().collect();
-        Quorum { voters: set(voters), running: set(running), is_static: false }
+        Quorum { voters: set(voters), running: set(running), observers: set(&[]), is_static: false }
     }
 
     #[test]
