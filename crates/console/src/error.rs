@@ -61,6 +61,18 @@ impl From<Failure> for Error {
     }
 }
 
+impl From<klamm_sql::Error> for Error {
+    fn from(error: klamm_sql::Error) -> Self {
+        use klamm_sql::Error::*;
+        let status = match error {
+            Denied(_) => StatusCode::FORBIDDEN,
+            Unavailable(_) | Ended(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Time(_) | Memory | Space | Size | Failed(_) => StatusCode::BAD_REQUEST,
+        };
+        Self::new(status, error.to_string())
+    }
+}
+
 impl From<registry_client::Error> for Error {
     fn from(error: registry_client::Error) -> Self {
         match error {

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 use klamm_tools::registry_client::{self, Client};
+use records::saved::SavedRanges;
 
 pub use browser::protect;
 pub use routes::{asset, has_path, landing, refusal, wants_json};
@@ -63,10 +64,12 @@ pub struct Console {
     /// Registry that replaces the built-in one.
     external_registry: Option<Arc<Client>>,
     scans: Arc<Semaphore>,
+    ranges: SavedRanges,
 }
 
 impl Console {
     pub fn new(node: NodeInfo, is_read_only: bool, external_registry: Option<Arc<Client>>) -> Self {
-        Self { node, is_read_only, external_registry, scans: Arc::new(Semaphore::new(SCANS_MAX)) }
+        let scans = Arc::new(Semaphore::new(SCANS_MAX));
+        Self { node, is_read_only, external_registry, scans, ranges: SavedRanges::default() }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::error::Error;
@@ -13,12 +14,12 @@ use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
 use klamm_tools::registry_client::{self, Client, Decoder, Source};
 
-/// Declared type of the columns that hold JSON. It has the affinity of text.
-pub(crate) const JSON_TYPE: &str = "JSON TEXT";
+/// Declared type of the columns that hold JSON. It has numeric affinity, so a number is stored and compared as one.
+pub(crate) const JSON_TYPE: &str = "JSON";
 /// `SQLITE_JSON_MAX_DEPTH`: SQLite calls deeper JSON malformed.
 const JSON_DEPTH_MAX: usize = 1_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub(crate) enum Column {
     Partition,
     Offset,
@@ -108,7 +109,7 @@ impl Content<'_> {
     }
 }
 
-/// Decodes keys and values, with a registry if there is one.
+/// Decodes the keys and values of a topic, with a registry if there is one.
 pub(crate) struct Contents(Option<Decoder>);
 
 impl Contents {
@@ -145,7 +146,7 @@ impl Contents {
         let source = Source { topic, part, strategy: Strategy::TopicName, header: header.as_deref() };
         Ok(Some(match (decoder.decode(source, bytes).await, text) {
             (Ok(decoded), _) => Content::Decoded(decoded.json),
-            (Err(registry_client::Error::Unavailable(reason)), _) => return Err(Error::Failed(reason)),
+            (Err(registry_client::Error::Unavailable(reason)), _) => return Err(Error::Unavailable(reason)),
             (Err(_), Some(text)) if header.is_none() => Content::Text(text),
             (Err(error), _) => Content::Undecoded(error.to_string().into()),
         }))

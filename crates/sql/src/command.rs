@@ -15,6 +15,7 @@ use crate::output::{Format, Writer, printable};
 use crate::read::Range;
 use crate::supervisor::{self, Limits};
 use crate::table::{Cell, Input};
+use crate::worker;
 use klamm_base::clock::Clock;
 use klamm_base::types::{TimestampMs, datetime};
 use klamm_client::client_config::merged;
@@ -110,7 +111,8 @@ pub fn command() -> clap::Command {
     Options::command()
 }
 
-/// Runs `klamm sql` or `klamm help sql` and returns the exit code, or `None` for any other command line.
+/// Runs `klamm sql` or `klamm help sql` and returns the exit code, or `None` for any other command line. Also runs
+/// the worker process of a query.
 pub fn run(arguments: &[OsString]) -> Option<i32> {
     let line = arguments.get(1..)?;
     match line {
@@ -118,6 +120,7 @@ pub fn run(arguments: &[OsString]) -> Option<i32> {
             let options = Options::parse_from(line);
             Some(klamm_tools::execute_with(NAME, async |_| options.run().await))
         }
+        [name] if name == worker::COMMAND => worker::run(),
         [help, name, ..] if help == "help" && name == NAME => {
             // A closed standard output has no reader.
             let _ = command().print_long_help();
@@ -137,9 +140,9 @@ impl Options {
         };
         let job = Job { cluster: self.connect.open().await?, registry, sql: self.query, range };
         let (limits, format) = (Limits { memory: self.max_memory, space: self.max_temp_bytes }, self.format);
-        let inputs = supervisor::alone(limits, self.timeout, move |context| {
+        let inputs = supervisor::alone(limits, self.timeout, async move |context| {
             let mut printer = Printer(Writer::new(format, BufWriter::new(io::stdout())));
-            let inputs = job.run(context, &mut printer)?;
+            let inputs = job.run(context, &mut printer).await?;
             until_closed(printer.0.finish()).map(drop)?;
             Ok(inputs)
         });
@@ -181,7 +184,7 @@ fn explain(error: &Error) -> String {
         Error::Time(_) => "--timeout",
         Error::Memory | Error::Size => "--max-memory",
         Error::Space => "--max-temp-bytes",
-        Error::Failed(_) => return text,
+        Error::Ended(_) | Error::Denied(_) | Error::Unavailable(_) | Error::Failed(_) => return text,
     };
     format!("{text}. {option} raises the limit")
 }

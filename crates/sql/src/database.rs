@@ -1,30 +1,35 @@
 //! The temporary SQLite database of one query, with its limits.
 
-use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
+use rusqlite::types::ValueRef;
+use rusqlite::{Connection, Statement};
 
 use crate::error::Error;
-use crate::supervisor::{Context, Limits, temporary_bytes};
+use crate::plan::Source;
+use crate::supervisor::Limits;
+use klamm_base::platform::open_file_bytes;
 
 /// Schema with the newest record of each key. `main` has all records.
 pub(crate) const LATEST: &str = "latest";
 const PAGE_BYTES: u64 = 16 << 10;
-/// Instructions of SQLite between checks whether the query was stopped.
-const STEPS_PER_CHECK: i32 = 100;
-/// Matching takes the time of the pattern's length times the text's, and cannot be interrupted.
+/// Matching takes the time of the pattern's length times the text's.
 const PATTERN_BYTES_MAX: i32 = 256;
+/// Table that finds the newest record of each key. No topic can have its name.
+const KEYS: &str = "main.\"record keys\"";
+/// How Linux names files that were opened with `O_TMPFILE`, and SQLite's prefix where a file system lacks that.
+const TEMPORARY_PREFIXES: [&str; 2] = ["#", "etilqs_"];
 
-/// Size of the largest value or row, and of each page cache.
-pub(crate) fn value_bytes_max(limits: Limits) -> i32 {
-    i32::try_from(limits.memory / 32).unwrap_or(i32::MAX)
+/// Size of SQLite's temporary files in this process, if the system tells it.
+pub(crate) fn temporary_bytes() -> Option<u64> {
+    TEMPORARY_PREFIXES.into_iter().map(open_file_bytes).sum()
 }
 
 /// Opens a database whose files have no names, and so vanish with the connection or the process.
-pub(crate) fn open(context: &Context) -> Result<Connection, Error> {
-    let Limits { memory, space } = context.limits;
-    let value_bytes = value_bytes_max(context.limits);
-    let mut database = Connection::open("")?;
+pub(crate) fn open(limits: Limits) -> Result<Connection, Error> {
+    let Limits { memory, space } = limits;
+    let value_bytes = i32::try_from(limits.value_bytes()).unwrap_or(i32::MAX);
+    let database = Connection::open("")?;
     database.execute_batch(&format!("ATTACH '' AS {LATEST}; PRAGMA hard_heap_limit = {memory}"))?;
     let (pages, cache_kib) = (space.div_ceil(PAGE_BYTES), value_bytes >> 10);
     for schema in ["main", LATEST] {
@@ -42,12 +47,69 @@ pub(crate) fn open(context: &Context) -> Result<Connection, Error> {
     database.set_limit(Limit::SQLITE_LIMIT_LENGTH, value_bytes)?;
     database.set_limit(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, PATTERN_BYTES_MAX)?;
     database.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
-    let stop = context.stop.clone();
-    database.progress_handler(STEPS_PER_CHECK, Some(move || stop.is_cancelled()))?;
     Ok(database)
 }
 
 /// A name as an SQL identifier.
 pub(crate) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// The tables of a topic while they are filled.
+pub(crate) struct Tables<'a> {
+    database: &'a Connection,
+    source: &'a Source,
+    insert: Statement<'a>,
+    insert_key: Option<Statement<'a>>,
+}
+
+impl<'a> Tables<'a> {
+    pub fn new(database: &'a Connection, source: &'a Source) -> Result<Self, Error> {
+        database.execute_batch("BEGIN")?;
+        let names: String =
+            source.columns.iter().map(|column| format!(", {}", quoted(column.name()))).collect();
+        let (table, places) = (quoted(&source.topic), ", ?".repeat(source.columns.len()));
+        let insert =
+            database.prepare(&format!("INSERT INTO main.{table} (rowid{names}) VALUES (?{places})"))?;
+        let mut insert_key = None;
+        if source.has_latest {
+            database.execute_batch(&format!("CREATE TABLE {KEYS} (id, bytes, part, time, is_tombstone)"))?;
+            let insert = format!("INSERT INTO {KEYS} VALUES (last_insert_rowid(), ?, ?, ?, ?)");
+            insert_key = Some(database.prepare(&insert)?);
+        }
+        Ok(Self { database, source, insert, insert_key })
+    }
+
+    /// Takes the number of a record and the source's columns. If the record counts for `latest`, they are followed by
+    /// its key, partition and timestamp, and whether it is a tombstone.
+    pub fn insert<'v>(&mut self, values: impl Iterator<Item = ValueRef<'v>>) -> Result<(), Error> {
+        let mut values = values.peekable();
+        for statement in [Some(&mut self.insert), self.insert_key.as_mut()].into_iter().flatten() {
+            if values.peek().is_some() {
+                for (index, value) in (1..=statement.parameter_count()).zip(&mut values) {
+                    statement.raw_bind_parameter(index, value)?;
+                }
+                statement.raw_execute()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fills the table of the newest records.
+    pub fn finish(self) -> Result<(), Error> {
+        if self.source.has_latest {
+            let table = quoted(&self.source.topic);
+            // In a partition the offset decides, as in compaction. Between partitions only timestamps can.
+            self.database.execute_batch(&format!(
+                "WITH of_partition AS (SELECT max(id) AS id, bytes, time, is_tombstone FROM {KEYS} GROUP BY bytes, part),
+                      ranked AS (SELECT id, is_tombstone,
+                                        row_number() OVER (PARTITION BY bytes ORDER BY time DESC, id DESC) AS place
+                                 FROM of_partition)
+                 INSERT INTO {LATEST}.{table} SELECT * FROM main.{table}
+                 WHERE rowid IN (SELECT id FROM ranked WHERE place = 1 AND NOT is_tombstone);
+                 DROP TABLE {KEYS}"
+            ))?;
+        }
+        Ok(self.database.execute_batch("COMMIT")?)
+    }
 }

@@ -3,11 +3,13 @@
 use std::io;
 
 use rusqlite::ErrorCode;
+use serde::{Deserialize, Serialize};
 
 use klamm_client::failure::Failure;
 
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+/// The text may quote records.
+#[derive(Debug, thiserror::Error, Deserialize, Serialize)]
+pub enum Error {
     /// With what the query was doing.
     #[error("the query exceeded its time limit while {0}: read fewer records, or simplify the query")]
     Time(String),
@@ -21,8 +23,28 @@ pub(crate) enum Error {
         "a record, value or row exceeds the size limit, which is 1/32 of the memory limit: select less of it"
     )]
     Size,
+    /// With the exit status of the worker, or another cause.
+    #[error("the query ended unexpectedly ({0}): check that the machine has enough memory")]
+    Ended(String),
+    /// An ACL denies a topic.
+    #[error("{0}")]
+    Denied(String),
+    /// A broker, the registry or something else that the statement needs has failed.
+    #[error("{0}")]
+    Unavailable(String),
     #[error("{0}")]
     Failed(String),
+}
+
+impl Error {
+    /// An error of the same kind as a client's failure.
+    pub(crate) fn like(failure: &Failure, text: String) -> Self {
+        if failure.code() == Some(klamm_base::error::ErrorCode::TopicAuthorizationFailed) {
+            Self::Denied(text)
+        } else {
+            Self::Unavailable(text)
+        }
+    }
 }
 
 impl From<rusqlite::Error> for Error {
@@ -35,7 +57,7 @@ impl From<rusqlite::Error> for Error {
             Some(ErrorCode::OutOfMemory) => Self::Memory,
             Some(ErrorCode::DiskFull) => Self::Space,
             Some(ErrorCode::TooBig) => Self::Size,
-            Some(ErrorCode::CannotOpen | ErrorCode::SystemIoFailure) => Self::Failed(format!(
+            Some(ErrorCode::CannotOpen | ErrorCode::SystemIoFailure) => Self::Unavailable(format!(
                 "cannot use a temporary file ({error}): set TMPDIR to a writable directory"
             )),
             _ => Self::Failed(error.to_string()),
@@ -45,7 +67,7 @@ impl From<rusqlite::Error> for Error {
 
 impl From<Failure> for Error {
     fn from(failure: Failure) -> Self {
-        Self::Failed(failure.to_string())
+        Self::like(&failure, failure.to_string())
     }
 }
 

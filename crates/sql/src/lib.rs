@@ -1,7 +1,8 @@
 //! SQL over topics, with SQLite: `klamm sql` ([`run`]) and queries inside a server ([`query`]).
 //!
-//! A query runs on a thread of its own ([`supervisor`]) and in three steps ([`engine`]): [`plan`] finds the topics and
-//! columns that it uses, [`load`] copies those into a temporary [`database`], and SQLite computes the rows. Virtual
+//! A query runs on a thread of its own (`supervisor`, `engine`), and SQLite in a child process (`process`, `wire`,
+//! `worker`). There `plan` finds the topics and columns that the statement uses. The query reads and decodes those
+//! (`read`, `load`), and the worker copies them into a temporary `database` and computes the rows. Virtual
 //! tables would avoid the copy, but need unsafe code.
 
 mod columns;
@@ -12,20 +13,23 @@ mod error;
 mod load;
 mod output;
 mod plan;
+mod process;
 mod read;
 mod supervisor;
 mod table;
 #[cfg(test)]
 mod tests;
+mod wire;
+mod worker;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use command::{command, run};
 use engine::Job;
+pub use error::Error;
 use klamm_base::types::TimestampMs;
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::Failure;
 use klamm_tools::registry_client::Client;
 pub use output::{write_csv, write_json_lines};
 use read::Range;
@@ -65,27 +69,25 @@ impl Default for Bounds {
 /// Runs one `SELECT` statement. Dropping the future stops it and frees its temporary files.
 ///
 /// The queries of a process share 256 MiB of memory and 2 GiB of temporary files, and four run at a time. One that
-/// runs out of either is repeated alone, so that no query fails because of another.
+/// needs more than a quarter is repeated alone, so that no query fails because of another.
 ///
-/// SQLite stops only between rows. A row that takes long, as with `instr` on megabytes of repetitive text, keeps its
-/// thread and its place among the four until it is computed; the time limit's error is returned on time.
+/// It starts the program again as its worker, so `main` has to call [`run`].
 ///
 /// # Errors
-/// The statement is invalid or exceeds a limit, or a topic, a partition or the registry cannot be read. The text may
-/// quote records.
+/// The statement is invalid or exceeds a limit, or a topic, a partition or the registry cannot be read.
 pub async fn query(
     cluster: Arc<Cluster>,
     registry: Option<Arc<Client>>,
     sql: &str,
     bounds: &Bounds,
-) -> Result<Table, Failure> {
+) -> Result<Table, Error> {
     let Bounds { since_ms, partitions, input_bytes, time, rows, result_bytes } = bounds.clone();
     let range = Range { since_ms, partitions, bytes: input_bytes };
     let job = Job { cluster, registry, sql: sql.to_owned(), range };
-    let table = supervisor::shared(time, move |context| {
+    supervisor::shared(time, async move |context| {
         let mut collector = Collector::new(rows, result_bytes);
-        let inputs = job.run(context, &mut collector)?;
+        let inputs = job.run(context, &mut collector).await?;
         Ok(collector.into_table(inputs))
-    });
-    table.await.map_err(|error| Failure::Failed(error.to_string()))
+    })
+    .await
 }

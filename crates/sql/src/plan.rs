@@ -7,11 +7,11 @@ use std::sync::{Arc, mpsc};
 
 use rusqlite::Connection;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
+use serde::{Deserialize, Serialize};
 
 use crate::columns::Column;
 use crate::database::{LATEST, quoted};
 use crate::error::Error;
-use crate::supervisor::Context;
 use klamm_base::types::invalid_topic_name;
 
 const STATEMENT_BYTES_MAX: usize = 64 << 10;
@@ -23,7 +23,7 @@ const TABLE_FUNCTIONS: [&str; 4] = ["json_each", "json_tree", "jsonb_each", "jso
 const DENIED_FUNCTIONS: [&str; 2] = ["load_extension", "fts3_tokenizer"];
 
 /// A topic that a statement reads.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Source {
     pub topic: String,
     /// The columns to load. The others stay NULL.
@@ -39,7 +39,7 @@ enum Access {
 }
 
 /// Creates an empty table for each topic of the statement, and returns the topics.
-pub(crate) fn plan(context: &Context, database: &mut Connection, sql: &str) -> Result<Vec<Source>, Error> {
+pub(crate) fn plan(database: &mut Connection, sql: &str) -> Result<Vec<Source>, Error> {
     if sql.len() > STATEMENT_BYTES_MAX {
         return Err(Error::Failed(format!(
             "the query is longer than {STATEMENT_BYTES_MAX} bytes: shorten it"
@@ -62,7 +62,7 @@ pub(crate) fn plan(context: &Context, database: &mut Connection, sql: &str) -> R
             }
         }
     };
-    check_spellings(context, database, sql, &sources)?;
+    check_spellings(database, sql, &sources)?;
     // The authorizer is not told the columns of NATURAL and USING.
     let (has_natural, has_using) = (lower.contains("natural"), lower.contains("using"));
     for source in &mut sources {
@@ -223,12 +223,7 @@ fn same_but_for_case(one: &str, other: &str) -> Error {
 
 /// Refuses a second spelling of a topic, for which SQLite would read the table of the first. To tell it from an alias
 /// or a string, each occurrence is replaced in turn: only a table is then reported as missing.
-fn check_spellings(
-    context: &Context,
-    database: &mut Connection,
-    sql: &str,
-    sources: &[Source],
-) -> Result<(), Error> {
+fn check_spellings(database: &mut Connection, sql: &str, sources: &[Source]) -> Result<(), Error> {
     const PROBE: &str = "klamm$probe";
     let is_of_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
     let bytes = sql.as_bytes();
@@ -242,7 +237,6 @@ fn check_spellings(
             {
                 continue;
             }
-            context.check_stop()?;
             // Topic names are ASCII, so the window is on character boundaries.
             let probe = format!("{}{PROBE}{}", &sql[..start], &sql[end..]);
             let Err(error) = compile(database, &probe, sources) else { continue };

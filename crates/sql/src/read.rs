@@ -12,7 +12,7 @@ use crate::table::Cut;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::check;
+use klamm_client::failure::{Failure, check};
 use klamm_client::offsets::{EARLIEST, LATEST, list_offsets_with};
 use klamm_protocol::batch::RecordView;
 use klamm_tools::seed::read::{Extent, Reader};
@@ -79,13 +79,9 @@ impl Snapshot {
         for extent in &self.extents {
             let TopicPartition { topic, partition } = &extent.partition;
             context.report(format!("reading topic {topic}, partition {partition}"));
-            let failed = |failure| Error::Failed(format!("cannot read topic {topic}: {failure}"));
+            let failed = |failure| unreadable(topic, &failure);
             let mut reader = Reader::open(cluster, extent).await.map_err(failed)?;
-            let (mut next, mut first_gap) = (extent.start, None);
             while let Some(record) = reader.next().await.map_err(failed)? {
-                context.check_stop()?;
-                first_gap = first_gap.or((record.offset > next).then_some(next));
-                next = record.offset + 1;
                 // Timestamps need not rise with the offsets.
                 if range.since_ms.is_some_and(|ms| record.timestamp < ms) {
                     continue;
@@ -99,20 +95,13 @@ impl Snapshot {
                 loader.input.bytes = bytes;
                 loader.add(*partition, &record).await?;
             }
-            // The reader skips deleted records. Other gaps are from compaction and transactions.
-            if let Some(gap) = first_gap.or((next < extent.stable).then_some(next))
-                && offsets(cluster, std::slice::from_ref(&extent.partition), EARLIEST, false)
-                    .await?
-                    .iter()
-                    .any(|start| *start > gap)
-            {
-                return Err(Error::Failed(format!(
-                    "records of topic {topic}, partition {partition} were deleted while it was read: run the query again"
-                )));
-            }
         }
         Ok(())
     }
+}
+
+fn unreadable(topic: &str, failure: &Failure) -> Error {
+    Error::like(failure, format!("cannot read topic {topic}: {failure}"))
 }
 
 fn size(record: &RecordView) -> u64 {
@@ -135,7 +124,7 @@ async fn partitions(cluster: &Cluster, topic: &str) -> Result<Vec<i32>, Error> {
             Ok(indexes)
         }
         Err(failure) if failure.code() != Some(ErrorCode::UnknownTopicOrPartition) => {
-            Err(Error::Failed(format!("cannot read topic {topic}: {failure}")))
+            Err(unreadable(topic, &failure))
         }
         Ok(_) | Err(_) => {
             let names: Vec<_> =
@@ -184,7 +173,7 @@ async fn offsets(
             };
             let TopicPartition { topic, partition } = name;
             let reason = reason.trim_end_matches('.');
-            Err(Error::Failed(format!(
+            Err(Error::Unavailable(format!(
                 "topic {topic}, partition {partition} is unavailable: {reason}. Try again, or select other partitions"
             )))
         };

@@ -1,7 +1,5 @@
 //! Queries on records in memory. `integration/tests/sql.rs` reads them from a broker.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -10,9 +8,10 @@ use crate::columns::Contents;
 use crate::error::Error;
 use crate::load::Loader;
 use crate::output::{Format, write};
-use crate::supervisor::{self, Context, Limits, SHARED};
+use crate::process::Worker;
+use crate::supervisor::{self, CONCURRENT, Context, Limits, SHARED};
 use crate::table::Collector;
-use crate::{Bounds, Cell, Table, database, engine, plan, read};
+use crate::{Bounds, Cell, Table, database, plan, read};
 use klamm_protocol::batch::{BatchBuilder, BatchView};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -32,27 +31,36 @@ fn values(values: &[&[u8]]) -> Batches {
     vec![("t", 0, batch(&values.iter().map(|value| (0, None, Some(*value))).collect::<Vec<_>>()))]
 }
 
-fn compute(context: &Context, sql: &str, batches: &Batches, bounds: &Bounds) -> Result<Table, Error> {
-    let mut database = database::open(context)?;
-    let sources = plan::plan(context, &mut database, sql)?;
-    let (mut contents, mut inputs) = (Contents::new(None), Vec::new());
+/// Entry point of the workers that the other tests start.
+#[test]
+#[ignore = "runs as a child process"]
+fn worker() {
+    crate::worker::run()
+}
+
+async fn compute(context: &Context, sql: &str, batches: &Batches, bounds: &Bounds) -> Result<Table, Error> {
+    let (mut worker, sources) = Worker::start(sql, context.limits).await?;
+    let mut inputs = Vec::new();
     for source in &sources {
-        let mut loader = Loader::new(&database, source, &mut contents)?;
+        let mut loader = Loader::new(&mut worker, source, Contents::new(None));
         for (_, partition, batch) in batches.iter().filter(|(topic, ..)| *topic == source.topic) {
             for record in batch.records().expect("records") {
-                context.block_on(loader.add(*partition, &record.expect("a record")))?;
+                loader.add(*partition, &record.expect("a record")).await?;
             }
         }
-        inputs.push(loader.finish()?);
+        inputs.push(loader.finish().await?);
     }
     let mut collector = Collector::new(bounds.rows, bounds.result_bytes);
-    engine::execute(context, &mut database, sql, &sources, &mut collector)?;
+    worker.result(&mut collector).await?;
     Ok(collector.into_table(inputs))
 }
 
 async fn run_within(sql: &str, batches: Batches, bounds: Bounds) -> Result<Table, Error> {
     let sql = sql.to_owned();
-    supervisor::shared(PATIENCE, move |context| compute(context, &sql, &batches, &bounds)).await
+    supervisor::alone(SHARED, bounds.time, async move |context| {
+        compute(context, &sql, &batches, &bounds).await
+    })
+    .await
 }
 
 async fn run(sql: &str, batches: Batches) -> Table {
@@ -76,13 +84,12 @@ fn rows(table: &Table) -> Vec<String> {
 
 /// Each topic of a statement, with the columns to load.
 async fn planned(sql: &'static str) -> Vec<String> {
-    let sources =
-        supervisor::shared(PATIENCE, move |context| plan::plan(context, &mut database::open(context)?, sql));
+    let (_, sources) = Worker::start(sql, SHARED).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
     let describe = |source: &plan::Source| {
         let columns: Vec<_> = source.columns.iter().map(|column| column.name()).collect();
         format!("{}{}({})", source.topic, if source.has_latest { "+latest" } else { "" }, columns.join(" "))
     };
-    sources.await.unwrap_or_else(|error| panic!("{sql}: {error}")).iter().map(describe).collect()
+    sources.iter().map(describe).collect()
 }
 
 #[tokio::test]
@@ -286,30 +293,38 @@ async fn a_large_record_fails_only_the_queries_that_use_its_bytes() {
 }
 
 #[tokio::test]
-async fn a_query_that_runs_out_of_shared_memory_is_repeated_alone() {
-    let attempts = Arc::new(AtomicUsize::new(0));
-    let work = move |_: &Context| match attempts.fetch_add(1, Ordering::Relaxed) {
-        0 => Err(Error::Memory),
-        before => Ok(before),
+async fn a_query_that_exceeds_its_share_is_repeated_alone() {
+    let work = async |context: &Context| {
+        compute(context, "select length(hex(zeroblob(2e6)))", &Vec::new(), &Bounds::default()).await?;
+        Ok(context.limits.memory)
     };
-    assert_eq!(supervisor::shared(PATIENCE, work).await.expect("a result"), 1);
+    assert_eq!(supervisor::shared(PATIENCE, work).await.expect("a result"), SHARED.memory);
+    let small = async |context: &Context| Ok(context.limits.memory);
+    assert_eq!(supervisor::shared(PATIENCE, small).await.expect("a result"), SHARED.memory / 4);
+}
+
+#[tokio::test]
+async fn an_error_of_the_worker_ends_the_loading() {
+    let (large, limits) = (vec![b'1'; 1 << 20], Limits { space: 1 << 20, ..SHARED });
+    let batches = values(&[&large[..]; 4]);
+    let work = async move |context: &Context| {
+        compute(context, "select raw_value from t", &batches, &Bounds::default()).await
+    };
+    let error = supervisor::alone(limits, PATIENCE, work).await.expect_err("too large");
+    assert!(matches!(error, Error::Space), "{error}");
 }
 
 #[tokio::test]
 async fn temporary_files_hit_a_limit() {
-    // Holds a slot, so that the test of the memory limit does not run meanwhile.
-    let spill = |outer: &Context| {
-        let limits = Limits { space: 1 << 20, ..SHARED };
-        // It never ends, but cannot fill the disk.
-        let sql = format!(
-            "{NUMBERS}, m as materialized (select zeroblob(1e4) || i from n limit 30000) \
-             select count(*) from m a, m b, m c"
-        );
-        let work = move |context: &Context| compute(context, &sql, &Vec::new(), &Bounds::default());
-        outer.block_on(async { Ok(supervisor::alone(limits, PATIENCE, work).await) })
-    };
-    let error = supervisor::shared(PATIENCE, spill).await.expect("a slot").expect_err("endless");
-    let is_measured = supervisor::temporary_bytes().is_some();
+    // It never ends, but cannot fill the disk.
+    let sql = format!(
+        "{NUMBERS}, m as materialized (select zeroblob(1e4) || i from n limit 30000) \
+         select count(*) from m a, m b, m c"
+    );
+    let work = async move |context: &Context| compute(context, &sql, &Vec::new(), &Bounds::default()).await;
+    let error =
+        supervisor::alone(Limits { space: 1 << 20, ..SHARED }, PATIENCE, work).await.expect_err("endless");
+    let is_measured = database::temporary_bytes().is_some();
     assert!(
         if is_measured { matches!(error, Error::Space) } else { matches!(error, Error::Memory) },
         "{error}"
@@ -317,41 +332,50 @@ async fn temporary_files_hit_a_limit() {
 }
 
 #[tokio::test]
-async fn a_timeout_is_an_error() {
-    let sql = format!("{NUMBERS} select count(*) from n");
-    let work = move |context: &Context| compute(context, &sql, &Vec::new(), &Bounds::default());
-    let error = supervisor::shared(Duration::from_millis(50), work).await.expect_err("endless");
-    assert!(matches!(error, Error::Time(_)), "{error}");
+async fn slow_function_calls_end_at_the_timeout_and_leave_their_slots() {
+    // One instruction of SQLite, which takes hours.
+    const SLOW: &str = "select trim(printf('%.*c', 1e6, 'a'), printf('%.*c', 1e5, 'b') || 'a')";
+    let query = |sql: &'static str, time| {
+        supervisor::shared(time, async move |context| {
+            compute(context, sql, &Vec::new(), &Bounds::default()).await
+        })
+    };
+    for _ in 0..CONCURRENT {
+        let error = query(SLOW, Duration::from_millis(200)).await.expect_err("too slow");
+        assert!(matches!(error, Error::Time(_)), "{error}");
+    }
+    assert_eq!(rows(&query("select 1", PATIENCE).await.expect("a slot")), ["1"]);
 }
 
 #[tokio::test]
-async fn dropping_a_query_stops_it() {
-    let ((started, mut has_started), (ended, has_ended)) =
-        (tokio::sync::mpsc::unbounded_channel(), mpsc::channel());
-    let work = move |context: &Context| {
+async fn dropping_a_query_drops_its_work() {
+    let ((started, has_started), (held, is_dropped)) = (oneshot::channel(), oneshot::channel::<()>());
+    let work = async move |_: &Context| {
+        let _held = held;
         started.send(()).expect("the test waits");
-        let result =
-            compute(context, &format!("{NUMBERS} select count(*) from n"), &Vec::new(), &Bounds::default());
-        ended.send(result.is_err()).expect("the test waits");
-        Ok(())
+        std::future::pending::<Result<(), Error>>().await
     };
     tokio::select! {
-        result = supervisor::shared(PATIENCE, work) => panic!("an endless query ended: {result:?}"),
-        _ = has_started.recv() => {}
+        result = supervisor::alone(SHARED, PATIENCE, work) => panic!("an endless query ended: {result:?}"),
+        _ = has_started => {}
     }
-    assert_eq!(has_ended.recv_timeout(PATIENCE), Ok(true));
+    assert!(is_dropped.await.is_err());
 }
 
 #[tokio::test]
-async fn waiting_for_a_broker_ends_when_the_query_is_dropped() {
-    let (ended, has_ended) = oneshot::channel();
-    let work = |context: &Context| {
-        let result = context.block_on(std::future::pending::<Result<(), Error>>());
-        ended.send(result.is_err()).expect("the test waits");
-        Ok(())
-    };
-    assert!(supervisor::alone(SHARED, Duration::from_millis(1), work).await.is_err());
-    assert_eq!(has_ended.await, Ok(true));
+async fn rows_arrive_although_the_next_one_never_does() {
+    let (sql, bounds) =
+        (format!("{NUMBERS} select i from n where i < 3"), Bounds { rows: 1, ..Bounds::default() });
+    assert!(run_within(&sql, Vec::new(), bounds).await.expect("a result").is_cut);
+}
+
+#[tokio::test]
+async fn a_value_that_is_a_number_compares_as_one() {
+    let numbers = values(&[b"7", b"100", b"50.5", b"9007199254740993", b"-1e3"]);
+    let table =
+        run("select value, value->>'$' from t where value > 50 order by value", numbers.clone()).await;
+    assert_eq!(rows(&table), ["50.5|50.5", "100|100", "9007199254740993|9007199254740993"]);
+    assert_eq!(rows(&run("select value_text from t where value = '-1000'", numbers).await), ["-1e3"]);
 }
 
 #[tokio::test]

@@ -1,6 +1,5 @@
 //! Keys, values and headers as text.
 
-use std::collections::HashSet;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -12,9 +11,6 @@ use klamm_base::types::{Offset, TimestampMs};
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
 use klamm_tools::registry_client::{Client, Decoded, Decoder, Error, Source};
-
-/// Unknown ids after which a part counts as binary. Large numbers start like an id, each like another.
-const UNKNOWN_IDS_MAX: usize = 20;
 
 /// Result of decoding with a schema; `None` for bytes that name none.
 pub(crate) type Decoding = Option<Result<Decoded, Error>>;
@@ -167,18 +163,11 @@ pub(crate) struct Codec {
     decoder: Option<Decoder>,
     /// Failure of the registry. It is not asked again, as each record would wait for its timeout.
     outage: Option<Error>,
-    /// Ids of keys and of values that the registry lacks; `None` once that part has been decoded.
-    unknown: [Option<HashSet<SchemaId>>; 2],
 }
 
 impl Codec {
     pub(crate) fn new(topic: &str, registry: Option<Arc<Client>>) -> Self {
-        Self {
-            topic: topic.into(),
-            decoder: registry.map(Decoder::guessing),
-            outage: None,
-            unknown: [Some(HashSet::new()), Some(HashSet::new())],
-        }
+        Self { topic: topic.into(), decoder: registry.map(Decoder::guessing), outage: None }
     }
 
     pub(crate) async fn read(&mut self, record: RecordView) -> Read {
@@ -197,35 +186,19 @@ impl Codec {
                 if let Some((id, _)) = SchemaId::split(header.as_ref().unwrap_or(bytes))
                     && !matches!(id, SchemaId::Id(..=0))
                 {
-                    *decoding = Box::pin(self.decode((part, id), header.as_deref(), bytes)).await;
+                    *decoding = Box::pin(self.decode(part, header.as_deref(), bytes)).await;
                 }
             }
         }
         Read { record, key, value }
     }
 
-    async fn decode(
-        &mut self,
-        (part, id): (Part, SchemaId),
-        header: Option<&[u8]>,
-        bytes: &[u8],
-    ) -> Decoding {
+    async fn decode(&mut self, part: Part, header: Option<&[u8]>, bytes: &[u8]) -> Decoding {
         if let Some(outage) = &self.outage {
             return Some(Err(outage.clone()));
         }
-        let unknown = &mut self.unknown[usize::from(part == Part::Value)];
-        if unknown.as_ref().is_some_and(|ids| ids.len() >= UNKNOWN_IDS_MAX) {
-            return Some(Err(Error::NotFound(format!(
-                "schema {id} was not looked up, as the registry has none of this topic's so far"
-            ))));
-        }
         let source = Source { topic: &self.topic, part, strategy: Strategy::TopicName, header };
         let decoded = self.decoder.as_mut()?.decode(source, bytes).await;
-        match &decoded {
-            Ok(_) => *unknown = None,
-            Err(Error::NotFound(_)) => unknown.iter_mut().for_each(|ids| _ = ids.insert(id)),
-            Err(Error::Invalid(_) | Error::Unavailable(_)) => {}
-        }
         self.outage = decoded.as_ref().err().filter(|error| matches!(error, Error::Unavailable(_))).cloned();
         Some(decoded)
     }

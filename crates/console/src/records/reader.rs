@@ -8,6 +8,7 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use kafka_protocol::messages::{BrokerId, FetchRequest, TopicName};
 use serde::Serialize;
+use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 use crate::query::topics::Topic;
@@ -57,6 +58,13 @@ pub(crate) struct Reader {
     leaders: HashMap<i32, NodeId>,
     /// Throttled fetches in a row that returned nothing.
     stalls: u32,
+    ahead: Option<Prefetch>,
+}
+
+struct Prefetch {
+    /// Partition and offset.
+    at: (i32, Offset),
+    chunk: AbortOnDropHandle<Result<Chunk, Failure>>,
 }
 
 pub(crate) fn unreadable(error: &BatchError) -> Failure {
@@ -73,12 +81,30 @@ impl Reader {
             id: topic.id,
             leaders: leaders.collect(),
             stalls: 0,
+            ahead: None,
         }
+    }
+
+    /// Starts the next [`Self::read`] on another thread.
+    pub(crate) fn prefetch(&mut self, partition: i32, from: Offset, bytes: i32) {
+        let mut reader = Self {
+            cluster: Arc::clone(&self.cluster),
+            topic: Arc::clone(&self.topic),
+            id: self.id,
+            leaders: self.leaders.get(&partition).map(|leader| (partition, *leader)).into_iter().collect(),
+            stalls: 0,
+            ahead: None,
+        };
+        let task = tokio::spawn(async move { reader.read_from_leader(partition, from, bytes).await });
+        self.ahead = Some(Prefetch { at: (partition, from), chunk: AbortOnDropHandle::new(task) });
     }
 
     /// Reads about `bytes` from an offset below the high watermark. Records that retention has deleted are skipped.
     pub(crate) async fn read(&mut self, partition: i32, from: Offset, bytes: i32) -> Result<Chunk, Failure> {
-        let chunk = self.read_from_leader(partition, from, bytes).await?;
+        let chunk = match self.ahead.take().filter(|ahead| ahead.at == (partition, from)) {
+            Some(ahead) => ahead.chunk.await.map_err(|error| Failure::Failed(error.to_string()))??,
+            None => self.read_from_leader(partition, from, bytes).await?,
+        };
         self.stalls = if chunk.next > from { 0 } else { self.stalls + 1 };
         if self.stalls > STALLS_MAX {
             let text =

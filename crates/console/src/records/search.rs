@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::field::{Codec, Detail, Row};
 use super::filter::Filter;
-use super::progress::{Progress, Ranges, Scanned, parse_ranges};
+use super::progress::{Progress, Ranges, Scanned};
 use super::reader::{FETCH_BYTES_MAX, Outcome, Reader, unreadable};
 use crate::error::{Error, Result};
 use crate::query::topics::{Topic, offsets_at};
@@ -44,8 +44,7 @@ impl Wanted {
         visit.require(Operation::Read, topic.resource())?;
         let form = &visit.form;
         form.only(&[&Filter::PARAMETERS[..], &PARAMETERS, more].concat())?;
-        let invalid = || Error::invalid("ranges: expected PARTITION:START-END, separated by commas.");
-        let ranges = form.get("ranges").map(|text| parse_ranges(text).ok_or_else(invalid)).transpose()?;
+        let ranges = form.get("ranges").map(|text| visit.console.ranges.parse(text)).transpose()?;
         let partition = form.number("partition")?;
         let mut named = partition.iter().chain(ranges.iter().flat_map(Ranges::keys));
         if let Some(unknown) =
@@ -188,6 +187,10 @@ impl Scanner {
                     }
                 })?;
                 (self.throttle, step.is_deleted) = (chunk.throttle, chunk.is_deleted);
+                // In a long search, fetching takes almost as long as filtering.
+                if bytes == FETCH_BYTES_MAX && chunk.next < range.end && chunk.throttle.is_zero() {
+                    self.reader.prefetch(partition, chunk.next, bytes);
+                }
                 Rest {
                     at: (partition, range.start),
                     records: None,

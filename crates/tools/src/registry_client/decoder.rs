@@ -10,6 +10,11 @@ use klamm_schema::Origin;
 
 /// Schemas that are kept. When there are more, all are fetched again.
 const CACHED_SCHEMAS: usize = 1_000;
+/// Unknown ids of keys, or of values, after which a guessing decoder asks for no other. Large numbers start like an id,
+/// each like another.
+const UNKNOWN_IDS_MAX: usize = 20;
+/// The same once it has decoded one.
+const UNKNOWN_IDS_MAX_WITH_SCHEMAS: usize = 1_000;
 
 /// Where the bytes to decode are from.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +40,20 @@ pub struct Decoder {
     schemas: HashMap<(SchemaId, Option<String>), Schema>,
     /// Schemas that the registry lacks or that cannot be parsed; `None` to ask for them again.
     unusable: Option<HashMap<(SchemaId, Option<String>), Error>>,
+    /// Of keys and of values.
+    guesses: [Guesses; 2],
+}
+
+#[derive(Default)]
+struct Guesses {
+    unknown: usize,
+    has_decoded: bool,
+}
+
+impl Guesses {
+    fn are_exhausted(&self) -> bool {
+        self.unknown >= if self.has_decoded { UNKNOWN_IDS_MAX_WITH_SCHEMAS } else { UNKNOWN_IDS_MAX }
+    }
 }
 
 async fn fetch(client: &Client, id: SchemaId, subject: Option<&str>) -> Result<Schema, Error> {
@@ -46,10 +65,11 @@ async fn fetch(client: &Client, id: SchemaId, subject: Option<&str>) -> Result<S
 impl Decoder {
     /// Unless it `validates`, JSON that does not match its schema is accepted.
     pub fn new(client: Arc<Client>, validates: bool) -> Self {
-        Self { client, validates, schemas: HashMap::new(), unusable: None }
+        Self { client, validates, schemas: HashMap::new(), unusable: None, guesses: Default::default() }
     }
 
-    /// For records that may have no schema, but start like those that do: asks for each unknown id only once.
+    /// For the records of one topic, which may have no schema but start like those that do: asks for each unknown id
+    /// only once, and for a limited number of them.
     pub fn guessing(client: Arc<Client>) -> Self {
         Self { unusable: Some(HashMap::new()), ..Self::new(client, false) }
     }
@@ -71,16 +91,24 @@ impl Decoder {
         if self.schemas.len() > CACHED_SCHEMAS {
             self.schemas.clear();
         }
+        let guesses = &mut self.guesses[usize::from(part == Part::Value)];
         let schema = match self.schemas.entry((id, subject)) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
                 if let Some(error) = self.unusable.as_ref().and_then(|unusable| unusable.get(entry.key())) {
                     return Err(error.clone());
                 }
+                if guesses.are_exhausted() {
+                    return Err(Error::NotFound(format!(
+                        "schema {id} was not looked up, as the registry lacks {} other ids of this topic",
+                        guesses.unknown
+                    )));
+                }
                 let schema = fetch(&self.client, id, entry.key().1.as_deref()).await;
                 if let (Some(unusable), Err(error @ (Error::NotFound(_) | Error::Invalid(_)))) =
                     (&mut self.unusable, &schema)
                 {
+                    guesses.unknown += usize::from(matches!(error, Error::NotFound(_)));
                     if unusable.len() > CACHED_SCHEMAS {
                         unusable.clear();
                     }
@@ -92,6 +120,7 @@ impl Decoder {
         schema.check_rules("READ")?;
         let payload = header.map_or(Ok(rest.into()), |_| schema.parsed.join_indexes(part, rest, bytes));
         let json = payload.and_then(|payload| schema.decode(&payload, self.validates));
+        guesses.has_decoded |= json.is_ok();
         Ok(Decoded {
             id,
             json: json.map_err(|error| Error::Invalid(format!("it does not match schema {id}: {error}")))?,

@@ -272,7 +272,8 @@ fn interpret<T: DeserializeOwned>(url: &Url, status: StatusCode, body: &[u8]) ->
     let code = serde_json::from_slice::<Refusal>(body).map(|refusal| refusal.error_code);
     Err(match (status.as_u16(), code) {
         (401, _) => Error::Unavailable(format!(
-            "{url} refuses the login: {text}. Set basic.auth.user.info=USER:PASSWORD to a valid user"
+            "{url} refuses the login: {text}. Give a valid user, as USER:PASSWORD@ in the URL or in a client's \
+             basic.auth.user.info"
         )),
         (403, _) => Error::Unavailable(format!("{url} denies access: {text}")),
         // A plain 404 is an unknown path.

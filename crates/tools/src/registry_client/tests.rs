@@ -38,6 +38,23 @@ async fn a_schema_is_fetched_once_and_a_failing_server_is_left() {
 }
 
 #[tokio::test]
+async fn guessing_asks_for_a_limited_number_of_unknown_ids() {
+    let mock = Mock::start().await;
+    mock.register("t-value", &integers());
+    let mut decoder = Decoder::guessing(mock.client(&[]).await);
+    for id in (2..100).chain(2..100) {
+        let decoded = decoder.decode(Source { part: Part::Key, ..SOURCE }, &[0, 0, 0, 0, id, 0]).await;
+        assert!(matches!(decoded, Err(Error::NotFound(_))), "{decoded:?}");
+    }
+    assert_eq!(mock.server.requests().len(), 20);
+    assert_eq!(decoder.decode(SOURCE, SEVEN).await.expect("values count apart from keys").json, "7");
+    for id in 2..30 {
+        assert!(decoder.decode(SOURCE, &[0, 0, 0, 0, id, 0]).await.is_err());
+    }
+    assert_eq!(mock.server.requests().len(), 20 + 1 + 28, "a topic with schemas may have many deleted ones");
+}
+
+#[tokio::test]
 async fn only_the_registrys_own_not_found_is_a_fault_of_the_record() {
     let mock = Mock::start().await;
     assert!(matches!(decode(mock.client(&[]).await, SEVEN).await, Err(Error::NotFound(_))));

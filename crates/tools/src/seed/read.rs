@@ -1,6 +1,7 @@
 //! Reads the committed records of a partition up to a fixed offset. Of `_schemas` it reads all, as registries do.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,11 +11,13 @@ use klamm_base::types::{Offset, TopicPartition};
 use klamm_client::cluster::Cluster;
 use klamm_client::consumer::{Consumer, ConsumerConfig, StartAt};
 use klamm_client::failure::Failure;
-use klamm_client::offsets::{LATEST, ends, list_offsets_with};
+use klamm_client::offsets::{EARLIEST, LATEST, ends, list_offsets_with};
 use klamm_protocol::batch::RecordView;
 
 /// Interval of checks for the end: the consumer skips transaction markers without returning.
 const POLL: Duration = Duration::from_millis(5);
+const DELETED: &str = "records were deleted before they were read: try again, or raise the topic's retention";
+const TRUNCATED: &str = "the log was truncated while it was read: try again";
 
 /// Offsets of a partition.
 #[derive(Clone, Debug)]
@@ -45,6 +48,22 @@ pub async fn extents(cluster: &Cluster, topic: &str) -> Result<Vec<Extent>, Fail
     ends.into_iter().map(extent).collect()
 }
 
+/// Says why the partition no longer has these offsets; `None` if it has them, or does not respond.
+async fn change(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    unread: Range<Offset>,
+) -> Option<&'static str> {
+    let offset = |time| async move {
+        let mut found = list_offsets_with(cluster, [(partition.clone(), time)], false).await.ok()?;
+        Some(found.remove(partition)?.ok()?.offset)
+    };
+    if offset(EARLIEST).await? > unread.start {
+        return Some(DELETED);
+    }
+    (offset(LATEST).await? < unread.end).then_some(TRUNCATED)
+}
+
 /// Reader of one partition, from its start to its last stable offset.
 pub struct Reader {
     /// `None` at the end.
@@ -52,7 +71,7 @@ pub struct Reader {
     extent: Extent,
     /// Offset after the last record that was returned.
     position: Offset,
-    timeout: Duration,
+    cluster: Arc<Cluster>,
 }
 
 impl Reader {
@@ -62,8 +81,8 @@ impl Reader {
             let is_committed = has_transactions(&extent.partition.topic);
             let properties = [
                 ("isolation.level", if is_committed { "read_committed" } else { "read_uncommitted" }),
-                // Retention may delete the first records meanwhile.
-                ("auto.offset.reset", "earliest"),
+                // Records that are deleted meanwhile must not be skipped.
+                ("auto.offset.reset", "none"),
                 // A fetch that waits at the end of the log delays the next request on its connection.
                 ("fetch.max.wait.ms", "5"),
             ];
@@ -72,18 +91,14 @@ impl Reader {
             let start = vec![(extent.partition.clone(), StartAt::Offset(extent.start))];
             consumer = Some(Consumer::assign(cluster, ConsumerConfig::new(&properties)?, start).await?);
         }
-        Ok(Self {
-            consumer,
-            extent: extent.clone(),
-            position: extent.start,
-            timeout: cluster.config().api_timeout,
-        })
+        Ok(Self { consumer, extent: extent.clone(), position: extent.start, cluster: Arc::clone(cluster) })
     }
 
     /// Returns the next record, or `None` when all were read.
     ///
     /// # Errors
-    /// No record arrives within `default.api.timeout.ms`, or the log was truncated.
+    /// No record arrives within `default.api.timeout.ms`, the log was truncated, or records were deleted
+    /// before they were read.
     pub async fn next(&mut self) -> Result<Option<RecordView>, Failure> {
         let Some(consumer) = &mut self.consumer else { return Ok(None) };
         let Extent { partition, stable, .. } = &self.extent;
@@ -94,17 +109,25 @@ impl Reader {
                 "topic {topic}, partition {partition}, at offset {position} of {stable}: {problem}"
             ))
         };
-        let deadline = Instant::now() + self.timeout;
+        let timeout = self.cluster.config().api_timeout;
+        let deadline = Instant::now() + timeout;
         while !consumer.has_consumed(partition, *stable) {
             if Instant::now() > deadline {
-                let ms = self.timeout.as_millis();
+                let ms = timeout.as_millis();
                 return Err(failed(&format!(
                     "timeout after {ms} ms: check the broker, or raise default.api.timeout.ms"
                 )));
             }
-            let Some(consumed) = consumer.next(Some(Instant::now() + POLL)).await? else { continue };
+            let consumed = match consumer.next(Some(Instant::now() + POLL)).await {
+                Ok(Some(consumed)) => consumed,
+                Ok(None) => continue,
+                Err(failure) => {
+                    let change = change(&self.cluster, partition, position..*stable).await;
+                    return Err(change.map_or(failure, failed));
+                }
+            };
             if consumed.record.offset < position {
-                return Err(failed("the log was truncated while it was read: try again"));
+                return Err(failed(TRUNCATED));
             }
             if consumed.record.offset < *stable {
                 self.position = consumed.record.offset + 1;

@@ -34,8 +34,6 @@ const TAIL_PAUSE: Duration = Duration::from_millis(500);
 const TAIL_SEARCH_TIME: Duration = Duration::from_secs(2);
 /// A tail then reconnects, which authenticates the user again.
 const TAIL_LIFETIME: Duration = Duration::from_secs(120);
-/// Length of the ranges in an address. The HTTP server takes 16 KiB of headers, with the address twice among them.
-const RANGES_BYTES_MAX: usize = 3_000;
 
 struct Search {
     scanner: Scanner,
@@ -87,14 +85,21 @@ impl Search {
         }
     }
 
-    fn results(&self, visit: &Visit, topic: &Topic, is_done: &Result<bool>) -> Results {
+    /// The results so far, with the address of the rest.
+    fn page(&self, visit: &Visit, topic: &Topic, is_done: &Result<bool>) -> Results {
+        let results = self.results(topic, is_done);
+        let next = results.coverage.iter().any(|one| !one.left.is_empty()).then(|| {
+            let left = results.coverage.iter().map(|one| (one.partition, &one.left));
+            let unavailable = self.unavailable.iter().map(|(partition, range)| (*partition, range));
+            let left = visit.console.ranges.shorten(write_ranges(left.chain(unavailable)));
+            visit.form.url(&topic_path(&topic.name), &[("ranges", &left), ("live", "")])
+        });
+        Results { next, ..results }
+    }
+
+    fn results(&self, topic: &Topic, is_done: &Result<bool>) -> Results {
         let coverage = self.progress.coverage();
         let has_more = coverage.iter().any(|one| !one.left.is_empty());
-        let left = coverage.iter().map(|one| (one.partition, &one.left));
-        let left =
-            write_ranges(left.chain(self.unavailable.iter().map(|(partition, range)| (*partition, range))));
-        let next = (has_more && left.len() <= RANGES_BYTES_MAX)
-            .then(|| visit.form.url(&topic_path(&topic.name), &[("ranges", &left), ("live", "")]));
         Results {
             topic: topic.summary(),
             records: self.progress.rows().cloned().collect(),
@@ -102,7 +107,7 @@ impl Search {
             bytes_searched: self.progress.bytes,
             is_complete: !has_more && self.unavailable.is_empty(),
             is_interrupted: *is_done != Ok(true),
-            next,
+            next: None,
             unavailable_partitions: self.unavailable.keys().copied().collect(),
             undecoded: self.scanner.undecoded,
             error: is_done.as_ref().err().map(|error| error.message.clone()),
@@ -128,7 +133,7 @@ pub(crate) async fn page(visit: &Visit, name: &str) -> Result<Response> {
     if let (true, Err(error)) = (visit.wants_json, &is_done) {
         return Err(error.clone());
     }
-    let results = search.results(visit, &topic, &is_done);
+    let results = search.page(visit, &topic, &is_done);
     let (path, is_running) = (topic_path(name), is_done == Ok(false) && !is_live);
     Ok(visit.page(Section::Topics, name, &results, || {
         let stream = visit.form.url(&format!("{path}/{}", if is_live { "tail" } else { "search" }), &[("live", "")]);
@@ -184,7 +189,7 @@ pub(crate) async fn search_events(visit: &Arc<Visit>, name: &str) -> Result<Resp
             } else {
                 State::Ended
             };
-            send(&visit, &events, &search.results(&visit, &topic, &is_done), state).await;
+            send(&visit, &events, &search.page(&visit, &topic, &is_done), state).await;
             if state == State::Ended {
                 break;
             }
@@ -233,7 +238,7 @@ async fn tail(visit: &Visit, mut topic: Topic, wanted: &Wanted, events: &Events)
             scanner.window = None;
             let search = Search { scanner, progress: Progress::new(ranges, true, LIMIT), unavailable };
             let (search, is_done) = search.run(visit, TAIL_SEARCH_TIME).await?;
-            let mut results = Results { next: None, ..search.results(visit, &topic, &Ok(is_done?)) };
+            let mut results = search.results(&topic, &Ok(is_done?));
             if let Some(earlier) = shown {
                 results.records.extend(earlier.records);
                 results.records.truncate(LIMIT);
@@ -326,7 +331,6 @@ fn searched_text(results: &Results) -> (String, i64, i64) {
 
 fn status(results: &Results, state: State) -> Markup {
     let (text, searched, total) = searched_text(results);
-    let has_more = searched < total;
     html! {
         div.pager {
             @if state == State::Live {
@@ -338,7 +342,6 @@ fn status(results: &Results, state: State) -> Markup {
                 span #coverage {
                     (text)
                     @if results.is_complete { " · complete" } @else if state == State::Ended && results.is_interrupted { " · stopped early" }
-                    @if has_more && results.next.is_none() { " · choose a partition to see more" }
                 }
                 @if state == State::Running {
                     span.running.actions {

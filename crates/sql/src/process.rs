@@ -1,0 +1,150 @@
+//! Starts a [worker](crate::worker), sends it the records and receives the result.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::process::Stdio;
+
+use rusqlite::types::ValueRef;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+
+use crate::columns::is_json;
+use crate::engine::Sink;
+use crate::error::Error;
+use crate::plan::Source;
+use crate::supervisor::Limits;
+use crate::table::Cell;
+use crate::wire::{self, BUFFER_BYTES, Frame, GREETING, Reply, Request};
+
+#[cfg(not(test))]
+const ARGUMENTS: &[&str] = &[crate::worker::COMMAND];
+#[cfg(test)]
+const ARGUMENTS: &[&str] = &["tests::worker", "--exact", "--ignored"];
+
+/// A running worker. Dropping it kills the process, which frees its memory and its files.
+pub(crate) struct Worker {
+    pub limits: Limits,
+    child: Child,
+    input: ChildStdin,
+    output: BufReader<ChildStdout>,
+    unsent: Vec<u8>,
+    /// Body of the last frame that was received.
+    body: Vec<u8>,
+}
+
+fn not_started(reason: &dyn std::fmt::Display) -> Error {
+    Error::Unavailable(format!(
+        "cannot start klamm as the process of the query: {reason}. If its file was replaced or removed, restart it"
+    ))
+}
+
+impl Worker {
+    /// Also returns the topics whose records it expects, in their order.
+    pub async fn start(sql: &str, limits: Limits) -> Result<(Self, Vec<Source>), Error> {
+        let mut command = Command::new(std::env::current_exe().map_err(|error| not_started(&error))?);
+        command.args(ARGUMENTS).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut child = command.kill_on_drop(true).spawn().map_err(|error| not_started(&error))?;
+        let (input, output) =
+            child.stdin.take().zip(child.stdout.take()).ok_or_else(|| not_started(&"it has no pipes"))?;
+        let mut output = BufReader::with_capacity(BUFFER_BYTES, output);
+        greeting(&mut output).await?;
+        let mut worker = Self { limits, child, input, output, unsent: Vec::new(), body: Vec::new() };
+        worker.send(&mut Frame::json(&Request { sql: sql.to_owned(), limits })?).await?;
+        worker.flush().await?;
+        let Some(Reply::Sources(sources)) = worker.receive().await? else { return Err(out_of_order()) };
+        Ok((worker, sources))
+    }
+
+    /// Sends a record, or with an empty frame the end of a topic. Leaves the frame empty.
+    pub async fn send(&mut self, frame: &mut Frame) -> Result<(), Error> {
+        frame.move_to(&mut self.unsent)?;
+        if self.unsent.len() >= BUFFER_BYTES { self.flush().await } else { Ok(()) }
+    }
+
+    async fn flush(&mut self) -> Result<(), Error> {
+        if self.input.write_all(&self.unsent).await.is_err() {
+            // The worker has ended, and its last reply says why.
+            return Err(self.receive().await.err().unwrap_or_else(out_of_order));
+        }
+        self.unsent.clear();
+        Ok(())
+    }
+
+    /// `None` for a row, which is then in `body`.
+    async fn receive(&mut self) -> Result<Option<Reply>, Error> {
+        let read = async {
+            let length = self.output.read_u32_le().await?;
+            self.body.resize(length as usize, 0);
+            self.output.read_exact(&mut self.body).await
+        };
+        if read.await.is_err() {
+            return Err(Error::Ended(self.child.wait().await?.to_string()));
+        }
+        if wire::is_row(&self.body) {
+            return Ok(None);
+        }
+        match serde_json::from_slice(&self.body).map_err(io::Error::from)? {
+            Reply::Failed(error) => Err(error),
+            reply @ (Reply::Sources(_) | Reply::Columns(_) | Reply::Done) => Ok(Some(reply)),
+        }
+    }
+
+    /// Passes the result to the sink, after all topics were sent.
+    pub async fn result(mut self, sink: &mut impl Sink) -> Result<(), Error> {
+        self.flush().await?;
+        let Some(Reply::Columns(columns)) = self.receive().await? else { return Err(out_of_order()) };
+        sink.begin(distinct(columns.iter().map(|(name, _)| name.as_str())))?;
+        while self.receive().await?.is_none() {
+            let values = wire::values(&self.body).zip(&columns);
+            if sink.row(values.map(|(value, (_, has_json))| cell(value, *has_json)).collect())?.is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Skips what precedes the greeting, such as the output of a test harness.
+async fn greeting(output: &mut BufReader<ChildStdout>) -> Result<(), Error> {
+    let (name, mut line) = (GREETING.trim_end_matches(|character| character != ' '), String::new());
+    while !line.contains(name) {
+        line.clear();
+        if output.read_line(&mut line).await? == 0 {
+            return Err(not_started(&"it exited at once"));
+        }
+    }
+    if line.ends_with(GREETING) { Ok(()) } else { Err(not_started(&"it has another version")) }
+}
+
+fn out_of_order() -> Error {
+    Error::Ended("it sent an unexpected reply".to_owned())
+}
+
+fn cell(value: ValueRef<'_>, has_json: bool) -> Cell {
+    match value {
+        ValueRef::Null => Cell::Null,
+        ValueRef::Integer(number) => Cell::Integer(number),
+        ValueRef::Real(number) => Cell::Real(number),
+        ValueRef::Text(bytes) => match str::from_utf8(bytes) {
+            // A compound SELECT has the declared types of only one of its parts.
+            Ok(text) if has_json && is_json(text) => Cell::Json(text.to_owned()),
+            Ok(text) => Cell::Text(text.to_owned()),
+            Err(_) => Cell::Blob(bytes.to_vec()),
+        },
+        ValueRef::Blob(bytes) => Cell::Blob(bytes.to_vec()),
+    }
+}
+
+/// Numbers repeated names, which would overwrite each other in a JSON object.
+fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let mut taken = BTreeSet::new();
+    let unique = |name: &str| {
+        let (mut unique, mut number) = (name.to_owned(), 1);
+        while !taken.insert(unique.clone()) {
+            number += 1;
+            unique = format!("{name}_{number}");
+        }
+        unique
+    };
+    names.map(unique).collect()
+}
