@@ -11,20 +11,26 @@ pub fn newest(segments: &[Segment]) -> Option<&Segment> {
     segments.iter().max_by_key(|segment| (segment.last_epoch(), segment.end))
 }
 
-/// Returns the offsets that can be read without a gap up to the end of `newest`, whose log has these epochs. Records
-/// below `log_start` were deleted.
-pub fn range(segments: &[Segment], newest: &Segment, epochs: &Epochs, log_start: Offset) -> Range<Offset> {
-    let mut own: Vec<&Segment> =
-        segments.iter().filter(|segment| segment.matches(epochs, newest.end)).collect();
-    own.sort_unstable_by_key(|segment| std::cmp::Reverse(segment.end));
-    let reached =
-        own.into_iter().fold(
-            newest.end,
-            |start, segment| {
-                if segment.end >= start { start.min(segment.start) } else { start }
-            },
-        );
+/// Offsets of a restored log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Extent {
+    pub offsets: Range<Offset>,
+    /// Offsets among those that no segment has. They stay part of the log, so that the segments before are not deleted.
+    pub gaps: Vec<Range<Offset>>,
+}
+
+/// Returns the log that ends with `newest` and has these epochs. Records below `log_start` were deleted.
+pub fn extent(segments: &[Segment], newest: &Segment, epochs: &Epochs, log_start: Offset) -> Extent {
     // The epochs begin at the log start of the time of the copy.
-    let start = reached.max(log_start).max(epochs.first().map_or(0, |(_, offset)| *offset));
-    start..newest.end.max(start)
+    let log_start = log_start.max(epochs.first().map_or(0, |(_, offset)| *offset));
+    let is_own = |segment: &&Segment| segment.end > log_start && segment.matches(epochs, newest.end);
+    let mut own: Vec<Range<Offset>> = segments.iter().filter(is_own).map(|one| one.start..one.end).collect();
+    own.sort_unstable_by_key(|range| range.start);
+    let start = own.first().map_or(log_start, |first| first.start.max(log_start));
+    let mut extent = Extent { offsets: start..start, gaps: Vec::new() };
+    for range in own {
+        extent.gaps.extend(Some(extent.offsets.end..range.start).filter(|gap| !gap.is_empty()));
+        extent.offsets.end = extent.offsets.end.max(range.end);
+    }
+    extent
 }

@@ -117,7 +117,8 @@ impl RemoteStorage {
             &[],
             i64::try_from(self.windows.lock().downloading()).unwrap_or(0),
         );
-        if let Some(written_ms) = self.snapshots.lock().written_ms {
+        let snapshot::Status { written_ms, has_failed } = *self.snapshots.lock();
+        if let Some(written_ms) = written_ms.or(has_failed.then_some(0)) {
             sheet.put(&table::REMOTE_SNAPSHOT_TIME, &[], written_ms / 1_000);
         }
         sheet.put(&table::REMOTE_STALLED_SECONDS, &[], self.tier.bucket.stalled_ms() / 1_000);

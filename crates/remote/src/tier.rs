@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 use super::RemoteError;
-use super::bucket::{Bucket, PART_BYTES};
+use super::bucket::{Bucket, Owner, PART_BYTES};
 use super::index::{IndexFiles, Lookup};
 use super::journal::{Journal, TOPIC};
 use super::metrics::Metrics;
@@ -105,6 +105,10 @@ impl Tier {
         }
     }
 
+    pub fn owner(&self, topic_id: Uuid) -> Owner {
+        Owner { cluster_id: self.logs.store().properties().cluster_id.clone(), topic_id }
+    }
+
     /// Checks that this cluster may change the bucket. Partitions share one check, and its failure.
     pub async fn claim(&self) -> Result<(), RemoteError> {
         let id =
@@ -115,7 +119,7 @@ impl Tier {
                 result.clone()
             }
             Some(_) | None => {
-                let result = self.bucket.claim(id).await;
+                let result = self.bucket.claim(&self.owner(id)).await;
                 *last = Some((self.clock().steady_ms(), id, result.clone()));
                 result
             }

@@ -10,6 +10,7 @@ mod random;
 mod replication;
 mod runner;
 mod search;
+mod tiered;
 mod timeline;
 mod trace;
 

@@ -3,6 +3,7 @@ use super::quorum::run::QuorumRun;
 use super::replication::mutants;
 use super::replication::run::ReplicationRun;
 use super::runner::{World as _, caught, check, setting};
+use super::tiered::{self, TieredRun};
 use super::trace::Trace;
 
 /// Length of the quorum runs.
@@ -62,4 +63,15 @@ fn bugs_in_replication_are_detected() {
         }
     }
     assert!(survivors.is_empty(), "not detected: {survivors:?}");
+}
+
+#[test]
+fn tiered_survives_random_faults() {
+    check(&TieredRun { mutant: None }, 15);
+}
+
+#[test]
+fn bugs_in_tiered_storage_are_detected() {
+    let survives = |mutant: &tiered::Mutant| caught(&TieredRun { mutant: Some(*mutant) }, 1_000).is_none();
+    assert_eq!(tiered::Mutant::ALL.into_iter().filter(survives).collect::<Vec<_>>(), []);
 }

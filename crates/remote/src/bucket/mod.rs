@@ -35,11 +35,24 @@ pub use location::Location;
 pub(crate) use manifest::Manifest;
 pub(crate) use segments::{PART_BYTES, Upload};
 
-/// Object that names the cluster to which the others belong, by the id of its `__remote_log_metadata`. Unlike the
-/// cluster id, that is new after a restart with empty disks.
+/// Object that names the cluster to which the others belong.
 const OWNER: &str = "klamm/owner";
 /// Limit of an object that is read as a whole.
 const OBJECT_BYTES_MAX: u64 = 256 << 20;
+
+/// Identity of a cluster. A restored backup has another cluster id, and one that restarts with empty disks and a
+/// configured id has another `__remote_log_metadata`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Owner {
+    pub cluster_id: String,
+    pub topic_id: Uuid,
+}
+
+impl std::fmt::Display for Owner {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {}", self.cluster_id, kafka_id(self.topic_id))
+    }
+}
 
 /// Object store with a prefix. Names are relative to that.
 pub struct Bucket {
@@ -213,8 +226,8 @@ impl Bucket {
     ///
     /// # Errors
     /// Another cluster owns the location, or a request fails.
-    pub async fn claim(&self, owner: Uuid) -> Result<(), RemoteError> {
-        let id = kafka_id(owner);
+    pub async fn claim(&self, owner: &Owner) -> Result<(), RemoteError> {
+        let id = owner.to_string();
         let found = match RemoteError::optional(self.get(OWNER).await)? {
             Some(found) => found,
             None => {
@@ -239,7 +252,7 @@ impl Bucket {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn take_over(&self, owner: Uuid) -> Result<(), RemoteError> {
-        self.put(OWNER, kafka_id(owner)).await
+    pub async fn take_over(&self, owner: &Owner) -> Result<(), RemoteError> {
+        self.put(OWNER, owner.to_string()).await
     }
 }

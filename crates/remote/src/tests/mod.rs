@@ -1,1 +1,179 @@
-//! Tests.
+//! A real log and object store, with a journal in memory. Each request to those two can fail.
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+mod faults;
+mod formats;
+mod locations;
+mod reads;
+mod rounds;
+mod windows;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use uuid::Uuid;
+
+use crate::RemoteError;
+use crate::bucket::{Bucket, Location, Variables};
+use crate::copy::Attempt;
+use crate::journal::Journal as _;
+use crate::read::Reader;
+use crate::replica::Round;
+use crate::segment::{Segment, State};
+use crate::tier::{Tier, key_of};
+use crate::view::View;
+use faults::{Faults, FaultyStore, MemoryJournal};
+use klamm_base::clock::Clock;
+use klamm_base::types::{Offset, TopicIdPartition, kafka_id};
+use klamm_config::meta_properties::StoreOptions;
+use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_log::{LogManager, LogSettings, Ops, Origin, Partition, ReadUpTo};
+use klamm_protocol::batch::{BatchBuilder, BatchView};
+use klamm_storage::Store;
+
+const NOW_MS: i64 = 1_700_000_000_000;
+const RETENTION_MS: i64 = 3_600_000;
+
+fn values(text: &str) -> BTreeMap<String, String> {
+    let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+fn segment(start: Offset, end: Offset) -> Segment {
+    Segment {
+        topic: "t".into(),
+        partition: TopicIdPartition { topic_id: Uuid::from_u128(77), partition: 3 },
+        id: Uuid::from_u64_pair(start.unsigned_abs(), end.unsigned_abs()),
+        start,
+        end,
+        bytes: 1_000,
+        max_timestamp: NOW_MS,
+        epochs: vec![(2, start)],
+        broker: 1,
+        began_ms: NOW_MS,
+        may_have_aborts: false,
+        custom: None,
+        state: State::Copying,
+    }
+}
+
+/// Store for many partitions, as opening one takes longer than a test.
+struct Broker {
+    _directory: tempfile::TempDir,
+    clock: Clock,
+    logs: Arc<LogManager>,
+}
+
+impl Broker {
+    fn new() -> Self {
+        let (directory, clock) = (tempfile::tempdir().unwrap(), Clock::virtual_at(NOW_MS));
+        let store = Store::open(directory.path(), &StoreOptions { node_id: 1, cluster_id: None }).unwrap();
+        let logs = LogManager::open(store, clock.clone(), LogSettings::default()).unwrap();
+        Self { _directory: directory, clock, logs }
+    }
+
+    /// Creates a tiered partition with its own bucket and journal. It keeps no closed segment locally.
+    fn partition(&self) -> World {
+        let mut config = TopicConfig::default();
+        (config.remote_storage_enable, config.local_retention_bytes) = (true, 1);
+        (config.retention_ms, config.max_message_bytes) = (RETENTION_MS, 16 << 20);
+        let number = self.logs.all().len();
+        let id = Uuid::from_u128(100 + number as u128);
+        let log = self.logs.create(&format!("t{number}"), id, 0, Arc::new(config)).unwrap();
+        let faults = Arc::new(Faults::default());
+        let bucket =
+            Bucket::open(&Location::parse(".").unwrap(), &Variables::new(), self.clock.clone()).unwrap();
+        let bucket = bucket.with_store(Arc::new(FaultyStore::new(&faults)));
+        let journal = Arc::new(MemoryJournal::new(&faults));
+        let config = BrokerConfig::from_static(BTreeMap::new()).unwrap();
+        let tier = Tier::new(bucket, journal.clone(), Arc::clone(&self.logs), &config);
+        World { clock: self.clock.clone(), log, tier, journal, faults, attempt: Attempt::default() }
+    }
+}
+
+struct World {
+    clock: Clock,
+    log: Arc<Partition>,
+    tier: Tier,
+    journal: Arc<MemoryJournal>,
+    faults: Arc<Faults>,
+    attempt: Attempt,
+}
+
+impl World {
+    async fn append(&self, batch: Bytes) {
+        self.log.append(batch, Origin::Internal, Ops::new()).unwrap().await.unwrap();
+    }
+
+    /// Appends a segment of batches with one record each, whose timestamps ascend with the offset.
+    async fn write_segment(&self, batches: usize, value_bytes: usize) {
+        for _ in 0..batches {
+            let offset = self.log.offsets().log_end;
+            let value = vec![offset.to_le_bytes()[0]; value_bytes];
+            self.append(BatchBuilder::new().record(self.clock.now_ms() + offset, None, Some(&value)).build())
+                .await;
+        }
+        self.roll();
+    }
+
+    fn roll(&self) {
+        let state = self.log.tier_state();
+        self.log.roll_segment(state.segments.last().unwrap().start, state.generation);
+    }
+
+    /// Runs a round; `None` if the process was killed in it.
+    async fn round(&mut self) -> Option<Result<(), RemoteError>> {
+        // A failed check of the ownership is remembered for some seconds.
+        self.clock.advance(10_000);
+        let (tier, log, now_ms) = (&self.tier, &self.log, self.clock.now_ms());
+        let round = Round { tier, log, now_ms, producer_expiration_ms: 86_400_000 };
+        let result = tokio::select! {
+            result = Box::pin(round.run(&mut self.attempt)) => Some(result),
+            () = self.faults.killed() => None,
+        };
+        if result.is_none() {
+            self.attempt = Attempt::default();
+        }
+        result
+    }
+
+    fn view(&self) -> View {
+        self.journal.view(key_of(&self.log)).unwrap()
+    }
+
+    async fn reader(&self) -> Reader<'_> {
+        Reader::new(&self.tier, &self.log).await.unwrap()
+    }
+
+    /// Returns the batches of both tiers.
+    async fn read_all(&self) -> Vec<Bytes> {
+        let (mut batches, mut offset) = (Vec::new(), self.log.offsets().log_start);
+        while offset < self.log.offsets().log_end {
+            let pieces = if self.log.is_remote(offset) {
+                vec![self.reader().await.window(offset, 1 << 20).await.unwrap().batches]
+            } else {
+                self.log.read(offset, usize::MAX, true, ReadUpTo::LogEnd).unwrap().batches
+            };
+            for batch in pieces.iter().flat_map(BatchView::all).map(Result::unwrap) {
+                offset = batch.last_offset() + 1;
+                batches.push(batch.into_bytes());
+            }
+        }
+        batches
+    }
+
+    /// Checks that the bucket has the three objects of each segment, and no others.
+    async fn assert_no_leak(&self) {
+        let mut objects: BTreeSet<String> = self.tier.bucket.list("").await.unwrap().into_keys().collect();
+        objects.remove("klamm/owner");
+        let view = self.view();
+        assert!(view.all().all(|segment| segment.state == State::Copied), "{view:?}");
+        let names = view.all().flat_map(|segment| {
+            let (topic_id, id) = (kafka_id(segment.partition.topic_id), kafka_id(segment.id));
+            let stem = format!("{}-{topic_id}/0/{:020}-{id}", segment.topic, segment.start);
+            [".log", ".indexes", ".rsm-manifest"].map(|suffix| format!("{stem}{suffix}"))
+        });
+        assert_eq!(objects, names.collect());
+    }
+}

@@ -1,0 +1,103 @@
+//! Stored formats: round trips, and damaged input.
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::bucket::Manifest;
+use crate::index::{IndexBuilder, IndexFiles, Lookup};
+use crate::segment::Event;
+use crate::snapshot::{Snapshot, State as SnapshotState};
+use crate::{lineage, record};
+use klamm_base::testing::properties;
+use klamm_log::AbortedTransaction;
+
+fn files() -> IndexFiles {
+    let mut index = IndexBuilder::new(&segment(5, 9));
+    for offset in 5..9 {
+        let batch = BatchBuilder::new().base_offset(offset).record(offset, None, Some(&vec![0; 20_000]));
+        index.add(&BatchView::trusted(batch.build()));
+    }
+    let aborted = AbortedTransaction { producer_id: 7, first_offset: 2, last_offset: 8, last_stable: 9 };
+    index.finish(&[], &[(1, 0), (2, 5)], &[aborted])
+}
+
+fn manifest() -> (Vec<u8>, Bytes) {
+    let (manifest, joined) = Manifest::of(&segment(5, 9), &files());
+    (serde_json::to_vec(&manifest).unwrap(), joined)
+}
+
+fn snapshot() -> Snapshot {
+    let offsets = [("t".to_owned(), [(0, (5, "note".to_owned()))].into())].into();
+    let state = SnapshotState {
+        taken_ms: NOW_MS,
+        groups: [("g".to_owned(), offsets)].into(),
+        ..SnapshotState::default()
+    };
+    Snapshot { state, metadata: vec![Bytes::from_static(b"record")] }
+}
+
+#[test]
+fn what_is_written_is_read() {
+    let custom = Segment { custom: Some(Bytes::from_static(b"custom")), ..segment(5, 9) };
+    for event in [Event::Added(custom.clone()), custom.change(State::Deleted, 2, NOW_MS)] {
+        assert_eq!(record::decode(record::encode(&event).unwrap()), Ok(Some(event)));
+    }
+    let (text, joined) = manifest();
+    let parsed = Manifest::parse(&text).unwrap();
+    assert_eq!(parsed.split(&joined), Ok(files()));
+    assert_eq!(parsed.segment(1_000), Ok(Segment { may_have_aborts: true, ..segment(5, 9) }));
+    assert_eq!(files().epochs(), Ok(vec![(1, 0), (2, 5)]));
+    assert_eq!(Snapshot::decode(&snapshot().encode().unwrap()), Ok(snapshot()));
+}
+
+#[test]
+fn a_topic_name_cannot_lead_out_of_the_prefix() {
+    let event = Event::Added(Segment { topic: "../other".into(), ..segment(0, 1) });
+    assert!(record::decode(record::encode(&event).unwrap()).is_err());
+}
+
+#[test]
+fn a_restore_takes_the_latest_leaders_segments_and_reports_gaps() {
+    let of_epoch = |epoch, start, end| Segment { epochs: vec![(epoch, start)], ..segment(start, end) };
+    // An unclean election at 30 has replaced the records of the fourth segment.
+    let segments = [
+        of_epoch(1, 0, 5),
+        of_epoch(1, 10, 25),
+        of_epoch(1, 20, 30),
+        of_epoch(1, 30, 90),
+        of_epoch(2, 30, 40),
+    ];
+    let newest = lineage::newest(&segments).unwrap();
+    let extents =
+        [0, 12, 50].map(|log_start| lineage::extent(&segments, newest, &[(1, 0), (2, 30)], log_start));
+    assert_eq!(extents.each_ref().map(|extent| extent.gaps.first().cloned()), [Some(5..10), None, None]);
+    assert_eq!(extents.map(|extent| extent.offsets), [0..40, 12..40, 50..50]);
+}
+
+fn damaged(original: &[u8], changes: &[(usize, u8)], length: usize) -> Bytes {
+    let mut bytes = original.to_vec();
+    changes.iter().for_each(|(at, byte)| bytes[at % original.len()] = *byte);
+    bytes.truncate(length);
+    bytes.into()
+}
+
+proptest! {
+    #![proptest_config(properties(300))]
+
+    #[test]
+    fn damaged_input_never_panics(changes in prop::collection::vec(any::<(usize, u8)>(), 1..4), length in 0..2_000_usize) {
+        let damaged = |original: &[u8]| damaged(original, &changes, length);
+        drop(record::decode(damaged(&record::encode(&Event::Added(segment(5, 9))).unwrap())));
+        let read = Snapshot::decode(&damaged(&snapshot().encode().unwrap()));
+        prop_assert!(read.ok().is_none_or(|read| read == snapshot()));
+        let (text, joined) = manifest();
+        for (text, joined) in [(damaged(&text), joined.clone()), (text.into(), damaged(&joined))] {
+            let Ok(manifest) = Manifest::parse(&text) else { continue };
+            if let Ok(files) = manifest.split(&joined) {
+                drop((files.epochs(), files.producers()));
+                drop(Lookup::new(&segment(5, 9), &files).map(|lookup| (lookup.position(7), lookup.older_until(7))));
+            }
+            drop(manifest.segment(1));
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Copies and deletions, with a fault at every request.
+
+use super::faults::Fault;
+use super::*;
+use crate::bucket::PART_BYTES;
+use crate::replica::purge;
+
+/// Plays a case with each fault at each of its requests. It returns whether the fault was reached.
+async fn at_every_request(least: usize, case: impl AsyncFn(World, Fault, usize) -> bool) {
+    let broker = Broker::new();
+    for fault in Fault::ALL {
+        let mut after = 0;
+        while Box::pin(case(broker.partition(), fault, after)).await {
+            after += 1;
+        }
+        assert!(after >= least, "{fault:?}: only {after} requests");
+    }
+}
+
+async fn copy_with_fault(mut world: World, fault: Fault, after: usize) -> bool {
+    let written = world.read_all().await;
+    world.faults.inject(fault, after);
+    let result = world.round().await;
+    let is_reached = world.faults.heal();
+    assert!(is_reached || result == Some(Ok(())), "{result:?}");
+    assert!(world.read_all().await == written, "{fault:?} after {after}");
+    assert_eq!(world.round().await, Some(Ok(())), "{fault:?} after {after}");
+    assert!(world.read_all().await == written, "{fault:?} after {after}");
+    assert_eq!(world.log.local_start(), world.log.offsets().log_end - 1, "{fault:?} after {after}");
+    world.assert_no_leak().await;
+    is_reached
+}
+
+/// A record in the active segment lets `local.retention.bytes=1` delete all others.
+async fn begin_segment(world: &World) {
+    world.append(BatchBuilder::new().record(world.clock.now_ms(), None, Some(b"last")).build()).await;
+}
+
+async fn tiered(world: &mut World, segments: usize) {
+    for _ in 0..segments {
+        world.write_segment(3, 10).await;
+    }
+    begin_segment(world).await;
+    assert_eq!(world.round().await, Some(Ok(())));
+}
+
+#[tokio::test]
+async fn a_fault_at_any_request_of_a_copy_loses_and_leaks_nothing() {
+    at_every_request(15, async |world: World, fault, after| {
+        world.write_segment(3, 10).await;
+        world.write_segment(2, 10).await;
+        begin_segment(&world).await;
+        copy_with_fault(world, fault, after).await
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_fault_at_any_request_of_a_multipart_upload_loses_and_leaks_nothing() {
+    at_every_request(12, async |world: World, fault, after| {
+        world.write_segment(1, PART_BYTES).await;
+        begin_segment(&world).await;
+        copy_with_fault(world, fault, after).await
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_fault_at_any_request_of_retention_loses_and_leaks_nothing() {
+    at_every_request(8, async |mut world: World, fault, after| {
+        tiered(&mut world, 2).await;
+        world.clock.advance(RETENTION_MS);
+        tiered_later(&mut world).await;
+        let kept = world.read_all().await.split_off(6);
+        world.faults.inject(fault, after);
+        world.round().await;
+        let is_reached = world.faults.heal();
+        assert!(world.read_all().await.ends_with(&kept), "{fault:?} after {after}");
+        assert_eq!(world.round().await, Some(Ok(())));
+        assert_eq!((world.log.offsets().log_start, world.read_all().await), (6, kept));
+        world.assert_no_leak().await;
+        is_reached
+    })
+    .await;
+}
+
+async fn tiered_later(world: &mut World) {
+    world.write_segment(2, 10).await;
+    begin_segment(world).await;
+}
+
+#[tokio::test]
+async fn a_fault_at_any_request_of_a_topic_deletion_leaks_nothing() {
+    at_every_request(8, async |mut world: World, fault, after| {
+        tiered(&mut world, 2).await;
+        let (key, view) = (key_of(&world.log), world.view());
+        world.faults.inject(fault, after);
+        tokio::select! {
+            _ = purge(&world.tier, key, &view) => {}
+            () = world.faults.killed() => {}
+        }
+        let is_reached = world.faults.heal();
+        world.clock.advance(10_000);
+        purge(&world.tier, key, &world.view()).await.unwrap();
+        assert!(world.view().is_empty());
+        world.assert_no_leak().await;
+        is_reached
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_outage_keeps_records_beyond_their_retention_and_does_not_fill_the_journal() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    world.write_segment(3, 10).await;
+    world.tier.bucket.claim(&world.tier.owner(world.journal.id().unwrap())).await.unwrap();
+    world.clock.advance(RETENTION_MS);
+    for _ in 0..5 {
+        // The view, the owner and perhaps the announcement pass.
+        world.faults.inject(Fault::Outage, 3);
+        assert!(world.round().await.unwrap().is_err());
+    }
+    assert_eq!((world.log.local_start(), *world.journal.events.lock()), (0, 1));
+}
+
+#[tokio::test]
+async fn a_copy_continues_after_records_were_deleted_within_a_segment() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    world.write_segment(5, 10).await;
+    world.log.expire_before(2, world.log.generation());
+    begin_segment(&world).await;
+    let written = world.read_all().await;
+    assert_eq!(world.round().await, Some(Ok(())));
+    assert_eq!(world.view().all().map(|one| (one.start, one.end)).collect::<Vec<_>>(), [(2, 5)]);
+    assert_eq!((world.log.local_start(), world.read_all().await), (5, written));
+}
+
+#[tokio::test]
+async fn another_clusters_bucket_is_not_changed() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    tiered(&mut world, 1).await;
+    world.tier.bucket.take_over(&world.tier.owner(Uuid::from_u128(10))).await.unwrap();
+    let objects = world.tier.bucket.list("").await.unwrap();
+    world.clock.advance(RETENTION_MS);
+    tiered_later(&mut world).await;
+    let error = world.round().await.unwrap().unwrap_err().to_string();
+    assert!(error.contains("belongs to another cluster"), "{error}");
+    assert_eq!((world.tier.bucket.list("").await.unwrap(), world.log.local_start()), (objects, 3));
+}
+
+#[tokio::test]
+async fn local_records_stay_if_this_brokers_bucket_lacks_their_copy() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    world.write_segment(3, 10).await;
+    begin_segment(&world).await;
+    let foreign = Segment { partition: key_of(&world.log), epochs: world.log.epochs(), ..segment(0, 3) };
+    let copied = foreign.change(State::Copied, 2, NOW_MS);
+    world
+        .journal
+        .publish(foreign.partition, vec![crate::segment::Event::Added(foreign), copied])
+        .await
+        .unwrap();
+    let error = world.round().await.unwrap().unwrap_err().to_string();
+    assert!(error.contains("All brokers need the same location"), "{error}");
+    assert_eq!(world.log.local_start(), 0);
+}
+
+#[tokio::test]
+async fn segments_that_the_journal_has_lost_are_found_by_their_manifests() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    tiered(&mut world, 3).await;
+    let written = world.read_all().await;
+    world.journal.views.lock().clear();
+    assert!(world.reader().await.window(0, 100).await.is_err());
+    assert_eq!(world.round().await, Some(Ok(())));
+    assert_eq!(world.read_all().await, written);
+    world.assert_no_leak().await;
+}

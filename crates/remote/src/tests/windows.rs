@@ -1,0 +1,70 @@
+//! Downloads in memory.
+
+use super::*;
+use crate::read::{Download, Wanted, Window, Windows};
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::types::PartitionId;
+use klamm_log::Read;
+
+fn window(start: Offset, end: Offset) -> Window {
+    let batch = |offset| BatchBuilder::new().base_offset(offset).record(NOW_MS, None, None).build();
+    let batches = (start..end).map(batch).collect::<Vec<_>>().concat().into();
+    Window { batches, end, stable_end: end, aborted: Vec::new() }
+}
+
+fn read(
+    windows: &mut Windows,
+    partition: u32,
+    offset: Offset,
+    now_ms: i64,
+) -> Result<(usize, Option<Download>), ApiError> {
+    let partition = PartitionId(partition.into());
+    let wanted = Wanted {
+        partition,
+        generation: 0,
+        offset,
+        local_start: 10,
+        max_bytes: 1 << 20,
+        at_least_one_batch: true,
+    };
+    let mut read = Read::default();
+    let download = windows.read(&wanted, now_ms, &mut read)?;
+    Ok((read.batches.iter().flat_map(BatchView::all).count(), download))
+}
+
+#[test]
+fn a_download_outlives_its_fetches_and_the_next_one_starts_early() {
+    let mut windows = Windows::default();
+    let download = read(&mut windows, 1, 0, 0).unwrap().1.unwrap();
+    assert_eq!(read(&mut windows, 1, 0, 60_000).unwrap(), (0, None));
+    windows.finish(download.number, Ok(window(0, 4)));
+    let (batches, next) = read(&mut windows, 1, 0, 120_000).unwrap();
+    assert_eq!((batches, next.map(|next| next.offset)), (4, Some(4)));
+    windows.finish(next.unwrap().number, Ok(window(4, 10)));
+    assert_eq!(read(&mut windows, 1, 6, 120_000).unwrap(), (4, None), "the rest is local");
+}
+
+#[test]
+fn a_failure_is_reported_once() {
+    let mut windows = Windows::default();
+    let download = read(&mut windows, 1, 0, 0).unwrap().1.unwrap();
+    windows.finish(download.number, Err(ErrorCode::KafkaStorageError.into()));
+    assert!(read(&mut windows, 1, 0, 0).is_err());
+    assert!(read(&mut windows, 1, 0, 0).unwrap().1.is_some());
+}
+
+#[test]
+fn many_partitions_take_turns_within_the_budget() {
+    let (mut windows, mut waiting) = (Windows::default(), (0..1_000).collect::<Vec<u32>>());
+    for _ in 0..100 {
+        let mut downloads = Vec::new();
+        waiting.retain(|partition| {
+            let (batches, download) = read(&mut windows, *partition, 0, 0).unwrap();
+            downloads.extend(download);
+            batches == 0
+        });
+        assert!(downloads.iter().map(|download| download.bytes).sum::<usize>() <= 24 << 20);
+        downloads.into_iter().for_each(|download| windows.finish(download.number, Ok(window(0, 10))));
+    }
+    assert!(waiting.is_empty(), "{waiting:?}");
+}
