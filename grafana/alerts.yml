@@ -65,6 +65,29 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} followers on {{ $labels.instance }} do not replicate"
+      - alert: KlammTieredStorageFails
+        expr: klamm_remote_failing_partitions > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "tiered storage fails for {{ $value }} partitions on {{ $labels.instance }}, whose records stay on the disk"
+      - alert: KlammTieredStorageStalls
+        expr: klamm_remote_stalled_seconds > 60
+        labels: { severity: warning }
+        annotations:
+          summary: "tiered storage has not answered {{ $labels.instance }} for {{ $value }} s"
+      - alert: KlammTieredReadsFail
+        expr: rate(kafka_server_brokertopicmetrics_remotefetcherrors_total[3m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot read {{ $labels.topic }} from tiered storage"
+      - alert: KlammTieredSnapshotIsOld
+        expr: time() - klamm_remote_snapshot_timestamp_seconds > 900
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not save the snapshot that klamm restore --remote needs"
       - alert: KafkaOfflineLogDirectory
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         labels: { severity: critical }

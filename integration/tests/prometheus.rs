@@ -272,6 +272,13 @@ const FIRES: &[(&str, &[(&str, &str)])] = &[
         "KafkaAuthorizationDenials",
         &[("kafka_server_authorizer_authorization_denied_total{instance=\"a\"}", "0+10x30")],
     ),
+    ("KlammTieredStorageFails", &[("klamm_remote_failing_partitions{instance=\"a\"}", "1x30")]),
+    ("KlammTieredStorageStalls", &[("klamm_remote_stalled_seconds{instance=\"a\"}", "90x30")]),
+    (
+        "KlammTieredReadsFail",
+        &[("kafka_server_brokertopicmetrics_remotefetcherrors_total{instance=\"a\",topic=\"t\"}", "0+9x30")],
+    ),
+    ("KlammTieredSnapshotIsOld", &[("klamm_remote_snapshot_timestamp_seconds{instance=\"a\"}", "0x30")]),
     ("KlammAclsNotEnforced", &[("kafka_server_authorizer_dry_run{instance=\"a\"}", "1x30")]),
 ];
 

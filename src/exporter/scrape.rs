@@ -13,6 +13,7 @@ use super::groups::{self, Groups};
 use super::process::{Idle, put_process};
 use super::topics::{is_preferred, put_logs, put_topics};
 use super::{Exporter, count};
+use crate::node::problems;
 use crate::quota::{QuotaKind, Quotas};
 use klamm_base::metrics::{Sheet, table};
 use klamm_log::LogManager;
@@ -75,6 +76,8 @@ fn write(exporter: &Exporter, collected: &Collected) -> String {
     }
     if let Some(remote) = broker.remote.get() {
         remote.put_metrics(&sheet);
+    } else if let Ok(count @ 1..) = i64::try_from(problems::tiered_partitions(broker)) {
+        sheet.put(&table::REMOTE_FAILING, &[], count);
     }
     broker.metrics.render(&sheet) + &of_clients
 }

@@ -115,13 +115,17 @@ fn of_security(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
     }
 }
 
+pub(crate) fn tiered_partitions(broker: &BrokerHandles) -> usize {
+    broker.logs.all().iter().filter(|log| log.config().remote_storage_enable).count()
+}
+
 fn of_tiered_storage(broker: &BrokerHandles) -> Option<Problem> {
     if let Some(remote) = broker.remote.get() {
         let fix = "Check the object store and its credentials. The node's log has the errors. Until then, records stay \
                    on the local disk, which may fill up.";
         return remote.problem().map(|cause| warning(cause, fix));
     }
-    let count = broker.logs.all().iter().filter(|log| log.config().remote_storage_enable).count();
+    let count = tiered_partitions(broker);
     (count > 0).then(|| {
         critical(
             format!("The node has no tiered storage, but {count} of its partitions belong to tiered topics."),
