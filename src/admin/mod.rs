@@ -3,6 +3,7 @@
 mod access;
 pub(crate) mod console;
 mod denied;
+mod index;
 pub mod lease;
 pub(crate) mod origin;
 pub(crate) mod registry;
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
@@ -34,8 +35,6 @@ pub(crate) use access::HttpUsers;
 
 /// Content type of Prometheus' text format.
 const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// Time that a download from the console gets after its connection has reached its lifetime.
-const DOWNLOAD_TIME: Duration = Duration::from_secs(1_800);
 
 /// State of the HTTP server.
 pub(crate) struct Admin {
@@ -74,9 +73,9 @@ pub(crate) async fn run(sockets: Sockets, admin: Admin) {
         router = router.route(path, if path == "/" { route } else { route.layer(guard((path, permission))) });
     }
     let router = router.fallback_service(any(console::fallback).with_state(Arc::clone(&admin)));
-    let request = if admin.console.is_some() { DOWNLOAD_TIME } else { Duration::from_secs(1) };
     let connections_max = usize::try_from(Descriptors::now().admin).unwrap_or(usize::MAX);
-    let limits = Limits { connections_max, head_bytes_max: 16 << 10, request, quota: None };
+    let limits =
+        Limits { connections_max, head_bytes_max: 16 << 10, request: Duration::from_secs(1), quota: None };
     server::serve(sockets, router, broker, tls, limits).await;
 }
 
@@ -85,7 +84,7 @@ fn routes() -> [(&'static str, Permission, MethodRouter<Arc<Admin>>); 5] {
     [
         ("/healthz", Permission::Open, get(health)),
         ("/readyz", Permission::Open, get(ready)),
-        ("/", Permission::Monitor, get(index)),
+        ("/", Permission::Monitor, get(index::index)),
         ("/metrics", Permission::Monitor, get(metrics)),
         // It names users, hosts and topics regardless of their ACLs. With ALTER, a user can create any ACL anyway.
         ("/denied", Permission::Cluster(Operation::Alter), get(denied::denied)),
@@ -99,34 +98,6 @@ const LAB: (&str, Permission) = ("/lab", Permission::Cluster(Operation::All));
 #[cfg(test)]
 pub(crate) fn paths() -> Vec<&'static str> {
     routes().into_iter().map(|(path, ..)| path).collect()
-}
-
-/// The console's overview for those who may use it, and otherwise a list of the routes.
-async fn index(State(admin): State<Arc<Admin>>, request: Request) -> Response {
-    let (parts, body) = request.into_parts();
-    let mut hint = None;
-    if let Some(served) = admin.console.as_ref().filter(|_| console::is_wanted(&parts)) {
-        match served.admit(&admin, &parts).await {
-            Ok(user) => return served.respond(user, &parts, body).await,
-            Err(refused @ (StatusCode::UNAUTHORIZED, _)) if console::insists(&parts) => {
-                return served.refuse(&parts, &refused);
-            }
-            Err(refused) => hint = Some(refused),
-        }
-    }
-    let guard = Guard { admin, path: "/", permission: Permission::Monitor };
-    // A login that is asked for here would be sent where the console has refused to take it.
-    let admitted = guard.admit(parts.extensions.get(), &parts.headers).await;
-    match (admitted, hint) {
-        (Err((StatusCode::UNAUTHORIZED, _)), Some((status @ StatusCode::FORBIDDEN, message)))
-            if !parts.headers.contains_key(header::AUTHORIZATION) =>
-        {
-            guard.refusal(status, &message)
-        }
-        (Err((status, message)), _) => guard.refusal(status, &message),
-        (Ok(_), Some((StatusCode::UNAUTHORIZED, _))) => klamm_console::landing(Some(Ok(console::LOGIN))),
-        (Ok(_), hint) => klamm_console::landing(hint.as_ref().map(|(_, message)| Err(message.as_str()))),
-    }
 }
 
 /// Fails only when a restart is the remedy. Temporary problems are reported in the body.

@@ -36,7 +36,7 @@ pub(super) struct Limits {
     pub(super) connections_max: usize,
     /// Maximum size of a request's head.
     pub(super) head_bytes_max: usize,
-    /// Time for the request in flight when a connection reaches its lifetime.
+    /// Time for the request in flight when a connection reaches its lifetime, unless it extends its [`Lease`].
     pub(super) request: Duration,
     /// Limits that the connections share with those of Kafka clients.
     pub(super) quota: Option<Arc<ConnectionQuota>>,
@@ -155,7 +155,8 @@ async fn connection(
                 };
                 break tokio::select! {
                     ended = serving.as_mut() => ended,
-                    _ = tokio::time::timeout(request, stopped) => Ok(()),
+                    () = stopped => Ok(()),
+                    () = lease.expiry(request) => Ok(()),
                 };
             }
         }

@@ -23,6 +23,18 @@ impl Prepared {
         Ok(Self(settings, Some(Arc::new(client))))
     }
 
+    /// False for a dedicated controller, which has no listener that the console could be a client of.
+    pub(super) fn is_served(&self, info: &NodeInfo) -> bool {
+        let Self(Settings { mode, hosts, .. }, registry) = self;
+        let is_configured = mode.is_some() || !hosts.is_empty() || registry.is_some();
+        if info.listeners.is_empty() && is_configured {
+            klamm_base::warn!(
+                "a dedicated controller has no console, so the --console options have no effect: open it on a broker"
+            );
+        }
+        !info.listeners.is_empty()
+    }
+
     /// The console of a broker whose HTTP port has this address.
     pub(super) fn serve(self, node: &Node, info: NodeInfo, address: SocketAddr) -> Served {
         let Self(Settings { mode, mut hosts, .. }, registry) = self;

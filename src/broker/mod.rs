@@ -266,7 +266,7 @@ impl Broker {
             let (broker, progress) = (Arc::clone(&handles), Arc::clone(&progress));
             let HttpSecurity { users, tls } = node.admin.clone();
             let exporter = Exporter::new(&broker, &progress);
-            let console = console.filter(|_| !info.listeners.is_empty()).map(|console| {
+            let console = console.filter(|console| console.is_served(&info)).map(|console| {
                 sampler::start(&broker, &tasks);
                 Arc::new(console.serve(&node, info, local))
             });

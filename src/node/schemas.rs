@@ -49,7 +49,7 @@ impl Schemas {
     }
 }
 
-/// An authenticated client of the registry, under this node's ACLs.
+/// An authenticated client of the registry or the console, under this node's ACLs.
 pub(crate) struct RegistryUser {
     pub(crate) broker: Arc<BrokerHandles>,
     pub(crate) principal: Principal,
@@ -59,6 +59,19 @@ pub(crate) struct RegistryUser {
 impl RegistryUser {
     fn requester(&self) -> Requester<'_> {
         Requester { principal: &self.principal, host: self.host.to_canonical() }
+    }
+
+    /// True if the ACLs allow it, whether or not they are enforced.
+    pub(crate) fn is_allowed(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
+        let access = self.broker.access.as_ref();
+        access
+            .is_none_or(|access| access.decide(&self.broker, self.requester(), operation, resource).allows())
+    }
+
+    /// True if a request would not be denied. Nothing is recorded.
+    pub(crate) fn would_pass(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
+        self.broker.access.as_ref().is_some_and(|access| access.is_dry_run())
+            || self.is_allowed(operation, resource)
     }
 }
 
@@ -81,10 +94,6 @@ impl Permissions for RegistryUser {
     }
 
     fn may_see(&self, topic: &str) -> bool {
-        self.broker.access.as_ref().is_none_or(|access| {
-            let resource = (ResourceType::Topic, topic);
-            access.is_dry_run()
-                || access.decide(&self.broker, self.requester(), Operation::Describe, resource).allows()
-        })
+        self.would_pass(Operation::Describe, (ResourceType::Topic, topic))
     }
 }

@@ -4,6 +4,7 @@ mod entry;
 mod user;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -14,6 +15,8 @@ use futures_util::future::BoxFuture;
 
 use super::Admin;
 use super::access::{Client, HttpUsers};
+use super::lease::Lease;
+use crate::node::schemas::RegistryUser;
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
@@ -26,6 +29,9 @@ pub(crate) use entry::Policy;
 
 /// Path that makes a browser ask for a password, which it then sends with all other requests.
 pub(super) const LOGIN: &str = "/login";
+/// Times for which a request keeps its connection beyond the lifetime. A live tail takes two minutes.
+const REQUEST_TIME: Duration = Duration::from_secs(150);
+const DOWNLOAD_TIME: Duration = Duration::from_secs(1_800);
 
 /// Creates a client of the cluster that acts as the caller.
 pub(crate) type Connect =
@@ -42,7 +48,7 @@ pub(crate) struct Served {
     pub(crate) connect: Connect,
 }
 
-type Refused = (StatusCode, String);
+pub(super) type Refused = (StatusCode, String);
 
 impl Served {
     pub(super) async fn admit(self: &Arc<Self>, admin: &Arc<Admin>, parts: &Parts) -> Result<User, Refused> {
@@ -59,7 +65,9 @@ impl Served {
         } else {
             Principal::anonymous()
         };
-        Ok(User { served: Arc::clone(self), admin: Arc::clone(admin), principal, host: client.address.ip() })
+        let rights =
+            Arc::new(RegistryUser { broker: Arc::clone(broker), principal, host: client.address.ip() });
+        Ok(User { served: Arc::clone(self), admin: Arc::clone(admin), rights })
     }
 
     async fn log_in(&self, admin: &Admin, client: &Client, parts: &Parts) -> Result<Principal, Refused> {
@@ -84,7 +92,13 @@ impl Served {
     }
 
     pub(super) async fn respond(&self, user: User, parts: &Parts, body: Body) -> Response {
-        Box::pin(self.console.respond(parts, body, Arc::new(user))).await
+        let lease = parts.extensions.get::<Lease>().cloned().unwrap_or_default();
+        lease.extend(REQUEST_TIME);
+        let response = Box::pin(self.console.respond(parts, body, Arc::new(user))).await;
+        if response.headers().contains_key(header::CONTENT_DISPOSITION) {
+            lease.extend(DOWNLOAD_TIME);
+        }
+        response
     }
 
     pub(super) fn refuse(&self, parts: &Parts, (status, message): &Refused) -> Response {
@@ -92,19 +106,6 @@ impl Served {
         self.users.challenge(&mut response);
         response
     }
-}
-
-/// True if a request for `/` is for the console. Other programs get the list of routes, as they do without a console.
-pub(super) fn is_wanted(parts: &Parts) -> bool {
-    let accept = parts.headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
-    accept.is_some_and(|accept| accept.contains("text/html")) || klamm_console::wants_json(parts)
-}
-
-/// True if the client would not take the list of routes in place of the console.
-pub(super) fn insists(parts: &Parts) -> bool {
-    let accept = parts.headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
-    parts.headers.contains_key(header::AUTHORIZATION)
-        || klamm_console::wants_json(parts) && !accept.is_some_and(|accept| accept.contains("*/*"))
 }
 
 /// Serves the paths that no other route has.

@@ -1,6 +1,5 @@
 //! The user of a console request. Unlike on the port's other routes, a client on this machine has no privileges.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -20,9 +19,7 @@ use klamm_client::failure::Failure;
 use klamm_console::{LabApi, Session};
 use klamm_registry_server::{Call, Server};
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
-use klamm_security::authorizer::Requester;
 use klamm_security::caller::Caller;
-use klamm_security::principal::Principal;
 use klamm_tools::registry_client::InProcess;
 
 /// Size of a response of the lab.
@@ -31,29 +28,18 @@ const LAB_BYTES_MAX: usize = 16 << 20;
 pub(in crate::admin) struct User {
     pub(super) served: Arc<Served>,
     pub(super) admin: Arc<Admin>,
-    pub(super) principal: Principal,
-    pub(super) host: IpAddr,
+    pub(super) rights: Arc<RegistryUser>,
 }
 
 impl User {
     fn caller(&self) -> Caller {
-        Caller::User { principal: self.principal.clone(), host: self.host }
-    }
-
-    /// True if the ACLs allow it, whether or not they are enforced.
-    fn is_allowed(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
-        let (broker, requester) =
-            (&self.admin.broker, Requester { principal: &self.principal, host: self.host.to_canonical() });
-        broker
-            .access
-            .as_ref()
-            .is_none_or(|access| access.decide(broker, requester, operation, resource).allows())
+        Caller::User { principal: self.rights.principal.clone(), host: self.rights.host }
     }
 }
 
 impl Session for User {
     fn user(&self) -> Option<&str> {
-        self.served.policy.needs_login.then(|| self.principal.name())
+        self.served.policy.needs_login.then(|| self.rights.principal.name())
     }
 
     fn connect(&self, config: ClientConfig) -> BoxFuture<'_, Result<Arc<Cluster>, Failure>> {
@@ -61,8 +47,7 @@ impl Session for User {
     }
 
     fn may(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
-        self.admin.broker.access.as_ref().is_some_and(|access| access.is_dry_run())
-            || self.is_allowed(operation, resource)
+        self.rights.would_pass(operation, resource)
     }
 
     fn registry(&self) -> Option<Arc<dyn InProcess>> {
@@ -73,16 +58,14 @@ impl Session for User {
         if !is_readable || broker.metadata.image().topics.get(klamm_registry::TOPIC).is_none() {
             return None;
         }
-        let user =
-            RegistryUser { broker: Arc::clone(broker), principal: self.principal.clone(), host: self.host };
-        Some(Arc::new(Registry { server: broker.schemas.server()?, user: Arc::new(user) }))
+        Some(Arc::new(Registry { server: broker.schemas.server()?, user: Arc::clone(&self.rights) }))
     }
 
     fn lab(&self) -> Option<&dyn LabApi> {
         self.admin.routes.as_ref()?;
         let mut operations = [Operation::All].iter().chain(ResourceType::Cluster.operations());
         operations
-            .all(|operation| self.is_allowed(*operation, (ResourceType::Cluster, CLUSTER)))
+            .all(|operation| self.rights.is_allowed(*operation, (ResourceType::Cluster, CLUSTER)))
             .then_some(self)
     }
 

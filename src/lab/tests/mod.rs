@@ -1,3 +1,4 @@
 //! Tests and their helpers.
 
+mod reader;
 mod streams;
