@@ -14,13 +14,15 @@ use tokio::runtime::Handle;
 use crate::error::{BackupError, Result};
 use crate::pace::Pace;
 use crate::wire::{Request, TAG};
-use crate::{backup, restore};
+use crate::{backup, bucket, restore};
+use klamm_base::clock::Clock;
 use klamm_base::platform::Interrupts;
 use klamm_base::process::descriptors;
 use klamm_base::types::NodeId;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_protocol::messages::DescribeClusterRequest;
+use klamm_remote::bucket::{Bucket, Location, process_variables};
 use klamm_tools::{Connect, execute_with, exit_by, size};
 
 const BACKUP: &str = "backup";
@@ -59,7 +61,7 @@ struct Backup {
     copying: Copying,
 }
 
-/// Create a data directory from a backup
+/// Create a data directory from a backup or from tiered storage
 ///
 /// Verifies the backup, and restores it as a new single-node cluster with the most advanced replica of each partition.
 /// It never overwrites data, and is safe to interrupt and to run again.
@@ -67,8 +69,14 @@ struct Backup {
 #[command(name = RESTORE, bin_name = "klamm restore")]
 struct Restore {
     /// Directory that klamm backup wrote
-    #[arg(value_name = "BACKUP")]
-    backup: PathBuf,
+    #[arg(value_name = "BACKUP", required_unless_present = "remote")]
+    backup: Option<PathBuf>,
+    /// Rebuild a lost cluster from its tiered storage instead. Records stay there, and the new cluster takes it over
+    #[arg(long, value_name = "URL", conflicts_with_all = ["backup", "throttle"])]
+    remote: Option<String>,
+    /// Allow credentials for --remote from the cloud's instance metadata service
+    #[arg(long, requires = "remote", conflicts_with = "backup")]
+    instance_credentials: bool,
     /// Empty or missing directory for the node's data
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
@@ -90,10 +98,8 @@ pub fn run(arguments: &[OsString]) -> Option<i32> {
             Some(execute_with(BACKUP, async |output| Ok(writeln!(output, "{}", options.run().await?)?)))
         }
         [name, ..] if name == RESTORE => {
-            let Restore { backup, data_dir, copying } = Restore::parse_from(line);
-            let (data, is_dry_run) = (data_dir.clone(), copying.dry_run);
-            let work = copying.supervise(move |pace| restore::run(&backup, &data, is_dry_run, pace));
-            Some(execute_with(RESTORE, async |output| work.await?.print(output, &data_dir)))
+            let options = Restore::parse_from(line);
+            Some(execute_with(RESTORE, async |output| options.run(output).await))
         }
         [help, name, ..] if help == "help" => {
             // A closed standard output has no reader.
@@ -133,6 +139,26 @@ impl Copying {
         };
         let failure = |error: &dyn std::error::Error| Failure::Failed(error.to_string());
         ended.map_err(|error| failure(&error))?.map_err(|error| failure(&error))
+    }
+}
+
+impl Restore {
+    async fn run(self, output: &mut (dyn io::Write + Send)) -> std::result::Result<(), Failure> {
+        let Self { backup, remote, instance_credentials, data_dir, copying } = self;
+        let (data, is_dry_run) = (data_dir.clone(), copying.dry_run);
+        let Some(url) = remote else {
+            let work =
+                move |pace: Pace<'_>| restore::run(&backup.unwrap_or_default(), &data, is_dry_run, pace);
+            return copying.supervise(work).await?.print(output, &data_dir);
+        };
+        let location = Location::parse(&url)?.with_instance_credentials(instance_credentials);
+        let opened = Bucket::open_existing(&location, &process_variables(), Clock::system());
+        let opened = opened.map_err(|error| {
+            error.0.replace("klamm.remote.instance.credentials=true", "--instance-credentials")
+        });
+        let (opened, runtime) = (opened.map_err(Failure::Failed)?, Handle::current());
+        let work = move |pace: Pace<'_>| bucket::run(&opened, &data, is_dry_run, &runtime, pace);
+        copying.supervise(work).await?.print(output, &url, &data_dir)
     }
 }
 

@@ -17,6 +17,8 @@ pub enum BackupError {
     Storage(#[from] StorageError),
     #[error(transparent)]
     Client(#[from] Failure),
+    #[error(transparent)]
+    Remote(#[from] klamm_remote::RemoteError),
 }
 
 pub(crate) type Result<T> = std::result::Result<T, BackupError>;

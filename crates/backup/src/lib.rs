@@ -6,11 +6,13 @@
 //! - on a node: `checkpoints` makes and serves checkpoints; [`wire`] has the requests for them;
 //! - `backup` downloads and verifies them; `manifest` and `layout` describe the files;
 //! - `restore` checks the files and opens them (`source`), and copies partitions between nodes (`merge`);
+//! - `bucket` restores from tiered storage instead;
 //! - [`repair`] reconciles the coordinators' state with the partitions, also for `klamm recover`;
 //! - [`target`]: directories that become valid with their last file; [`report`]: what came back; [`pace`]: throttle,
 //!   progress and interruption; `command`: the command lines.
 
 mod backup;
+mod bucket;
 mod checkpoints;
 mod command;
 mod error;

@@ -23,13 +23,14 @@ use klamm_config::cluster::Controllers;
 use klamm_config::meta_properties::{self, MetaProperties};
 use klamm_metadata::Image;
 use klamm_metadata::recover::Recovery;
+use klamm_remote::TOPIC as REMOTE_TOPIC;
 use klamm_storage::{Durability, Key, Ops};
 
-const REMOTE_TOPIC: &str = "__remote_log_metadata";
 const SKEW: &str = "Warning: the original cluster had several nodes, whose replicas advance independently. A transaction \
                     that ended while the backup began may be incomplete.";
-const TIERED: &str = "Warning: the cluster uses tiered storage. The restored node uploads to and deletes from the same \
-                      place as the original cluster: start it only if that is gone, or with --remote set to a copy.";
+const TIERED: &str = "Warning: the cluster uses tiered storage, which the backup does not contain. With the same --remote, \
+                      the node reads there, but copies and deletes nothing until you delete the object klamm/owner. Do \
+                      that only if the original cluster is gone.";
 
 /// Result of a restore, or of its dry run.
 #[derive(Debug)]
@@ -101,7 +102,7 @@ fn describe(image: &Image, chosen: &Logs, nodes: &[&Node]) -> Vec<Restored> {
 }
 
 /// Repairs a node, and makes it the only one of a cluster with a new id, which is returned.
-fn become_new_cluster(directory: &Path, repairs: &Repairs) -> Result<String> {
+pub(crate) fn become_new_cluster(directory: &Path, repairs: &Repairs) -> Result<String> {
     let recovery = Recovery::examine(directory, &Controllers::ThisNode)?;
     let store = recovery.logs().store().clone();
     repairs.apply(recovery.image(), recovery.logs())?;

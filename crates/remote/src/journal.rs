@@ -37,6 +37,7 @@ use klamm_protocol::batch::{BatchBuilder, BatchView, batch_length};
 use klamm_protocol::messages::{Body as _, Request};
 
 pub const TOPIC: &str = "__remote_log_metadata";
+pub const DEFAULT_PARTITIONS: i32 = 50;
 const CLIENT_ID: &str = "klamm-tiered-storage";
 const FETCH_WAIT_MS: i32 = 2_000;
 const FETCH_BYTES: i32 = 1 << 20;
@@ -99,7 +100,7 @@ impl TopicSettings {
         }
         let mut keys = config.remote_metadata_keys();
         Ok(Self {
-            partitions: take(&mut keys, "num.partitions", 1)?.unwrap_or(50),
+            partitions: take(&mut keys, "num.partitions", 1)?.unwrap_or(DEFAULT_PARTITIONS),
             replicas: take(&mut keys, "replication.factor", 1)?,
             min_in_sync: take(&mut keys, "min.isr", 1)?,
             retention_ms: take(&mut keys, "retention.ms", -1)?.unwrap_or(-1),

@@ -40,5 +40,5 @@ mod upkeep;
 pub mod view;
 
 pub use error::RemoteError;
-pub use journal::{TOPIC, TopicSettings};
+pub use journal::{DEFAULT_PARTITIONS, TOPIC, TopicSettings};
 pub use storage::{Host, RemoteStorage};

@@ -81,8 +81,6 @@ impl Repairs {
     /// # Errors
     /// If they cannot be written. Another plan then has the rest.
     pub fn apply(&self, image: &Image, manager: &LogManager) -> Result<(), StorageError> {
-        let refused =
-            |error: AppendError| StorageError::Write(error.message.unwrap_or_else(|| error.code.to_string()));
         // Markers first: the transactional ids say how transactions end.
         for (key, markers) in &self.markers {
             let log = lead(image, manager, *key)?;
@@ -90,20 +88,37 @@ impl Repairs {
                 drop(log.append_marker(marker, Origin::Internal, Ops::new()).map_err(refused)?);
             }
         }
-        let now_ms = manager.clock().now_ms();
         for (key, records) in &self.records {
-            let (log, mut batch) = (lead(image, manager, *key)?, BatchBuilder::new());
-            for (index, (key, value)) in records.iter().enumerate() {
-                batch = batch.record(now_ms, Some(key), value.as_deref());
-                if batch.size_bytes() >= BATCH_BYTES || index + 1 == records.len() {
-                    let full = std::mem::replace(&mut batch, BatchBuilder::new()).build();
-                    drop(log.append(full, Origin::Internal, Ops::new()).map_err(refused)?);
-                }
-            }
+            let records = records.iter().map(|(key, value)| (Some(&**key), value.as_deref()));
+            append(&lead(image, manager, *key)?, records)?;
         }
         // This fails if an earlier write did.
         manager.store().commit_blocking(Ops::new(), Durability::Disk)
     }
+}
+
+fn refused(error: AppendError) -> StorageError {
+    StorageError::Write(error.message.unwrap_or_else(|| error.code.to_string()))
+}
+
+/// Queues keys and values for a log that this node leads.
+pub(crate) fn append<'a>(
+    log: &Arc<Partition>,
+    records: impl Iterator<Item = (Option<&'a [u8]>, Option<&'a [u8]>)>,
+) -> Result<(), StorageError> {
+    let (mut records, mut batch, now_ms) = (records.peekable(), BatchBuilder::new(), log.clock().now_ms());
+    while let Some((key, value)) = records.next() {
+        batch = batch.record(now_ms, key, value);
+        let next_bytes =
+            records.peek().map(|(key, value)| key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len));
+        if next_bytes.is_none_or(|bytes| batch.size_bytes() + bytes >= BATCH_BYTES) {
+            drop(
+                log.append(std::mem::take(&mut batch).build(), Origin::Internal, Ops::new())
+                    .map_err(refused)?,
+            );
+        }
+    }
+    Ok(())
 }
 
 fn lead(

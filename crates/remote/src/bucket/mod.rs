@@ -96,22 +96,37 @@ impl Location {
     }
 }
 
+fn unusable(path: &std::path::Path, error: &dyn std::error::Error) -> ConfigError {
+    ConfigError(format!("cannot use the directory {}: {error}", path.display()))
+}
+
 impl Bucket {
-    /// Opens a location without a request. Creates a directory that is missing.
+    /// Like [`Self::open_existing`], but creates a directory that is missing.
     ///
     /// # Errors
-    /// Invalid settings, no credentials, or a directory that cannot be created.
+    /// Also if that fails.
     pub fn open(location: &Location, variables: &Variables, clock: Clock) -> Result<Self, ConfigError> {
+        if let Place::Directory(path) = &location.place {
+            private::create_directory(path).map_err(|error| unusable(path, &error))?;
+        }
+        Self::open_existing(location, variables, clock)
+    }
+
+    /// Opens a location without a request.
+    ///
+    /// # Errors
+    /// Invalid settings, no credentials, or a missing directory.
+    pub fn open_existing(
+        location: &Location,
+        variables: &Variables,
+        clock: Clock,
+    ) -> Result<Self, ConfigError> {
         let (store, directory) = match &location.place {
             Place::Bucket(cloud, name) => {
                 (cloud::connect(*cloud, name, location, variables).map_err(ConfigError)?, None)
             }
             Place::Directory(path) => {
-                let unusable = |error: &dyn std::error::Error| {
-                    ConfigError(format!("cannot use the directory {}: {error}", path.display()))
-                };
-                private::create_directory(path).map_err(|error| unusable(&error))?;
-                let store = LocalFileSystem::new_with_prefix(path).map_err(|error| unusable(&error))?;
+                let store = LocalFileSystem::new_with_prefix(path).map_err(|error| unusable(path, &error))?;
                 (Arc::new(store.with_fsync(true).with_automatic_cleanup(true)) as _, Some(path.clone()))
             }
         };

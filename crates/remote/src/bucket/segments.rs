@@ -44,7 +44,7 @@ impl Bucket {
     }
 
     /// Returns an error about the batches of a segment.
-    pub(crate) fn damaged_segment(&self, segment: &Segment, problem: impl std::fmt::Display) -> RemoteError {
+    pub fn damaged_segment(&self, segment: &Segment, problem: impl std::fmt::Display) -> RemoteError {
         self.damaged(&self.name_of(segment, LOG), problem)
     }
 
