@@ -10,8 +10,7 @@ use std::time::Duration;
 use integration::cluster::work::{Load, under_load};
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::load::Shape;
-use integration::process::{Klamm, binary};
-use integration::tools::Output;
+use integration::{Klamm, Output, binary};
 
 const TOPIC: &str = "orders";
 const OWN_LIST: &str = "leader.replication.throttled.replicas=0:9";
@@ -189,7 +188,10 @@ fn a_cluster_grows_from_one_node_to_four_and_shrinks_to_three_under_load() {
         // Node 1 is the bootstrap server and, unless there was an election, the active controller.
         run(&first, "decommission 1 --dry-run")
             .has("Plan: cordon node 1, move its replicas, wait until you stop it, remove its voter, unregister node 1.");
-        run(&first, "decommission 1 --no-wait").contains("Cordoned node 1.").contains("Stop it, then");
+        run(&first, "decommission 1 --no-wait")
+            .contains("Cordoned node 1.")
+            .contains("Stop no other voter")
+            .contains("Stop it, then");
         let mut leaving = Running::until(&first, "decommission 1", "Stop it now");
         cluster.terminate(1);
         leaving.await_line("Node 1 is decommissioned");
@@ -226,6 +228,28 @@ fn a_dead_broker_is_removed_unless_it_has_the_only_replica_and_static_voters_sta
 }
 
 #[test]
+fn a_dedicated_controller_leaves_and_a_voter_whose_disk_was_replaced_counts_as_stopped() {
+    let kind = Kind::under_test();
+    let layout = Layout::three(kind, Voters::Initial).with_extra_nodes(1, kind, "controller");
+    let mut cluster = Cluster::start(Layout { voters_at_first: 4, ..layout });
+    let address = cluster.node(1).address();
+    let mut leaving = Running::until(&address, "decommission 4", "Stop it now");
+    cluster.terminate(4);
+    leaving.await_line("Node 4 is decommissioned");
+    await_voters(&mut cluster, &[1, 2, 3]);
+
+    cluster.terminate(3);
+    cluster.replace_disk(3);
+    cluster.launch(3);
+    cluster.await_brokers();
+    cluster.until("the refusal", |_| {
+        let refusal = attempt(&address, "decommission 2 --dry-run").stderr;
+        refusal.contains("these voters are not running: 3.").then_some(())
+    });
+    assert_refused(&address, "decommission 2", "would lose its majority");
+}
+
+#[test]
 fn a_missing_permission_is_named() {
     let users =
         "--user admin:secret --user guest:secret --user partial:secret --topic orders --topic payments";
@@ -253,5 +277,10 @@ fn a_missing_permission_is_named() {
         assert_refused(address, &format!("{line} {}", login("guest")), "ALTER_CONFIGS on the cluster");
         assert_refused(address, &format!("{line} {}", login("partial")), "cannot describe: payments.");
     }
-    run(address, &format!("rebalance {admin}")).has("Already balanced: nothing to move.");
+    for resource in ["--operation Alter --cluster", "--topic *"] {
+        let operations = "--operation Describe --operation DescribeConfigs --operation AlterConfigs";
+        run(address, &format!("acls --add --allow-principal User:guest {operations} {resource} {admin}"));
+    }
+    run(address, &format!("rebalance --throttle 1M {}", login("guest")))
+        .has("Already balanced: nothing to move.");
 }

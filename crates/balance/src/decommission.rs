@@ -87,7 +87,9 @@ pub async fn run(options: &Decommission) -> Result<(), Failure> {
     // Until its cordon or its registration says otherwise, new topics can get replicas on the node.
     loop {
         job.drain(&mut mover).await?;
-        job.leave_quorum().await?;
+        if job.leave_quorum().await? == Departure::StopFirst {
+            note(&format!("node {node} is still a voter. Stop no other voter until it is decommissioned."));
+        }
         if job.is_running().await? {
             if options.no_wait {
                 say(&format!(
@@ -251,10 +253,10 @@ impl Job<'_> {
     }
 
     /// Removes the voter, unless the node has to stop first.
-    async fn leave_quorum(&self) -> Result<(), Failure> {
+    async fn leave_quorum(&self) -> Result<Departure, Failure> {
         let (node, (_, departure)) = (self.node, self.departure().await?);
         if matches!(departure, Departure::NoVoter | Departure::StopFirst) {
-            return Ok(());
+            return Ok(departure);
         }
         // An attempt whose response was lost may have succeeded.
         let remove = || async {
@@ -271,7 +273,7 @@ impl Job<'_> {
             }
         }
         say(&format!("Removed node {node} from the metadata quorum."));
-        Ok(())
+        Ok(departure)
     }
 
     /// A fenced broker may still run, and then fetches the metadata log.

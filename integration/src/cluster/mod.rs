@@ -496,6 +496,13 @@ impl Cluster {
         self.format(index);
     }
 
+    /// Like [`Self::wipe`], but an initial voter gets a new directory id, and so starts as an observer.
+    pub fn replace_disk(&mut self, id: i32) {
+        let voters = std::mem::take(&mut self.layout.voters_at_first);
+        self.wipe(id);
+        self.layout.voters_at_first = voters;
+    }
+
     /// Adds and starts a broker-only node with the next node id.
     pub fn add_broker(&mut self) -> i32 {
         let id = self.nodes.iter().map(|node| node.id).max().unwrap_or(0) + 1;
