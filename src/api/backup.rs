@@ -9,10 +9,11 @@ use super::context::Context;
 use crate::node::failure_log::FailureKind;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::broker::known;
+use klamm_config::dynamic::MIN_ISR_OF_FILES;
 use klamm_config::key::ConfigKey;
 use klamm_metadata::{Image, ResourceType as ConfigType};
 use klamm_security::acl::{CLUSTER, Operation, Permission, ResourceType};
-use klamm_security::authorizer::{Authorizer, Requester, Rule};
+use klamm_security::authorizer::{Requester, Rule};
 
 /// # Errors
 /// `CLUSTER_AUTHORIZATION_FAILED` with the fix, and those of the checkpoints.
@@ -40,13 +41,11 @@ fn refusal(context: &Context) -> Option<&'static str> {
         return Some("log in without a delegation token");
     }
     let Some(access) = &broker.access else {
-        let config = broker.metadata.broker_config();
-        let super_users = Authorizer::new(config.layers.get("super.users").unwrap_or_default(), false);
-        let is_super_user = super_users.is_ok_and(|users| users.is_super_user(principal));
         let is_like_node =
             *principal == broker.principal && !(principal.is_anonymous() && has_secrets(&image));
-        return (!is_super_user && !is_like_node)
-            .then_some("without an authorizer, add the user to super.users");
+        let fix =
+            "a cluster with credentials needs an authorizer for it; start the nodes with --allow 'USER: all'";
+        return (!is_like_node).then_some(fix);
     };
     let rule = access.decide(
         broker,
@@ -69,9 +68,9 @@ fn refusal(context: &Context) -> Option<&'static str> {
 
 /// True if the metadata has credentials, or broker configurations that DescribeConfigs hides.
 fn has_secrets(image: &Image) -> bool {
+    let is_hidden = |key: &str| key != MIN_ISR_OF_FILES && known(key).is_none_or(ConfigKey::is_sensitive);
     let mut of_brokers = image.configs().filter(|(resource, _)| resource.kind == ConfigType::Broker);
     image.security.credentials().next().is_some()
         || image.security.tokens().next().is_some()
-        || of_brokers
-            .any(|(_, values)| values.keys().any(|key| known(key).is_none_or(ConfigKey::is_sensitive)))
+        || of_brokers.any(|(_, values)| values.keys().any(|key| is_hidden(key)))
 }

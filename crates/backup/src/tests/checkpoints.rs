@@ -1,0 +1,105 @@
+//! The node's side.
+
+use std::fs;
+
+use super::{FREELY, Running, assert_fails, contents};
+use crate::checkpoints::{CHECKPOINTS_MAX, IDLE_MS};
+use crate::wire::{CHUNK_BYTES, Listing, Request};
+use crate::{Checkpoints, backup};
+use klamm_base::clock::Clock;
+
+fn begin(running: &Running) -> Listing {
+    serde_json::from_slice(&running.ask(Request::Begin).unwrap()).unwrap()
+}
+
+#[test]
+fn requests_reach_only_the_listed_files() {
+    let running = Running::new();
+    let Listing { checkpoint, files, .. } = begin(&running);
+    let read =
+        |checkpoint, file, position, bytes| running.ask(Request::Read { checkpoint, file, position, bytes });
+    let size = files[0].1;
+    assert_eq!(read(checkpoint, 0, 1, size - 1).unwrap().len() as u64, size - 1);
+    for (file, position, bytes) in
+        [(files.len(), 0, 1), (0, 1, size), (0, u64::MAX, 1), (0, 0, CHUNK_BYTES + 1)]
+    {
+        assert_fails(read(checkpoint, file, position, bytes), "no such part");
+    }
+    assert_fails(read(checkpoint ^ 1, 0, 0, 1), "the checkpoint is gone");
+    let by_path = format!(r#"{{"read":{{"checkpoint":{checkpoint},"file":"../x","position":0,"bytes":1}}}}"#);
+    for field in ["", "{}", &by_path, &format!("\"begin\"{}", " ".repeat(2_000))] {
+        let refused = running.runtime.block_on(running.checkpoints.answer(field.as_bytes(), 0)).unwrap_err();
+        assert!(refused.to_string().contains("invalid backup request"), "{field}");
+    }
+}
+
+#[test]
+fn checkpoints_are_limited_and_do_not_stay() {
+    let running = Running::new();
+    let ids: Vec<_> = (0..CHECKPOINTS_MAX).map(|_| begin(&running).checkpoint).collect();
+    assert_fails(running.ask(Request::Begin), "backups are running");
+    running.ask(Request::End { checkpoint: ids[0] }).unwrap();
+    assert!(running.checkpoints.review(ids[1], IDLE_MS - 1));
+    assert!(!running.checkpoints.review(ids[1], IDLE_MS));
+    running.store().set_free_bytes(0);
+    running.store().look_at_space();
+    assert!(!running.checkpoints.review(ids[2], 0), "producers come first");
+    assert_eq!(running.checkpoint_count(), 1);
+    assert!(running.checkpoints.review(begin(&running).checkpoint, 0), "a full node can be backed up");
+    Checkpoints::new(running.store().clone(), Clock::virtual_at(0));
+    assert_eq!(running.checkpoint_count(), 0, "after a restart");
+}
+
+#[test]
+fn a_checkpoint_outlasts_the_deletion_of_its_records() {
+    let running = Running::new();
+    let ask = |_, request| {
+        let answer = running.ask(request);
+        if request == Request::Begin {
+            running.append(b"later");
+            running.node.logs.delete_topic(running.log.topic_id()).unwrap();
+            running.store().reclaim().unwrap();
+        }
+        answer
+    };
+    backup::run(&running.path("backup"), &[1], &ask, FREELY).unwrap();
+    running.restore(FREELY).unwrap();
+    assert_eq!(running.restored_values(), [&[1; 10_000][..], b"small"]);
+}
+
+#[test]
+fn corruption_on_the_node_fails_the_backup() {
+    let running = Running::new();
+    let files = contents(&running.path("data/store"));
+    let (blob, mut bytes) =
+        files.into_iter().find(|(path, _)| path.extension().is_some_and(|end| end == "blob")).unwrap();
+    let at = bytes.windows(100).position(|window| window == [1; 100]).unwrap();
+    bytes[at + 5_000] = 0;
+    fs::write(blob, bytes).unwrap();
+    assert_fails(running.backup(FREELY), "the copy of node 1 fails verification");
+    assert_fails(running.restore(FREELY), "is unfinished");
+}
+
+#[test]
+fn a_node_that_lacks_writes_is_not_copied() {
+    let running = Running::new();
+    running.store().set_lost_synced_writes();
+    assert_fails(running.backup(FREELY), "has lost writes");
+    assert!(!running.path("backup").exists());
+}
+
+#[test]
+fn a_node_cannot_write_outside_the_backup() {
+    let running = Running::new();
+    for path in ["../x", "/x", "store/../../x", "store/..", "store/a/b", "store/", "store/a\\b", "x"] {
+        let ask = |_, request| {
+            if request != Request::Begin {
+                return running.ask(request);
+            }
+            let listing = Listing { files: vec![(path.to_owned(), 1)], ..begin(&running) };
+            Ok(serde_json::to_vec(&listing).unwrap().into())
+        };
+        assert_fails(backup::run(&running.path("backup"), &[1], &ask, FREELY), "unknown file");
+    }
+    assert!(!running.path("backup").exists() && running.checkpoint_count() == 0);
+}

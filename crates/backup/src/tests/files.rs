@@ -1,0 +1,173 @@
+//! The directories of a backup and of a restore.
+
+use std::fs;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use super::{FREELY, Running, TOPIC, assert_fails, contents, values};
+use crate::error::{BackupError, Result};
+use crate::manifest::{self, Checksum, Manifest};
+use crate::pace::Pace;
+use crate::target::{NewBackup, NewDataDirectory};
+use crate::{backup, restore};
+use klamm_base::platform;
+use klamm_config::meta_properties::StoreOptions;
+use klamm_metadata::testing::Node;
+use klamm_storage::Store;
+
+#[test]
+fn a_restored_node_is_a_new_cluster_with_the_same_data() {
+    let running = Running::new();
+    fs::write(running.path("data/dynamic-tls.json"), "keys").unwrap();
+    running.backup(FREELY).unwrap();
+    let (expected, backup) = (values(&running.log), contents(&running.path("backup")));
+    running.append(b"later");
+    let outcome = running.restore(FREELY).unwrap();
+    assert_eq!(outcome.partitions.iter().map(|one| one.offsets.clone()).collect::<Vec<_>>(), [Some(0..2)]);
+    assert!(contents(&running.path("backup")) == backup, "a backup is only read");
+    assert_eq!(fs::read(running.path("restored/dynamic-tls.json")).unwrap(), b"keys");
+    let mode = |path| platform::mode(&fs::metadata(path).unwrap()) & 0o777;
+    assert!(backup.keys().all(|path| mode(path.clone()) == 0o600));
+    assert_eq!([mode(running.path("backup")), mode(running.path("restored"))], [0o700; 2]);
+
+    let restored = running.runtime.block_on(Node::start(&running.path("restored")));
+    let cluster_id = &restored.logs.store().properties().cluster_id;
+    assert_eq!(Some(cluster_id), outcome.cluster_id.as_ref());
+    assert_ne!(*cluster_id, running.store().properties().cluster_id);
+    let log = restored.logs.get(restored.metadata.image().topics.get(TOPIC).unwrap().id, 0).unwrap();
+    assert_eq!(values(&log), expected);
+    assert!(log.leader_epoch() >= running.log.leader_epoch() + 1_000);
+    running.runtime.block_on(restored.create("afterwards", 1));
+}
+
+#[test]
+fn dry_runs_write_nothing() {
+    let running = Running::new();
+    let described =
+        backup::dry_run(&running.path("backup"), &[1], &|_, request| running.ask(request)).unwrap();
+    assert!(described.starts_with("Node 1 of cluster"), "{described}");
+    assert!(!running.path("backup").exists() && running.checkpoint_count() == 0);
+    running.backup(FREELY).unwrap();
+    let planned = restore::run(&running.path("backup"), &running.path("restored"), true, FREELY).unwrap();
+    assert!(!running.path("restored").exists() && planned.cluster_id.is_none());
+    assert_eq!(planned.partitions, running.restore(FREELY).unwrap().partitions);
+}
+
+#[test]
+fn nothing_is_overwritten() {
+    let running = Running::new();
+    running.backup(FREELY).unwrap();
+    assert_fails(running.backup(FREELY), "holds a complete backup");
+    for is_dry_run in [false, true] {
+        let restore = |name| restore::run(&running.path("backup"), &running.path(name), is_dry_run, FREELY);
+        assert_fails(restore("data"), "holds the data of a node");
+        assert_fails(restore(""), "nothing is overwritten");
+    }
+    // Without the marker, these are not leftovers.
+    fs::create_dir_all(running.path("a/store")).unwrap();
+    assert_fails(NewDataDirectory::check(&running.path("a")), "\"store\"");
+    fs::create_dir_all(running.path("b/node-1")).unwrap();
+    assert_fails(NewBackup::check(&running.path("b")), "\"node-1\"");
+    let _other = NewDataDirectory::begin(&running.path("restored")).unwrap();
+    assert_fails(running.restore(FREELY), "another klamm writes to");
+}
+
+/// Interrupts a command at its first step, then at its second, and so on, until it ends. Returns the number of steps.
+fn interrupt_each_step<T>(command: impl Fn(Pace<'_>) -> Result<T>, check: impl Fn()) -> usize {
+    let is_interrupted_at = |step: &usize| {
+        let steps = AtomicUsize::new(0);
+        let is_interrupted = || steps.fetch_add(1, Ordering::Relaxed) >= *step;
+        let error = command(Pace { throttle: None, is_interrupted: &is_interrupted }).err();
+        error.map(|error| assert!(matches!(error, BackupError::Interrupted), "{error}")).is_some()
+    };
+    (0..).take_while(is_interrupted_at).inspect(|_| check()).count()
+}
+
+#[test]
+fn an_interruption_at_any_step_leaves_nothing_that_looks_complete() {
+    let running = Running::new();
+    let is_no_backup = || {
+        assert_fails(running.restore(FREELY), "is unfinished");
+        assert_eq!(running.checkpoint_count(), 0);
+    };
+    assert!(interrupt_each_step(|pace| running.backup(pace), is_no_backup) > 10);
+    let options = StoreOptions { node_id: 1, cluster_id: None };
+    let does_not_start = || assert!(Store::open(&running.path("restored"), &options).is_err());
+    assert!(interrupt_each_step(|pace| running.restore(pace), does_not_start) > 10);
+    assert_eq!(running.restored_values(), values(&running.log));
+}
+
+#[test]
+fn any_change_of_a_file_is_found() {
+    let running = Running::new();
+    running.backup(FREELY).unwrap();
+    let refused = |text: &str| {
+        assert_fails(running.restore(FREELY), text);
+        assert!(!running.path("restored/meta.properties").exists());
+    };
+    for (path, bytes) in contents(&running.path("backup/node-1")) {
+        fs::remove_file(&path).unwrap();
+        refused("is missing");
+        fs::write(&path, [&bytes[..], b"x"].concat()).unwrap();
+        refused("bytes instead of");
+        if let Some((last, rest)) = bytes.split_last() {
+            fs::write(&path, rest).unwrap();
+            refused("bytes instead of");
+            fs::write(&path, [rest, &[!last]].concat()).unwrap();
+            refused("does not match its checksum");
+        }
+        fs::write(&path, bytes).unwrap();
+    }
+    for extra in ["node-1/store/999999.log", "node-1/notes", "node-2"] {
+        fs::write(running.path("backup").join(extra), "").unwrap();
+        refused("is not in the manifest");
+        fs::remove_file(running.path("backup").join(extra)).unwrap();
+    }
+    for harmless in ["node-1/store/.DS_Store", "notes.txt"] {
+        fs::write(running.path("backup").join(harmless), "").unwrap();
+    }
+    running.restore(FREELY).unwrap();
+}
+
+#[test]
+fn a_wrong_manifest_is_refused() {
+    let running = Running::new();
+    running.backup(FREELY).unwrap();
+    let (file, good) =
+        (running.path("backup").join(manifest::FILE), Manifest::read(&running.path("backup")).unwrap());
+    let refused = |text: &str, change: &dyn Fn(&mut Manifest)| {
+        let mut manifest = good.clone();
+        change(&mut manifest);
+        fs::write(&file, serde_json::to_vec(&manifest).unwrap()).unwrap();
+        assert_fails(running.restore(FREELY), text);
+    };
+    for path in ["../../data/last-commit", "/etc/passwd", "store/../last-commit", ""] {
+        refused("invalid path", &|manifest| path.clone_into(&mut manifest.nodes[0].files[0].path));
+    }
+    refused("upgrade klamm", &|manifest| manifest.format += 1);
+    refused("belongs to node 1 of cluster", &|manifest| manifest.cluster_id.clear());
+    refused("is not in the manifest", &|manifest| manifest.nodes.clear());
+    refused("is missing", &|manifest| manifest.nodes.push(manifest.nodes[0].clone()));
+    let text = serde_json::to_string_pretty(&good).unwrap();
+    fs::write(&file, &text[..text.len() / 2]).unwrap();
+    assert_fails(running.restore(FREELY), "is invalid");
+    fs::write(&file, format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
+    assert_eq!(Manifest::read(&running.path("backup")).unwrap(), good);
+
+    // The commit counter finds a loss that the manifest agrees with.
+    let wal = good.nodes[0].files.iter().rposition(|file| file.path.ends_with(".log")).unwrap();
+    fs::write(running.path("backup/node-1").join(&good.nodes[0].files[wal].path), "").unwrap();
+    refused("lacks acknowledged writes", &|manifest| {
+        let entry = &mut manifest.nodes[0].files[wal];
+        (entry.bytes, entry.sha256) = (0, Checksum::new().text());
+    });
+}
+
+#[test]
+fn the_throttle_delays_bytes() {
+    let began = Instant::now();
+    let stage = Pace { throttle: Some(1_000), ..FREELY }.stage("copied", 30);
+    assert_eq!(stage.chunk_bytes(), 250);
+    (0..3).for_each(|_| stage.advance(10).unwrap());
+    assert!(began.elapsed() >= Duration::from_millis(30));
+}
