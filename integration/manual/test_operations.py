@@ -1,4 +1,4 @@
-"""Running klamm: operations.md, configuration.md, metrics.md and quotas.md."""
+"""Running klamm: operations.md, backup.md, configuration.md, metrics.md and quotas.md."""
 
 from __future__ import annotations
 
@@ -122,8 +122,23 @@ def test_a_lost_majority(network: Network, examples: list[Example]) -> None:
     assert client.consume("orders") == ["apples"]
 
 
-@runs("operations/backup")
-def test_backup(machine: Machine, examples: list[Example]) -> None:
+@runs("backup/commands", "backup/report")
+def test_backup_and_restore(machine: Machine, examples: list[Example]) -> None:
+    commands, report = examples
+    save, verify, restore = commands.parts
+    broker = machine.serve()
+    Client(machine).produce("orders", "apples")
+    machine.run(save)
+    broker.kill()
+    assert "Dry run" in machine.run(verify)
+    answer = machine.run(restore)
+    report.compare(answer, r"(?<=cluster )[\w-]{22}", r"\d{4}-[\d-]+T[\d:]+Z")
+    machine.serve(answer.strip().splitlines()[-1])
+    assert Client(machine).consume("orders") == ["apples"]
+
+
+@runs("backup/copy")
+def test_copy_of_a_stopped_node(machine: Machine, examples: list[Example]) -> None:
     save, restore = examples[0].parts
     broker = machine.serve()
     Client(machine).produce("orders", "apples")
@@ -223,3 +238,20 @@ def test_log_levels(machine: Machine, examples: list[Example]) -> None:
     assert "klamm.replication=INFO" in machine.run(describe)
     machine.run(alter)
     assert "klamm.replication=DEBUG" in machine.run(describe)
+
+
+@runs("tiered-storage/start", "tiered-storage/restore")
+def test_a_tiered_topic_is_restored_from_its_bucket(machine: Machine, examples: list[Example]) -> None:
+    (start, create), (restore, restart) = (example.parts for example in examples)
+    quick = "--override remote.log.manager.task.interval.ms=100 --override klamm.remote.snapshot.interval.ms=200"
+    broker = machine.serve(start.replace("klamm ", f"klamm {quick} "))
+    machine.run(create)
+    client = Client(machine)
+    client.produce("events", "apples")
+    client.tool("configs --alter --topic events --add-config local.retention.ms=1")
+    until("the copy", lambda: "events:0:1" in client.tool("get-offsets --topic events --time earliest-local"))
+    until("the snapshot", lambda: machine.attempt("test -e ~/tier/klamm/snapshot").returncode == 0)
+    broker.kill()
+    assert re.search(r"events +0 +0 +1\b", machine.run(restore))
+    machine.serve(restart)
+    assert client.tool("console-consumer --topic events --from-beginning --max-messages 1").startswith("apples")
