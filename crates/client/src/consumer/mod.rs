@@ -280,6 +280,13 @@ impl Consumer {
     }
 }
 
+impl Drop for Consumer {
+    /// At the end of a log, the fetcher would never notice that nobody reads.
+    fn drop(&mut self) {
+        self.stop_fetcher();
+    }
+}
+
 /// Start position in a partition.
 #[derive(Clone, Copy, Debug)]
 pub enum StartAt {
