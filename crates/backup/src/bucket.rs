@@ -84,17 +84,14 @@ pub(crate) fn run(
     pace: Pace<'_>,
 ) -> Result<Outcome> {
     NewDataDirectory::check(data)?;
-    let read = || {
-        runtime.block_on(Snapshot::read(bucket))?.ok_or_else(|| {
-            BackupError::Failed(format!(
-                "{} has no snapshot of a cluster: give the --remote of its brokers. They write one after the first topic is tiered",
-                bucket.url()
-            ))
-        })
+    let Some(snapshot) = runtime.block_on(Snapshot::read(bucket))? else {
+        return failed(format!(
+            "{} has no snapshot of a cluster: give the --remote of its brokers. They write one after the first topic is tiered",
+            bucket.url()
+        ));
     };
-    let snapshot = read()?;
     if !is_dry_run {
-        await_silence(&snapshot.state, bucket, || Ok(read()?.state.taken_ms), pace)?;
+        await_silence(&snapshot, bucket, runtime, pace)?;
     }
     let remote_id = random_kafka_id(&mut rand::rng());
     let image = image_of(&snapshot, remote_id).map_err(|problem| damaged(bucket, &problem))?;
@@ -134,15 +131,12 @@ fn damaged(bucket: &Bucket, problem: &str) -> BackupError {
     BackupError::Failed(format!("the snapshot in {} cannot be used: {problem}", bucket.url()))
 }
 
-/// Waits until the snapshot is so old that a running cluster would have replaced it.
-fn await_silence(
-    state: &State,
-    bucket: &Bucket,
-    taken_ms: impl Fn() -> Result<i64>,
-    pace: Pace<'_>,
-) -> Result<()> {
-    let (clock, silence_ms) = (Clock::system(), state.interval_ms.saturating_mul(2).saturating_add(GRACE_MS));
-    let wait_ms = silence_ms.saturating_sub(clock.now_ms().saturating_sub(state.taken_ms).max(0));
+/// Waits until the heartbeat is so old that a running cluster would have replaced it.
+fn await_silence(snapshot: &Snapshot, bucket: &Bucket, runtime: &Handle, pace: Pace<'_>) -> Result<()> {
+    let alive_ms = runtime.block_on(snapshot.alive_ms(bucket))?;
+    let (clock, silence_ms) =
+        (Clock::system(), snapshot.state.interval_ms.saturating_mul(2).saturating_add(GRACE_MS));
+    let wait_ms = silence_ms.saturating_sub(clock.now_ms().saturating_sub(alive_ms).max(0));
     if wait_ms > 5_000 {
         // A closed standard error has no reader.
         let _ = writeln!(
@@ -154,7 +148,7 @@ fn await_silence(
     while clock.steady_ms() < wait_ms {
         pace.check()?;
         std::thread::sleep(POLL);
-        if taken_ms()? != state.taken_ms {
+        if runtime.block_on(snapshot.alive_ms(bucket))? != alive_ms {
             return failed(format!(
                 "the cluster of {} is still running, and a restore would take its bucket away. Stop all its nodes, or \
                  restore from a copy of the bucket",

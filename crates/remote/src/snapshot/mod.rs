@@ -1,6 +1,7 @@
 //! Snapshot of the cluster in the bucket: what `klamm restore --remote` needs besides the segments.
 //!
-//! Each of its two objects is one record batch, for its checksum, and is replaced atomically. `take` writes them.
+//! Each of its two objects is one record batch, for its checksum, and is replaced atomically. A third one shows that the
+//! cluster is running, also while it cannot take a snapshot. `take` writes them.
 
 mod take;
 
@@ -21,6 +22,8 @@ pub(crate) use take::Status;
 const CLUSTER: &str = "klamm/snapshot";
 /// Object with the records of `_schemas`. It is large and rarely changes.
 const SCHEMAS: &str = "klamm/schemas";
+/// Object with the time of its last write.
+const HEARTBEAT: &str = "klamm/heartbeat";
 /// Key of the first record of [`CLUSTER`].
 const FORMAT: &[u8] = b"klamm snapshot 1";
 
@@ -34,7 +37,7 @@ pub type Commit = (Offset, String);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct State {
     pub taken_ms: TimestampMs,
-    /// Interval in which a running cluster replaces the snapshot.
+    /// Interval in which a running cluster replaces the snapshot and the heartbeat.
     pub interval_ms: i64,
     /// Last known log start offsets and high watermarks of the tiered partitions, by topic id.
     pub ranges: ByPartition<(Offset, Offset)>,
@@ -61,6 +64,16 @@ impl Snapshot {
         object
             .map(|object| Self::decode(&object).map_err(|problem| bucket.damaged(CLUSTER, problem)))
             .transpose()
+    }
+
+    /// Returns the last time at which the cluster was known to run.
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn alive_ms(&self, bucket: &Bucket) -> Result<TimestampMs, RemoteError> {
+        let object = RemoteError::optional(bucket.get(HEARTBEAT).await)?;
+        let written_ms = object.and_then(|text| str::from_utf8(&text).ok()?.parse().ok());
+        Ok(self.state.taken_ms.max(written_ms.unwrap_or(0)))
     }
 
     /// Reads the records of `_schemas`.

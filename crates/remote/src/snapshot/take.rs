@@ -9,7 +9,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::{ByPartition, CLUSTER, Commit, SCHEMAS, Snapshot, State};
+use super::{ByPartition, CLUSTER, Commit, HEARTBEAT, SCHEMAS, Snapshot, State};
 use crate::{RemoteError, RemoteStorage, TOPIC};
 use klamm_base::types::{
     CONSUMER_OFFSETS_TOPIC, LeaderEpoch, NodeId, Offset, TimestampMs, TopicPartition, kafka_id,
@@ -45,14 +45,35 @@ type WrittenSchemas = Option<((Uuid, Offset), i64)>;
 impl RemoteStorage {
     /// Writes snapshots from when a topic is tiered. Returns only if they are disabled.
     pub(crate) async fn keep_snapshot(&self) {
+        let interval_ms = self.host.metadata.broker_config().number("klamm.remote.snapshot.interval.ms");
+        if let Some(interval_ms @ 1..) = interval_ms {
+            tokio::join!(self.write_snapshots(interval_ms), self.write_heartbeats(interval_ms));
+        }
+    }
+
+    fn is_writer(&self, image: &Image) -> bool {
+        let first = image.topics.get(TOPIC).and_then(|topic| topic.partition(0));
+        first.is_some_and(|partition| partition.leader == self.tier.node)
+    }
+
+    async fn write_heartbeats(&self, interval_ms: i64) {
         let (metadata, clock) = (&self.host.metadata, &self.host.clock);
-        let interval_ms = metadata.broker_config().number("klamm.remote.snapshot.interval.ms").unwrap_or(0);
-        let is_writer = |image: &Image| {
-            let first = image.topics.get(TOPIC).and_then(|topic| topic.partition(0));
-            first.is_some_and(|partition| partition.leader == self.tier.node)
-        };
+        loop {
+            if metadata.wait_until(clock, i32::MAX.into(), |image| self.is_writer(image)).await {
+                // The snapshot fails for the same reasons, and reports them.
+                if self.tier.claim().await.is_ok() {
+                    let _ = self.tier.bucket.put(HEARTBEAT, clock.now_ms().to_string()).await;
+                }
+                clock.sleep_until(clock.steady_ms().saturating_add(interval_ms)).await;
+            }
+        }
+    }
+
+    async fn write_snapshots(&self, interval_ms: i64) {
+        let (metadata, clock) = (&self.host.metadata, &self.host.clock);
+        let is_writer = |image: &Image| self.is_writer(image);
         let mut schemas = None;
-        while interval_ms > 0 {
+        loop {
             if !is_writer(&metadata.image()) {
                 (*self.snapshots.lock(), schemas) = (Status::default(), None);
                 metadata.wait_until(clock, i32::MAX.into(), is_writer).await;
@@ -214,8 +235,12 @@ async fn records_until(
     end: Offset,
 ) -> Result<Bytes, Failure> {
     let config = ConsumerConfig::new(&BTreeMap::new())?;
-    let mut consumer =
-        Consumer::assign(client, config, vec![(partition.clone(), StartAt::Time(EARLIEST))]).await?;
+    let mut consumer = Consumer::assign(
+        &client.with_own_connections(),
+        config,
+        vec![(partition.clone(), StartAt::Time(EARLIEST))],
+    )
+    .await?;
     let (mut batch, deadline) = (BatchBuilder::new(), Instant::now() + SCHEMAS_TIMEOUT);
     while !consumer.has_consumed(&partition, end) {
         if Instant::now() >= deadline {
