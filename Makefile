@@ -161,7 +161,7 @@ sim properties: export CARGO_PROFILE_DIST_LTO := off
 sim properties: export CARGO_PROFILE_DIST_CODEGEN_UNITS := 16
 .PHONY: sim
 sim: setup rocksdb ## Simulate clusters with SEEDS=2000 seeds, every schedule of small quorums, and mutants. WORLD=quorum SEED=7 repeats one with a trace
-	$(if $(SEED),$(if $(filter quorum replication,$(WORLD)),,$(error SEED needs WORLD=quorum or WORLD=replication)))
+	$(if $(SEED),$(if $(filter quorum replication tiered,$(WORLD)),,$(error SEED needs WORLD=quorum, replication or tiered)))
 	KLAMM_SIM_SEEDS=$(SEEDS) $(if $(SEED),KLAMM_SIM_SEED=$(SEED)) \
 	  cargo test --profile dist --locked -p klamm-sim $(if $(SEED),tests::$(WORLD)_survives) -- --nocapture --test-threads 1
 
@@ -238,6 +238,10 @@ bench-sql: dist/klamm ## Measure klamm sql over a million records (or RECORDS), 
 .PHONY: bench-console
 bench-console: dist/klamm setup-test ## Measure the console: its cost when idle, its pages with 10,000 topics, and a search of 1 GB
 	KLAMM_BIN=$(CURDIR)/dist/klamm python3 -B integration/console/bench.py
+
+.PHONY: bench-tiered
+bench-tiered: dist/klamm setup-test ## Measure CPU and memory of tiered storage for 1 GB (or GB), next to Apache Kafka
+	KLAMM_BIN=$(CURDIR)/dist/klamm python3 -B integration/frameworks/object-stores/bench.py $(or $(GB),1)
 
 .PHONY: setup-bench
 setup-bench:

@@ -5,11 +5,13 @@ use std::io;
 
 use bytes::{Buf as _, Bytes};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{FetchRequest, FetchResponse, TopicName};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::records::{Record, RecordBatchDecoder};
 
 use crate::cluster::client::Routes;
+use crate::wire::Connection;
 
 /// Fetch version of [`request`]: the last one with topic names instead of topic ids.
 pub const FETCH_VERSION: i16 = 12;
@@ -112,8 +114,17 @@ pub struct Text {
     pub value: String,
 }
 
-/// All committed records of a topic, ordered by partition and offset; `None` if no broker answers or the topic does not
-/// exist.
+fn log_start(connection: &mut Connection, topic: &str, partition: i32) -> Option<i64> {
+    let wanted = ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(-2);
+    let name = TopicName(StrBytes::from_string(topic.to_owned()));
+    let wanted = ListOffsetsTopic::default().with_name(name).with_partitions(vec![wanted]);
+    let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![wanted]);
+    let found = connection.call(7, &request).ok()?.topics.pop()?.partitions.pop()?;
+    (found.error_code == 0).then_some(found.offset)
+}
+
+/// All committed records of a topic, ordered by partition and offset; `None` if no broker answers, a fetch makes no
+/// progress, or the topic does not exist.
 #[must_use]
 pub fn read_all(routes: &mut Routes, topic: &str) -> Option<Vec<Text>> {
     let text = |bytes: Option<Bytes>| String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
@@ -121,7 +132,7 @@ pub fn read_all(routes: &mut Routes, topic: &str) -> Option<Vec<Text>> {
     for partition in routes.partitions(topic)? {
         let index = partition.index;
         let mut connection = routes.leader(topic, index).ok()?;
-        let mut position = 0;
+        let mut position = log_start(&mut connection, topic, index)?;
         loop {
             let response =
                 connection.call(FETCH_VERSION, &request(topic, index, position, FETCH_BYTES)).ok()?;
@@ -133,8 +144,12 @@ pub fn read_all(routes: &mut Routes, topic: &str) -> Option<Vec<Text>> {
                 value: text(record.value),
             });
             all.extend(records);
-            if found.next >= found.last_stable_offset || found.next == position {
+            if found.next >= found.last_stable_offset {
                 break;
+            }
+            if found.next == position {
+                // A download from tiered storage is still in progress.
+                return None;
             }
             position = found.next;
         }

@@ -1,11 +1,14 @@
 //! Injects faults into a cluster of three nodes under load. Nodes are killed, paused, cut off, restarted in turn and down
 //! for a while. Their disks fail, are full or are replaced, they run out of file descriptors, and their log output cannot
 //! be written. No acknowledged record may be lost, duplicated, moved or changed: see [`integration::cluster::ledger`].
+//! Meanwhile transactions write to a tiered topic, and each must be visible completely or not at all.
 //!
 //! `KLAMM_TORTURE_MINUTES=N` sets the duration. `KLAMM_SEED=N` repeats the faults of a run, though not their exact timing.
 //! `KLAMM_TEST_CLUSTER=kafka` tests Apache Kafka.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -16,6 +19,7 @@ use integration::cluster::{Cluster, Kind, Layout, Voters, network};
 use integration::faults::Errno;
 use integration::load::Shape;
 use integration::report;
+use integration::transactions::{self, Work, under_transactions};
 use integration::{Client, RunningProducer};
 
 const TOPIC: &str = "tortured";
@@ -341,6 +345,23 @@ fn clients() -> Vec<(Client, u16)> {
     CLIENTS.into_iter().map(set_up).collect()
 }
 
+/// Starts the cluster, and creates the topics. Apache Kafka has no tiered storage here.
+fn start(bucket: &Path) -> Cluster {
+    let kind = Kind::under_test();
+    let layout = Layout::three(kind, Voters::Fixed)
+        .quick()
+        .with("klamm.remote.url", &bucket.display().to_string())
+        .with("klamm.remote.snapshot.interval.ms", "5000")
+        .with("remote.log.manager.task.interval.ms", "500")
+        .with("rlmm.config.remote.log.metadata.topic.num.partitions", "2");
+    let cluster = Cluster::start(Layout { isolated: true, own_disks: true, ..layout });
+    cluster.routes().create_topic(TOPIC, PARTITIONS, 3, &[]);
+    let tiered = [("remote.storage.enable", "true"), ("segment.ms", "2000"), ("local.retention.ms", "2000")];
+    let config: &[_] = if kind == Kind::Klamm { &tiered } else { &[] };
+    cluster.routes().create_topic(transactions::TOPIC, transactions::PARTITIONS, 3, config);
+    cluster
+}
+
 #[test]
 fn acknowledged_records_survive_all_faults() {
     // Clients are downloaded before the test enters a namespace without network.
@@ -352,13 +373,8 @@ fn acknowledged_records_survive_all_faults() {
     let mut random = Random::new(seed);
     let seconds = chance::variable("KLAMM_TORTURE_MINUTES").map_or(0, |minutes| minutes * 60);
     report(&format!("torture for {seconds} s at least"));
-    let layout = Layout {
-        isolated: true,
-        own_disks: true,
-        ..Layout::three(Kind::under_test(), Voters::Fixed).quick()
-    };
-    let mut cluster = Cluster::start(layout);
-    cluster.routes().create_topic(TOPIC, PARTITIONS, 3, &[]);
+    let bucket = tempfile::tempdir().expect("a temporary directory");
+    let mut cluster = start(bucket.path());
     let shape = Shape { topic: TOPIC.into(), partitions: PARTITIONS, batch_records: 4, value_bytes: 120 };
     // All records are read again from every replica at the end. Long runs therefore write fewer per minute.
     let pace = Duration::from_millis(if seconds > 600 { 20 } else { 8 });
@@ -366,7 +382,9 @@ fn acknowledged_records_survive_all_faults() {
     let mut injected = Injected::default();
     let began = Instant::now();
     let bootstrap = cluster.bootstrap();
-    let summary = under_load(&mut cluster, &load, |cluster, progress| {
+    let (routes, has_kafka) = (cluster.routes(), Kind::under_test() == Kind::Kafka);
+    let work = Work { routes, resends: true, freezes: true, has_kafka, pace: 10 * pace, seed };
+    let harm = |cluster: &mut Cluster, progress: &Progress<'_>| {
         let start = |(client, number): &(Client, u16)| client.load(&bootstrap, TOPIC, PARTITIONS, *number);
         let mut producing: Vec<RunningProducer> = clients.iter().map(start).collect();
         let until = began + Duration::from_secs(seconds);
@@ -377,7 +395,11 @@ fn acknowledged_records_survive_all_faults() {
                 progress.expect_records(partition, number, records);
             }
         }
-    });
+    };
+    let mut summary = None;
+    let counts = under_transactions(work, |_, _| summary = Some(under_load(&mut cluster, &load, harm)));
+    let has_objects = fs::read_dir(bucket.path()).is_ok_and(|entries| entries.count() > 1);
+    assert!(counts.committed > 0 && counts.aborted > 0 && (has_objects || has_kafka), "{counts:?}");
     let minutes = began.elapsed().as_secs_f64() / 60.0;
     let faults: Vec<String> = injected.faults.iter().map(|(name, count)| format!("{count} {name}")).collect();
     report(&format!(
@@ -386,5 +408,5 @@ fn acknowledged_records_survive_all_faults() {
         injected.failed_calls,
         injected.exits,
     ));
-    report(&format!("{summary:?}: no record lost, duplicated or changed"));
+    report(&format!("{:?}, {counts:?}: no record lost, duplicated or changed", summary.unwrap_or_default()));
 }

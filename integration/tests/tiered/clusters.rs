@@ -1,0 +1,190 @@
+//! Clusters with a directory as their object store.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::{INTERVAL, METADATA_PARTITIONS, is_all_remote, klamm, offsets, tool};
+use integration::cluster::client::Routes;
+use integration::cluster::work::{Load, under_load};
+use integration::cluster::{Cluster, Kind, Layout, PATIENCE, Voters};
+use integration::frameworks::Framework;
+use integration::load::Shape;
+use integration::transactions::{self, Work, under_transactions};
+use integration::{Klamm, committed, http, until};
+
+const TOPIC: &str = "orders";
+/// Closes a segment twice a second, and deletes it locally as soon as it is copied.
+const TIERED: [(&str, &str); 3] =
+    [("remote.storage.enable", "true"), ("segment.ms", "500"), ("local.retention.ms", "500")];
+
+fn tiered(layout: Layout) -> Layout {
+    layout.quick().with(INTERVAL.0, INTERVAL.1).with(METADATA_PARTITIONS.0, METADATA_PARTITIONS.1)
+}
+
+fn load() -> Load {
+    let shape = Shape { topic: TOPIC.into(), partitions: 2, batch_records: 5, value_bytes: 100 };
+    Load { shape, writers: 1, pace: Duration::from_millis(10) }
+}
+
+/// Waits until the leaders have deleted the local records that they have now.
+fn await_release(cluster: &mut Cluster) {
+    let ends = cluster.until("the ends", |cluster| {
+        Some(offsets(&cluster.bootstrap(), TOPIC, "latest")).filter(|ends| ends.len() == 2)
+    });
+    cluster.until("local retention", |cluster| {
+        let starts = offsets(&cluster.bootstrap(), TOPIC, "earliest-local");
+        (starts.len() == 2 && starts.iter().zip(&ends).all(|(start, end)| start >= end)).then_some(())
+    });
+}
+
+/// The replica cannot fetch its first records from the leader, and then has to serve them itself.
+fn replace_disk(cluster: &mut Cluster, id: i32) {
+    cluster.await_in_sync(TOPIC);
+    cluster.kill9(id);
+    cluster.wipe(id);
+    await_release(cluster);
+    cluster.launch(id);
+    cluster.await_brokers();
+    cluster.await_in_sync(TOPIC);
+}
+
+/// Waits for a snapshot that began after this call.
+fn await_snapshot(bucket: &Path) {
+    let read = || fs::read(bucket.join("klamm/snapshot")).ok();
+    for _ in 0..2 {
+        let before = read();
+        until("a snapshot", PATIENCE, || (read() != before).then_some(()));
+    }
+}
+
+fn committed_offsets(bootstrap: &str) -> String {
+    let described = tool(bootstrap, "consumer-groups --describe --group readers", "").success().stdout;
+    described.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_cluster_survives_the_loss_of_one_disk_and_is_restored_after_the_loss_of_all() {
+    let bucket = tempfile::tempdir().expect("a temporary directory");
+    let url = bucket.path().display().to_string();
+    let layout = tiered(Layout::three(Kind::Klamm, Voters::Fixed))
+        .with("klamm.remote.url", &url)
+        .with("klamm.remote.snapshot.interval.ms", "300");
+    let mut cluster = Cluster::start(layout);
+    let address = cluster.bootstrap();
+    cluster.routes().create_topic(TOPIC, 2, 3, &TIERED);
+    cluster.routes().create_topic(transactions::TOPIC, transactions::PARTITIONS, 3, &TIERED);
+    let pace = Duration::from_millis(20);
+    let work = Work {
+        routes: cluster.routes(),
+        resends: true,
+        freezes: false,
+        has_kafka: false,
+        pace,
+        seed: transactions::seed(),
+    };
+    under_transactions(work, |_, _| {
+        under_load(&mut cluster, &load(), |cluster, progress| {
+            progress.await_batches(cluster, 20);
+            replace_disk(cluster, 2);
+            progress.await_batches(cluster, 20);
+        });
+    });
+
+    let seed = cluster.scratch().join("seed.yaml");
+    let contents = "schemas: { orders-value: { schema: { type: string } } }\n\
+                    topics: { plain: { records: [{ value: lost }] } }\ngroups: { readers: { orders: { 0: 7, 1: end } } }";
+    fs::write(&seed, contents).expect("a file");
+    let deletion = cluster.scratch().join("deletion.json");
+    let before = json!({"version": 1, "partitions": [{"topic": TOPIC, "partition": 0, "offset": 3}]});
+    fs::write(&deletion, before.to_string()).expect("a file");
+    for line in [
+        &format!("seed {}", seed.display()),
+        &format!("delete-records --offset-json-file {}", deletion.display()),
+        "configs --alter --topic orders --add-config max.message.bytes=4321000",
+    ] {
+        let _ = tool(&address, line, "").success();
+    }
+    let topics = [TOPIC, transactions::TOPIC];
+    cluster.until("all copies", |_| topics.iter().all(|topic| is_all_remote(&address, topic)).then_some(()));
+    let read = |mut routes: Routes| {
+        topics.map(|topic| until(topic, PATIENCE, || committed::read_all(&mut routes, topic)))
+    };
+    let (records, offsets_before) = (read(cluster.routes()), committed_offsets(&address));
+    let restored = cluster.scratch().join("restored");
+    let restore = |options: &str| {
+        klamm(&format!("restore --remote {url} --data-dir {}{options}", restored.display()), "", &[])
+    };
+    assert_eq!(restore("").contains("is still running").code, 1);
+    await_snapshot(bucket.path());
+
+    for id in 1..=3 {
+        cluster.kill9(id);
+        cluster.wipe(id);
+    }
+    let _ = restore(" --dry-run").success();
+    assert!(!restored.exists());
+    restore("").success().contains("restart empty: plain.").lacks("to at least");
+    let partitions = format!("--override={}={}", METADATA_PARTITIONS.0, METADATA_PARTITIONS.1);
+    let node = Klamm::spawn_in(&restored, &["--remote", &url, &partitions, "--schema-registry=127.0.0.1:0"])
+        .expect("the node starts");
+    let address = node.bootstrap();
+    assert!(
+        read(Routes::new(vec![address.to_owned()])) == records && records.iter().all(|all| all.len() > 20)
+    );
+    assert_eq!(committed_offsets(address), offsets_before);
+    tool(address, "configs --describe --topic orders", "").contains("max.message.bytes=4321000");
+    tool(address, "console-consumer --topic _schemas --from-beginning --max-messages 1", "")
+        .contains("orders-value");
+    assert_eq!(offsets(address, "plain", "latest"), [0]);
+    let _ = tool(address, "console-producer --topic orders", "new").success();
+}
+
+#[test]
+fn a_tiered_partition_moves_between_kafka_and_klamm() {
+    let stores = Framework::new("object-stores");
+    let plugin = stores.complete("plugin", "plugin", PATIENCE);
+    let mut layout = tiered(Layout::three(Kind::Klamm, Voters::Initial))
+        .with_kind(1, Kind::Kafka)
+        .with("remote.log.storage.system.enable", "true")
+        .with(
+            "remote.log.storage.manager.class.name",
+            "org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
+        )
+        .with("remote.log.storage.manager.class.path", plugin.trim())
+        .with("rsm.config.dir", &stores.scratch().join("bucket").display().to_string())
+        .with("remote.log.metadata.manager.listener.name", "PLAINTEXT")
+        .with("log.retention.check.interval.ms", "200")
+        .with("log.initial.task.delay.ms", "100");
+    (layout.roles, layout.voters_at_first) = (vec!["broker,controller", "broker", "broker"], 1);
+    let mut cluster = Cluster::start(layout);
+    let (address, plan) = (cluster.bootstrap(), cluster.scratch().join("plan.json"));
+    cluster.routes().create_topic(TOPIC, 2, 1, &TIERED);
+    under_load(&mut cluster, &load(), |cluster, progress| {
+        // Each new leader starts from the segments of the other implementation, and has to read them.
+        for id in [1, 2, 3, 2] {
+            let partitions =
+                [0, 1].map(|index| json!({"topic": TOPIC, "partition": index, "replicas": [id]}));
+            fs::write(&plan, json!({"version": 1, "partitions": partitions}).to_string()).expect("a file");
+            let line = format!("reassign-partitions --execute --reassignment-json-file {}", plan.display());
+            let _ = tool(&address, &line, "").success();
+            cluster.until("the move", |cluster| {
+                cluster.routes().partitions(TOPIC)?.iter().all(|one| one.replicas == [id]).then_some(())
+            });
+            progress.await_batches(cluster, 10);
+            await_release(cluster);
+            let all =
+                cluster.until("all records", |cluster| committed::read_all(&mut cluster.routes(), TOPIC));
+            let first = all.iter().filter(|record| record.partition == 0);
+            assert!(
+                first.zip(0..).all(|(record, offset)| record.offset == offset) && all.len() >= 100,
+                "at {id}"
+            );
+            assert_eq!(offsets(&address, TOPIC, "1"), [0, 0], "search by timestamp at {id}");
+        }
+    });
+    let metrics = http::get(&format!("{}/metrics", cluster.node(3).admin_url())).expect("metrics").body;
+    assert!(metrics.contains("buildremotelogauxstaterequests_total{topic=\"orders\"}"), "{metrics}");
+}
