@@ -158,7 +158,10 @@ fn a_cluster_grows_from_one_node_to_four_and_shrinks_to_three_under_load() {
     let (first, second) = (cluster.node(1).address(), cluster.node(2).address());
     cluster.routes().create_topic(TOPIC, 4, 1, &[]);
     cluster.routes().create_topic("bulk", 1, 1, &[]);
-    run(&first, "producer-perf-test --topic bulk --num-records 80 --record-size 100000 --throughput -1");
+    let payload = cluster.scratch().join("payload");
+    fs::write(&payload, "x".repeat(100_000)).expect("a file");
+    let fill = "producer-perf-test --topic bulk --num-records 80 --throughput -1 --payload-file";
+    run(&first, &format!("{fill} {}", payload.display()));
     assert_refused(&first, "decommission 1", "the only voter");
     let shape = Shape { topic: TOPIC.into(), partitions: 4, batch_records: 5, value_bytes: 100 };
     let load = Load { shape, writers: 1, pace: Duration::from_millis(20) };

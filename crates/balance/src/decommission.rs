@@ -199,9 +199,13 @@ impl Job<'_> {
         }
         let began = Instant::now();
         let describe = || log_dirs::describe(self.cluster, node, Some(Vec::new()));
-        while began.elapsed() < METADATA_DELAY
-            && !patiently(self.cluster, describe).await?.iter().all(|directory| directory.is_cordoned)
-        {
+        while !patiently(self.cluster, describe).await?.iter().all(|directory| directory.is_cordoned) {
+            if began.elapsed() >= METADATA_DELAY {
+                note(&format!(
+                    "node {node} does not confirm its cordon. Create no topics until it is unregistered."
+                ));
+                return Ok(());
+            }
             sleep(POLL).await;
         }
         say(&format!("Cordoned node {node}."));
@@ -310,8 +314,8 @@ impl Job<'_> {
         // The setting outlasts the registration. Apache Kafka changes it only through the broker itself.
         if is_broker && self.set_cordon(None).await.is_err() {
             note(&format!(
-                "a new broker with this id may start cordoned. Uncordon it with klamm configs --alter --broker {node} \
-                 --delete-config {CORDON}."
+                "a new broker with this id may start cordoned. Once it runs, uncordon it with klamm configs --alter \
+                 --broker {node} --delete-config {CORDON}."
             ));
         }
         self.unregister_controller().await?;
