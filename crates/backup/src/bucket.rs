@@ -244,10 +244,8 @@ fn write_logs(
 ) -> Result<Repairs> {
     let store = Store::open(directory, &StoreOptions { node_id: 1, cluster_id: None })?;
     let logs = LogManager::open(store.clone(), Clock::system(), LogSettings::default())?;
-    let mut config = TopicConfig::default();
     // The original cluster has accepted these records.
-    config.max_message_bytes = i32::MAX;
-    let config = Arc::new(config);
+    let config = Arc::new(TopicConfig { max_message_bytes: i32::MAX, ..TopicConfig::default() });
     let create = |name: &str, (id, number): PartitionKey| logs.create(name, id, number, Arc::clone(&config));
     create(CLUSTER_METADATA_TOPIC, (CLUSTER_METADATA_TOPIC_ID, 0))?;
     for (key, log) in tiered.iter().filter(|(_, log)| log.start.log_end > 0) {
