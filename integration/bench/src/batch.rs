@@ -286,6 +286,12 @@ pub fn set_timestamp(batch: &mut [u8], timestamp: i64) {
     batch[MAX_TIMESTAMP..PRODUCER_ID].copy_from_slice(&timestamp.to_be_bytes());
 }
 
+/// Marks a batch as part of a transaction. Does not update the CRC.
+pub fn set_transactional(batch: &mut [u8]) {
+    // Bit 4 of the attributes, which follow the CRC.
+    batch[CRC_COVERS + 1] |= 1 << 4;
+}
+
 /// True if a batch has the right CRC.
 #[must_use]
 pub fn is_intact(batch: &[u8]) -> bool {

@@ -121,9 +121,9 @@ struct TargetArgs {
     /// Address of the broker
     #[arg(long, default_value = "127.0.0.1:9092")]
     bootstrap: String,
-    /// Process id of the broker
-    #[arg(long)]
-    pid: u32,
+    /// Process id of the broker, or those of all nodes of a cluster
+    #[arg(long, required = true, value_delimiter = ',')]
+    pid: Vec<u32>,
     /// Topic; without it one is created and deleted afterwards
     #[arg(long)]
     topic: Option<String>,
@@ -186,7 +186,7 @@ impl ProduceArgs {
 
 impl TargetArgs {
     fn broker(&self) -> Broker {
-        Broker { bootstrap: self.bootstrap.clone(), pid: self.pid }
+        Broker::new(self.bootstrap.clone(), self.pid.clone())
     }
 
     fn limit(&self) -> Limit {
@@ -299,7 +299,7 @@ fn main() -> ExitCode {
         }
         Command::Compare(options) => {
             let registry = Registry::default();
-            let outcome = options.share_binary().and_then(|()| {
+            let outcome = options.share_environment().and_then(|()| {
                 clean_when_interrupted(registry.clone());
                 compare(options, &registry).map(|report| print!("{report}"))
             });

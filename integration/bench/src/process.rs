@@ -1,5 +1,6 @@
 //! CPU time, memory and written bytes of a process and of the machine, read from `/proc`. Linux only.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::time::Instant;
@@ -9,6 +10,11 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// Places of user times in `/proc/PID/stat`, counted from the end of the name. System time follows each.
 const OWN_TIME: usize = 11;
 const WAITED_FOR_TIME: usize = 13;
+/// Places of the parent's id and of the flags.
+const PARENT: usize = 1;
+const FLAGS: usize = 6;
+/// `PF_KTHREAD`, the flag of a kernel thread.
+const KERNEL_THREAD: u32 = 0x0020_0000;
 
 /// Resources that a process has used since its start.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,6 +33,17 @@ pub fn usage(pid: u32) -> io::Result<Usage> {
     let cpu_s = cpu_s(pid, OWN_TIME)?;
     let io = fs::read_to_string(format!("/proc/{pid}/io")).unwrap_or_default();
     Ok(Usage { cpu_s, write_bytes: field(&io, "write_bytes:").unwrap_or(0) })
+}
+
+/// Sums the resources used by several processes.
+///
+/// # Errors
+/// If one of them does not exist.
+pub fn usage_of_all(pids: &[u32]) -> io::Result<Usage> {
+    pids.iter().try_fold(Usage::default(), |sum, pid| {
+        let one = usage(*pid)?;
+        Ok(Usage { cpu_s: sum.cpu_s + one.cpu_s, write_bytes: sum.write_bytes + one.write_bytes })
+    })
 }
 
 /// Write counters of `/proc/PID/io`.
@@ -99,16 +116,44 @@ fn cpu_of_stat(stat: &str, place: usize) -> Option<f64> {
     Some((user + system) / TICKS_PER_SECOND)
 }
 
+fn number_of_stat(stat: &str, place: usize) -> Option<u32> {
+    stat.rsplit_once(") ")?.1.split(' ').nth(place)?.parse().ok()
+}
+
+/// `/proc/PID/stat` of all processes, by id.
+fn stats() -> BTreeMap<u32, String> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    pids.filter_map(|pid: u32| Some((pid, fs::read_to_string(format!("/proc/{pid}/stat")).ok()?))).collect()
+}
+
 /// Ids of the child processes of this one.
 #[must_use]
 pub fn children() -> Vec<u32> {
-    let own = std::process::id().to_string();
-    let is_child = |pid: &u32| {
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        stat.rsplit_once(") ").and_then(|(_, rest)| rest.split(' ').nth(1)) == Some(own.as_str())
-    };
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(is_child).collect()
+    let own = Some(std::process::id());
+    stats().into_iter().filter(|(_, stat)| number_of_stat(stat, PARENT) == own).map(|(pid, _)| pid).collect()
+}
+
+/// Counter of the CPU time that is not the benchmark's, in seconds: that of other programs, and steal time. Kernel threads
+/// do not count, as they write back the brokers' data.
+#[must_use]
+pub fn foreign_cpu_s() -> f64 {
+    let machine = fs::read_to_string("/proc/stat").unwrap_or_default();
+    foreign_of_stats(&stats(), std::process::id()) + steal_of_stat(&machine).unwrap_or(0.0)
+}
+
+/// The time of a process that ends moves to its parent, so the sum includes processes that start and end between readings.
+fn foreign_of_stats(stats: &BTreeMap<u32, String>, own: u32) -> f64 {
+    let parent = |pid: &u32| number_of_stat(stats.get(pid)?, PARENT);
+    let is_own = |pid: u32| std::iter::successors(Some(pid), parent).take(stats.len()).any(|pid| pid == own);
+    let is_kernel = |stat: &str| number_of_stat(stat, FLAGS).is_some_and(|flags| flags & KERNEL_THREAD != 0);
+    let foreign = stats.iter().filter(|(pid, stat)| !is_own(**pid) && !is_kernel(stat));
+    foreign.flat_map(|(_, stat)| [OWN_TIME, WAITED_FOR_TIME].map(|at| cpu_of_stat(stat, at))).flatten().sum()
+}
+
+fn steal_of_stat(stat: &str) -> Option<f64> {
+    let line = stat.lines().find_map(|line| line.strip_prefix("cpu "))?;
+    Some(line.split_whitespace().nth(7)?.parse::<f64>().ok()? / TICKS_PER_SECOND)
 }
 
 /// CPU time of all child processes of this one, running or waited for, in seconds.
@@ -166,10 +211,10 @@ fn busy_of_stat(stat: &str) -> Option<f64> {
     Some((ticks.iter().sum::<f64>() - idle) / TICKS_PER_SECOND)
 }
 
-/// Measures the resources used by a broker, by this process and by the machine over a period.
+/// Measures the resources used by the nodes of a broker, by this process and by the machine over a period.
 #[derive(Debug)]
 pub struct Meter {
-    pid: u32,
+    pids: Vec<u32>,
     start: Instant,
     broker: Usage,
     client: Usage,
@@ -182,7 +227,7 @@ pub struct Meter {
 pub struct Used {
     /// Wall time.
     pub seconds: f64,
-    /// The broker's CPU time, in seconds.
+    /// CPU time of all nodes of the broker, in seconds.
     pub broker_cpu_s: f64,
     /// This process's CPU time, in seconds.
     pub client_cpu_s: f64,
@@ -190,7 +235,7 @@ pub struct Used {
     pub other_cores: f64,
     /// Bytes that the broker has written to disk.
     pub write_bytes: u64,
-    /// Peak resident memory of the broker, in bytes.
+    /// Peak resident memory of the largest node, in bytes.
     pub peak: u64,
     /// True if `peak` is that of this period, false if it is that since the start of the process.
     pub peak_is_of_run: bool,
@@ -201,12 +246,12 @@ impl Meter {
     ///
     /// # Errors
     /// If there is no such process.
-    pub fn start(pid: u32) -> io::Result<Self> {
-        let peak_is_of_run = reset_peak(pid);
+    pub fn start(pids: &[u32]) -> io::Result<Self> {
+        let peak_is_of_run = pids.iter().all(|pid| reset_peak(*pid));
         Ok(Self {
-            pid,
+            pids: pids.to_vec(),
             start: Instant::now(),
-            broker: usage(pid)?,
+            broker: usage_of_all(pids)?,
             client: usage(std::process::id())?,
             machine_s: machine_busy_s(),
             peak_is_of_run,
@@ -219,7 +264,7 @@ impl Meter {
     /// If the process has exited.
     pub fn read(&self) -> io::Result<Used> {
         let seconds = self.start.elapsed().as_secs_f64();
-        let broker = usage(self.pid)?;
+        let broker = usage_of_all(&self.pids)?;
         let client = usage(std::process::id())?;
         let (broker_cpu_s, client_cpu_s) =
             (broker.cpu_s - self.broker.cpu_s, client.cpu_s - self.client.cpu_s);
@@ -230,7 +275,7 @@ impl Meter {
             client_cpu_s,
             other_cores: (others_s / seconds.max(0.001)).max(0.0),
             write_bytes: broker.write_bytes.saturating_sub(self.broker.write_bytes),
-            peak: memory(self.pid).peak,
+            peak: self.pids.iter().map(|pid| memory(*pid).peak).max().unwrap_or(0),
             peak_is_of_run: self.peak_is_of_run,
         })
     }
@@ -264,6 +309,18 @@ mod tests {
     fn idle_and_guest_time_are_excluded() {
         let stat = "cpu  100 10 50 9000 800 5 15 20 70 0\ncpu0 1 1 1 1 1 1 1 1 1 1\n";
         assert_eq!(busy_of_stat(stat), Some(2.0));
+        assert_eq!(steal_of_stat(stat), Some(0.2));
+    }
+
+    #[test]
+    fn foreign_time_is_neither_that_of_descendants_nor_of_kernel_threads() {
+        let stat = |pid: u32, parent: u32, flags: u32| {
+            (pid, format!("{pid} (name) S {parent} 1 1 0 -1 {flags} 0 0 0 0 100 50 30 20 20 0"))
+        };
+        let others = [stat(1, 0, 0), stat(20, 1, 0), stat(2, 0, KERNEL_THREAD)];
+        let own = [stat(10, 1, 0), stat(11, 10, 0), stat(12, 11, 0)];
+        let foreign = foreign_of_stats(&others.into_iter().chain(own).collect(), 10);
+        assert!((foreign - 4.0).abs() < 1e-9, "{foreign}");
     }
 
     #[test]

@@ -25,7 +25,7 @@ const FORMAT_PATIENCE: Duration = Duration::from_secs(60);
 /// Range of ports to try, below the kernel's range of client ports.
 const PORTS: std::ops::Range<u16> = 20_000..32_000;
 /// JVM options of `kafka-run-class.sh` and `kafka-server-start.sh`.
-const KAFKA_JVM: &str = "-Xmx1G -Xms1G -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 \
+pub(crate) const KAFKA_JVM: &str = "-Xmx1G -Xms1G -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 \
     -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -Djava.awt.headless=true";
 
 /// Broker implementation.
@@ -35,11 +35,13 @@ pub enum Kind {
     Klamm,
     /// Apache Kafka from Maven Central.
     Kafka,
+    /// The in-memory broker of franz-go.
+    Kfake,
 }
 
 impl Kind {
-    /// Both, in the order of all arrays with one element per implementation.
-    pub const BOTH: [Self; 2] = [Self::Klamm, Self::Kafka];
+    /// All, in the order of arrays with one element per implementation.
+    pub const ALL: [Self; 3] = [Self::Klamm, Self::Kafka, Self::Kfake];
 
     /// Name for reports.
     #[must_use]
@@ -47,6 +49,7 @@ impl Kind {
         match self {
             Self::Klamm => "klamm",
             Self::Kafka => "Apache Kafka",
+            Self::Kfake => "kfake",
         }
     }
 }
@@ -75,7 +78,7 @@ impl Registry {
 }
 
 /// The shell's built-in `kill`, as small systems have no such program.
-fn signal(pid: u32, name: &str) {
+pub(crate) fn signal(pid: u32, name: &str) {
     let _ = Command::new("sh").arg("-c").arg(format!("kill -{name} {pid}")).stderr(Stdio::null()).status();
 }
 
@@ -92,6 +95,18 @@ pub struct Setup {
     pub registry: Registry,
 }
 
+impl Setup {
+    /// Builds kfake, unless it is in the cache, and returns its path.
+    fn kfake(&self) -> io::Result<PathBuf> {
+        let built = Command::new(self.peer.join("../bench/kfake/setup")).stdin(Stdio::null()).output()?;
+        if !built.status.success() {
+            let said = String::from_utf8_lossy(&built.stderr);
+            return Err(io::Error::other(format!("cannot build kfake: {}", said.trim())));
+        }
+        Ok(String::from_utf8_lossy(&built.stdout).trim().into())
+    }
+}
+
 /// Broker with its own port and directory. Dropping it kills the process and removes the directory.
 #[derive(Debug)]
 pub struct Server {
@@ -100,7 +115,7 @@ pub struct Server {
     setup: Setup,
     directory: PathBuf,
     data: PathBuf,
-    /// Properties of klamm, as `key=value`.
+    /// Properties of the broker, as `key=value`.
     properties: Vec<String>,
     port: u16,
     secured: Option<SecuredListener>,
@@ -190,7 +205,7 @@ impl Server {
         self
     }
 
-    /// Sets properties of klamm, given as `key=value`. Call it before the start.
+    /// Sets properties of klamm or Apache Kafka, given as `key=value`. Call it before the start.
     #[must_use]
     pub fn with_properties(mut self, properties: &[&str]) -> Self {
         self.properties.extend(properties.iter().map(|property| (*property).to_owned()));
@@ -274,7 +289,7 @@ impl Server {
                 self.log_tail()
             )));
         }
-        Ok(Broker { bootstrap: self.bootstrap(), pid: child.id() })
+        Ok(Broker::new(self.bootstrap(), vec![child.id()]))
     }
 
     /// Time since the process was started.
@@ -307,7 +322,12 @@ impl Server {
                 command.arg(self.data()).arg(self.port.to_string()).env("KAFKA_HEAP_OPTS", KAFKA_JVM);
                 let others =
                     format!("PLAINTEXT://{},CONTROLLER://127.0.0.1:{}", self.bootstrap(), self.port + 1);
-                command.args(self.listener_properties(&others).unwrap_or_default());
+                command.args(self.listener_properties(&others).unwrap_or_default()).args(&self.properties);
+                command
+            }
+            Kind::Kfake => {
+                let mut command = Command::new(self.setup.kfake()?);
+                command.arg(self.port.to_string());
                 command
             }
         };
@@ -322,7 +342,10 @@ impl Server {
             if self.since_spawn() > START_PATIENCE {
                 return Err(io::Error::other(format!("no answer to Metadata: {}", self.log_tail())));
             }
-            thread::sleep(Duration::from_millis(2));
+            // Often at first, for precision, and then rarely, to leave the CPU to a JVM.
+            thread::sleep(
+                (self.since_spawn() / 50).clamp(Duration::from_micros(200), Duration::from_millis(2)),
+            );
         }
     }
 
@@ -331,7 +354,7 @@ impl Server {
     /// # Errors
     /// If the broker was not running, or had to be killed.
     pub fn stop(&mut self) -> io::Result<Usage> {
-        let pid = self.broker()?.pid;
+        let pid = self.broker()?.pid();
         signal(pid, "TERM");
         let end = Instant::now() + STOP_PATIENCE;
         while process::runs(pid) {
@@ -402,13 +425,15 @@ pub fn drop_page_cache(directory: &Path) -> &'static str {
     if fs::write("/proc/sys/vm/drop_caches", "1").is_ok() { "drop_caches" } else { "posix_fadvise" }
 }
 
+/// Drops the clean pages of the files of a directory from the page cache.
 #[cfg(not(target_os = "linux"))]
-fn forget(_: &Path) {
+pub(crate) fn forget(_: &Path) {
     panic!("benchmarks of cold reads need Linux, which can drop files from the page cache");
 }
 
+/// Drops the clean pages of the files of a directory from the page cache.
 #[cfg(target_os = "linux")]
-fn forget(path: &Path) {
+pub(crate) fn forget(path: &Path) {
     let Ok(entries) = fs::read_dir(path) else { return };
     for path in entries.flatten().map(|entry| entry.path()) {
         if path.is_dir() {

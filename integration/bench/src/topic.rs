@@ -1,24 +1,32 @@
 //! Requests before and after a load: topics, end offsets, producer ids.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use integration::wire::Connection;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponseTopic};
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest,
-    InitProducerIdRequest, ListOffsetsRequest, MetadataRequest, TopicName,
+    AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, DeleteRecordsRequest,
+    DeleteTopicsRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, ListOffsetsRequest,
+    MetadataRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use crate::batch::int;
-use crate::wire::refused;
+use crate::wire::{accepted, refused};
 
 const CREATE_TOPICS_VERSION: i16 = 7;
 const DELETE_TOPICS_VERSION: i16 = 4;
@@ -30,14 +38,24 @@ const INIT_PRODUCER_ID_VERSION: i16 = 4;
 /// Timestamps with which ListOffsets asks for the end and the start of a log.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
-/// Resource type of a topic's configuration.
+/// Replica ids with which ListOffsets asks a leader, and any replica.
+const CONSUMER: BrokerId = BrokerId(-1);
+const DEBUGGER: BrokerId = BrokerId(-2);
+/// Resource types of configurations.
 const TOPIC_RESOURCE: i8 = 2;
+pub(crate) const GROUP_RESOURCE: i8 = 32;
+/// Time limit until acknowledged records are visible in the end offsets.
+const VISIBLE_PATIENCE: Duration = Duration::from_secs(20);
 /// Time limit until a started broker leads its partitions. Apache Kafka takes minutes if it has many.
 const PATIENCE: Duration = Duration::from_secs(180);
 
 /// Calls `ask` until it succeeds, or [`PATIENCE`] is over.
-fn until<T>(mut ask: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    let end = Instant::now() + PATIENCE;
+pub(crate) fn until<T>(ask: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    within(PATIENCE, ask)
+}
+
+fn within<T>(patience: Duration, mut ask: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    let end = Instant::now() + patience;
     loop {
         match ask() {
             Err(_) if Instant::now() < end => thread::sleep(Duration::from_millis(2)),
@@ -57,12 +75,21 @@ pub struct Topic {
     pub partitions: i32,
 }
 
-fn name(text: &str) -> TopicName {
+/// Node with the partitions that it leads.
+#[derive(Clone, Debug)]
+pub struct Leader {
+    /// Its address.
+    pub address: String,
+    /// Indexes of the partitions.
+    pub partitions: Vec<i32>,
+}
+
+pub(crate) fn name(text: &str) -> TopicName {
     TopicName(StrBytes::from_string(text.to_owned()))
 }
 
 impl Topic {
-    /// Creates a topic and waits until all its partitions have leaders.
+    /// Creates a topic with the default replication factor, and waits until all its partitions have leaders.
     ///
     /// # Errors
     /// If the broker refuses the request, or takes too long.
@@ -75,16 +102,122 @@ impl Topic {
         let mut connection = Connection::open(bootstrap)?;
         let id = create(&mut connection, topic, partitions, configs)?;
         let topic = Self { name: topic.to_owned(), id, partitions };
-        topic.wait(&mut connection)?;
+        topic.wait(bootstrap)?;
         Ok(topic)
+    }
+
+    /// Creates a topic with these replicas of each partition, and waits until all have leaders.
+    ///
+    /// # Errors
+    /// If the broker refuses the request, or takes too long.
+    pub fn create_on(bootstrap: &str, topic: &str, replicas: &[Vec<BrokerId>]) -> io::Result<Self> {
+        let assignments = (0..).zip(replicas).map(|(index, nodes)| {
+            CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(nodes.clone())
+        });
+        let wanted = creatable(topic, -1).with_assignments(assignments.collect());
+        let id = request_creation(&mut Connection::open(bootstrap)?, wanted)?;
+        let topic = Self { name: topic.to_owned(), id, partitions: int(replicas.len())? };
+        topic.wait(bootstrap)?;
+        Ok(topic)
+    }
+
+    /// Starts to move each partition to these replicas.
+    ///
+    /// # Errors
+    /// If the broker refuses the request.
+    pub fn reassign(&self, bootstrap: &str, replicas: &[Vec<BrokerId>]) -> io::Result<()> {
+        let partitions = (0..).zip(replicas).map(|(index, nodes)| {
+            ReassignablePartition::default().with_partition_index(index).with_replicas(Some(nodes.clone()))
+        });
+        let topic =
+            ReassignableTopic::default().with_name(name(&self.name)).with_partitions(partitions.collect());
+        let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
+        let response = Connection::open(bootstrap)?.call(0, &request)?;
+        self.check(Some(response.error_code))?;
+        let mut moved = response.responses.iter().flat_map(|topic| &topic.partitions);
+        moved.try_for_each(|partition| self.check(Some(partition.error_code)))
     }
 
     /// Waits until every partition has a leader. Returns the end offsets.
     ///
     /// # Errors
     /// If that takes too long.
-    pub fn wait(&self, connection: &mut Connection) -> io::Result<Vec<i64>> {
-        until(|| self.offsets(connection, LATEST))
+    pub fn wait(&self, bootstrap: &str) -> io::Result<Vec<i64>> {
+        until(|| self.offsets(bootstrap, LATEST))
+    }
+
+    /// Sum of the end offsets.
+    ///
+    /// # Errors
+    /// If a partition gets no leader.
+    pub fn written(&self, bootstrap: &str) -> io::Result<u64> {
+        Ok(total(&self.wait(bootstrap)?))
+    }
+
+    /// Checks that the sum of the end offsets is `expected`.
+    ///
+    /// # Errors
+    /// If it is not.
+    pub fn verify(&self, bootstrap: &str, expected: u64) -> io::Result<()> {
+        within(VISIBLE_PATIENCE, || same(total(&self.offsets(bootstrap, LATEST)?), expected))
+    }
+
+    /// Checks that the sum of the end offsets of one node, which may be a follower, is `expected`.
+    ///
+    /// # Errors
+    /// If it is not.
+    pub fn verify_replica(&self, bootstrap: &str, id: BrokerId, expected: u64) -> io::Result<()> {
+        let node = describe(bootstrap, &self.name)?.1.into_iter().find(|node| node.node_id == id);
+        let node = node.ok_or_else(|| io::Error::other("the node of the replica is down"))?;
+        let node = [Leader {
+            address: format!("{}:{}", node.host, node.port),
+            partitions: (0..self.partitions).collect(),
+        }];
+        within(VISIBLE_PATIENCE, || same(total(&self.offsets_of(&node, DEBUGGER, LATEST)?), expected))
+    }
+
+    /// Checks that retention has deleted records of every partition.
+    ///
+    /// # Errors
+    /// If it has not.
+    pub fn verify_retention(&self, bootstrap: &str) -> io::Result<()> {
+        within(VISIBLE_PATIENCE, || match self.offsets(bootstrap, EARLIEST)?.contains(&0) {
+            true => Err(io::Error::other("retention has not deleted records of every partition")),
+            false => Ok(()),
+        })
+    }
+
+    /// Size of the smallest ISR.
+    ///
+    /// # Errors
+    /// If the broker does not know the topic.
+    pub fn fewest_in_sync(&self, bootstrap: &str) -> io::Result<usize> {
+        let (found, _) = describe(bootstrap, &self.name)?;
+        Ok(found.partitions.iter().map(|partition| partition.isr_nodes.len()).min().unwrap_or(0))
+    }
+
+    /// Leaders of all partitions. A single node is reached at `bootstrap`, whatever it advertises.
+    ///
+    /// # Errors
+    /// If a partition has no leader.
+    pub fn leaders(&self, bootstrap: &str) -> io::Result<Vec<Leader>> {
+        let (found, nodes) = describe(bootstrap, &self.name)?;
+        if int(found.partitions.len())? != self.partitions {
+            return Err(io::Error::other("the broker does not know all partitions"));
+        }
+        let mut led: BTreeMap<BrokerId, Vec<i32>> = BTreeMap::new();
+        for partition in &found.partitions {
+            led.entry(partition.leader_id).or_default().push(partition.partition_index);
+        }
+        let leader = |(id, mut partitions): (BrokerId, Vec<i32>)| {
+            let node = nodes.iter().find(|node| node.node_id == id);
+            let node = node.ok_or_else(|| io::Error::other("a partition has no leader"))?;
+            let address =
+                if nodes.len() == 1 { bootstrap.to_owned() } else { format!("{}:{}", node.host, node.port) };
+            partitions.sort_unstable();
+            Ok(Leader { address, partitions })
+        };
+        led.into_iter().map(leader).collect()
     }
 
     /// Waits until the broker knows a topic and returns it.
@@ -96,36 +229,34 @@ impl Topic {
     }
 
     fn find_now(bootstrap: &str, topic: &str) -> io::Result<Self> {
-        let request = MetadataRequest::default()
-            .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(name(topic)))]))
-            .with_allow_auto_topic_creation(false);
-        let response = Connection::open(bootstrap)?.call(METADATA_VERSION, &request)?;
-        let found = response.topics.into_iter().next().ok_or_else(|| io::Error::other("no such topic"))?;
-        if found.error_code != 0 {
-            return Err(refused(topic, found.error_code));
-        }
+        let (found, _) = describe(bootstrap, topic)?;
         Ok(Self { name: topic.to_owned(), id: found.topic_id, partitions: int(found.partitions.len())? })
     }
 
-    fn offsets(&self, connection: &mut Connection, timestamp: i64) -> io::Result<Vec<i64>> {
-        let partitions = (0..self.partitions)
-            .map(|index| {
-                ListOffsetsPartition::default().with_partition_index(index).with_timestamp(timestamp)
-            })
-            .collect();
-        let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![
-            ListOffsetsTopic::default().with_name(name(&self.name)).with_partitions(partitions),
-        ]);
-        let response = connection.call(LIST_OFFSETS_VERSION, &request)?;
-        let topic = response.topics.first().ok_or_else(|| io::Error::other("no offsets"))?;
-        let mut offsets = vec![0; topic.partitions.len()];
-        for partition in &topic.partitions {
-            if partition.error_code != 0 {
-                return Err(refused("the offset of a partition", partition.error_code));
+    fn offsets(&self, bootstrap: &str, timestamp: i64) -> io::Result<Vec<i64>> {
+        self.offsets_of(&self.leaders(bootstrap)?, CONSUMER, timestamp)
+    }
+
+    fn offsets_of(&self, nodes: &[Leader], asker: BrokerId, timestamp: i64) -> io::Result<Vec<i64>> {
+        let mut offsets = vec![0; usize::try_from(self.partitions).map_err(io::Error::other)?];
+        for node in nodes {
+            let partitions = node.partitions.iter().map(|index| {
+                ListOffsetsPartition::default().with_partition_index(*index).with_timestamp(timestamp)
+            });
+            let request = ListOffsetsRequest::default().with_replica_id(asker).with_topics(vec![
+                ListOffsetsTopic::default().with_name(name(&self.name)).with_partitions(partitions.collect()),
+            ]);
+            let response = Connection::open(&node.address)?.call(LIST_OFFSETS_VERSION, &request)?;
+            let topic = response.topics.first().ok_or_else(|| io::Error::other("no offsets"))?;
+            for partition in &topic.partitions {
+                if partition.error_code != 0 {
+                    return Err(refused("the offset of a partition", partition.error_code));
+                }
+                let offset =
+                    usize::try_from(partition.partition_index).ok().and_then(|index| offsets.get_mut(index));
+                *offset.ok_or_else(|| io::Error::other("a partition that was not asked for"))? =
+                    partition.offset;
             }
-            let offset =
-                usize::try_from(partition.partition_index).ok().and_then(|index| offsets.get_mut(index));
-            *offset.ok_or_else(|| io::Error::other("a partition that was not asked for"))? = partition.offset;
         }
         Ok(offsets)
     }
@@ -135,8 +266,7 @@ impl Topic {
     /// # Errors
     /// If the broker refuses the request.
     pub fn is_empty(&self, bootstrap: &str) -> io::Result<bool> {
-        let mut connection = Connection::open(bootstrap)?;
-        Ok(self.offsets(&mut connection, EARLIEST)? == self.offsets(&mut connection, LATEST)?)
+        Ok(self.offsets(bootstrap, EARLIEST)? == self.offsets(bootstrap, LATEST)?)
     }
 
     /// Sets one key of the topic's configuration.
@@ -144,16 +274,7 @@ impl Topic {
     /// # Errors
     /// If the broker refuses the request.
     pub fn configure(&self, bootstrap: &str, key: &str, value: &str) -> io::Result<()> {
-        let config = AlterableConfig::default()
-            .with_name(StrBytes::from_string(key.to_owned()))
-            .with_value(Some(StrBytes::from_string(value.to_owned())));
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(TOPIC_RESOURCE)
-            .with_resource_name(name(&self.name).0)
-            .with_configs(vec![config]);
-        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        let response = Connection::open(bootstrap)?.call(ALTER_CONFIGS_VERSION, &request)?;
-        self.check(response.responses.first().map(|altered| altered.error_code))
+        configure(bootstrap, (TOPIC_RESOURCE, &self.name), key, value)
     }
 
     /// Deletes the records of a partition below an offset.
@@ -190,6 +311,45 @@ impl Topic {
     }
 }
 
+fn total(offsets: &[i64]) -> u64 {
+    offsets.iter().map(|offset| u64::try_from(*offset).unwrap_or(0)).sum()
+}
+
+fn same(found: u64, expected: u64) -> io::Result<()> {
+    if found == expected {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("the topic has {found} records, but {expected} were acknowledged")))
+}
+
+fn describe(
+    bootstrap: &str,
+    topic: &str,
+) -> io::Result<(MetadataResponseTopic, Vec<MetadataResponseBroker>)> {
+    let request = MetadataRequest::default()
+        .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(name(topic)))]))
+        .with_allow_auto_topic_creation(false);
+    let response = Connection::open(bootstrap)?.call(METADATA_VERSION, &request)?;
+    let found = response.topics.into_iter().next().ok_or_else(|| io::Error::other("no such topic"))?;
+    accepted(topic, found.error_code)?;
+    Ok((found, response.brokers))
+}
+
+/// Sets one key of the configuration of a resource, given by its type and name.
+pub(crate) fn configure(bootstrap: &str, resource: (i8, &str), key: &str, value: &str) -> io::Result<()> {
+    let config = AlterableConfig::default()
+        .with_name(StrBytes::from_string(key.to_owned()))
+        .with_value(Some(StrBytes::from_string(value.to_owned())));
+    let altered = AlterConfigsResource::default()
+        .with_resource_type(resource.0)
+        .with_resource_name(name(resource.1).0)
+        .with_configs(vec![config]);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![altered]);
+    let response = Connection::open(bootstrap)?.call(ALTER_CONFIGS_VERSION, &request)?;
+    let answer = response.responses.first().ok_or_else(|| io::Error::other("no answer for the resource"))?;
+    accepted(resource.1, answer.error_code)
+}
+
 /// Creates a topic without waiting for its partitions. Returns its id.
 ///
 /// # Errors
@@ -208,11 +368,17 @@ pub fn create(
                 .with_value(Some(StrBytes::from_string((*value).to_owned())))
         })
         .collect();
-    let topic = CreatableTopic::default()
+    request_creation(connection, creatable(topic, partitions).with_configs(configs))
+}
+
+fn creatable(topic: &str, partitions: i32) -> CreatableTopic {
+    CreatableTopic::default()
         .with_name(name(topic))
         .with_num_partitions(partitions)
-        .with_replication_factor(1)
-        .with_configs(configs);
+        .with_replication_factor(-1)
+}
+
+fn request_creation(connection: &mut Connection, topic: CreatableTopic) -> io::Result<Uuid> {
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(60_000);
     let response = connection.call(CREATE_TOPICS_VERSION, &request)?;
     match response.topics.first() {

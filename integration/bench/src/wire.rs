@@ -37,6 +37,11 @@ pub(crate) fn refused(what: &str, code: i16) -> io::Error {
     ))
 }
 
+/// Fails unless an error code is 0.
+pub(crate) fn accepted(what: &str, code: i16) -> io::Result<()> {
+    if code == 0 { Ok(()) } else { Err(refused(what, code)) }
+}
+
 fn begin((key, version): (i16, i16)) -> Vec<u8> {
     let mut frame = vec![0; 4];
     frame.extend_from_slice(&key.to_be_bytes());
@@ -368,6 +373,8 @@ pub struct Fetcher {
     offsets: Vec<i64>,
     /// Partitions whose offset has changed since the last request.
     moved: Vec<bool>,
+    /// Partitions that it reads.
+    wanted: Vec<bool>,
     session_id: i32,
     session_epoch: i32,
     frame: Vec<u8>,
@@ -378,7 +385,25 @@ impl Fetcher {
     #[must_use]
     pub fn new(topic: &Topic, shape: FetchShape, offsets: Vec<i64>) -> Self {
         let moved = vec![true; offsets.len()];
-        Self { topic: topic.id, shape, offsets, moved, session_id: 0, session_epoch: 0, frame: Vec::new() }
+        let wanted = moved.clone();
+        Self {
+            topic: topic.id,
+            shape,
+            offsets,
+            moved,
+            wanted,
+            session_id: 0,
+            session_epoch: 0,
+            frame: Vec::new(),
+        }
+    }
+
+    /// Reads only these partitions. Call it before the first request.
+    #[must_use]
+    pub fn only(mut self, partitions: &[i32]) -> Self {
+        self.wanted = (0..).take(self.offsets.len()).map(|index| partitions.contains(&index)).collect();
+        self.moved.clone_from(&self.wanted);
+        self
     }
 
     /// Encodes the next request. Within a session it has only partitions whose offset has changed.
@@ -434,7 +459,7 @@ impl Fetcher {
         self.session_id = reader.i32()?;
         self.session_epoch = if self.session_id == 0 { 0 } else { self.session_epoch % i32::MAX + 1 };
         if self.session_id == 0 {
-            self.moved.fill(true);
+            self.moved.clone_from(&self.wanted);
         }
         for _ in 0..reader.compact()? {
             reader.bytes(16)?;
@@ -597,6 +622,15 @@ mod tests {
         );
         let (_, empty) = body::<FetchRequest>(fetcher.request(3).expect("a request"), FETCH.1);
         assert!(empty.topics.is_empty());
+    }
+
+    #[test]
+    fn a_fetcher_asks_a_leader_for_its_partitions_only() {
+        let topic = Topic { name: "t".to_owned(), id: Uuid::from_u128(8), partitions: 3 };
+        let mut fetcher = Fetcher::new(&topic, FetchShape::default(), vec![5, 6, 7]).only(&[0, 2]);
+        let (_, first) = body::<FetchRequest>(fetcher.request(1).expect("a request"), FETCH.1);
+        let asked = first.topics[0].partitions.iter().map(|one| (one.partition, one.fetch_offset));
+        assert_eq!(asked.collect::<Vec<_>>(), [(0, 5), (2, 7)]);
     }
 
     #[test]

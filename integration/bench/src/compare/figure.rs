@@ -4,154 +4,159 @@ use std::collections::BTreeMap;
 
 use crate::load::Shown;
 
-/// Figure measured by a workload.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Figure {
+macro_rules! figures {
+    ($($(#[$doc:meta])* $figure:ident $name:literal $unit:literal;)*) => {
+        /// Figure measured by a workload.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Figure {
+            $($(#[$doc])* $figure),*
+        }
+
+        /// Each figure with its name and unit, in the order of the enum.
+        const ROWS: &[(Figure, &str, &str)] = &[$((Figure::$figure, $name, $unit)),*];
+    };
+}
+
+figures! {
     /// Broker CPU per 10⁹ bytes of values.
-    CpuPerGb,
+    CpuPerGb "broker CPU" "s/GB";
     /// Broker CPU per 10⁹ bytes, for reading only.
-    ReadCpuPerGb,
+    ReadCpuPerGb "consume-only CPU" "s/GB";
     /// Broker CPU per 10⁹ bytes of values, including the shutdown by SIGTERM.
-    CpuPerGbThroughStop,
+    CpuPerGbThroughStop "broker CPU through SIGTERM" "s/GB";
     /// Broker CPU per request.
-    CpuPerRequest,
+    CpuPerRequest "broker CPU" "µs/request";
     /// Broker CPU per record.
-    CpuPerRecord,
+    CpuPerRecord "broker CPU" "µs/record";
     /// Broker CPU per heartbeat of a group's member.
-    CpuPerHeartbeat,
+    CpuPerHeartbeat "broker CPU" "µs/heartbeat";
     /// Broker CPU per commit of an offset.
-    CpuPerCommit,
+    CpuPerCommit "broker CPU" "µs/commit";
+    /// Broker CPU per transaction.
+    CpuPerTransaction "broker CPU" "µs/transaction";
     /// Throughput of values.
-    MbPerS,
+    MbPerS "throughput" "MB/s";
     /// Throughput of records.
-    RecordsPerS,
+    RecordsPerS "records" "1/s";
     /// Throughput of requests.
-    RequestsPerS,
+    RequestsPerS "requests" "1/s";
+    /// Throughput of committed transactions.
+    TransactionsPerS "transactions" "1/s";
+    /// Time from the first request of a transaction until it is committed, 99th percentile.
+    TransactionP99 "transaction p99" "ms";
+    /// Time until an empty replica is in the ISR of all partitions.
+    CatchUp "replica in sync" "s";
     /// Time from request to acknowledgement, median.
-    AckP50,
+    AckP50 "ack p50" "ms";
     /// Time from request to acknowledgement, 99th percentile.
-    AckP99,
+    AckP99 "ack p99" "ms";
     /// Time from request to acknowledgement, 99.9th percentile.
-    AckP999,
+    AckP999 "ack p99.9" "ms";
     /// Time from request to acknowledgement during a flood of failing logins, 99th percentile.
-    FloodedAckP99,
+    FloodedAckP99 "ack p99 in the flood" "ms";
     /// That time divided by the one without the flood.
-    FloodFactor,
+    FloodFactor "rise of p99" "×";
     /// Rate of refused logins.
-    FailedLoginsPerS,
+    FailedLoginsPerS "failed logins" "1/s";
     /// Time of a successful login from the address of the flood, median.
-    Login,
+    Login "login in the flood" "ms";
     /// Time from when a record is due until a consumer has it, median.
-    EndToEndP50,
+    EndToEndP50 "end-to-end p50" "ms";
     /// Time from when a record is due until a consumer has it, 99th percentile.
-    EndToEndP99,
+    EndToEndP99 "end-to-end p99" "ms";
     /// Time from when a record is due until a consumer has it, 99.9th percentile.
-    EndToEndP999,
+    EndToEndP999 "end-to-end p99.9" "ms";
     /// Time from the start of the process to the first Metadata response.
-    SpawnToMetadata,
+    SpawnToMetadata "startup to Metadata" "ms";
     /// Time from the start of the process until a record is produced and consumed.
-    SpawnToRecord,
+    SpawnToRecord "startup to first record" "ms";
     /// Broker CPU from the start of the process until a record is produced and consumed.
-    StartCpu,
+    StartCpu "startup CPU" "s";
     /// Time until partitions are created and have leaders.
-    Create,
+    Create "create" "s";
     /// Time of a request for the metadata of all topics.
-    Metadata,
+    Metadata "Metadata for all topics" "ms";
     /// Time until all members of a group have their assignment.
-    Join,
+    Join "group stable" "s";
     /// Time from the start of all processes of a cluster until every broker sees all others.
-    AllIn,
+    AllIn "all nodes joined" "s";
     /// CPU per second without requests.
-    IdleCpu,
+    IdleCpu "idle CPU" "ms/s";
     /// CPU of a whole cluster per new topic.
-    CpuPerTopic,
+    CpuPerTopic "CPU" "ms/topic";
     /// Time until a node of a cluster is restarted and back.
-    Restart,
+    Restart "node restart" "s";
     /// CPU of the whole cluster meanwhile.
-    RestartCpu,
+    RestartCpu "restart CPU" "s";
     /// Memory per connection.
-    PerConnection,
+    PerConnection "memory per connection" "KB";
     /// Resident memory.
-    Resident,
+    Resident "RSS" "MB";
     /// Peak resident memory.
-    Peak,
+    Peak "peak RSS" "MB";
+    /// Peak size of the data directory.
+    PeakDisk "peak disk use" "GB";
     /// Bytes written to disk per byte of batches.
-    WrittenPerByte,
+    WrittenPerByte "write amplification" "B/B";
     /// Bytes written to disk per byte of batches, including the shutdown by SIGTERM.
-    WrittenThroughStop,
+    WrittenThroughStop "write amplification including shutdown" "B/B";
     /// CPU used by the client.
-    ClientCores,
+    ClientCores "client" "cores";
     /// CPU used by all other processes.
-    OtherCores,
+    OtherCores "others" "cores";
     /// CPU used by all other processes per 10⁹ bytes of values, until all data are on disk. On an idle machine this is the
     /// kernel's writeback.
-    OtherCpuPerGb,
+    OtherCpuPerGb "others through sync" "s/GB";
     /// Delay of the load generator's own wake-ups.
-    LagP99,
+    LagP99 "generator lag p99" "ms";
+    /// CPU used by other programs, and steal time.
+    ForeignCores "other programs and steal time" "cores";
+    /// Number of times that the round was repeated because of that load.
+    Repeats "repeats" "rounds";
 }
 
 impl Figure {
     /// Name in tables.
     #[must_use]
     pub fn name(self) -> &'static str {
-        self.row().0
+        ROWS[self as usize].1
     }
 
     /// Unit.
     #[must_use]
     pub fn unit(self) -> &'static str {
-        self.row().1
+        ROWS[self as usize].2
     }
 
-    fn row(self) -> (&'static str, &'static str) {
-        match self {
-            Self::CpuPerGb => ("broker CPU", "s/GB"),
-            Self::ReadCpuPerGb => ("consume-only CPU", "s/GB"),
-            Self::CpuPerGbThroughStop => ("broker CPU through SIGTERM", "s/GB"),
-            Self::CpuPerRequest => ("broker CPU", "µs/request"),
-            Self::CpuPerRecord => ("broker CPU", "µs/record"),
-            Self::CpuPerHeartbeat => ("broker CPU", "µs/heartbeat"),
-            Self::CpuPerCommit => ("broker CPU", "µs/commit"),
-            Self::MbPerS => ("throughput", "MB/s"),
-            Self::RecordsPerS => ("records", "1/s"),
-            Self::RequestsPerS => ("requests", "1/s"),
-            Self::AckP50 => ("ack p50", "ms"),
-            Self::AckP99 => ("ack p99", "ms"),
-            Self::AckP999 => ("ack p99.9", "ms"),
-            Self::FloodedAckP99 => ("ack p99 in the flood", "ms"),
-            Self::FloodFactor => ("rise of p99", "×"),
-            Self::FailedLoginsPerS => ("failed logins", "1/s"),
-            Self::Login => ("login in the flood", "ms"),
-            Self::EndToEndP50 => ("end-to-end p50", "ms"),
-            Self::EndToEndP99 => ("end-to-end p99", "ms"),
-            Self::EndToEndP999 => ("end-to-end p99.9", "ms"),
-            Self::SpawnToMetadata => ("startup to Metadata", "ms"),
-            Self::SpawnToRecord => ("startup to first record", "ms"),
-            Self::StartCpu => ("startup CPU", "s"),
-            Self::Create => ("create", "s"),
-            Self::Metadata => ("Metadata for all topics", "ms"),
-            Self::Join => ("group stable", "s"),
-            Self::AllIn => ("all nodes joined", "s"),
-            Self::IdleCpu => ("idle CPU", "ms/s"),
-            Self::CpuPerTopic => ("CPU", "ms/topic"),
-            Self::Restart => ("node restart", "s"),
-            Self::RestartCpu => ("restart CPU", "s"),
-            Self::PerConnection => ("memory per connection", "KB"),
-            Self::Resident => ("RSS", "MB"),
-            Self::Peak => ("peak RSS", "MB"),
-            Self::WrittenPerByte => ("write amplification", "B/B"),
-            Self::WrittenThroughStop => ("write amplification including shutdown", "B/B"),
-            Self::ClientCores => ("client", "cores"),
-            Self::OtherCores => ("others", "cores"),
-            Self::OtherCpuPerGb => ("others through sync", "s/GB"),
-            Self::LagP99 => ("generator lag p99", "ms"),
+    /// The figure with this name and unit.
+    #[must_use]
+    pub fn named(name: &str, unit: &str) -> Option<Self> {
+        ROWS.iter().find(|row| (row.1, row.2) == (name, unit)).map(|row| row.0)
+    }
+
+    /// Converts `klamm / peer` to the factor by which klamm is better; `None` if neither direction is better.
+    #[must_use]
+    pub fn advantage(self, ratio: f64) -> Option<f64> {
+        if self.is_circumstance() || self == Self::FailedLoginsPerS {
+            return None;
         }
+        let is_rate =
+            matches!(self, Self::MbPerS | Self::RecordsPerS | Self::RequestsPerS | Self::TransactionsPerS);
+        Some(if is_rate { ratio } else { 1.0 / ratio })
     }
 
     /// True for figures that describe the measurement, not a broker. They have no ratio.
     #[must_use]
     pub fn is_circumstance(self) -> bool {
-        matches!(self, Self::ClientCores | Self::OtherCores | Self::OtherCpuPerGb | Self::LagP99)
+        matches!(
+            self,
+            Self::ClientCores
+                | Self::OtherCores
+                | Self::OtherCpuPerGb
+                | Self::LagP99
+                | Self::ForeignCores
+                | Self::Repeats
+        )
     }
 }
 
@@ -184,4 +189,16 @@ pub fn sample(shown: &Shown) -> Sample {
         sample.insert(Figure::LagP99, lag.p99);
     }
     sample
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_and_unit_identify_a_figure() {
+        for (figure, ..) in ROWS {
+            assert_eq!(Figure::named(figure.name(), figure.unit()), Some(*figure));
+        }
+    }
 }

@@ -94,7 +94,7 @@ mod tests {
         let sample = |value| [(figure, value)].into();
         Outcome {
             workload: WORKLOADS.iter().find(|workload| workload.name == name).expect("it is there"),
-            rounds: vec![[Some(sample(ours)), theirs.map(sample)]],
+            rounds: vec![[Some(sample(ours)), theirs.map(sample), None]],
             errors: Vec::new(),
             took: Duration::ZERO,
         }

@@ -35,7 +35,7 @@ fn idle(server: &mut Server, connections: usize) -> io::Result<Sample> {
     let broker = server.broker()?;
     one_record(&broker, None)?;
     thread::sleep(IDLE);
-    let before = process::memory(broker.pid).resident;
+    let before = process::memory(broker.pid()).resident;
     let request = ApiVersionsRequest::default()
         .with_client_software_name(StrBytes::from_static_str("bench"))
         .with_client_software_version(StrBytes::from_static_str("1"));
@@ -46,20 +46,21 @@ fn idle(server: &mut Server, connections: usize) -> io::Result<Sample> {
         open.push(connection);
     }
     thread::sleep(Duration::from_secs(1));
-    let after = process::memory(broker.pid).resident;
-    let meter = Meter::start(broker.pid)?;
+    let after = process::memory(broker.pid()).resident;
+    let meter = Meter::start(&broker.pids)?;
     thread::sleep(IDLE);
     let used = meter.read()?;
     drop(open);
-    Ok(Sample::from([
+    let mut sample = Sample::from([
         (Figure::IdleCpu, used.broker_cpu_s * 1_000.0 / used.seconds),
-        (
-            Figure::PerConnection,
-            approximate(after.saturating_sub(before)) / approximate(connections as u64) / 1e3,
-        ),
         (Figure::Resident, approximate(after) / 1e6),
         (Figure::OtherCores, used.other_cores),
-    ]))
+    ]);
+    if connections > 0 {
+        let bytes = approximate(after.saturating_sub(before)) / approximate(connections as u64);
+        sample.insert(Figure::PerConnection, bytes / 1e3);
+    }
+    Ok(sample)
 }
 
 /// Writes a topic per round, restarts the broker, and warms it up by reading one more topic.
@@ -122,12 +123,13 @@ fn produce_and_stop(server: &mut Server, bytes: u64) -> io::Result<Sample> {
     server.start()?;
     let broker = server.broker()?;
     let topic = Topic::create(&broker.bootstrap, "all", 12, &[])?;
-    let before = process::usage(broker.pid)?;
-    let meter = Meter::start(broker.pid)?;
+    let before = process::usage(broker.pid())?;
+    let meter = Meter::start(&broker.pids)?;
     let producers = Produce::USUAL.prepare(&broker.bootstrap, &topic)?;
     let start = Instant::now();
     let shown = produce::run(producers, &limit(bytes))?.shown(start.elapsed());
     let used = meter.read()?;
+    topic.verify(&broker.bootstrap, shown.records)?;
     let life = server.stop()?;
     let gigabytes = approximate(shown.value_bytes.max(1)) / 1e9;
     Ok(Sample::from([
@@ -169,7 +171,7 @@ fn many_partitions(broker: &Broker, partitions: i32) -> io::Result<Vec<Topic>> {
         left -= count;
     }
     for topic in &topics {
-        topic.wait(&mut connection)?;
+        topic.wait(&broker.bootstrap)?;
     }
     Ok(topics)
 }
@@ -180,8 +182,8 @@ fn started(server: &mut Server, topic: Option<&str>) -> io::Result<Sample> {
     let broker = server.broker()?;
     one_record(&broker, topic)?;
     let to_record = server.since_spawn();
-    let used = process::usage(broker.pid)?;
-    let memory = process::memory(broker.pid);
+    let used = process::usage(broker.pid())?;
+    let memory = process::memory(broker.pid());
     Ok(Sample::from([
         (Figure::SpawnToMetadata, to_metadata.as_secs_f64() * 1e3),
         (Figure::SpawnToRecord, to_record.as_secs_f64() * 1e3),
@@ -196,8 +198,7 @@ fn one_record(broker: &Broker, topic: Option<&str>) -> io::Result<()> {
         Some(name) => Topic::find(&broker.bootstrap, name)?,
         None => Topic::create(&broker.bootstrap, "first", 1, &[])?,
     };
-    let mut connection = Connection::open(&broker.bootstrap)?;
-    let end = topic.wait(&mut connection)?.first().copied().unwrap_or(0);
+    let end = topic.wait(&broker.bootstrap)?.first().copied().unwrap_or(0);
     let batch = Values::new(0, 100).batch(1, Compression::None, now_ms())?;
     let mut frame = ProduceFrame::new(topic.id, -1, &[(0, batch)])?;
     let mut stream = Stream::open(&broker.bootstrap)?;
@@ -226,7 +227,7 @@ fn partitions(server: &mut Server, count: i32) -> io::Result<Sample> {
         metadata(&broker.bootstrap)?;
         times.push(start.elapsed().as_secs_f64() * 1e3);
     }
-    let resident = process::memory(broker.pid).resident;
+    let resident = process::memory(broker.pid()).resident;
     server.stop()?;
     let metadata_ms = Spread::of(&times).map_or(0.0, |spread| spread.median);
     let mut sample = started(server, Some(FIRST_OF_MANY))?;

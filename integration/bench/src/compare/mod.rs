@@ -1,13 +1,18 @@
 //! Runs both brokers under the same loads in turn, and writes a report.
 
 mod cluster;
+mod disturbance;
 pub mod figure;
 pub mod floor;
 mod growth;
+pub mod journal;
 mod life;
 mod logins;
+mod overview;
+pub mod replicated;
 pub mod report;
 pub mod run;
+pub mod sustained;
 mod warm;
 pub mod workloads;
 
@@ -16,18 +21,20 @@ use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Instant;
 
 use clap::Args;
 
 use crate::server::{Registry, Setup};
 use floor::Floors;
+use journal::Journal;
 use report::{Circumstances, Report};
-use run::{Runner, Scale, check_open_files};
+use run::{DISK_SPEED, DROPPED_BY, Runner, Scale, check_open_files};
 use workloads::{WORKLOADS, Workload};
 
 /// Environment variable with the path of klamm's binary. [`integration`] starts the nodes of clusters from there.
 const BINARY: &str = "KLAMM_BIN";
+/// Environment variable with the directory in which it puts their data.
+const TEMPORARY: &str = "TMPDIR";
 
 /// Options of the comparison.
 #[derive(Debug, Args)]
@@ -47,7 +54,7 @@ pub struct Options {
     /// Only these workloads. A prefix selects all names that start with it
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     only: Vec<String>,
-    /// Fewer workloads, bytes and rounds, which takes about five minutes
+    /// Fewer workloads, bytes and rounds, so that each load takes seconds
     #[arg(long)]
     quick: bool,
     /// Include workloads that take Apache Kafka minutes
@@ -56,27 +63,62 @@ pub struct Options {
     /// Number of rounds
     #[arg(long, value_name = "COUNT")]
     rounds: Option<usize>,
+    /// Maximum number of repeats of a round that other load has disturbed [default: 2; 0 with --quick]
+    #[arg(long, value_name = "COUNT")]
+    repeats: Option<u32>,
+    /// Keep the rounds in rounds.tsv of --scratch, and run the missing ones. Binary and sizes must be the same
+    #[arg(long)]
+    resume: bool,
+    /// Measure only klamm, without warm-up cycles and baseline
+    #[arg(long)]
+    klamm_only: bool,
+    /// Shell command that profiles each load on a running klamm, such as "perf record -g -o perf.data -p". It gets the
+    /// process ids of the nodes, separated by commas, as its last argument, and SIGINT after the load
+    #[arg(long, requires = "klamm_only", value_name = "COMMAND")]
+    profiler: Option<String>,
 }
 
 impl Options {
-    /// Starts this program anew if the environment names another binary than the options, so that all parts measure the same.
+    /// Starts this program anew if the environment names another binary or disk than the options, so that all parts
+    /// measure the same.
     ///
     /// # Errors
     /// If there is no such binary.
-    pub fn share_binary(&self) -> io::Result<()> {
+    pub fn share_environment(&self) -> io::Result<()> {
         let binary = self.klamm.canonicalize().map_err(|error| {
             io::Error::new(error.kind(), format!("no binary {}: {error}", self.klamm.display()))
         })?;
-        if std::env::var_os(BINARY).is_some_and(|shared| shared == binary) {
+        fs::create_dir_all(&self.scratch)?;
+        let wanted = [(BINARY, binary), (TEMPORARY, self.scratch.canonicalize()?)];
+        if wanted.iter().all(|(name, path)| std::env::var_os(name).is_some_and(|shared| shared == *path)) {
             return Ok(());
         }
         let arguments = std::env::args_os().skip(1);
-        Err(Command::new(std::env::current_exe()?).args(arguments).env(BINARY, binary).exec())
+        Err(Command::new(std::env::current_exe()?).args(arguments).envs(wanted).exec())
     }
 
     fn scale(&self) -> Scale {
-        let (rounds, size) = if self.quick { (2, 0.4) } else { (3, 1.0) };
-        Scale { rounds: self.rounds.unwrap_or(rounds).max(1), size, full: self.full }
+        let (rounds, size, long, warm_up_cycles, repeats) =
+            if self.quick { (2, 0.4, 0.02, 2, 0) } else { (3, 1.0, 1.0, 8, 2) };
+        Scale {
+            rounds: self.rounds.unwrap_or(rounds).max(1),
+            size,
+            long,
+            warm_up_cycles,
+            repeats: self.repeats.unwrap_or(repeats),
+            klamm_only: self.klamm_only,
+            full: self.full,
+        }
+    }
+
+    fn journal(&self) -> io::Result<Journal> {
+        let binary = fs::read(&self.klamm)?;
+        let flags = [(self.quick, " --quick"), (self.full, " --full"), (self.klamm_only, " --klamm-only")];
+        let flags: String = flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| *flag).collect();
+        let identity =
+            format!("klamm of {} bytes with CRC32C {:08x}{flags}", binary.len(), crc32c::crc32c(&binary));
+        let path = self.scratch.join("rounds.tsv");
+        if self.resume { Journal::resume(&path, &identity) } else { Journal::create(&path, &identity) }
     }
 
     fn selected(&self) -> io::Result<Vec<&'static Workload>> {
@@ -104,6 +146,7 @@ impl Options {
 pub fn compare(options: &Options, registry: &Registry) -> io::Result<String> {
     let selected = options.selected()?;
     fs::create_dir_all(&options.scratch)?;
+    let journal = options.journal()?;
     let setup = Setup {
         klamm: options.klamm.canonicalize()?,
         peer: options.root.join("integration/peer").canonicalize()?,
@@ -111,12 +154,14 @@ pub fn compare(options: &Options, registry: &Registry) -> io::Result<String> {
         registry: registry.clone(),
     };
     let mut circumstances = Circumstances::at_start(&setup, &options.root);
-    eprintln!("baseline");
-    let allowed = selected.iter().filter(|workload| check_open_files(workload).is_ok());
+    if options.klamm_only {
+        circumstances = circumstances.without_kafka();
+    }
+    let allowed =
+        selected.iter().filter(|workload| !options.klamm_only && check_open_files(workload).is_ok());
     let floors = Floors::measure(allowed.filter_map(|workload| workload.floor()), &setup.scratch)?;
     eprint!("{floors}");
-    let mut runner = Runner::new(setup, options.scale());
-    let start = Instant::now();
+    let mut runner = Runner::new(setup, options.scale(), journal, options.profiler.clone());
     let mut outcomes = Vec::new();
     for (at, workload) in selected.iter().enumerate() {
         eprintln!("[{}/{}] {}: {}", at + 1, selected.len(), workload.name, workload.what);
@@ -124,7 +169,12 @@ pub fn compare(options: &Options, registry: &Registry) -> io::Result<String> {
         eprint!("{}", report::progress(&outcome));
         outcomes.push(outcome);
     }
-    circumstances.at_end(start.elapsed(), runner.notes);
+    let mut notes = std::mem::take(&mut runner.notes);
+    for name in [DROPPED_BY, DISK_SPEED] {
+        notes.extend(runner.journal.fact(name).map(|value| (name, value.to_owned())));
+    }
+    notes.extend(options.resume.then(|| ("resumed", "yes, with the same binary".to_owned())));
+    circumstances.at_end(runner.took(), notes);
     let report = Report { outcomes: &outcomes, circumstances: &circumstances, floors: &floors };
     report.write(&options.report, &options.scratch)?;
     Ok(report.text() + &report.figures())

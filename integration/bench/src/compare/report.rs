@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use super::figure::Figure;
 use super::floor::Floors;
-use super::growth;
 use super::run::Outcome;
 use super::workloads::{Bound, Goal, PEAK_GOAL_MB, Section};
+use super::{disturbance, growth, overview};
 use crate::server::{Kind, Setup};
 use crate::stats::{Spread, ratios};
 
@@ -125,21 +125,27 @@ fn is_detail(name: &str) -> bool {
 pub(super) struct Compared {
     pub(super) ours: Option<Spread>,
     pub(super) theirs: Option<Spread>,
-    ratio: Option<Spread>,
+    pub(super) ratio: Option<Spread>,
 }
 
 impl Compared {
+    /// klamm and Apache Kafka.
     pub(super) fn of(outcome: &Outcome, figure: Figure) -> Self {
+        Self::with(Kind::Kafka, outcome, figure)
+    }
+
+    pub(super) fn with(peer: Kind, outcome: &Outcome, figure: Figure) -> Self {
+        let peer = peer as usize;
         let value = |sample: &Option<super::figure::Sample>| {
             sample.as_ref().and_then(|sample| sample.get(&figure).copied())
         };
         let all = |at: usize| outcome.rounds.iter().filter_map(|round| value(&round[at])).collect::<Vec<_>>();
         // Ratios compare the same round of both brokers.
-        let pairs = outcome.rounds.iter().filter_map(|[ours, theirs]| Some((value(ours)?, value(theirs)?)));
+        let pairs = outcome.rounds.iter().filter_map(|round| Some((value(&round[0])?, value(&round[peer])?)));
         let (ours, theirs): (Vec<_>, Vec<_>) = pairs.unzip();
         Self {
             ours: Spread::of(&all(0)),
-            theirs: Spread::of(&all(1)),
+            theirs: Spread::of(&all(peer)),
             ratio: Spread::of(&ratios(&ours, &theirs)),
         }
     }
@@ -175,7 +181,7 @@ pub(super) fn range(spread: Option<Spread>) -> String {
 }
 
 /// `klamm / Kafka = ratio`, medians.
-fn cell(compared: &Compared, figure: Figure) -> String {
+pub(super) fn cell(compared: &Compared, figure: Figure) -> String {
     if compared.is_empty() {
         return String::new();
     }
@@ -242,8 +248,10 @@ impl Report<'_> {
         let mut text = self.circumstances.list();
         let rounds = self.outcomes.iter().map(|outcome| outcome.rounds.len()).max().unwrap_or_default();
         let _ = writeln!(text, "- measured rounds per workload: at most {rounds}");
+        text.push_str(&disturbance::summary(self.outcomes));
         let [ours, theirs] = self.highest_peaks().map(|peak| peak.map_or_else(|| "–".to_owned(), number));
         let _ = writeln!(text, "- peak RSS over all workloads: klamm {ours} MB, Apache Kafka {theirs} MB\n");
+        text.push_str(&overview::behind(self.outcomes));
         if !self.floors.is_empty() {
             let _ = writeln!(text, "{}", Floors::METHOD);
         }
@@ -251,7 +259,7 @@ impl Report<'_> {
         for section in Section::ALL {
             self.section(section, &mut text);
         }
-        text
+        text + &overview::kfake(self.outcomes)
     }
 
     /// Goals and the spread of all figures, for a file beside the report.
@@ -328,7 +336,7 @@ impl Report<'_> {
         let outcomes: Vec<_> =
             self.outcomes.iter().filter(|outcome| outcome.workload.section == section).collect();
         let columns = self.columns(section, &outcomes);
-        if columns.is_empty() {
+        if outcomes.is_empty() {
             return;
         }
         let _ = write!(text, "## {}\n\n| workload |", section.title());
@@ -375,33 +383,24 @@ impl Report<'_> {
         }
     }
 
-    /// Writes the report, in which text written by hand is kept. Writes `figures.md` and `rounds.tsv`, a table of all
-    /// rounds for other programs, into `directory`.
+    /// Writes the report, in which text written by hand is kept, and its chart, with the extension `svg`. Writes
+    /// `figures.md` into `directory`.
     ///
     /// # Errors
     /// If a file cannot be written.
     pub fn write(&self, report: &Path, directory: &Path) -> io::Result<()> {
         let old = fs::read_to_string(report).unwrap_or_default();
-        fs::write(report, document(&self.text(), &old))?;
-        fs::write(directory.join("figures.md"), self.figures())?;
-        let mut table = String::from("workload\tround\tbroker\tfigure\tunit\tvalue\n");
-        for outcome in self.outcomes {
-            for (round, samples) in outcome.rounds.iter().enumerate() {
-                for (kind, sample) in Kind::BOTH.iter().zip(samples) {
-                    for (figure, value) in sample.iter().flatten() {
-                        let _ = writeln!(
-                            table,
-                            "{}\t{round}\t{}\t{}\t{}\t{value}",
-                            outcome.workload.name,
-                            kind.name(),
-                            figure.name(),
-                            figure.unit()
-                        );
-                    }
-                }
-            }
+        let mut text = self.text();
+        if let Some(chart) = overview::chart(self.outcomes) {
+            let path = report.with_extension("svg");
+            fs::write(&path, chart)?;
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            text = format!(
+                "## Results\n\n![Factor by which klamm or Apache Kafka is better, per workload]({name})\n\n{text}"
+            );
         }
-        fs::write(directory.join("rounds.tsv"), table)
+        fs::write(report, document(&text, &old))?;
+        fs::write(directory.join("figures.md"), self.figures())
     }
 }
 
@@ -431,7 +430,7 @@ mod tests {
         let sample = |value: Option<f64>| value.map(|value| [(Figure::CpuPerGb, value)].into());
         Outcome {
             workload: WORKLOADS.iter().find(|workload| workload.name == "produce-12").expect("it is there"),
-            rounds: pairs.iter().map(|(ours, theirs)| [sample(*ours), sample(*theirs)]).collect(),
+            rounds: pairs.iter().map(|(ours, theirs)| [sample(*ours), sample(*theirs), None]).collect(),
             errors: vec!["klamm: no answer".to_owned()],
             took: Duration::ZERO,
         }

@@ -1,19 +1,31 @@
-//! Runs workloads on both brokers in turn.
+//! Runs workloads on the brokers in turn.
 
 use std::io;
+use std::path::Path;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use super::figure::{Sample, sample};
-use super::workloads::{Life, Load, Work, Workload};
-use super::{cluster, life, warm};
+use super::journal::Journal;
+use super::replicated::{self, Nodes};
+use super::workloads::{Life, Work, Workload};
+use super::{cluster, disturbance, life, sustained, warm};
 use crate::load::consume::drain;
 use crate::load::produce::Produce;
-use crate::load::{Limit, approximate};
+use crate::load::{Broker, Limit, approximate};
 use crate::process::open_files_max;
 use crate::server::{Kind, Server, Setup, drop_page_cache, settle};
+use crate::storage::watch::allocated;
 
 /// Time limit for a load, after which it fails.
 pub(super) const LOAD_SECONDS: f64 = 60.0;
+/// Size of a broker's directory without records, and time limit for it to shrink to that after a workload.
+const EMPTY_BYTES: u64 = 1 << 30;
+const SHRINK_PATIENCE: Duration = Duration::from_secs(60);
+/// Names of the journal's facts.
+pub(super) const DISK_SPEED: &str = "sequential writes to the disk, MB/s";
+pub(super) const DROPPED_BY: &str = "page cache dropped by";
+pub(super) const SECONDS_SO_FAR: &str = "seconds";
 
 /// Size of a run.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +34,14 @@ pub struct Scale {
     pub rounds: usize,
     /// Factor for the sizes and times in the table of workloads.
     pub size: f64,
+    /// Factor for those of gigabytes and minutes.
+    pub long: f64,
+    /// Maximum number of warm-up cycles. The warm-up ends earlier if the CPU time per cycle no longer falls.
+    pub warm_up_cycles: usize,
+    /// Maximum number of repeats of a disturbed round.
+    pub repeats: u32,
+    /// Leaves out Apache Kafka and kfake.
+    pub klamm_only: bool,
     /// Includes workloads that take Apache Kafka minutes.
     pub full: bool,
 }
@@ -40,31 +60,88 @@ impl Scale {
         self.of(megabytes * 1_000_000)
     }
 
+    pub(super) fn long_bytes(self, megabytes: u64) -> u64 {
+        Self { size: self.long, ..self }.bytes(megabytes)
+    }
+
     /// Smaller size for the warm-up.
-    fn warm_up(self) -> Self {
-        Self { size: self.size * 0.25, ..self }
+    pub(super) fn warm_up(self) -> Self {
+        Self { size: self.size * 0.25, long: self.long * 0.1, ..self }
     }
 }
+
+/// Figures of one round in the order of [`Kind::ALL`]; `None` for a broker that has failed or does not take part.
+pub type Round = [Option<Sample>; 3];
 
 /// Outcome of a workload.
 #[derive(Debug)]
 pub struct Outcome {
     /// Workload.
     pub workload: &'static Workload,
-    /// Figures of klamm and of Apache Kafka by round; `None` after a failure.
-    pub rounds: Vec<[Option<Sample>; 2]>,
+    /// Figures by round.
+    pub rounds: Vec<Round>,
     /// Errors.
     pub errors: Vec<String>,
     /// Duration.
     pub took: Duration,
 }
 
-/// Runs workloads, and keeps both warmed-up brokers running between them.
+/// Broker that keeps running between workloads of the same type.
+#[derive(Debug)]
+enum Warm {
+    Node(Server),
+    Cluster(Nodes),
+}
+
+impl Warm {
+    fn start(kind: Kind, work: Work, setup: &Setup) -> io::Result<Self> {
+        let mut server = match work {
+            Work::Replicated(_) => return Nodes::start(kind, &setup.registry).map(Self::Cluster),
+            Work::Sustained(_) => Server::new(kind, setup)?.with_properties(&sustained::PROPERTIES),
+            Work::Load(_) if kind != Kind::Kfake => Server::new(kind, setup)?.with_secured_listener()?,
+            Work::Load(_) | Work::Life(_) | Work::Cluster { .. } => Server::new(kind, setup)?,
+        };
+        server.start()?;
+        Ok(Self::Node(server))
+    }
+
+    fn broker(&self) -> io::Result<Broker> {
+        match self {
+            Self::Node(server) => server.broker(),
+            Self::Cluster(nodes) => nodes.broker(),
+        }
+    }
+
+    fn directory(&self) -> &Path {
+        match self {
+            Self::Node(server) => server.directory(),
+            Self::Cluster(nodes) => nodes.cluster.scratch(),
+        }
+    }
+
+    /// Waits until the space of deleted topics is free, so that the next turn has the disk to itself.
+    fn shrink(&self) {
+        let start = Instant::now();
+        while allocated(self.directory()) > EMPTY_BYTES && start.elapsed() < SHRINK_PATIENCE {
+            thread::sleep(Duration::from_millis(200));
+        }
+    }
+}
+
+/// Runs workloads, and keeps the warmed-up brokers running between them.
 #[derive(Debug)]
 pub struct Runner {
     setup: Setup,
     scale: Scale,
-    pair: [Option<Server>; 2],
+    /// Profiler for klamm's turns on warmed-up brokers.
+    profiler: Option<String>,
+    warm: [Option<Warm>; 3],
+    /// Type of the work that the warmed-up brokers are for.
+    warm_for: Option<std::mem::Discriminant<Work>>,
+    /// Finished rounds.
+    pub journal: Journal,
+    /// Start of this process's part of the run, and duration of the earlier parts.
+    began: (Instant, Duration),
     /// Notes for the report.
     pub notes: Vec<(&'static str, String)>,
     topics: u32,
@@ -73,149 +150,182 @@ pub struct Runner {
 impl Runner {
     /// Creates a runner without starting a broker.
     #[must_use]
-    pub fn new(setup: Setup, scale: Scale) -> Self {
-        Self { setup, scale, pair: [None, None], notes: Vec::new(), topics: 0 }
+    pub fn new(setup: Setup, scale: Scale, journal: Journal, profiler: Option<String>) -> Self {
+        let earlier = journal.fact(SECONDS_SO_FAR).and_then(|seconds| seconds.parse().ok()).unwrap_or(0);
+        let (began, warm) = ((Instant::now(), Duration::from_secs(earlier)), Default::default());
+        Self { setup, scale, profiler, warm, warm_for: None, journal, began, notes: Vec::new(), topics: 0 }
     }
 
-    /// Runs a workload on both brokers in turn. The outcome includes failures.
+    /// Duration of the run, including its parts before an interruption.
+    #[must_use]
+    pub fn took(&self) -> Duration {
+        self.began.0.elapsed() + self.began.1
+    }
+
+    /// Runs the rounds of a workload that the journal lacks. The outcome includes failures.
     pub fn run(&mut self, workload: &'static Workload) -> Outcome {
         let start = Instant::now();
         let mut outcome = Outcome { workload, rounds: Vec::new(), errors: Vec::new(), took: Duration::ZERO };
+        let finished =
+            (0..self.rounds_of(workload.work)).map(|round| self.journal.round(workload.name, round));
+        if let Some(rounds) = finished.map(Option::<&Round>::cloned).collect() {
+            return Outcome { rounds, ..outcome };
+        }
         if let Err(error) = check_open_files(workload) {
             outcome.errors.push(error.to_string());
             return outcome;
         }
+        let needed = Some(std::mem::discriminant(&workload.work));
+        if std::mem::replace(&mut self.warm_for, needed) != needed {
+            self.warm = Default::default();
+        }
         match workload.work {
-            Work::Load(load) => self.on_warm_brokers(load, &mut outcome),
-            Work::Life(life) => {
-                self.pair = [None, None];
-                if let Life::Cold { megabytes } = life {
-                    self.cold(megabytes, &mut outcome);
-                } else {
-                    self.on_own_brokers(life, &mut outcome);
+            work @ (Work::Load(_) | Work::Sustained(_) | Work::Replicated(_)) => {
+                for kind in self.kinds(workload).into_iter().rev() {
+                    let warmed = self.on_warm_broker(kind, work, self.scale.warm_up());
+                    outcome.errors.extend(warmed.err().map(|error| failed(kind, &error)));
                 }
+                self.rounds(&mut outcome, |runner, kind, _| runner.on_warm_broker(kind, work, runner.scale));
+                // It would keep the memory of its records.
+                self.warm[Kind::Kfake as usize] = None;
             }
-            Work::Cluster { nodes } => {
-                self.pair = [None, None];
-                let settled = settle(&self.setup.scratch);
-                match settled.and_then(|()| cluster::measure(nodes, &self.setup.registry)) {
-                    Ok(sample) => outcome.rounds.push([Some(sample), None]),
-                    Err(error) => outcome.errors.push(failed(Kind::Klamm, &error)),
-                }
-            }
+            Work::Life(Life::Cold { megabytes }) => self.cold(megabytes, &mut outcome),
+            Work::Life(life) => self.rounds(&mut outcome, |runner, kind, _| {
+                settle(&runner.setup.scratch)?;
+                life::on_new_broker(&runner.setup, life, runner.scale, kind)
+            }),
+            Work::Cluster { nodes } => self.rounds(&mut outcome, |runner, _, _| {
+                settle(&runner.setup.scratch)?;
+                cluster::measure(nodes, &runner.setup.registry)
+            }),
         }
         outcome.took = start.elapsed();
         outcome
     }
 
-    /// Returns a new number for a topic's name.
-    fn number(&mut self) -> u32 {
+    /// Brokers that take part in a workload.
+    fn kinds(&self, workload: &Workload) -> Vec<Kind> {
+        let has_kafka = match workload.work {
+            Work::Life(life) => self.scale.full || !life.is_long_for_kafka(),
+            Work::Cluster { .. } => false,
+            Work::Load(_) | Work::Sustained(_) | Work::Replicated(_) => true,
+        };
+        let peers = [(Kind::Kafka, has_kafka), (Kind::Kfake, !workload.kfake_figures().is_empty())];
+        let peers = peers.into_iter().filter(|(_, takes_part)| *takes_part && !self.scale.klamm_only);
+        std::iter::once(Kind::Klamm).chain(peers.map(|(kind, _)| kind)).collect()
+    }
+
+    fn rounds_of(&self, work: Work) -> usize {
+        match work {
+            Work::Life(Life::Partitions { count } | Life::Kill { partitions: count, .. })
+                if count > 1_000 =>
+            {
+                1
+            }
+            Work::Cluster { .. } => 1,
+            Work::Life(_) | Work::Load(_) | Work::Sustained(_) | Work::Replicated(_) => self.scale.rounds,
+        }
+    }
+
+    /// Runs the measured rounds, in which the brokers take turns in going first. A round with a failure stays out of the
+    /// journal, so a resumed run tries it again.
+    fn rounds(
+        &mut self,
+        outcome: &mut Outcome,
+        mut turn: impl FnMut(&mut Self, Kind, usize) -> io::Result<Sample>,
+    ) {
+        let name = outcome.workload.name;
+        for number in 0..self.rounds_of(outcome.workload.work) {
+            if let Some(round) = self.journal.round(name, number) {
+                outcome.rounds.push(round.clone());
+                continue;
+            }
+            let mut kinds = self.kinds(outcome.workload);
+            if number % 2 == 1 {
+                kinds.reverse();
+            }
+            let (round, errors) = disturbance::calmest(self.scale.repeats, || {
+                let (mut round, mut errors) = (Round::default(), Vec::new());
+                for kind in &kinds {
+                    match disturbance::watched(|| turn(self, *kind, number)) {
+                        Ok(sample) => round[*kind as usize] = Some(sample),
+                        Err(error) => errors.push(failed(*kind, &error)),
+                    }
+                }
+                (round, errors)
+            });
+            outcome.errors.extend(errors);
+            if outcome.errors.is_empty() {
+                let saved = self.journal.set(SECONDS_SO_FAR, &self.took().as_secs().to_string());
+                let saved = saved.and_then(|()| self.journal.add(name, number, &round));
+                outcome.errors.extend(saved.err().map(|error| format!("cannot save the round: {error}")));
+            }
+            outcome.rounds.push(round);
+        }
+    }
+
+    /// Runs a workload once on a warmed-up broker, which is started if necessary.
+    fn on_warm_broker(&mut self, kind: Kind, work: Work, scale: Scale) -> io::Result<Sample> {
+        let warm = match self.warm[kind as usize].take().filter(|warm| warm.broker().is_ok()) {
+            Some(warm) => warm,
+            None => self.warm_up(kind, work)?,
+        };
+        let warm = &*self.warm[kind as usize].insert(warm);
+        let profiler = self.profiler.clone().filter(|_| kind == Kind::Klamm);
+        let broker = &Broker { profiler, ..warm.broker()? };
         self.topics += 1;
-        self.topics
+        let name = &format!("bench-{}", self.topics);
+        settle(&self.setup.scratch)?;
+        let sample = match (work, warm) {
+            (Work::Load(load), Warm::Node(server)) => {
+                return warm::on_broker(server, broker, load, scale, name);
+            }
+            (Work::Sustained(load), Warm::Node(server)) => {
+                sustained::on_broker((server, broker), load, scale, name, || {
+                    if let Some(speed) = self.journal.fact(DISK_SPEED).and_then(|speed| speed.parse().ok()) {
+                        return Ok(speed);
+                    }
+                    let speed = sustained::disk_speed(&self.setup.scratch, self.scale)?.ceil();
+                    self.journal.set(DISK_SPEED, &speed.to_string()).map(|()| speed)
+                })
+            }
+            (Work::Replicated(load), Warm::Cluster(_)) => replicated::on_cluster(broker, load, scale, name),
+            _ => Err(io::Error::other("the running broker is for another type of workload")),
+        };
+        warm.shrink();
+        sample
     }
 
-    /// Runs one round as a warm-up, then the measured ones. The brokers take turns in going first.
-    fn on_warm_brokers(&mut self, load: Load, outcome: &mut Outcome) {
-        for round in 0..=self.scale.rounds {
-            let mut samples = [None, None];
-            let scale = if round == 0 { self.scale.warm_up() } else { self.scale };
-            for at in if round % 2 == 1 { [0, 1] } else { [1, 0] } {
-                let number = self.number();
-                let scratch = self.setup.scratch.clone();
-                let measured = self.warm(at).and_then(|server| {
-                    settle(&scratch)?;
-                    warm::on_broker(server, load, scale, number)
-                });
-                match measured {
-                    Ok(sample) => samples[at] = Some(sample),
-                    Err(error) => outcome.errors.push(failed(Kind::BOTH[at], &error)),
-                }
-            }
-            if round > 0 {
-                outcome.rounds.push(samples);
-            }
+    fn warm_up(&mut self, kind: Kind, work: Work) -> io::Result<Warm> {
+        let warm = Warm::start(kind, work, &self.setup)?;
+        // The cycles are for the JVM, and for klamm to have the same history.
+        if kind == Kind::Kfake || self.scale.klamm_only {
+            return Ok(warm);
         }
-    }
-
-    /// Returns a warmed-up broker, which is started if necessary.
-    fn warm(&mut self, at: usize) -> io::Result<&Server> {
-        let running = self.pair[at].take().filter(|server| server.broker().is_ok());
-        if let Some(server) = running {
-            return Ok(self.pair[at].insert(server));
-        }
-        let mut server = Server::new(Kind::BOTH[at], &self.setup)?.with_secured_listener()?;
-        server.start()?;
-        let broker = server.broker()?;
-        let cycles = warm::warm_up(&broker, self.scale)?;
+        let cycle = match warm {
+            Warm::Node(_) => warm::warm_up_cycle,
+            Warm::Cluster(_) => replicated::warm_up_cycle,
+        };
+        let cycles = warm::warm_up(&warm.broker()?, self.scale, cycle)?;
         let cycles: Vec<_> = cycles.iter().map(|cpu_s| format!("{cpu_s:.1}")).collect();
-        self.notes.push((
-            "warm-up, CPU-s of each cycle",
-            format!("{}: {}", Kind::BOTH[at].name(), cycles.join(", ")),
-        ));
-        Ok(self.pair[at].insert(server))
-    }
-
-    fn on_own_brokers(&mut self, life: Life, outcome: &mut Outcome) {
-        for round in 0..self.rounds_of(life) {
-            let mut samples = [None, None];
-            for at in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
-                let kind = Kind::BOTH[at];
-                if kind == Kind::Kafka && life.is_long_for_kafka() && !self.scale.full {
-                    continue;
-                }
-                let settled = settle(&self.setup.scratch);
-                match settled.and_then(|()| life::on_new_broker(&self.setup, life, self.scale, kind)) {
-                    Ok(sample) => samples[at] = Some(sample),
-                    Err(error) => outcome.errors.push(failed(kind, &error)),
-                }
-            }
-            outcome.rounds.push(samples);
-        }
-    }
-
-    fn rounds_of(&self, life: Life) -> usize {
-        match life {
-            Life::Partitions { .. } | Life::Kill { .. } => 1,
-            Life::ProduceAndStop { .. } | Life::Idle { .. } | Life::Start { megabytes: Some(_) } => {
-                self.scale.rounds.min(2)
-            }
-            Life::Start { megabytes: None } | Life::Cold { .. } | Life::LoginFlood { .. } => {
-                self.scale.rounds
-            }
-        }
+        self.notes.push(("warm-up, CPU-s of each cycle", format!("{}: {}", kind.name(), cycles.join(", "))));
+        Ok(warm)
     }
 
     /// Each broker writes a topic per round, is restarted, and is warmed up with another topic. Each round then reads a topic
-    /// for the first time.
+    /// of its own.
     fn cold(&mut self, megabytes: u64, outcome: &mut Outcome) {
-        let rounds = self.scale.rounds;
-        let mut servers = [None, None];
-        for at in [0, 1] {
-            match life::cold_server(&self.setup, Kind::BOTH[at], self.scale, megabytes, rounds) {
-                Ok(server) => servers[at] = Some(server),
-                Err(error) => outcome.errors.push(failed(Kind::BOTH[at], &error)),
-            }
-        }
-        let mut dropped = "";
-        for round in 0..rounds {
-            let mut samples = [None, None];
-            for at in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
-                let Some((server, topics)) = &servers[at] else { continue };
-                dropped = drop_page_cache(server.directory());
-                let settled = settle(&self.setup.scratch);
-                let read = settled.and_then(|()| server.broker()).and_then(|broker| {
-                    drain(&broker, &topics[round], Produce::USUAL.value_bytes, 1, || {
-                        Limit::new(LOAD_SECONDS, u64::MAX)
-                    })
-                });
-                match read {
-                    Ok(shown) => samples[at] = Some(sample(&shown)),
-                    Err(error) => outcome.errors.push(failed(Kind::BOTH[at], &error)),
-                }
-            }
-            outcome.rounds.push(samples);
-        }
-        self.notes.push(("page cache dropped by", dropped.to_owned()));
+        let prepare = |kind| life::cold_server(&self.setup, kind, self.scale, megabytes, self.scale.rounds);
+        let servers: Vec<_> = self.kinds(outcome.workload).into_iter().map(prepare).collect();
+        self.rounds(outcome, |runner, kind, round| {
+            let prepared = servers[kind as usize].as_ref();
+            let (server, topics) = prepared.map_err(|error| io::Error::other(error.to_string()))?;
+            runner.journal.set(DROPPED_BY, drop_page_cache(server.directory()))?;
+            settle(&runner.setup.scratch)?;
+            Ok(sample(&drain(&server.broker()?, &topics[round], Produce::USUAL.value_bytes, 1, || {
+                limit(u64::MAX)
+            })?))
+        });
     }
 }
 

@@ -17,19 +17,20 @@ use crate::process::{self, Meter};
 use crate::server::{Server, sync};
 use crate::topic::Topic;
 
-/// Maximum number of warm-up cycles. The warm-up ends earlier if the CPU time per cycle no longer falls.
-const WARM_UP_CYCLES_MAX: usize = 8;
 /// Heartbeats of groups, and commits after them.
 const GROUP_REQUESTS: u64 = 20_000;
 
-/// Warms up a broker, mainly for the JIT compiler of the JVM. Repeats a cycle of batches, small requests and reads until its
-/// CPU time no longer falls. Returns the CPU-seconds of each cycle.
-pub(super) fn warm_up(broker: &Broker, scale: Scale) -> io::Result<Vec<f64>> {
+/// Loads of a warm-up, which get the number of their cycle.
+pub(super) type Cycle = fn(&Broker, Scale, usize) -> io::Result<()>;
+
+/// Warms up a broker, mainly for the JIT compiler of the JVM. Repeats a cycle of loads until its CPU time no longer
+/// falls. Returns the CPU-seconds of each cycle.
+pub(super) fn warm_up(broker: &Broker, scale: Scale, cycle: Cycle) -> io::Result<Vec<f64>> {
     let mut cycles: Vec<f64> = Vec::new();
-    while cycles.len() < WARM_UP_CYCLES_MAX {
-        let before = process::usage(broker.pid)?.cpu_s;
-        warm_up_cycle(broker, scale, cycles.len())?;
-        cycles.push(process::usage(broker.pid)?.cpu_s - before);
+    while cycles.len() < scale.warm_up_cycles {
+        let before = process::usage_of_all(&broker.pids)?.cpu_s;
+        cycle(broker, scale, cycles.len())?;
+        cycles.push(process::usage_of_all(&broker.pids)?.cpu_s - before);
         if let [.., earlier, last, this] = cycles[..]
             && this > 0.9 * earlier.min(last)
         {
@@ -39,7 +40,8 @@ pub(super) fn warm_up(broker: &Broker, scale: Scale) -> io::Result<Vec<f64>> {
     Ok(cycles)
 }
 
-fn warm_up_cycle(broker: &Broker, scale: Scale, number: usize) -> io::Result<()> {
+/// Batches, small requests and reads on one node.
+pub(super) fn warm_up_cycle(broker: &Broker, scale: Scale, number: usize) -> io::Result<()> {
     let topic = Topic::create(&broker.bootstrap, &format!("warm-up-{number}"), 12, &[])?;
     let small = Produce { batch_bytes: 16_384, ..Produce::USUAL };
     let lz4 = Produce { compression: Compression::Lz4, ..Produce::USUAL };
@@ -53,13 +55,18 @@ fn warm_up_cycle(broker: &Broker, scale: Scale, number: usize) -> io::Result<()>
 }
 
 /// Runs a workload once on a running broker.
-pub(super) fn on_broker(server: &Server, load: Load, scale: Scale, number: u32) -> io::Result<Sample> {
-    let (broker, setup) = (&server.broker()?, server.setup());
-    let name = format!("bench-{number}");
+pub(super) fn on_broker(
+    server: &Server,
+    broker: &Broker,
+    load: Load,
+    scale: Scale,
+    name: &str,
+) -> io::Result<Sample> {
+    let setup = server.setup();
     let with_topic =
         |partitions, config: Option<(&str, &str)>, one: &dyn Fn(&Topic) -> io::Result<Sample>| {
             let configs: Vec<_> = config.into_iter().collect();
-            let topic = Topic::create(&broker.bootstrap, &name, partitions, &configs)?;
+            let topic = Topic::create(&broker.bootstrap, name, partitions, &configs)?;
             let sample = one(&topic);
             topic.delete(&broker.bootstrap)?;
             sample
@@ -70,13 +77,13 @@ pub(super) fn on_broker(server: &Server, load: Load, scale: Scale, number: u32) 
     let client = |is_secured| match server.secured().filter(|_| is_secured) {
         Some(secured) => (
             Tools { command_config: Some(&secured.command_config), ..java },
-            Broker { bootstrap: secured.bootstrap(), pid: broker.pid },
+            Broker { bootstrap: secured.bootstrap(), ..broker.clone() },
         ),
         None => (java, broker.clone()),
     };
     match load {
         Load::Produce { partitions, produce, megabytes } => with_topic(partitions, None, &|topic| {
-            let meter = Meter::start(broker.pid)?;
+            let meter = Meter::start(&broker.pids)?;
             let shown = produce.run(broker, topic, || limit(scale.bytes(megabytes)))?;
             sync();
             let used = meter.read()?;
@@ -89,6 +96,7 @@ pub(super) fn on_broker(server: &Server, load: Load, scale: Scale, number: u32) 
             with_topic(partitions, config, &|topic| {
                 let requests = Requests { connections, value_bytes, acks: -1 };
                 let shown = requests.run(broker, topic, || Limit::new(3.0 * scale.size, u64::MAX))?;
+                topic.verify(&broker.bootstrap, shown.records)?;
                 Ok(sample(&shown))
             })
         }
@@ -116,8 +124,10 @@ pub(super) fn on_broker(server: &Server, load: Load, scale: Scale, number: u32) 
             Ok(sample(&shown))
         }),
         Load::JavaProducer { records, is_secured } => with_topic(12, None, &|topic| {
-            let (java, broker) = client(is_secured);
-            Ok(sample(&java.produce(&broker, topic, scale.of(records))?))
+            let (java, listener) = client(is_secured);
+            let shown = java.produce(&listener, topic, scale.of(records))?;
+            topic.verify(&broker.bootstrap, shown.records)?;
+            Ok(sample(&shown))
         }),
         Load::JavaConsumer { records, is_secured } => with_topic(12, None, &|topic| {
             let enough = scale.of(records) * Produce::USUAL.value_bytes as u64 * 2;
@@ -126,8 +136,8 @@ pub(super) fn on_broker(server: &Server, load: Load, scale: Scale, number: u32) 
             Ok(sample(&java.consume(&broker, topic, scale.of(records))?))
         }),
         Load::Group { members } => {
-            let meter = Meter::start(broker.pid)?;
-            let time = group::join_all(&broker.bootstrap, &name, members, &limit(u64::MAX))?;
+            let meter = Meter::start(&broker.pids)?;
+            let time = group::join_all(&broker.bootstrap, name, members, &limit(u64::MAX))?;
             let used = meter.read()?;
             Ok(Sample::from([
                 (Figure::Join, time.as_secs_f64()),
@@ -136,7 +146,7 @@ pub(super) fn on_broker(server: &Server, load: Load, scale: Scale, number: u32) 
             ]))
         }
         Load::Groups { count } => with_topic(1, None, &|topic| {
-            let mut groups = Groups::join(&broker.bootstrap, &name, count, &limit(u64::MAX))?;
+            let mut groups = Groups::join(&broker.bootstrap, name, count, &limit(u64::MAX))?;
             let mut run =
                 |request| groups.run(broker, request, || Limit::new(LOAD_SECONDS, scale.of(GROUP_REQUESTS)));
             let heartbeats = run(GroupRequest::Heartbeat)?;

@@ -2,6 +2,8 @@
 
 use super::figure::Figure;
 use super::floor::Floor;
+use super::replicated::Replicated;
+use super::sustained::Sustained;
 use crate::batch::Compression;
 use crate::load::produce::Produce;
 
@@ -34,7 +36,23 @@ impl Workload {
             Work::Load(Load::Requests { connections, config: None, .. }) => {
                 Some(Floor::Requests { connections })
             }
-            Work::Load(_) | Work::Life(_) | Work::Cluster { .. } => None,
+            Work::Load(_)
+            | Work::Sustained(_)
+            | Work::Replicated(_)
+            | Work::Life(_)
+            | Work::Cluster { .. } => None,
+        }
+    }
+
+    /// Figures in which klamm is compared with kfake; empty if kfake does not take part.
+    #[must_use]
+    pub fn kfake_figures(&self) -> &'static [Figure] {
+        match self.name {
+            "produce-12" => &[Figure::MbPerS, Figure::CpuPerGb, Figure::AckP99, Figure::Peak],
+            "consume-catchup" => &[Figure::MbPerS, Figure::CpuPerGb],
+            "start" => &[Figure::SpawnToMetadata, Figure::SpawnToRecord],
+            "idle" => &[Figure::Resident],
+            _ => &[],
         }
     }
 
@@ -48,7 +66,11 @@ impl Workload {
             Work::Load(Load::Group { members }) => members,
             // Each finds its coordinator on another connection.
             Work::Load(Load::Groups { count }) => 2 * count,
-            Work::Load(_) | Work::Life(_) | Work::Cluster { .. } => 0,
+            Work::Load(_)
+            | Work::Sustained(_)
+            | Work::Replicated(_)
+            | Work::Life(_)
+            | Work::Cluster { .. } => 0,
         }
     }
 }
@@ -64,6 +86,14 @@ pub enum Section {
     Requests,
     /// Open loop.
     Latency,
+    /// Long loads with retention.
+    Sustained,
+    /// Batches with three replicas.
+    Replicated,
+    /// Single records with three replicas.
+    ReplicatedRecords,
+    /// Transactions with three replicas.
+    Transactions,
     /// Failing logins.
     Logins,
     /// Connections, groups, partitions and starts.
@@ -74,7 +104,11 @@ pub enum Section {
 
 impl Section {
     /// All sections in order.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 11] = [
+        Self::Replicated,
+        Self::ReplicatedRecords,
+        Self::Transactions,
+        Self::Sustained,
         Self::Produce,
         Self::Consume,
         Self::Requests,
@@ -92,6 +126,10 @@ impl Section {
             Self::Consume => "Consume",
             Self::Requests => "Small requests",
             Self::Latency => "Latency, open loop",
+            Self::Sustained => "Sustained load with retention",
+            Self::Replicated => "Three replicas: batches",
+            Self::ReplicatedRecords => "Three replicas: single records and share groups",
+            Self::Transactions => "Three replicas: transactions",
             Self::Logins => "Failing logins",
             Self::Life => "Connections, groups, partitions, startup",
             Self::Cluster => "Many nodes on this machine, klamm alone",
@@ -124,6 +162,34 @@ impl Section {
                 Figure::CpuPerRecord,
                 Figure::Peak,
             ],
+            Self::Sustained => &[
+                Figure::CpuPerGb,
+                Figure::MbPerS,
+                Figure::AckP50,
+                Figure::AckP99,
+                Figure::AckP999,
+                Figure::Peak,
+                Figure::PeakDisk,
+            ],
+            Self::Replicated => &[
+                Figure::CpuPerGb,
+                Figure::MbPerS,
+                Figure::AckP50,
+                Figure::AckP99,
+                Figure::CatchUp,
+                Figure::Peak,
+            ],
+            Self::ReplicatedRecords => &[
+                Figure::CpuPerRecord,
+                Figure::RecordsPerS,
+                Figure::EndToEndP50,
+                Figure::EndToEndP99,
+                Figure::EndToEndP999,
+                Figure::Peak,
+            ],
+            Self::Transactions => {
+                &[Figure::TransactionsPerS, Figure::TransactionP99, Figure::CpuPerTransaction, Figure::Peak]
+            }
             Self::Logins => &[
                 Figure::AckP99,
                 Figure::FloodedAckP99,
@@ -183,6 +249,10 @@ pub enum Bound {
 pub enum Work {
     /// Load on a running, warmed-up broker.
     Load(Load),
+    /// Long load on a running, warmed-up broker whose retention runs every second.
+    Sustained(Sustained),
+    /// Load on a running, warmed-up cluster of three nodes.
+    Replicated(Replicated),
     /// Lifecycle of a new broker.
     Life(Life),
     /// Lifecycle of a cluster of klamm. Apache Kafka would need more memory than most machines have.
@@ -327,6 +397,10 @@ const fn produce(partitions: i32, megabytes: u64, produce: Produce) -> Work {
     Work::Load(Load::Produce { partitions, produce, megabytes })
 }
 
+const fn replicated(partitions: i32, batch_bytes: usize, megabytes: u64) -> Work {
+    Work::Replicated(Replicated::Produce { partitions, batch_bytes, megabytes })
+}
+
 const fn requests(connections: usize, partitions: i32) -> Work {
     Work::Load(Load::Requests { connections, partitions, value_bytes: 100, config: None })
 }
@@ -375,13 +449,13 @@ macro_rules! workloads {
 
 workloads! {
     "produce-1-acks1" Produce whole "1 KB, 1 partition, acks=1"
-        produce(1, 500, Produce { acks: 1, idempotent: false, ..BASE }), [at_most(Figure::AckP99, 0.5)];
+        produce(1, 500, Produce { acks: 1, idempotent: false, ..BASE }), [at_most(Figure::AckP99, 1.5)];
     "produce-1" Produce whole "1 KB, 1 partition, acks=all, idempotent"
-        produce(1, 500, BASE), [at_most(Figure::AckP99, 0.5)];
+        produce(1, 500, BASE), [at_most(Figure::AckP99, 1.5)];
     "produce-12-acks1" Produce whole "1 KB, 12 partitions, acks=1"
-        produce(12, 600, Produce { acks: 1, idempotent: false, ..BASE }), [];
+        produce(12, 600, Produce { acks: 1, idempotent: false, ..BASE }), [at_most(Figure::AckP99, 1.5)];
     "produce-12" Produce quick "1 KB, 12 partitions, acks=all, idempotent"
-        produce(12, 700, BASE), [at_most(Figure::CpuPerGb, 0.27)];
+        produce(12, 700, BASE), [at_most(Figure::CpuPerGb, 0.27), at_most(Figure::AckP99, 1.5)];
     "produce-12-lz4" Produce quick "1 KB, 12 partitions, lz4 (MB and GB of values)"
         produce(12, 700, Produce { compression: Compression::Lz4, ..BASE }), [at_most(Figure::CpuPerGb, 0.5)];
     "produce-12-zstd" Produce whole "1 KB, 12 partitions, zstd (MB and GB of values)"
@@ -391,7 +465,8 @@ workloads! {
     "produce-12-16kb" Produce quick "1 KB in 16 KB batches, 12 partitions"
         produce(12, 400, Produce { batch_bytes: 16_384, ..BASE }), [at_most(Figure::CpuPerGb, 0.5)];
     "produce-12-1mb" Produce whole "1 KB in 1 MB batches, 12 partitions"
-        produce(12, 600, Produce { batch_bytes: 1_000_000, ..BASE }), [];
+        produce(12, 600, Produce { batch_bytes: 1_000_000, ..BASE }),
+        [at_most(Figure::AckP99, 1.5), own(Figure::Peak, PEAK_GOAL_MB)];
     "produce-120" Produce whole "1 KB, 120 partitions, acks=all, idempotent"
         produce(120, 700, BASE), [];
     "produce-1200" Produce whole "1 KB, 1,200 partitions, acks=all, idempotent"
@@ -417,7 +492,7 @@ workloads! {
     "consume-fanout-10" Consume whole "10 consumers that keep up with 20 MB/s in 12 partitions (GB read)"
         Work::Load(Load::Tail { consumers: 10, rate_mb_s: 20.0 }), [];
     "consume-catchup" Consume quick "12 partitions from the beginning, right after they were written"
-        catch_up(12), [at_most(Figure::CpuPerGb, 0.7)];
+        catch_up(12), [at_most(Figure::CpuPerGb, 0.6)];
     "consume-catchup-120" Consume whole "the same with 120 partitions" catch_up(120), [];
     "consume-catchup-1200" Consume whole "the same with 1,200 partitions" catch_up(1_200), [];
     "java-consumer" Consume whole "Kafka's consumer with its defaults, 1 KB, 12 partitions"
@@ -447,6 +522,29 @@ workloads! {
         Work::Load(Load::Groups { count: 10 }), [];
     "groups-100" Life whole "the same with 100 groups" Work::Load(Load::Groups { count: 100 }), [];
     "groups-1000" Life whole "the same with 1,000 groups" Work::Load(Load::Groups { count: 1_000 }), [];
+    "sustained-rate" Sustained quick "5 minutes at half the disk's speed, open loop, with 3 GB retained and a consumer 1 GB behind"
+        Work::Sustained(Sustained::Steady { seconds: 300.0 }), [at_most(Figure::AckP99, 0.5), at_most(Figure::AckP999, 0.7)];
+    "sustained-30gb" Sustained quick "30 GB at full speed, 1 KB, 12 partitions, with 3 GB retained"
+        Work::Sustained(Sustained::Flood { megabytes: 30_000 }), [at_least(Figure::MbPerS, 1.0), own(Figure::Peak, PEAK_GOAL_MB)];
+    "consume-old" Consume quick "2 GB in 12 partitions from disk, after 5 GB of newer records, without a restart"
+        Work::Sustained(Sustained::Old { megabytes: 2_000, newer_megabytes: 5_000 }), [at_most(Figure::CpuPerGb, 0.6)];
+    "replicated-1mb" Replicated quick "1 KB in 1 MB batches, 12 partitions, acks=all; CPU of all three nodes, RSS of the largest"
+        replicated(12, 1_000_000, 1_000),
+        [at_most(Figure::CpuPerGb, 0.8), at_least(Figure::MbPerS, 1.0), own(Figure::Peak, PEAK_GOAL_MB)];
+    "replicated-16kb" Replicated quick "the same in 16 KB batches" replicated(12, 16_384, 600), [at_most(Figure::CpuPerGb, 0.3)];
+    "replicated-300" Replicated quick "the same in 64 KB batches, 300 partitions"
+        replicated(300, 65_536, 600), [at_most(Figure::CpuPerGb, 0.4)];
+    "replicated-latency" ReplicatedRecords quick "5,000 records/s of 100 B without linger, open loop, 12 partitions"
+        Work::Replicated(Replicated::Latency { rate: 5_000 }),
+        [at_most(Figure::CpuPerRecord, 0.4), at_most(Figure::EndToEndP99, 0.25)];
+    "replicated-transactions" Transactions quick "16 producers; a transaction has 10 records of 100 B in each of 2 partitions"
+        Work::Replicated(Replicated::Transactions { producers: 16 }), [at_least(Figure::TransactionsPerS, 2.0)];
+    "replicated-share" ReplicatedRecords quick "a share consumer accepts 2 million records of 100 B, 500 per request, 12 partitions"
+        Work::Replicated(Replicated::Share { megabytes: 200 }), [at_least(Figure::RecordsPerS, 2.0)];
+    "replicated-catchup" Replicated quick "a reassignment adds an empty third replica to 5 GB in 12 partitions"
+        Work::Replicated(Replicated::CatchUp { megabytes: 5_000 }), [at_most(Figure::CatchUp, 0.8)];
+    "idle" Life quick "a broker that has served one record" Work::Life(Life::Idle { connections: 0 }),
+        [own(Figure::Resident, 20.0)];
     "idle-1000" Life quick "1,000 idle connections" Work::Life(Life::Idle { connections: 1_000 }), [];
     "login-flood" Logins whole "1,000 records/s while 64 clients retry a wrong PLAIN password on another listener; only klamm hashes it (SCRAM-SHA-512, 8,192 iterations)"
         Work::Life(Life::LoginFlood { connections: 64 }), [own(Figure::FloodFactor, 2.0)];
@@ -455,7 +553,7 @@ workloads! {
     "consume-cold" Consume quick "12 partitions from the beginning, after a restart, page cache dropped"
         Work::Life(Life::Cold { megabytes: 400 }), [at_most(Figure::CpuPerGb, 0.6)];
     "start" Life quick "start in a new directory" Work::Life(Life::Start { megabytes: None }),
-        [own(Figure::SpawnToMetadata, 60.0), own(Figure::SpawnToRecord, 150.0)];
+        [own(Figure::SpawnToMetadata, 15.0), own(Figure::SpawnToRecord, 150.0)];
     "start-data" Life whole "start with 500 MB in 12 partitions, after SIGTERM"
         Work::Life(Life::Start { megabytes: Some(500) }), [];
     "partitions-1000" Life whole "1,000 partitions: create, then restart after SIGTERM"
@@ -470,21 +568,26 @@ workloads! {
 }
 
 /// Limit of klamm's peak resident memory, in megabytes.
-pub const PEAK_GOAL_MB: f64 = 120.0;
+pub const PEAK_GOAL_MB: f64 = 200.0;
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use std::collections::{BTreeSet, HashSet};
+    use std::mem::discriminant;
 
     use super::*;
 
     #[test]
-    fn names_are_unique_and_lifecycles_come_last() {
+    fn names_are_unique_and_workloads_of_a_type_are_adjacent() {
         let names: BTreeSet<_> = WORKLOADS.iter().map(|workload| workload.name).collect();
         assert_eq!(names.len(), WORKLOADS.len());
-        let own: Vec<bool> =
-            WORKLOADS.iter().map(|workload| !matches!(workload.work, Work::Load(_))).collect();
-        assert!(own.is_sorted(), "the pair of warm brokers is stopped before others are started");
+        let mut types: Vec<_> = WORKLOADS.iter().map(|workload| discriminant(&workload.work)).collect();
+        types.dedup();
+        assert_eq!(
+            types.len(),
+            types.iter().collect::<HashSet<_>>().len(),
+            "brokers are warmed up once per type"
+        );
     }
 
     #[test]

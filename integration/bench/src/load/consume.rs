@@ -3,12 +3,10 @@
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
-use std::time::Instant;
-
-use integration::wire::Connection;
+use std::time::{Duration, Instant};
 
 use super::produce::{self, Produce};
-use super::{Broker, Limit, Shown, join, measure};
+use super::{Broker, Limit, Shown, approximate, ended, join, measure};
 use crate::batch::front;
 use crate::topic::Topic;
 use crate::wire::{FetchShape, Fetcher, Stream};
@@ -32,10 +30,17 @@ impl Read {
     }
 }
 
-/// Reads until the consumer has this many records or the limit is reached.
-fn read(stream: &mut Stream, fetcher: &mut Fetcher, goal: &AtomicU64, limit: &Limit) -> io::Result<Read> {
+/// Reads until the consumer has this many records or the limit is reached. `pause` gets the count before each request.
+fn read(
+    stream: &mut Stream,
+    fetcher: &mut Fetcher,
+    goal: &AtomicU64,
+    limit: &Limit,
+    pause: impl Fn(u64),
+) -> io::Result<Read> {
     let mut sum = Read::default();
     while sum.records < goal.load(Ordering::Acquire) && !limit.is_over() {
+        pause(sum.records);
         let request = fetcher.request(i32::try_from(sum.requests % 0xffff).unwrap_or(0))?;
         stream.send(request)?;
         let (_, answer) = stream.receive()?;
@@ -59,8 +64,7 @@ pub fn drain(
     consumers: usize,
     limit: impl FnOnce() -> Limit,
 ) -> io::Result<Shown> {
-    let mut connection = Connection::open(&broker.bootstrap)?;
-    let ends = topic.wait(&mut connection)?;
+    let ends = topic.wait(&broker.bootstrap)?;
     let starts = vec![0; ends.len()];
     let records: i64 = ends.iter().sum();
     let goal = AtomicU64::new(u64::try_from(records).unwrap_or(0));
@@ -75,6 +79,7 @@ pub fn drain(
                     &mut Fetcher::new(topic, FetchShape::default(), starts.clone()),
                     &goal,
                     &limit,
+                    |_| (),
                 )
             };
             join((0..consumers).map(|_| scope.spawn(read_all)).collect())
@@ -99,8 +104,7 @@ pub fn tail(
     consumers: usize,
     limit: impl FnOnce() -> Limit,
 ) -> io::Result<Shown> {
-    let mut connection = Connection::open(&broker.bootstrap)?;
-    let ends = topic.wait(&mut connection)?;
+    let ends = topic.wait(&broker.bootstrap)?;
     let producers = produce.prepare(&broker.bootstrap, topic)?;
     measure(broker, || {
         let limit = limit();
@@ -116,6 +120,7 @@ pub fn tail(
                     &mut Fetcher::new(topic, FetchShape::default(), ends.clone()),
                     &goal,
                     &patience,
+                    |_| (),
                 )
             };
             let consumers: Vec<_> = (0..consumers).map(|_| scope.spawn(consume)).collect();
@@ -133,6 +138,43 @@ pub fn tail(
             let mut shown = shown(&reads, produce.value_bytes, start);
             shown.ack = produced.ack.percentiles();
             Ok(shown)
+        })
+    })
+}
+
+/// Producers at a fixed rate, and a consumer that reads the new topic at that rate, `lag` later. Bytes are those of the
+/// producers.
+///
+/// # Errors
+/// If the broker refuses a request, does not respond, or exits, or if the consumer misses acknowledged records.
+pub fn lagging(
+    broker: &Broker,
+    topic: &Topic,
+    produce: &Produce,
+    lag: Duration,
+    limit: &Limit,
+) -> io::Result<Shown> {
+    let rate_mb_s = produce.rate_mb_s.ok_or_else(|| io::Error::other("a lagging consumer needs a rate"))?;
+    let seconds_per_record = approximate(produce.value_bytes as u64) / (rate_mb_s * 1e6);
+    let mut fetcher = Fetcher::new(topic, FetchShape::default(), topic.wait(&broker.bootstrap)?);
+    let mut stream = Stream::open(&broker.bootstrap)?;
+    let producers = produce.prepare(&broker.bootstrap, topic)?;
+    measure(broker, || {
+        let (goal, start) = (AtomicU64::new(u64::MAX), Instant::now());
+        let pause = |records| {
+            let due = start + lag + Duration::from_secs_f64(approximate(records) * seconds_per_record);
+            thread::sleep(due.saturating_duration_since(Instant::now()));
+        };
+        thread::scope(|scope| {
+            let consumer = scope
+                .spawn(|| read(&mut stream, &mut fetcher, &goal, limit, pause).inspect_err(|_| limit.stop()));
+            let produced = produce::run(producers, limit).map(|tally| tally.shown(start.elapsed()));
+            goal.store(produced.as_ref().map_or(0, |shown| shown.records), Ordering::Release);
+            let (read, produced) = (ended(consumer.join())?.records, produced?);
+            if read != produced.records {
+                return Err(io::Error::other(format!("{read} of {} records were read", produced.records)));
+            }
+            Ok(produced)
         })
     })
 }

@@ -1,6 +1,6 @@
 //! Open-loop latency: records are due at fixed times, even if the broker falls behind. Latency counts from the time a record
 //! is due until a consumer has it. The producer has `linger.ms=0`: it sends due records immediately, or once a request in
-//! flight is answered.
+//! flight is answered. Each leader gets an equal share of the rate.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,13 +9,11 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-use integration::wire::Connection;
-
-use super::produce::{self, Produce};
-use super::{Broker, Limit, Shown, ended, measure};
+use super::produce::{self, Produce, Tally};
+use super::{Broker, Limit, Shown, ended, join, measure};
 use crate::batch::{Compression, Values, first_value, front};
 use crate::stats::Latencies;
-use crate::topic::Topic;
+use crate::topic::{Leader, Topic};
 use crate::wire::{FetchShape, Fetcher, Idempotence, PATIENCE, ProduceFrame, Stream, check_produced, now_ms};
 
 /// `max.in.flight.requests.per.connection` of Kafka's producer.
@@ -63,10 +61,12 @@ impl Latency {
     /// # Errors
     /// If the broker refuses a request, does not respond, or exits, or if a record does not arrive.
     pub fn run(&self, broker: &Broker, topic: &Topic, background: Option<&Topic>) -> io::Result<Shown> {
-        let mut connection = Connection::open(&broker.bootstrap)?;
-        let fetcher = Fetcher::new(topic, FetchShape::default(), topic.wait(&mut connection)?);
-        let stream = Stream::open(&broker.bootstrap)?;
-        let sender = self.sender(&broker.bootstrap, topic)?;
+        let ends = topic.wait(&broker.bootstrap)?;
+        let mut lanes = Vec::new();
+        for leader in topic.leaders(&broker.bootstrap)? {
+            let fetcher = Fetcher::new(topic, FetchShape::default(), ends.clone()).only(&leader.partitions);
+            lanes.push((self.sender(&leader, topic)?, fetcher, Stream::open(&leader.address)?));
+        }
         let others = match (background, self.background_mb_s) {
             (Some(topic), Some(rate)) => Produce { connections: 1, rate_mb_s: Some(rate), ..Produce::USUAL }
                 .prepare(&broker.bootstrap, topic)?,
@@ -77,7 +77,7 @@ impl Latency {
         measure(broker, || {
             thread::scope(|scope| {
                 let others = (!others.is_empty()).then(|| scope.spawn(|| produce::run(others, &limit)));
-                let shown = self.foreground(sender, fetcher, stream, whole, &limit);
+                let shown = self.on_all_leaders(lanes, whole, &limit);
                 limit.stop();
                 if let Some(others) = others {
                     others
@@ -89,18 +89,37 @@ impl Latency {
         })
     }
 
-    fn foreground(
-        &self,
-        mut sender: SenderSide,
-        mut fetcher: Fetcher,
-        mut stream: Stream,
-        whole: Duration,
-        limit: &Limit,
-    ) -> io::Result<Shown> {
+    fn on_all_leaders(&self, lanes: Vec<Lane>, whole: Duration, limit: &Limit) -> io::Result<Shown> {
+        let count = u32::try_from(lanes.len()).map_err(io::Error::other)?;
+        let start = Instant::now();
+        let outcomes = thread::scope(|scope| {
+            let threads = (0..).zip(lanes).map(|(at, lane)| {
+                // The leaders take turns, as they do for one producer.
+                let start = start + Duration::from_secs(1) * at / self.rate.max(1);
+                let schedule = Schedule { start, rate: ((self.rate + at) / count).max(1) };
+                scope.spawn(move || Self::foreground(lane, schedule, whole, limit))
+            });
+            join(threads.collect())
+        })?;
+        let mut sum = Outcome::default();
+        for outcome in outcomes {
+            sum.sent.add(outcome.sent);
+            sum.end_to_end.append(outcome.end_to_end);
+            sum.lag.append(outcome.lag);
+        }
+        Ok(Shown {
+            value_bytes: sum.sent.records * self.value_bytes as u64,
+            end_to_end: sum.end_to_end.percentiles(),
+            lag: sum.lag.percentiles(),
+            ..sum.sent.shown(whole)
+        })
+    }
+
+    fn foreground(lane: Lane, schedule: Schedule, whole: Duration, limit: &Limit) -> io::Result<Outcome> {
+        let (mut sender, mut fetcher, mut stream) = lane;
         let goal = AtomicU64::new(u64::MAX);
         let in_flight = AtomicUsize::new(0);
-        let schedule = Schedule { start: Instant::now(), rate: self.rate };
-        let measured_from = u64::from(self.rate) * LEAD_IN.as_secs();
+        let measured_from = u64::from(schedule.rate) * LEAD_IN.as_secs();
         let mut acks = sender.stream.second()?;
         thread::scope(|scope| {
             let (sent_at, sent) = channel();
@@ -117,26 +136,18 @@ impl Latency {
             if outcome.is_err() {
                 limit.stop();
             }
-            goal.store(outcome.as_ref().map_or(0, |outcome| outcome.records), Ordering::Release);
+            goal.store(outcome.as_ref().map_or(0, |outcome| outcome.sent.records), Ordering::Release);
             let acks = ended(acknowledged.join());
             let arrived = ended(consumer.join());
-            let (outcome, acks, end_to_end) = (outcome?, acks?, arrived?);
-            Ok(Shown {
-                seconds: whole.as_secs_f64(),
-                value_bytes: outcome.records * self.value_bytes as u64,
-                batch_bytes: outcome.batch_bytes,
-                records: outcome.records,
-                requests: outcome.requests,
-                ack: acks.percentiles(),
-                end_to_end: end_to_end.percentiles(),
-                lag: outcome.lag.percentiles(),
-                ..Shown::default()
-            })
+            let mut outcome = outcome?;
+            (outcome.sent.ack, outcome.end_to_end) = (acks?, arrived?);
+            Ok(outcome)
         })
     }
 
     /// Encodes batches of every size for every partition before the measurement.
-    fn sender(&self, bootstrap: &str, topic: &Topic) -> io::Result<SenderSide> {
+    fn sender(&self, leader: &Leader, topic: &Topic) -> io::Result<SenderSide> {
+        let bootstrap = &leader.address;
         let mut values = Values::new(1, self.value_bytes);
         let mut frames = BTreeMap::new();
         let mut records = 1;
@@ -146,7 +157,10 @@ impl Latency {
                 let batch = values.batch(count, Compression::None, now_ms())?;
                 ProduceFrame::new(topic.id, -1, &[(partition, batch)])
             };
-            frames.insert(records, (0..topic.partitions).map(of_partition).collect::<io::Result<_>>()?);
+            frames.insert(
+                records,
+                leader.partitions.iter().copied().map(of_partition).collect::<io::Result<_>>()?,
+            );
             records += if records < 32 { 1 } else { records };
         }
         Ok(SenderSide {
@@ -157,6 +171,9 @@ impl Latency {
     }
 }
 
+/// Producer and consumer of one leader.
+type Lane = (SenderSide, Fetcher, Stream);
+
 struct SenderSide {
     stream: Stream,
     /// By number of records, then by partition.
@@ -166,9 +183,8 @@ struct SenderSide {
 
 #[derive(Default)]
 struct Outcome {
-    records: u64,
-    batch_bytes: u64,
-    requests: u64,
+    sent: Tally,
+    end_to_end: Latencies,
     lag: Latencies,
 }
 
@@ -184,14 +200,15 @@ impl SenderSide {
         let mut outcome = Outcome::default();
         let total = schedule.count(schedule.start + whole);
         let mut turn = 0;
-        while outcome.records < total {
+        thread::sleep(schedule.start.saturating_duration_since(Instant::now()));
+        while outcome.sent.records < total {
             if limit.is_over() {
                 return Err(io::Error::other("the records could not be sent in time"));
             }
             let now = Instant::now();
-            let waiting = schedule.count(now).min(total).saturating_sub(outcome.records);
+            let waiting = schedule.count(now).min(total).saturating_sub(outcome.sent.records);
             if waiting == 0 {
-                let due = schedule.due(outcome.records);
+                let due = schedule.due(outcome.sent.records);
                 thread::sleep(due.saturating_duration_since(now));
                 outcome.lag.push(due.elapsed());
                 continue;
@@ -204,15 +221,15 @@ impl SenderSide {
             let partition = turn % frames.len();
             turn += 1;
             let frame = &mut frames[partition];
-            frame.mark(&outcome.records.to_be_bytes());
+            frame.mark(&outcome.sent.records.to_be_bytes());
             in_flight.fetch_add(1, Ordering::AcqRel);
             if sent_at.send(Instant::now()).is_err() {
                 return Err(io::Error::other("a batch was refused"));
             }
-            let correlation_id = i32::try_from(outcome.requests % 0xffff).unwrap_or(0);
-            outcome.requests += 1;
-            outcome.records += *records;
-            outcome.batch_bytes += frame.batch_bytes();
+            let correlation_id = i32::try_from(outcome.sent.requests % 0xffff).unwrap_or(0);
+            outcome.sent.requests += 1;
+            outcome.sent.records += *records;
+            outcome.sent.batch_bytes += frame.batch_bytes();
             self.stream.send(frame.next(correlation_id, Some(&mut self.idempotence)))?;
         }
         Ok(outcome)

@@ -7,26 +7,61 @@ pub mod java;
 pub mod latency;
 pub mod produce;
 pub mod requests;
+pub mod share;
+pub mod transactions;
 
 use std::fmt;
 use std::io;
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::process::{Meter, Used};
+use crate::server::{finished, signal};
 use crate::stats::Percentiles;
 
 /// Time that is measured after a load, to include deferred work of the broker.
 const SETTLE: Duration = Duration::from_secs(1);
+/// Time for a profiler to attach, and time limit for it to write its file.
+const PROFILER_START: Duration = Duration::from_secs(1);
+const PROFILER_PATIENCE: Duration = Duration::from_secs(120);
 
-/// Broker under load.
+/// Broker under load: one node or a cluster.
 #[derive(Clone, Debug)]
 pub struct Broker {
-    /// Its address.
+    /// Address of a node.
     pub bootstrap: String,
-    /// Its process id.
-    pub pid: u32,
+    /// Process ids of all nodes.
+    pub pids: Vec<u32>,
+    /// Shell command that runs during a measurement, until SIGINT. The process ids are its last argument.
+    pub profiler: Option<String>,
+}
+
+impl Broker {
+    /// A broker that is not profiled.
+    #[must_use]
+    pub fn new(bootstrap: String, pids: Vec<u32>) -> Self {
+        Self { bootstrap, pids, profiler: None }
+    }
+
+    /// Process id of the first node.
+    #[must_use]
+    pub fn pid(&self) -> u32 {
+        self.pids[0]
+    }
+
+    fn start_profiler(&self) -> io::Result<Option<Child>> {
+        let Some(command) = &self.profiler else { return Ok(None) };
+        let pids: Vec<_> = self.pids.iter().map(u32::to_string).collect();
+        let command = format!("exec {command} {}", pids.join(","));
+        let mut profiler = Command::new("sh").args(["-c", &command]).stdin(Stdio::null()).spawn()?;
+        thread::sleep(PROFILER_START);
+        match profiler.try_wait()? {
+            Some(status) => Err(io::Error::other(format!("the profiler ended before the load: {status}"))),
+            None => Ok(Some(profiler)),
+        }
+    }
 }
 
 /// Time and size limit of a load. The first one reached ends it.
@@ -94,7 +129,17 @@ pub struct Shown {
 /// # Errors
 /// If the load fails, or the broker exits.
 pub fn measure(broker: &Broker, load: impl FnOnce() -> io::Result<Shown>) -> io::Result<Shown> {
-    let meter = Meter::start(broker.pid)?;
+    let profiler = broker.start_profiler()?;
+    let shown = metered(broker, load);
+    if let Some(mut profiler) = profiler {
+        signal(profiler.id(), "INT");
+        finished(&mut profiler, PROFILER_PATIENCE)?;
+    }
+    shown
+}
+
+fn metered(broker: &Broker, load: impl FnOnce() -> io::Result<Shown>) -> io::Result<Shown> {
+    let meter = Meter::start(&broker.pids)?;
     let mut shown = load()?;
     let at_end = meter.read()?;
     thread::sleep(SETTLE);

@@ -1,14 +1,15 @@
 //! Producers with several requests in flight, at full speed or at a given rate.
 
+use std::borrow::Borrow;
 use std::collections::VecDeque;
 use std::io;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Broker, Limit, Shown, join, measure};
+use super::{Broker, Limit, Shown, approximate, join, measure};
 use crate::batch::{Compression, Values};
 use crate::stats::Latencies;
-use crate::topic::Topic;
+use crate::topic::{Leader, Topic};
 use crate::wire::{Idempotence, ProduceFrame, Stream, check_produced, now_ms};
 
 /// Maximum request size: `max.request.size` of Kafka's producer.
@@ -21,7 +22,7 @@ const RECORD_OVERHEAD: usize = 9;
 /// Configuration of the producers.
 #[derive(Clone, Copy, Debug)]
 pub struct Produce {
-    /// Number of producers. Each has its own connection and writes to all partitions.
+    /// Number of producers. Each has its own connection to every leader, and writes to all partitions.
     pub connections: usize,
     /// Size of a value.
     pub value_bytes: usize,
@@ -76,7 +77,7 @@ pub struct Tally {
     pub records: u64,
     /// Requests.
     pub requests: u64,
-    /// Time from request to response.
+    /// Time from request to response. At a given rate, it counts from the time at which the request was due.
     pub ack: Latencies,
 }
 
@@ -97,10 +98,13 @@ impl Produce {
     /// # Errors
     /// If the broker does not respond.
     pub fn prepare(&self, bootstrap: &str, topic: &Topic) -> io::Result<Vec<Producer>> {
-        (0..self.connections).map(|number| self.producer(bootstrap, topic, number)).collect()
+        let leaders = topic.leaders(bootstrap)?;
+        let all = (0..self.connections).flat_map(|_| &leaders);
+        all.enumerate().map(|(number, leader)| self.producer(leader, topic, number)).collect()
     }
 
-    fn producer(&self, bootstrap: &str, topic: &Topic, number: usize) -> io::Result<Producer> {
+    fn producer(&self, leader: &Leader, topic: &Topic, number: usize) -> io::Result<Producer> {
+        let bootstrap = &leader.address;
         let records = (self.batch_bytes / (self.value_bytes + RECORD_OVERHEAD)).max(1);
         let mut values = Values::new(number as u64, self.value_bytes);
         let mut frames = Vec::new();
@@ -109,7 +113,7 @@ impl Produce {
         while frames.is_empty() || bytes < POOL_BYTES / 2 {
             let mut batches = Vec::new();
             let mut request_bytes = 0;
-            for partition in 0..topic.partitions {
+            for &partition in &leader.partitions {
                 let batch = values.batch(records, self.compression, now_ms())?;
                 if request_bytes + batch.len() > REQUEST_BYTES_MAX && !batches.is_empty() {
                     frames.push(ProduceFrame::new(topic.id, self.acks, &std::mem::take(&mut batches))?);
@@ -123,27 +127,36 @@ impl Produce {
         }
         let idempotence =
             if self.idempotent { Some(Idempotence::new(bootstrap, topic.partitions)?) } else { None };
+        let share = approximate(leader.partitions.len() as u64) / f64::from(topic.partitions);
         Ok(Producer {
             stream: Stream::open(bootstrap)?,
             frames,
             idempotence,
             value_bytes: self.value_bytes as u64,
             in_flight: self.in_flight,
-            pace: self.rate_mb_s.map(|rate| super::approximate(self.connections as u64) / (rate * 1e6)),
+            pace: self.rate_mb_s.map(|rate| approximate(self.connections as u64) / (rate * share * 1e6)),
         })
     }
 
     /// Produces until the limit and measures the broker.
     ///
     /// # Errors
-    /// If the broker refuses a batch, does not respond, or exits.
-    pub fn run(&self, broker: &Broker, topic: &Topic, limit: impl FnOnce() -> Limit) -> io::Result<Shown> {
+    /// If the broker refuses a batch, does not respond, or exits, or if the topic lacks acknowledged records.
+    pub fn run<L: Borrow<Limit>>(
+        &self,
+        broker: &Broker,
+        topic: &Topic,
+        limit: impl FnOnce() -> L,
+    ) -> io::Result<Shown> {
         let producers = self.prepare(&broker.bootstrap, topic)?;
-        measure(broker, || {
+        let before = topic.written(&broker.bootstrap)?;
+        let shown = measure(broker, || {
             let start = Instant::now();
-            let tally = run(producers, &limit())?;
+            let tally = run(producers, limit().borrow())?;
             Ok(tally.shown(start.elapsed()))
-        })
+        })?;
+        topic.verify(&broker.bootstrap, before + shown.records)?;
+        Ok(shown)
     }
 }
 
@@ -194,17 +207,19 @@ impl Producer {
                     open = false;
                     break;
                 }
+                let mut since = Instant::now();
                 if let Some(pace) = self.pace {
+                    since = due;
                     thread::sleep(due.saturating_duration_since(Instant::now()));
-                    due += Duration::from_secs_f64(pace * super::approximate(value_bytes));
+                    due += Duration::from_secs_f64(pace * approximate(value_bytes));
                 }
                 tally.value_bytes += value_bytes;
                 tally.batch_bytes += frame.batch_bytes();
                 tally.records += frame.records();
-                waiting.push_back(Instant::now());
+                waiting.push_back(since);
                 self.stream.send(frame.next(correlation_id, self.idempotence.as_mut()))?;
                 correlation_id = correlation_id.wrapping_add(1);
-                if self.pace.is_some() {
+                if self.pace.is_some() && due > Instant::now() {
                     break;
                 }
             }

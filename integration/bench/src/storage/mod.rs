@@ -2,7 +2,7 @@
 
 mod load;
 mod report;
-mod watch;
+pub(crate) mod watch;
 
 use std::fs;
 use std::io;

@@ -54,14 +54,14 @@ impl Space {
 }
 
 /// A running broker under observation.
-pub(super) struct Watch {
+pub(crate) struct Watch {
     pid: u32,
     data: PathBuf,
 }
 
 impl Watch {
-    pub(super) fn new(server: &Server) -> io::Result<Self> {
-        Ok(Self { pid: server.broker()?.pid, data: server.data() })
+    pub(crate) fn new(server: &Server) -> io::Result<Self> {
+        Ok(Self { pid: server.broker()?.pid(), data: server.data() })
     }
 
     /// Bytes written since the start of the broker.
@@ -70,7 +70,7 @@ impl Watch {
     }
 
     /// Allocated bytes of the data directory, including deleted files that the broker still has open.
-    pub(super) fn disk_bytes(&self) -> u64 {
+    pub(crate) fn disk_bytes(&self) -> u64 {
         allocated(&self.data) + allocated_by_deleted(self.pid, &self.data)
     }
 
@@ -105,7 +105,7 @@ impl Watch {
 }
 
 /// Allocated bytes of a file or a directory tree. Files that disappear meanwhile count as 0.
-fn allocated(path: &Path) -> u64 {
+pub(crate) fn allocated(path: &Path) -> u64 {
     let Ok(metadata) = fs::symlink_metadata(path) else { return 0 };
     let entries = metadata.is_dir().then(|| fs::read_dir(path).ok()).flatten().into_iter().flatten();
     metadata.blocks() * 512 + entries.flatten().map(|entry| allocated(&entry.path())).sum::<u64>()
