@@ -7,6 +7,8 @@ import http.client
 import json
 import os
 import re
+import socket
+import struct
 import subprocess
 import tempfile
 import threading
@@ -52,10 +54,12 @@ class Node:
     directory: Path
     # The user of requests and clients that name none; None without authentication.
     admin: str | None
+    # What a browser uses.
+    scheme: str = "http"
 
     @property
     def url(self) -> str:
-        return f"http://127.0.0.1:{self.port}"
+        return f"{self.scheme}://127.0.0.1:{self.port}"
 
     def request(self, path: str, body: str | None = None, user: str | None = None, **headers: str) -> Response:
         """A GET, or a POST if there is a body. The user "" sends no credentials."""
@@ -142,6 +146,26 @@ def send(producer: Producer, topic: str, value: Any, **more: Any) -> Any:
     producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error), **more)
     assert producer.flush(TIMEOUT) == 0
     return errors[0]
+
+
+def join_streams_group(node: Node, group: str, client_id: str, topic: str) -> None:
+    """Joins with a topology that reads one topic. Only Kafka Streams, in Java, has a client for this request."""
+
+    def text(value: str) -> bytes:
+        return bytes([len(value) + 1]) + value.encode()
+
+    null, no_tags, empty, one = b"\0", b"\0", b"\1", b"\2"
+    header = struct.pack(">hhih", 88, 0, 1, len(client_id)) + client_id.encode() + no_tags
+    member = text(group) + text(f"{client_id}-member") + struct.pack(">ii", 0, 0) + null * 2 + struct.pack(">i", 60_000)
+    subtopology = text("0") + one + text(topic) + empty * 5 + no_tags
+    topology = struct.pack(">bi", 1, 0) + one + subtopology + no_tags
+    # No tasks, a process id, no endpoint, no tags or offsets, and no shutdown.
+    rest = empty * 3 + text(client_id) + b"\xff" + null * 3 + b"\0" + no_tags
+    request = header + member + topology + rest
+    host, port = node.bootstrap.rsplit(":", 1)
+    with socket.create_connection((host, int(port)), TIMEOUT) as connection, connection.makefile("rb") as response:
+        connection.sendall(struct.pack(">i", len(request)) + request)
+        assert response.read(struct.unpack(">i", response.read(4))[0])
 
 
 class Clients(ExitStack):

@@ -2,10 +2,13 @@
 
 import base64
 import json
+import ssl
+from dataclasses import replace
 from urllib.parse import quote, urlencode
+from urllib.request import urlopen
 
 import pytest
-from browser import cells, fill, press, rows
+from browser import cells, expect_done, fill, press, rows
 from nodes import Clients, password, send, started, until
 from playwright.sync_api import expect
 from scenes import ORDERS, empty_broker
@@ -69,6 +72,26 @@ def test_the_landing_page_leads_to_the_login(visit, busy):
     expect(page.get_by_title("Logged in")).to_contain_text("bob")
 
 
+def test_a_broker_with_tls_serves_the_console_over_https(visit, tmp_path):
+    options = ["--tls", "--secrets-dir", str(tmp_path), "--user", f"ann:{password('ann')}", "--topic", "vault"]
+    with started(*options, admin="ann") as plain:
+        node = replace(plain, scheme="https")
+        # Chromium cannot be given a CA, so this checks the certificate.
+        with urlopen(f"{node.url}/healthz", context=ssl.create_default_context(cafile=tmp_path / "ca.pem")) as health:
+            assert health.status == 200
+        page = visit(node, ignore_https_errors=True)
+        page.get_by_text("kcat", exact=True).click()
+        expect(page.locator("details[open] .snippet")).to_contain_text("security.protocol=SASL_SSL")
+        page.goto("/topics/vault/produce")
+        fill(page, value="sealed")
+        press(page, "Produce")
+        expect_done(page, "The record was produced.")
+        page.goto("/topics/vault?live=true")
+        expect(page.locator("#results")).to_contain_text("Live")
+        expect(rows(page, "Records")).to_contain_text(["sealed"])
+        page.close()
+
+
 def test_a_user_sees_only_what_the_acls_allow(visit, busy):
     page = visit(busy, "bob")
     page.goto("/topics?internal=true")
@@ -104,7 +127,9 @@ def test_a_user_who_may_only_write_reads_no_record(busy):
     for path in [f"/topics/orders{view}" for view in views]:
         assert busy.request(path, user="shop", Accept="application/json").status == 403, path
     assert busy.post("/topics/orders/0/0/resend", "shop").status == 403
-    assert "Topic authorization failed" in busy.get("/sql?q=select+*+from+orders", "shop")["error"]
+    for topic in ("orders", "payments"):
+        response = busy.request(f"/sql?q=select+*+from+{topic}", user="shop", Accept="application/json")
+        assert (response.status, "Topic authorization failed" in response.text) == (403, True), topic
 
 
 ACTIONS = {

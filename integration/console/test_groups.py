@@ -3,7 +3,7 @@
 import pytest
 from browser import cells, expect_done, fill, press, rows
 from confluent_kafka import Consumer, TopicPartition
-from nodes import TIMEOUT, Clients, until
+from nodes import TIMEOUT, Clients, join_streams_group, until
 from playwright.sync_api import expect
 from scenes import DIAGNOSES, diagnoses
 
@@ -55,6 +55,37 @@ def test_a_group_of_each_type_is_shown(visit, busy, kind, group, member, topic):
     press(page, group)
     expect(rows(page, "Members").filter(has_text=member)).to_contain_text(topic)
     expect(rows(page, "Offsets").first).to_contain_text(topic)
+
+
+def test_a_streams_group_is_shown(visit, single):
+    def assignments():
+        join_streams_group(single, "word-count", "counter-1", "words")
+        return [member["assignment"] for member in single.get("/groups/word-count").get("members", [])]
+
+    # The other group makes the broker create the offsets topic, as a client's FindCoordinator would.
+    single.seed(topics={"words": {"partitions": 2, "records": [{"value": "x"}]}}, groups={"other": {"words": "end"}})
+    until(assignments, any)
+    page = visit(single)
+    page.goto("/groups")
+    page.get_by_label("Type").select_option("streams")
+    press(page, "Filter")
+    assert [row[:2] for row in cells(page, "Groups")] == [["word-count", "streams"]]
+    press(page, "word-count")
+    expect(rows(page, "Members").filter(has_text="counter-1")).to_contain_text("words")
+    expect(rows(page, "Offsets")).to_contain_text(["words", "words"])
+
+
+def test_each_target_of_a_reset_is_previewed(visit, single):
+    records = [{"value": "x", "partition": 1, "time": f"-{hours}h"} for hours in (5, 3, 1)]
+    single.seed(topics={"hours": {"partitions": 2, "records": records}}, groups={"clock": {"hours": "start"}})
+    page = visit(single)
+    page.goto("/groups/clock/reset")
+    targets = [("earliest", "", "0"), ("latest", "", "3"), ("time", "2h", "2"), ("offset", "1", "1")]
+    for target, value, offset in targets:
+        page.get_by_label("Reset to").select_option(target)
+        fill(page, topic="hours", partition="1", value=value)
+        press(page, "Preview")
+        assert [row[:4] for row in cells(page, "Preview")] == [["hours", "1", "0", offset]], target
 
 
 def test_offsets_are_reset_as_previewed_and_the_group_is_deleted(page, node):

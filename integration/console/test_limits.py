@@ -1,9 +1,11 @@
 """Large and incomplete input: results are whole, or refused."""
 
+import http.client
 import json
+import subprocess
 from urllib.parse import urlencode
 
-from nodes import TIMEOUT, send, started
+from nodes import TIMEOUT, send, started, until
 
 
 def test_records_of_a_batch_that_inflates_beyond_one_step_are_read_once(single):
@@ -31,6 +33,47 @@ def test_a_sql_download_is_refused_if_it_is_too_large_or_incomplete(single):
     assert send(single.producer("writer"), "binary", b"\xff\xfe") is None
     response = download("select value from binary")
     assert response.status == 400 and "incomplete" in response.text
+
+
+def workers(node):
+    return subprocess.run(["pgrep", "-P", str(node.process.pid)], capture_output=True, text=True).stdout.split()
+
+
+def start_slow_query(node):
+    """Sends a query with one function call that takes hours, and returns its connection."""
+    query = "select trim(printf('%.*c', 1e6, 'a'), printf('%.*c', 1e5, 'b') || 'a')"
+    connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=TIMEOUT)
+    connection.request("GET", f"/sql?{urlencode({'q': query})}")
+    return connection
+
+
+def test_a_slow_sql_function_ends_with_its_client_and_with_its_broker():
+    def state(pid):
+        return subprocess.run(["ps", "-o", "stat=", "-p", pid], capture_output=True, text=True).stdout.strip()
+
+    with started() as node:
+        connections = [start_slow_query(node) for _ in range(4)]
+        until(lambda: len(workers(node)) == 4)
+        for connection in connections:
+            connection.close()
+        assert node.get("/sql?q=select+1")["rows"] == [[1]]
+        until(lambda: workers(node) == [])
+
+        connection = start_slow_query(node)
+        (worker,) = until(lambda: workers(node))
+        node.process.kill()
+        until(lambda: state(worker), lambda found: found == "" or found.startswith("Z"))
+        connection.close()
+
+
+def test_pages_of_records_go_on_with_hundreds_of_partitions(single):
+    records = [{"partition": number, "key": str(number), "value": "x"} for number in range(500)]
+    single.seed(topics={"wide": {"partitions": 500, "records": records}})
+    first = single.get("/topics/wide")
+    assert len(first["next"]) < 100
+    second = single.get(first["next"])
+    assert len({record["partition"] for record in first["records"] + second["records"]}) == 100
+    assert single.post("/topics/wide/delete", confirm="wide").status == 200
 
 
 def test_pages_use_up_no_fault_rule():

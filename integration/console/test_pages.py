@@ -3,7 +3,7 @@
 import os
 
 import pytest
-from browser import NARROW, WIDE, faults_of, new_page
+from browser import NARROW, WIDE, cells, faults_of, fill, new_page, press, rows
 from nodes import until
 from playwright.sync_api import expect
 from scenes import BUSY_PAGES, EMPTY_PAGES, empty_broker
@@ -17,6 +17,10 @@ VIOLATIONS = """async options => {
 # The other rules do not depend on colors.
 COLOR_RULES = {"runOnly": ["color-contrast", "link-in-text-block"]}
 OVERFLOW = "document.documentElement.scrollWidth - document.documentElement.clientWidth"
+# A row that lacks a cell would shift the labels that a narrow screen shows.
+MISLABELED = """[...document.querySelectorAll('td[data-label]')]
+  .filter(cell => cell.dataset.label !== cell.closest('table').rows[0].cells[cell.cellIndex].textContent)
+  .map(cell => `wrong label: ${cell.outerHTML}`)"""
 # These have no data without parameters.
 FORMS = {"/new-topic", "/sql", "/topics/orders/produce", "/topics/clickstream?live=true"}
 
@@ -29,7 +33,7 @@ def with_axe(page):
 
 
 def flaws(page):
-    """Violations of accessibility rules, and horizontal overflow."""
+    """Violations of accessibility rules, wrong labels, and horizontal overflow."""
     # An update would replace elements while axe looks at them.
     if (pause := page.get_by_role("button", name="Pause updates")).is_visible():
         pause.dispatch_event("click")
@@ -37,6 +41,7 @@ def flaws(page):
     page.emulate_media(color_scheme="dark")
     found += [f"dark: {text}" for text in page.evaluate(VIOLATIONS, {"preload": False, **COLOR_RULES})]
     page.emulate_media(color_scheme="light")
+    found += page.evaluate(MISLABELED)
     for viewport in (NARROW, WIDE):
         page.set_viewport_size(viewport)
         if (excess := page.evaluate(OVERFLOW)) > 0:
@@ -102,6 +107,52 @@ def test_each_running_node_shows_the_whole_cluster(visit, cluster):
             page.goto(path)
             for text in texts:
                 expect(page.get_by_role("main")).to_contain_text(text)
+        page.close()
+
+
+@pytest.mark.parametrize(
+    ("path", "text"),
+    [
+        ("/groups", "mailer"),
+        ("/clients", "exporter"),
+        ("/refused", "GROUP_AUTHORIZATION_FAILED"),
+        ("/schemas", "clicks"),
+        ("/cluster/acls", "User:shop"),
+        ("/cluster/nodes/1", "min.insync"),
+    ],
+)
+def test_a_filter_leaves_the_matching_rows(visit, busy, path, text):
+    page = visit(busy)
+    page.goto(path)
+    found = page.locator("main tbody").first.locator("tr")
+    expect(found.filter(has_not_text=text)).not_to_have_count(0)
+    fill(page, q=text)
+    press(page, "Filter")
+    expect(found).not_to_have_count(0)
+    expect(found.filter(has_not_text=text)).to_have_count(0)
+
+
+def test_links_lead_through_forms_pages_and_errors(visit):
+    with empty_broker() as node:
+        page = visit(node)
+        page.goto("/")
+        press(page, "Create a topic")
+        press(page, "Cancel")
+        expect(page).to_have_url("/topics")
+        node.seed(topics={f"t{number:03}": 1 for number in range(101)}, groups={"g": {"t000": "start"}})
+        page.get_by_label("Internal topics").check()
+        press(page, "Filter")
+        expect(rows(page, "Topics").filter(has_text="__consumer_offsets")).to_have_count(1)
+        press(page, "Next")
+        assert [row[0] for row in cells(page, "Topics")] == ["t099", "t100"]
+        press(page, "Previous")
+        expect(rows(page, "Topics")).to_have_count(100)
+        page.goto("/topics/t000/produce")
+        press(page, "Cancel")
+        expect(page).to_have_url("/topics/t000")
+        page.goto("/groups/missing")
+        press(page, "Go to Groups")
+        expect(rows(page, "Groups")).to_have_count(1)
         page.close()
 
 

@@ -2,11 +2,13 @@
 
 import json
 import re
+import struct
+from contextlib import ExitStack
 
 import pytest
 from browser import cells, download, expect_done, fill, press, rows
 from confluent_kafka import Consumer, TopicPartition
-from nodes import TIMEOUT, send, until
+from nodes import TIMEOUT, send, started, until
 from playwright.sync_api import expect
 from scenes import COUNT_BY_COUNTRY, COUNTRIES, ORDERS, avro_payment, order
 
@@ -79,6 +81,7 @@ def test_a_record_is_produced_resent_downloaded_and_deleted(page, node):
     record = (b"n-1", '{"text": "grüße"}'.encode(), [("trace", b"7f3a")])
     assert stored(node, "notes", 0, 0) == record
     assert download(page, "Download value") == record[1]
+    assert download(page, "Download key") == record[0]
 
     press(page, "Resend")
     expect(page.get_by_role("heading", level=1)).to_have_text("Partition 0, offset 1")
@@ -173,6 +176,99 @@ def test_avro_is_decoded_and_encoded(visit, busy):
     press(page, "Produce")
     expect_done(page, "The record was produced.")
     assert stored(busy, "payments", 0, 20)[1] == avro_payment(77)
+
+
+@pytest.mark.parametrize("is_external", [False, True])
+def test_protobuf_is_decoded_searched_and_encoded(visit, is_external):
+    schema = 'syntax = "proto3"; message Click { string page = 1; int32 times = 2; }'
+
+    def click(path, times):
+        """With schema 1 and its first message, in Confluent's wire format."""
+        return struct.pack(">bIbbb", 0, 1, 0, 0x0A, len(path)) + path.encode() + bytes([0x10, times])
+
+    with ExitStack() as stack:
+        node = registry = stack.enter_context(started("--schema-registry=127.0.0.1:0"))
+        registry.seed(schemas={"clicks-value": {"type": "PROTOBUF", "schema": schema}})
+        if is_external:
+            address = re.search(r"schema registry address=(\S+)", (registry.directory / "log").read_text())[1]
+            node = stack.enter_context(started("--console-schema-registry", f"http://{address}"))
+        create(node, "clicks")
+        assert send(node.producer("tracker"), "clicks", click("/cart", 3)) is None
+        page = visit(node)
+        page.goto("/topics/clicks/0/0")
+        assert json.loads(page.locator("pre.json").inner_text()) == {"page": "/cart", "times": 3}
+        page.goto("/topics/clicks/produce")
+        fill(page, value='{"page": "/pay", "times": 9}')
+        page.get_by_label("Value encoding").select_option("schema")
+        press(page, "Produce")
+        assert stored(node, "clicks", 0, 1)[1] == click("/pay", 9)
+        page.goto("/topics/clicks?field=times%3D9")
+        expect(page.locator("#coverage")).to_contain_text("1 record · searched offsets 0 to 1")
+        expect(rows(page, "Records")).to_contain_text(["/pay"])
+        page.goto("/sql")
+        fill(page, q="select sum(value->>'times') from clicks")
+        press(page, "Run")
+        assert cells(page, "Result") == [["12"]]
+        if is_external:
+            registry.stop()
+            response = node.request("/sql?q=select+value+from+clicks&format=json")
+            assert (response.status, "registry is unavailable" in response.text) == (503, True)
+
+
+def test_a_place_and_a_time_narrow_records_and_sql(visit, single):
+    records = [{"partition": at % 2, "key": f"k{at}", "value": "x", "time": f"-{6 - at}h"} for at in range(6)]
+    single.seed(topics={"places": {"partitions": 2, "records": records}})
+    page = visit(single)
+    for fields, order_, keys in [
+        ({"partition": "1", "offset": "1"}, "", ["k3", "k1"]),
+        ({"partition": "1", "offset": "1"}, "oldest", ["k3", "k5"]),
+        ({"since": "150m"}, "oldest", ["k4", "k5"]),
+    ]:
+        page.goto("/topics/places")
+        page.get_by_text("More filters").click()
+        fill(page, **fields)
+        page.get_by_label("Order").select_option(order_)
+        press(page, "Search")
+        expect(page.locator("#coverage")).to_contain_text("complete")
+        assert [row[3] for row in cells(page, "Records")] == keys
+    page.goto("/sql")
+    fill(page, q="select key from places", since="270m", partition="0")
+    press(page, "Run")
+    assert cells(page, "Result") == [["k2"], ["k4"]]
+
+    page.goto("/topics/places/produce")
+    fill(page, key="k0", partition="1")
+    page.get_by_label("Value encoding").select_option("null")
+    press(page, "Produce")
+    assert stored(single, "places", 1, 3) == (b"k0", None, None)
+
+
+def test_a_slow_search_shows_its_progress_stops_and_continues(visit):
+    def keys():
+        return [row[3] for row in cells(page, "Records")]
+
+    with started("--topic", "haystack") as node:
+        producer = node.producer("farmer", batch_num_messages=1)
+        for number in range(600):
+            producer.produce("haystack", "hay " * 2_500 + ("needle" if number in (0, 599) else ""), str(number))
+        assert producer.flush(TIMEOUT) == 0
+        quota = ["--alter", "--entity-type", "clients", "--entity-name", "klamm-console"]
+        node.tool("configs", *quota, "--add-config", "consumer_byte_rate=50000")
+        page = visit(node)
+        page.goto("/topics/haystack?q=needle")
+        progress = page.get_by_role("progressbar")
+        expect(progress).to_have_attribute("max", "600")
+        expect(rows(page, "Records")).to_have_count(1)
+        page.get_by_role("button", name="Stop").click()
+        expect(progress).to_be_hidden()
+        assert keys() == ["599"]
+
+        press(page, "Continue the search")
+        expect(progress).to_be_visible()
+        node.tool("configs", *quota, "--delete-config", "consumer_byte_rate")
+        expect(page.locator("#coverage")).to_contain_text("complete")
+        expect(progress).to_have_count(0)
+        assert keys() == ["0"]
 
 
 def test_a_schema_shows_what_changed(visit, busy):

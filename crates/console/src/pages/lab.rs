@@ -158,7 +158,8 @@ fn cluster_card(cluster: &Cluster, is_writable: bool) -> Markup {
 
 fn render(visit: &Visit, page: &Page, failure: Option<&str>) -> Markup {
     let is_writable = !visit.console.is_read_only;
-    let names: Vec<_> = page.clusters.iter().map(|cluster| (&*cluster.name, &*cluster.name)).collect();
+    let mut names: Vec<_> = page.clusters.iter().map(|cluster| (&*cluster.name, &*cluster.name)).collect();
+    names.sort_by_key(|(name, _)| *name != "main");
     let clusters = html! {
         @for cluster in &page.clusters { (cluster_card(cluster, is_writable)) }
         (page.paging.links(visit))

@@ -159,7 +159,7 @@ fn render(visit: &Visit, table: &Table) -> Markup {
                 a.button.small href=(visit.url(&[("download", "csv")])) { "CSV" }
                 a.button.small href=(visit.url(&[("download", "jsonl")])) { "JSON lines" }
             }
-            (ui::table("Result", &columns.iter().map(String::as_str).collect::<Vec<_>>(), &html! {
+            (ui::grid("Result", &columns.iter().map(String::as_str).collect::<Vec<_>>(), &html! {
                 @for row in &rows {
                     tr { @for (cell, text) in row { td.mono.number[is_number(cell)].muted[**cell == Cell::Null] { (text) } } }
                 }

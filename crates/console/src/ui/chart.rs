@@ -25,14 +25,14 @@ fn axis_end(value: f64) -> f64 {
 }
 
 /// Draws the points that lie within `span_ms` before `end_ms`.
-fn line(points: &Points, end_ms: TimestampMs, span_ms: i64, top: f64, is_filled: bool) -> Markup {
+fn line(points: &Points, end_ms: TimestampMs, span_ms: i64, top: f64) -> Markup {
     let x = |at_ms: TimestampMs| WIDTH * (1.0 - end_ms.saturating_sub(at_ms) as f64 / span_ms as f64);
     let mut path = String::new();
     for (at_ms, value) in points {
         let _ = write!(path, "{:.0},{:.0} ", x(*at_ms), HEIGHT * (1.0 - value / top));
     }
     html! {
-        @if let (true, Some(first), Some(last)) = (is_filled, points.first(), points.last()) {
+        @if let (Some(first), Some(last)) = (points.first(), points.last()) {
             polygon points=(format!("{:.0},{HEIGHT} {path}{:.0},{HEIGHT}", x(first.0), x(last.0))) {}
         }
         polyline points=(path) {}
@@ -72,7 +72,7 @@ pub(crate) fn chart(title: &str, series: &[(&str, &Points)], show: fn(f64) -> St
                         aria-label={ (title) " over the last " (duration(span_ms)) } {
                         path.grid d="M0 0H600M0 50H600M0 100H600" {}
                         @for (index, (_, points)) in series.iter().enumerate() {
-                            g class={ "series-" (index) } { (line(points, end_ms, span_ms, top, true)) }
+                            g class={ "series-" (index) } { (line(points, end_ms, span_ms, top)) }
                         }
                     }
                     div.times { span { (duration(span_ms)) " ago" } span { "now" } }
@@ -91,7 +91,7 @@ pub(crate) fn sparkline(points: &Points) -> Markup {
     html! {
         @if points.len() > 1 {
             svg.sparkline.series-0 viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } preserveAspectRatio="none" aria-hidden="true" {
-                (line(points, end_ms, span_ms, top, false))
+                (line(points, end_ms, span_ms, top))
             }
         }
     }

@@ -100,8 +100,22 @@ pub(crate) fn stats(items: &[(&str, Markup)]) -> Markup {
     html! { dl.stats { @for (label, value) in items { div { dt { (label) } dd { (value) } } } } }
 }
 
-/// A column whose name starts with `#` has numbers.
+/// A [`grid`] whose rows become blocks on a narrow screen, with a label before each cell but the first. Each row must
+/// have all its cells.
 pub(crate) fn table(caption: &str, columns: &[&str], rows: &Markup) -> Markup {
+    // Text is escaped, so this finds only cells.
+    let mut cells = rows.0.split("<td");
+    let mut labeled = cells.next().unwrap_or_default().to_owned();
+    for (cell, (index, column)) in cells.zip(columns.iter().enumerate().cycle()) {
+        let label = html! { (column.trim_start_matches('#')) }.0;
+        labeled +=
+            &if index == 0 { format!("<td{cell}") } else { format!("<td data-label=\"{label}\"{cell}") };
+    }
+    html! { div.stacking { (grid(caption, columns, &maud::PreEscaped(labeled))) } }
+}
+
+/// A table that scrolls if it is too wide. A column whose name starts with `#` has numbers.
+pub(crate) fn grid(caption: &str, columns: &[&str], rows: &Markup) -> Markup {
     html! {
         div.scroll tabindex="0" role="group" aria-label=(caption) {
             table {
@@ -213,5 +227,21 @@ impl Paging {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cells_are_labeled_with_their_columns() {
+        let rows = html! { @for text in ["<td>", "b"] { tr { td { (text) } td.number { "1" } } } };
+        let page = table("Groups", &["Id", "#\"Lag\""], &rows).into_string();
+        let lag = r#"<td data-label="&quot;Lag&quot;" class="number">1</td>"#;
+        assert!(
+            page.contains(&format!("<tr><td>&lt;td&gt;</td>{lag}</tr><tr><td>b</td>{lag}</tr>")),
+            "{page}"
+        );
     }
 }

@@ -305,7 +305,7 @@ fn render(visit: &Visit, id: &str, page: &Page) -> Markup {
             }
             @if !page.diagnosis.is_empty() { (ui::card("Why is a consumer idle?", &diagnosis)) }
             @if let Some(group) = &page.group {
-                @if group.consumes() { (chart("Lag", &[("Records", &lag_points(&page.lag_history))], compact)) }
+                @if group.consumes() && (page.lag.is_some() || !page.lag_history.is_empty()) { (chart("Lag", &[("Records", &lag_points(&page.lag_history))], compact)) }
                 @if !page.members.is_empty() { (ui::card("Members", &members(page))) }
                 @if page.paging.total > 0 { (ui::card("Offsets", &offsets(visit, group, page))) }
                 (ui::card("Rebalance timeline", &timeline(&page.events)))

@@ -270,7 +270,7 @@ fn render(
                     (ui::field(visit, "topic", "Topic", "All with offsets"))
                     (ui::field(visit, "partition", "Partition", "All"))
                     (ui::select(visit, "to", "Reset to", &TARGETS))
-                    (ui::field(visit, "value", "Time (UTC), offset or shift", "2h, 2026-01-31 09:00, -100"))
+                    (ui::field(visit, "value", "Time (UTC), offset or shift", "2h, 2026-01-31, -100"))
                     button { "Preview" }
                 }
             }
@@ -280,8 +280,13 @@ fn render(
                 (ui::table("Preview", &["Topic", "#Partition", "#Current offset", "#New offset", "#Records"], &rows))
                 form.pager method="post" action={ (path) "/reset" } {
                     span {
-                        "In " (count(changes.len(), "partition")) ", up to " (count(sum(-1), "record")) " would be read again and "
-                        (number(sum(1))) " skipped."
+                        "In " (count(changes.len(), "partition")) ", "
+                        @match (sum(-1), sum(1)) {
+                            (0, 0) => "no record would be read again or skipped.",
+                            (again, 0) => { "up to " (count(again, "record")) " would be read again." }
+                            (0, skipped) => { "up to " (count(skipped, "record")) " would be skipped." }
+                            (again, skipped) => { "up to " (count(again, "record")) " would be read again and " (number(skipped)) " skipped." }
+                        }
                     }
                     input type="hidden" name="offsets" value=(offsets);
                     @if !visit.console.is_read_only { button.primary { "Reset offsets" } }

@@ -260,8 +260,8 @@ fn form(visit: &Visit, path: &str, wanted: &Wanted, is_live: bool) -> Markup {
         ("key", "Key equals", ""),
         ("header", "Header", "name or name=value"),
         ("field", "JSON field", "customer.country=DE"),
-        ("since", "Since", "15m or 2026-01-31 09:00"),
-        ("until", "Until", "2026-01-31 10:00+01:00"),
+        ("since", "Since", "15m or 2026-01-31"),
+        ("until", "Until", "2026-01-31 10:00"),
     ];
     let download = visit.form.url(&format!("{path}/download"), &[("live", ""), ("ranges", "")]);
     html! {
@@ -288,7 +288,7 @@ fn form(visit: &Visit, path: &str, wanted: &Wanted, is_live: bool) -> Markup {
                 details open[more.iter().any(|(name, ..)| visit.form.get(name).is_some())] {
                     summary { "More filters" }
                     div.toolbar { @for (name, label, example) in more { (ui::field(visit, name, label, example)) } }
-                    small { "Times are in UTC unless they end in an offset." }
+                    small { "Times are in UTC unless they end in an offset, such as +01:00." }
                 }
             }
         }

@@ -248,7 +248,7 @@ pub(crate) fn table(settings: &[Setting], reset: Option<&str>) -> Markup {
     let rows = html! {
         @for Setting { name, value, is_sensitive, source } in settings {
             tr {
-                td.name { code { (name) } }
+                td.name.long { code { (name) } }
                 td.name {
                     @match value {
                         Some(value) => {
