@@ -330,7 +330,7 @@ fn cores_are_deterministic() {
     let mut broken = Vec::new();
     for path in product_sources() {
         let inside = path.strip_prefix(root()).expect("a file of this package");
-        if !cores.iter().any(|core| inside.starts_with(core)) {
+        if is_test(&path) || !cores.iter().any(|core| inside.starts_with(core)) {
             continue;
         }
         let source = fs::read_to_string(&path).expect("a source can be read");

@@ -15,7 +15,7 @@ use uuid::Uuid;
 use crate::error::{BackupError, Result, at, failed};
 use crate::pace::Pace;
 use crate::repair::{PartitionKey, Repairs, Reset, append, logs_of};
-use crate::restore::become_new_cluster;
+use crate::restore::{become_new_cluster, security_warning};
 use crate::target::NewDataDirectory;
 use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
@@ -23,7 +23,7 @@ use klamm_base::process::shell;
 use klamm_base::process::temporary::Temporary;
 use klamm_base::types::{
     CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, Offset, coordinator_partition,
-    is_internal_topic, kafka_id, random_kafka_id,
+    kafka_id, random_kafka_id,
 };
 use klamm_client::failure::Failure;
 use klamm_config::TopicConfig;
@@ -31,22 +31,23 @@ use klamm_config::meta_properties::StoreOptions;
 use klamm_coordinator::group::group_record;
 use klamm_coordinator::group::offsets::CommittedOffset;
 use klamm_log::{LogManager, LogSettings, RemoteStart};
-use klamm_metadata::{ConfigResource, Image, TopicImage, snapshot};
+use klamm_metadata::image::may_be_tiered;
+use klamm_metadata::{Image, snapshot};
 use klamm_protocol::batch::RecordView;
 use klamm_quorum::offline::OfflineLog;
 use klamm_quorum::{VersionRange, Voter};
 use klamm_records::metadata_record::Record;
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
-use klamm_remote::bucket::{Bucket, Owner};
+use klamm_remote::bucket::{Bucket, Found, Owner};
 use klamm_remote::lineage;
 use klamm_remote::segment::Segment;
-use klamm_remote::snapshot::{Snapshot, State};
+use klamm_remote::snapshot::{Snapshot, State, heartbeat};
 use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC};
 use klamm_storage::{Durability, Ops, Store};
 use klamm_tools::{join, print_padded};
 
 const COLUMNS: [(&str, usize); 5] = [("TOPIC", 5), ("PARTITION", 9), ("START", 5), ("END", 3), ("LOST", 0)];
-/// Time beyond two intervals after which a cluster that has written no snapshot counts as stopped.
+/// Time beyond two intervals after which a cluster that has written no heartbeat counts as stopped.
 const GRACE_MS: i64 = 2_000;
 const POLL: Duration = Duration::from_millis(250);
 
@@ -71,6 +72,7 @@ pub(crate) struct Outcome {
     groups: usize,
     repairs: Repairs,
     remote_partitions: i32,
+    warning: Option<&'static str>,
     /// Id of the new cluster; `None` after a dry run.
     cluster_id: Option<String>,
 }
@@ -91,7 +93,7 @@ pub(crate) fn run(
         ));
     };
     if !is_dry_run {
-        await_silence(&snapshot, bucket, runtime, pace)?;
+        await_silence(bucket, runtime, pace)?;
     }
     let remote_id = random_kafka_id(&mut rand::rng());
     let image = image_of(&snapshot, remote_id).map_err(|problem| damaged(bucket, &problem))?;
@@ -110,8 +112,8 @@ pub(crate) fn run(
         runtime.block_on(bucket.take_over(&Owner { cluster_id: id.clone(), topic_id: remote_id }))?;
     }
     target.map(|target| target.finish(pace)).transpose()?;
-    let is_own = |name: &str| is_internal_topic(name) || [REMOTE_TOPIC, SCHEMAS_TOPIC].contains(&name);
-    let empty = image.topics.iter().filter(|topic| !is_own(&topic.name) && !is_tiered(&image, topic));
+    let empty =
+        image.topics.iter().filter(|topic| may_be_tiered(&topic.name) && !image.is_tiered(&topic.name));
     Ok(Outcome {
         taken_ms: snapshot.state.taken_ms,
         tiered,
@@ -119,6 +121,7 @@ pub(crate) fn run(
         unknown,
         groups: snapshot.state.groups.values().filter(|topics| !topics.is_empty()).count(),
         repairs,
+        warning: security_warning(&image),
         remote_partitions: image
             .topics
             .get(REMOTE_TOPIC)
@@ -132,10 +135,9 @@ fn damaged(bucket: &Bucket, problem: &str) -> BackupError {
 }
 
 /// Waits until the heartbeat is so old that a running cluster would have replaced it.
-fn await_silence(snapshot: &Snapshot, bucket: &Bucket, runtime: &Handle, pace: Pace<'_>) -> Result<()> {
-    let alive_ms = runtime.block_on(snapshot.alive_ms(bucket))?;
-    let (clock, silence_ms) =
-        (Clock::system(), snapshot.state.interval_ms.saturating_mul(2).saturating_add(GRACE_MS));
+fn await_silence(bucket: &Bucket, runtime: &Handle, pace: Pace<'_>) -> Result<()> {
+    let Some(first @ (alive_ms, interval_ms)) = runtime.block_on(heartbeat(bucket))? else { return Ok(()) };
+    let (clock, silence_ms) = (Clock::system(), interval_ms.saturating_mul(2).saturating_add(GRACE_MS));
     let wait_ms = silence_ms.saturating_sub(clock.now_ms().saturating_sub(alive_ms).max(0));
     if wait_ms > 5_000 {
         // A closed standard error has no reader.
@@ -148,7 +150,7 @@ fn await_silence(snapshot: &Snapshot, bucket: &Bucket, runtime: &Handle, pace: P
     while clock.steady_ms() < wait_ms {
         pace.check()?;
         std::thread::sleep(POLL);
-        if runtime.block_on(snapshot.alive_ms(bucket))? != alive_ms {
+        if runtime.block_on(heartbeat(bucket))? != Some(first) {
             return failed(format!(
                 "the cluster of {} is still running, and a restore would take its bucket away. Stop all its nodes, or \
                  restore from a copy of the bucket",
@@ -179,59 +181,71 @@ fn image_of(snapshot: &Snapshot, remote_id: Uuid) -> std::result::Result<Image, 
     old_id.map(|_| image).ok_or_else(|| format!("it lacks the topic {REMOTE_TOPIC}"))
 }
 
-fn is_tiered(image: &Image, topic: &TopicImage) -> bool {
-    let values = image.config(&ConfigResource::topic(Arc::clone(&topic.name)));
-    let value = values.and_then(|values| values.get("remote.storage.enable"));
-    value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-}
+/// Logs of the tiered partitions, and the topics of the segments that are left over.
+type TieredLogs = (BTreeMap<PartitionKey, Tiered>, BTreeSet<Arc<str>>);
 
-type Found = (BTreeMap<PartitionKey, Tiered>, BTreeSet<Arc<str>>);
-
-/// Returns the logs of the tiered partitions, and the topics of the segments that are left over.
 fn find_logs(
     bucket: &Bucket,
     image: &Image,
     state: &State,
     runtime: &Handle,
     pace: Pace<'_>,
-) -> Result<Found> {
-    let mut segments = BTreeMap::<PartitionKey, Vec<Segment>>::new();
-    for segment in runtime.block_on(bucket.all_segments())? {
-        segments.entry((segment.partition.topic_id, segment.partition.partition)).or_default().push(segment);
+) -> Result<TieredLogs> {
+    let mut segments = BTreeMap::<PartitionKey, Vec<Found>>::new();
+    for found in runtime.block_on(bucket.all_segments())? {
+        segments
+            .entry((found.segment.partition.topic_id, found.segment.partition.partition))
+            .or_default()
+            .push(found);
     }
     let mut logs = BTreeMap::new();
-    for topic in image.topics.iter().filter(|topic| is_tiered(image, topic)) {
+    for topic in image.topics.iter().filter(|topic| image.is_tiered(&topic.name)) {
         for (number, _) in topic.partitions() {
             pace.check()?;
             let known = state.ranges.get(&kafka_id(topic.id)).and_then(|ranges| ranges.get(&number));
-            let (log_start, known_end) = known.copied().unwrap_or_default();
-            let segments = segments.remove(&(topic.id, number)).unwrap_or_default();
-            let mut start = RemoteStart { log_start, log_end: log_start, ..RemoteStart::default() };
-            let mut gaps = Vec::new();
-            if let Some(newest) = lineage::newest(&segments).filter(|newest| newest.end > log_start) {
-                let files = runtime.block_on(bucket.index_files(newest))?;
-                let invalid = |problem| BackupError::from(bucket.damaged_segment(newest, problem));
-                let (epochs, producers) =
-                    (files.epochs().map_err(invalid)?, files.producers().map_err(invalid)?);
-                let extent = lineage::extent(&segments, newest, &epochs, log_start);
-                start = RemoteStart {
-                    log_start: extent.offsets.start,
-                    log_end: extent.offsets.end,
-                    epochs,
-                    producers,
-                };
-                gaps = extent.gaps;
-            }
-            let lost = describe_loss(&gaps, start.log_end, known_end);
+            let found = segments.remove(&(topic.id, number)).unwrap_or_default();
+            let (start, lost) =
+                runtime.block_on(find_log(bucket, &found, known.copied().unwrap_or_default()))?;
             logs.insert((topic.id, number), Tiered { topic: Arc::clone(&topic.name), start, lost });
         }
     }
-    Ok((logs, segments.into_values().flatten().map(|segment| segment.topic).collect()))
+    Ok((logs, segments.into_values().flatten().map(|found| found.segment.topic).collect()))
 }
 
-fn describe_loss(gaps: &[std::ops::Range<Offset>], end: Offset, known_end: Offset) -> Vec<String> {
-    let gaps = gaps.iter().map(|gap| format!("{} to {} (OBJECTS ARE MISSING)", gap.start, gap.end - 1));
-    gaps.chain((end < known_end).then(|| format!("{end} to at least {}", known_end - 1))).collect()
+/// Returns the state of a log, and what it has lost. Damaged segments stay part of it: reading them fails until their
+/// objects are put back.
+async fn find_log(
+    bucket: &Bucket,
+    found: &[Found],
+    known: (Offset, Offset),
+) -> Result<(RemoteStart, Vec<String>)> {
+    let (log_start, known_end) = known;
+    let segments = |is_taken: fn(&Found) -> bool| -> Vec<Segment> {
+        found.iter().filter(|one| is_taken(one)).map(|one| one.segment.clone()).collect()
+    };
+    let mut start = RemoteStart { log_start, log_end: log_start, ..RemoteStart::default() };
+    let mut missing = Vec::new();
+    if let Some(newest) =
+        lineage::newest(&segments(|one| one.has_indexes)).filter(|newest| newest.end > log_start)
+    {
+        let files = bucket.index_files(newest).await?;
+        let invalid = |problem| BackupError::from(bucket.damaged_segment(newest, problem));
+        let (epochs, producers) = (files.epochs().map_err(invalid)?, files.producers().map_err(invalid)?);
+        let extent = lineage::extent(&segments(|_| true), newest, &epochs, log_start);
+        start =
+            RemoteStart { log_start: extent.offsets.start, log_end: extent.offsets.end, epochs, producers };
+        missing = extent.gaps;
+    }
+    let damaged = segments(|one| !one.has_batches || !one.has_indexes).into_iter();
+    missing.extend(damaged.filter(|one| one.end > log_start).map(|one| one.start..one.end));
+    missing.sort_unstable_by_key(|range| range.start);
+    let before = (log_start < start.log_start)
+        .then(|| format!("{log_start} to {} (expired or missing)", start.log_start - 1));
+    let missing =
+        missing.iter().map(|range| format!("{} to {} (OBJECTS ARE MISSING)", range.start, range.end - 1));
+    let after =
+        (start.log_end < known_end).then(|| format!("{} to at least {}", start.log_end, known_end - 1));
+    Ok((start, before.into_iter().chain(missing).chain(after).collect()))
 }
 
 /// Creates the store with the logs that are not empty. Returns their repairs.
@@ -347,6 +361,7 @@ impl Outcome {
             )?;
         }
         write!(output, "{}", self.repairs)?;
+        self.warning.iter().try_for_each(|warning| writeln!(output, "{warning}"))?;
         let Some(id) = &self.cluster_id else {
             return Ok(writeln!(output, "Dry run: nothing was changed.")?);
         };

@@ -70,7 +70,11 @@ pub(crate) fn run(backup: &Path, data: &Path, is_dry_run: bool, pace: Pace<'_>) 
     let partitions = describe(image, &chosen, &nodes);
     let repairs = Repairs::plan(image, &chosen, Reset::All)?;
     let warnings = [(image.brokers.len() > 1, SKEW), (image.topics.get(REMOTE_TOPIC).is_some(), TIERED)];
-    let warnings = warnings.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect();
+    let warnings = warnings
+        .into_iter()
+        .filter_map(|(applies, text)| applies.then_some(text))
+        .chain(security_warning(image))
+        .collect();
     let mut cluster_id = None;
     if let Some(target) = target {
         merge::gather(&chosen, base.logs(), pace)?;
@@ -99,6 +103,14 @@ fn describe(image: &Image, chosen: &Logs, nodes: &[&Node]) -> Vec<Restored> {
         }
     }
     restored
+}
+
+pub(crate) fn security_warning(image: &Image) -> Option<&'static str> {
+    let is_secured =
+        image.security.credentials().next().is_some() || image.security.acls_with_ids().next().is_some();
+    is_secured.then_some(
+        "Warning: the cluster has users or ACLs. Add its security options to the command below, or anybody can connect.",
+    )
 }
 
 /// Repairs a node, and makes it the only one of a cluster with a new id, which is returned.

@@ -84,6 +84,8 @@ pub struct TierState {
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     /// The last one is the active segment.
     pub segments: Vec<LocalSegment>,
+    /// Broker's time when the active segment began.
+    pub rolled_ms: TimestampMs,
     /// Changes with every truncation, after which the rest of this snapshot is invalid.
     pub generation: u32,
 }
@@ -125,6 +127,7 @@ impl Partition {
             local_start: inner.local_start,
             epochs: inner.epochs.entries().to_vec(),
             segments: inner.segments().map(local).collect(),
+            rolled_ms: inner.active.created_ms,
             generation: inner.truncations,
         }
     }

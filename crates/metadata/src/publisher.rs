@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use super::image::{ConfigResource, Delta, Image, PartitionImage, ResourceType, TopicImage};
+use super::image::{ConfigResource, Delta, Image, PartitionImage, ResourceType, TopicImage, may_be_tiered};
 use klamm_base::error::StorageError;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId};
 use klamm_config::{BrokerConfig, TopicConfig};
@@ -195,7 +195,12 @@ impl<'a> TopicConfigs<'a> {
     /// Configuration of a topic, which need not exist.
     pub fn of(&self, topic: &str) -> Arc<TopicConfig> {
         match self.image.config(&ConfigResource::topic(topic)) {
-            Some(overrides) => Arc::new(TopicConfig::resolve(overrides, self.config)),
+            Some(overrides) => {
+                let mut config = TopicConfig::resolve(overrides, self.config);
+                // A controller of Apache Kafka accepts the key for any topic.
+                config.remote_storage_enable &= may_be_tiered(topic);
+                Arc::new(config)
+            }
             None => Arc::clone(
                 self.plain.get_or_init(|| Arc::new(TopicConfig::resolve(&BTreeMap::new(), self.config))),
             ),

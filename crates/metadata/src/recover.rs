@@ -55,6 +55,8 @@ pub struct Report {
     behind: Vec<String>,
     /// Partitions without a replica on this node, which restart empty.
     empty: Vec<String>,
+    /// Those of them that are tiered.
+    tiered: Vec<String>,
     /// True if the store has lost fsynced writes, and the node has not caught up since.
     lost_writes: bool,
 }
@@ -160,6 +162,7 @@ fn without_other_nodes(
             let was_in_sync = partition.isr.contains(&local.id) || partition.elr.contains(&local.id);
             if !partition.replicas.contains(&local.id) {
                 report.empty.push(name());
+                report.tiered.extend(image.is_tiered(&topic.name).then(name));
             } else if was_in_sync {
                 report.in_sync += 1;
             } else {
@@ -215,7 +218,7 @@ fn change(topic_id: Uuid, partition_id: i32, local: ReplicaKey) -> PartitionChan
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { node_id, cluster_id, others, in_sync, behind, empty, lost_writes } = self;
+        let Self { node_id, cluster_id, others, in_sync, behind, empty, tiered, lost_writes } = self;
         let others: Vec<String> = others.iter().map(ToString::to_string).collect();
         writeln!(f, "Node {node_id} of cluster {cluster_id}; the other nodes: {}.", others.join(", "))?;
         writeln!(f, "As a single-node cluster it is the only controller, broker and replica:")?;
@@ -236,6 +239,13 @@ impl fmt::Display for Report {
         if !empty.is_empty() {
             let (count, names) = (empty.len(), ShortList(empty));
             writeln!(f, "- {count} partition(s) have no replica on this node and restart empty: {names};")?;
+        }
+        if !tiered.is_empty() {
+            writeln!(
+                f,
+                "- that also gives up the records of {} in tiered storage: klamm restore --remote keeps those instead;",
+                ShortList(tiered)
+            )?;
         }
         writeln!(
             f,

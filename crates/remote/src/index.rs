@@ -152,6 +152,8 @@ pub(crate) struct Lookup {
     /// Largest timestamps so far, with their offsets.
     times: Vec<(TimestampMs, Offset)>,
     pub aborted: Vec<AbortedTransaction>,
+    /// Start of the oldest transaction that is open at the end of the segment.
+    pub oldest_open: Option<Offset>,
 }
 
 impl Lookup {
@@ -176,7 +178,8 @@ impl Lookup {
             let is_valid = version == 0 && (segment.start..segment.end).contains(&aborted.last_offset);
             is_valid.then_some(aborted).ok_or_else(|| "invalid transaction index".to_owned())
         });
-        Ok(Self { positions, times, aborted: aborted.collect::<Result<_, _>>()? })
+        let oldest_open = files.producers()?.iter().filter_map(|producer| producer.transaction_start).min();
+        Ok(Self { positions, times, aborted: aborted.collect::<Result<_, _>>()?, oldest_open })
     }
 
     /// Returns the position from which to scan for an offset, and that of the next entry.

@@ -21,8 +21,8 @@ use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 use super::record::{self, metadata_partition};
-use super::segment::Event;
-use super::view::View;
+use super::segment::{Event, Segment};
+use super::view::{View, last_copied};
 use super::{Host, RemoteError};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs, TopicIdPartition};
@@ -62,6 +62,9 @@ pub(crate) trait Journal: Send + Sync {
 
     /// Returns a view with all events that were committed before this call.
     fn current_view(&self, partition: TopicIdPartition) -> Reply<'_, View>;
+
+    /// Returns the segment of any partition whose copy began last, among those that are copied.
+    fn last_copied(&self) -> Reply<'_, Option<Arc<Segment>>>;
 
     /// Appends events of a partition, and returns a view with them. After an error they may be appended, even later.
     fn publish(&self, partition: TopicIdPartition, events: Vec<Event>) -> Reply<'_, View>;
@@ -449,6 +452,19 @@ impl Journal for TopicJournal {
 
     fn current_view(&self, partition: TopicIdPartition) -> Reply<'_, View> {
         Box::pin(self.up_to("read", partition, |_, leader, index| self.offset(leader, index, LATEST)))
+    }
+
+    fn last_copied(&self) -> Reply<'_, Option<Arc<Segment>>> {
+        Box::pin(async move {
+            let is_loaded = |state: &State| {
+                let has = |index| state.positions.get(&index).is_some_and(|position| position.is_loaded);
+                Some(state.topic_id) == self.id() && (0..self.settings.partitions).all(has)
+            };
+            match timeout(PATIENCE, self.state.subscribe().wait_for(is_loaded)).await {
+                Ok(Ok(state)) => Ok(last_copied(state.views.values())),
+                Ok(Err(_)) | Err(_) => Err(RemoteError::new(format!("this broker is still loading {TOPIC}"))),
+            }
+        })
     }
 
     fn publish(&self, partition: TopicIdPartition, events: Vec<Event>) -> Reply<'_, View> {

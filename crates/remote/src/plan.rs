@@ -38,6 +38,8 @@ impl Limits {
 pub struct Policy {
     /// False with `remote.log.copy.disable`.
     pub copies: bool,
+    /// `segment.ms`, which here also closes the segment of an idle partition, so that it reaches the bucket.
+    pub roll_ms: i64,
     /// Retention of both tiers together.
     pub total: Limits,
     pub local: Limits,
@@ -53,6 +55,7 @@ impl From<&TopicConfig> for Policy {
         let total = Limits::of(config.retention_ms, config.retention_bytes);
         Self {
             copies: !config.remote_log_copy_disable,
+            roll_ms: config.segment_ms,
             total: if config.deletes() { total } else { Limits::default() },
             local: Limits::of(local_ms, local_bytes),
             lag: Limits::of(
@@ -85,7 +88,7 @@ pub struct Plan {
     pub missing: Option<Range<Offset>>,
     /// New log start offset.
     pub expire_before: Option<Offset>,
-    /// Start of the active segment, which retention wants to be closed.
+    /// Start of the active segment, which is to be closed.
     pub roll: Option<Offset>,
     /// Consecutive remote segments whose local records can be deleted.
     pub release: Vec<Arc<Segment>>,
@@ -125,7 +128,9 @@ pub fn plan(situation: &Situation<'_>) -> Plan {
     let local = log.segments.iter().copied();
     let unwanted = exceeding_end(local.clone(), local, policy.local, now_ms).filter(|_| policy.copies);
     let active = active.first().filter(|active| active.bytes > 0 && active.end <= high_watermark);
-    plan.roll = active.map(|active| active.start).filter(|start| expired.max(unwanted) > Some(*start));
+    let is_old = is_leader && policy.copies && now_ms.saturating_sub(log.rolled_ms) > policy.roll_ms;
+    plan.roll =
+        active.map(|active| active.start).filter(|start| is_old || expired.max(unwanted) > Some(*start));
     let closed_end = log.segments.last().map_or(log_start, |active| active.start).max(covered);
     plan.expire_before =
         expired.map(|end| end.min(closed_end)).filter(|end| *end > log_start && *end <= high_watermark);

@@ -125,7 +125,7 @@ impl Round<'_> {
             let (start, end) = plan.missing.as_ref().map_or((0, 0), |missing| (missing.start, missing.end));
             return Err(RemoteError::new(format!(
                 "the records from offset {start} to {} are neither on this broker nor in {}. Restore their objects, or \
-                 give them up with klamm delete-records before offset {end}",
+                 give up all records before offset {end}, also those that are intact, with klamm delete-records",
                 end - 1,
                 tier.bucket.url()
             )));

@@ -119,7 +119,8 @@ impl Tier {
                 result.clone()
             }
             Some(_) | None => {
-                let result = self.bucket.claim(&self.owner(id)).await;
+                let result =
+                    self.bucket.claim(&self.owner(id), async { self.journal.last_copied().await }).await;
                 *last = Some((self.clock().steady_ms(), id, result.clone()));
                 result
             }

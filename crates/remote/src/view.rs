@@ -89,3 +89,8 @@ impl View {
         })
     }
 }
+
+/// Returns the copied segment whose copy began last.
+pub fn last_copied<'a>(views: impl Iterator<Item = &'a View>) -> Option<Arc<Segment>> {
+    views.flat_map(|view| view.copied_after(0)).max_by_key(|segment| segment.began_ms).cloned()
+}

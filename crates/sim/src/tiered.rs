@@ -105,6 +105,7 @@ impl Replica {
             local_start: self.local_start,
             epochs: epochs_between(&epochs(&self.records), self.log_start, log_end),
             segments: self.rolls.iter().copied().zip(ends).map(segment).collect(),
+            rolled_ms: 0,
             generation: 0,
         }
     }
@@ -164,7 +165,13 @@ impl World for TieredRun {
         let mut random = Random::new(seed);
         let total = Limits { ms: random.chance(600_000).then(|| random.between(100, 800)), bytes: None };
         let local = Limits { ms: None, bytes: Some(random.below(8)) };
-        let policy = Policy { copies: true, total, local, lag: Limits { ms: Some(0), bytes: None } };
+        let policy = Policy {
+            copies: true,
+            roll_ms: i64::MAX,
+            total,
+            local,
+            lag: Limits { ms: Some(0), bytes: None },
+        };
         let mut replicas = [(); 3].map(|()| Replica { rolls: [0].into(), ..Replica::default() });
         replicas[0].is_leader = true;
         let mut cluster = Cluster {

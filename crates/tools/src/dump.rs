@@ -106,7 +106,8 @@ async fn dump(
     let mut topics = String::new();
     for topic in cluster.topics(None).await? {
         let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
-        if is_shown(&name, pattern, true) {
+        // Its records describe the segments of this cluster's topics.
+        if is_shown(&name, pattern, true) && name != "__remote_log_metadata" {
             check(topic.error_code, None)?;
             if name != SCHEMAS_TOPIC {
                 topics += &dumper.topic(&name).await?;

@@ -1,7 +1,7 @@
 //! Clusters with a directory as their object store.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::json;
@@ -10,6 +10,7 @@ use super::{INTERVAL, METADATA_PARTITIONS, is_all_remote, klamm, offsets, tool};
 use integration::cluster::client::Routes;
 use integration::cluster::work::{Load, under_load};
 use integration::cluster::{Cluster, Kind, Layout, PATIENCE, Voters};
+use integration::committed::Text;
 use integration::frameworks::Framework;
 use integration::load::Shape;
 use integration::transactions::{self, Work, under_transactions};
@@ -107,6 +108,8 @@ fn a_cluster_survives_the_loss_of_one_disk_and_is_restored_after_the_loss_of_all
     ] {
         let _ = tool(&address, line, "").success();
     }
+    let internal = "configs --alter --topic __remote_log_metadata --add-config remote.storage.enable=true";
+    tool(&address, internal, "").contains("brokers need all of __remote_log_metadata");
     let topics = [TOPIC, transactions::TOPIC];
     cluster.until("all copies", |_| topics.iter().all(|topic| is_all_remote(&address, topic)).then_some(()));
     let read = |mut routes: Routes| {
@@ -127,9 +130,7 @@ fn a_cluster_survives_the_loss_of_one_disk_and_is_restored_after_the_loss_of_all
     let _ = restore(" --dry-run").success();
     assert!(!restored.exists());
     restore("").success().contains("restart empty: plain.").lacks("to at least");
-    let partitions = format!("--override={}={}", METADATA_PARTITIONS.0, METADATA_PARTITIONS.1);
-    let node = Klamm::spawn_in(&restored, &["--remote", &url, &partitions, "--schema-registry=127.0.0.1:0"])
-        .expect("the node starts");
+    let node = start_restored(&url, &restored);
     let address = node.bootstrap();
     assert!(
         read(Routes::new(vec![address.to_owned()])) == records && records.iter().all(|all| all.len() > 20)
@@ -140,6 +141,49 @@ fn a_cluster_survives_the_loss_of_one_disk_and_is_restored_after_the_loss_of_all
         .contains("orders-value");
     assert_eq!(offsets(address, "plain", "latest"), [0]);
     let _ = tool(address, "console-producer --topic orders", "new").success();
+    await_snapshot(bucket.path());
+    drop(node);
+    restore_without_some_objects(bucket.path(), &cluster.scratch().join("again"), &records[1]);
+}
+
+fn start_restored(url: &str, data: &Path) -> Klamm {
+    let partitions = format!("--override={}={}", METADATA_PARTITIONS.0, METADATA_PARTITIONS.1);
+    let arguments = ["--remote", url, &partitions, "--override=klamm.remote.snapshot.interval.ms=300"];
+    Klamm::spawn_in(data, &arguments).expect("the node starts")
+}
+
+/// Returns the manifests of a partition, in the order of their offsets.
+fn manifests(bucket: &Path, topic: &str, partition: i32) -> Vec<PathBuf> {
+    let entries =
+        |directory: &Path| fs::read_dir(directory).expect("a directory").flatten().map(|entry| entry.path());
+    let directory = entries(bucket).find(|path| path.to_string_lossy().contains(&format!("/{topic}-")));
+    let objects = entries(&directory.expect("the topic").join(partition.to_string()));
+    let mut found: Vec<_> =
+        objects.filter(|path| path.extension().is_some_and(|suffix| suffix == "rsm-manifest")).collect();
+    found.sort();
+    found
+}
+
+/// The logs then end within transactions, and one has a gap.
+fn restore_without_some_objects(bucket: &Path, data: &Path, committed_before: &[Text]) {
+    let later = (0..transactions::PARTITIONS)
+        .flat_map(|index| manifests(bucket, transactions::TOPIC, index).split_off(2));
+    let mut of_orders = manifests(bucket, TOPIC, 1);
+    of_orders.truncate(of_orders.len() - 1);
+    later.chain(of_orders.split_off(1)).for_each(|path| fs::remove_file(path).expect("a manifest"));
+    let url = bucket.display().to_string();
+    let line = format!("restore --remote {url} --data-dir {}", data.display());
+    klamm(&line, "", &[]).success().contains("OBJECTS ARE MISSING").contains("to at least");
+    let node = start_restored(&url, data);
+    let mut routes = Routes::new(vec![node.bootstrap().to_owned()]);
+    let found = until("the records", PATIENCE, || committed::read_all(&mut routes, transactions::TOPIC));
+    assert!(!found.is_empty() && found.iter().all(|record| committed_before.contains(record)));
+    let line = format!(
+        "transactions --bootstrap-server {} describe-producers --topic ledger --partition 0",
+        node.bootstrap()
+    );
+    let producers = klamm(&line, "", &[]).success().stdout;
+    assert!(producers.lines().skip(1).all(|line| line.trim_end().ends_with("None")), "{producers}");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use super::topics::{check_name, config_record};
 use super::{Context, Decision, Results};
 use crate::command::{ConfigChange, ConfigReplacement};
 use crate::image::{ConfigResource, ConfigValues, Image, ResourceType};
+use crate::image::{enables_tiering, may_be_tiered};
 use crate::publisher::broker_config;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::BrokerConfig;
@@ -69,6 +70,17 @@ pub fn replace(
     decide(context, results, validate_only)
 }
 
+fn check_tierable(resource: &ConfigResource, values: &BTreeMap<String, String>) -> Result<(), ApiError> {
+    if resource.kind == ResourceType::Topic && enables_tiering(values) && !may_be_tiered(&resource.name) {
+        let text = format!(
+            "remote.storage.enable cannot be true: brokers need all of {} on their disks.",
+            resource.name
+        );
+        return Err(ApiError::with(ErrorCode::InvalidConfig, text));
+    }
+    Ok(())
+}
+
 fn check_tiering(
     resource: &ConfigResource,
     before: &BTreeMap<String, String>,
@@ -77,6 +89,7 @@ fn check_tiering(
     if resource.kind != ResourceType::Topic {
         return Ok(());
     }
+    check_tierable(resource, after)?;
     remote::check_change(before, after).map_err(|error| ApiError::with(ErrorCode::InvalidConfig, error.0))
 }
 
@@ -201,6 +214,7 @@ pub(super) fn check(
     if let dynamic::ConfigResource::Broker(id) = &target {
         return dynamic::validate(&target, values, &config_of(context, *id));
     }
+    check_tierable(resource, values)?;
     dynamic::validate(&target, values, &context.settings.config)
 }
 

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use uuid::Uuid;
 
-use klamm_base::types::{NodeId, Offset, ProducerId};
+use klamm_base::types::{NodeId, Offset, ProducerId, is_internal_topic};
 use klamm_records::features::{KRAFT_VERSION, METADATA_VERSION};
 use klamm_records::metadata_record::{ConfigRecord, FeatureLevelRecord, Record};
 
@@ -135,6 +135,15 @@ impl fmt::Display for ConfigResource {
     }
 }
 
+pub(crate) fn enables_tiering(values: &ConfigValues) -> bool {
+    values.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
+/// False for the topics that a broker has to read without tiered storage.
+pub fn may_be_tiered(topic: &str) -> bool {
+    !is_internal_topic(topic) && !["__remote_log_metadata", "_schemas"].contains(&topic)
+}
+
 /// Configuration values that are set for a resource.
 pub type ConfigValues = BTreeMap<String, String>;
 
@@ -185,6 +194,12 @@ impl Image {
     /// Values that are set for a resource; `None` if there are none.
     pub fn config(&self, resource: &ConfigResource) -> Option<&Arc<ConfigValues>> {
         self.configs.get(resource)
+    }
+
+    /// True if a topic has `remote.storage.enable`, for which brokers have no default.
+    pub fn is_tiered(&self, topic: &str) -> bool {
+        let values = self.config(&ConfigResource::topic(topic));
+        may_be_tiered(topic) && values.is_some_and(|values| enables_tiering(values))
     }
 
     /// Resources with values.

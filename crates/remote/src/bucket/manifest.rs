@@ -19,8 +19,7 @@ const CHUNK_BYTES: u64 = 4 << 20;
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Manifest {
     version: String,
-    #[serde(skip_deserializing)]
-    chunk_index: Option<Chunks>,
+    chunk_index: Chunks,
     segment_indexes: Indexes,
     compression: bool,
     #[serde(skip_serializing)]
@@ -28,13 +27,16 @@ pub(crate) struct Manifest {
     remote_log_segment_metadata: Metadata,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Chunks {
-    r#type: &'static str,
+    r#type: String,
     original_chunk_size: u64,
     original_file_size: u64,
+    // A compressed segment has other fields instead of these two.
+    #[serde(default)]
     transformed_chunk_size: u64,
+    #[serde(default)]
     final_transformed_chunk_size: u64,
 }
 
@@ -104,7 +106,7 @@ impl Manifest {
             transaction: Some(append(&files.aborted)).filter(|part| part.size > 0),
         };
         let chunks = Chunks {
-            r#type: "fixed",
+            r#type: "fixed".to_owned(),
             original_chunk_size: CHUNK_BYTES,
             original_file_size: segment.bytes,
             transformed_chunk_size: CHUNK_BYTES,
@@ -117,7 +119,7 @@ impl Manifest {
             PartitionId { topic_id: kafka_id(segment.partition.topic_id), topic_partition };
         let manifest = Self {
             version: "1".to_owned(),
-            chunk_index: Some(chunks),
+            chunk_index: chunks,
             segment_indexes,
             compression: false,
             encryption: None,
@@ -164,8 +166,8 @@ impl Manifest {
         })
     }
 
-    /// Returns the segment as it was announced. `bytes` is the size of its batches.
-    pub fn segment(self, bytes: u64) -> Result<Segment, String> {
+    /// Returns the segment as it was announced.
+    pub fn segment(self) -> Result<Segment, String> {
         let metadata = self.remote_log_segment_metadata;
         let SegmentId { topic_id_partition: PartitionId { topic_id, topic_partition }, id } =
             metadata.remote_log_segment_id;
@@ -176,7 +178,7 @@ impl Manifest {
             id: parse(&id)?,
             start: metadata.start_offset,
             end: metadata.end_offset.saturating_add(1),
-            bytes,
+            bytes: self.chunk_index.original_file_size,
             max_timestamp: metadata.max_timestamp_ms,
             epochs: metadata.segment_leader_epochs.into_iter().collect(),
             broker: metadata.broker_id,

@@ -22,7 +22,8 @@ use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use super::RemoteError;
+use super::segment::Segment;
+use super::{RemoteError, snapshot};
 use klamm_base::clock::Clock;
 use klamm_base::process::private;
 use klamm_base::types::kafka_id;
@@ -33,6 +34,7 @@ pub use cloud::{Variables, process_variables};
 pub use location::Location;
 #[cfg(test)]
 pub(crate) use manifest::Manifest;
+pub use segments::Found;
 pub(crate) use segments::{PART_BYTES, Upload};
 
 /// Object that names the cluster to which the others belong.
@@ -237,15 +239,26 @@ impl Bucket {
         Ok(found)
     }
 
-    /// Checks that this cluster may write and delete here. The first one that asks may.
-    ///
-    /// # Errors
-    /// Another cluster owns the location, or a request fails.
-    pub async fn claim(&self, owner: &Owner) -> Result<(), RemoteError> {
-        let id = owner.to_string();
+    /// Checks that this cluster may write and delete here. A location without an owner becomes its own if it has the
+    /// segment that the cluster has `copied` last, if any: it may be mistyped, or a directory that is not mounted.
+    pub(crate) async fn claim(
+        &self,
+        owner: &Owner,
+        copied: impl Future<Output = Result<Option<Arc<Segment>>, RemoteError>>,
+    ) -> Result<(), RemoteError> {
+        let (id, url) = (owner.to_string(), &self.url);
         let found = match RemoteError::optional(self.get(OWNER).await)? {
             Some(found) => found,
             None => {
+                if let Some(segment) = copied.await? {
+                    self.confirm(&segment).await.map_err(|error| {
+                        RemoteError::new(format!(
+                            "{url} does not seem to be this cluster's tiered storage: {error}. If it is, and has lost its \
+                             objects, create {url}{OWNER} with the text \"{id}\""
+                        ))
+                    })?;
+                }
+                snapshot::keep_previous(self, self.clock.now_ms()).await?;
                 let path = self.path(OWNER)?;
                 let created =
                     self.timed(self.store.put_opts(&path, id.clone().into(), PutMode::Create.into())).await;
@@ -256,10 +269,9 @@ impl Bucket {
         if found.trim_ascii() == id.as_bytes() {
             return Ok(());
         }
-        let url = &self.url;
         Err(RemoteError::new(format!(
             "{url} belongs to another cluster. Use another prefix, or rebuild that cluster with klamm restore --remote. \
-             If it no longer exists and this one is to take over, delete {url}{OWNER}"
+             If this one was restored from its backup and replaces it, delete {url}{OWNER}"
         )))
     }
 
@@ -268,6 +280,7 @@ impl Bucket {
     /// # Errors
     /// The request fails.
     pub async fn take_over(&self, owner: &Owner) -> Result<(), RemoteError> {
+        snapshot::keep_previous(self, self.clock.now_ms()).await?;
         self.put(OWNER, owner.to_string()).await
     }
 }

@@ -56,21 +56,26 @@ impl Bucket {
         self.get_range(&self.name_of(segment, LOG), range).await
     }
 
-    /// Checks that this object store has the batches of a segment. Another broker may have copied them to a different one.
+    /// Checks that this object store has the objects of a segment. Another broker may have copied them to a different one.
     ///
     /// # Errors
-    /// It does not, or the request fails.
+    /// It does not, or a request fails.
     pub async fn confirm(&self, segment: &Segment) -> Result<(), RemoteError> {
-        let name = self.name_of(segment, LOG);
-        let found = RemoteError::optional(self.timed(self.store.head(&self.path(&name)?)).await)?;
-        if found.is_some_and(|object| object.size == segment.bytes) {
-            return Ok(());
+        // The index of aborted transactions is optional.
+        let others: &[&str] =
+            if self.layout == Layout::Manifests { &[INDEXES, MANIFEST] } else { &FILES[..4] };
+        for suffix in [&LOG].into_iter().chain(others) {
+            let name = self.name_of(segment, suffix);
+            let found = RemoteError::optional(self.timed(self.store.head(&self.path(&name)?)).await)?;
+            if found.is_none_or(|object| *suffix == LOG && object.size != segment.bytes) {
+                let problem = format!(
+                    "it is missing or has another size, though broker {} has copied it. All brokers need the same location",
+                    segment.broker
+                );
+                return Err(self.damaged(&name, problem));
+            }
         }
-        let problem = format!(
-            "it is missing or has another size, though broker {} has copied it. All brokers need the same location",
-            segment.broker
-        );
-        Err(self.damaged(&name, problem))
+        Ok(())
     }
 
     /// Reads the index files of a segment.
@@ -131,7 +136,7 @@ impl Bucket {
         Ok(())
     }
 
-    /// Finds the complete segments of a partition by their manifests, except for those that `is_known`.
+    /// Finds the segments of a partition by their manifests, except for those that `is_known`.
     ///
     /// # Errors
     /// A request fails, or a manifest is invalid.
@@ -141,14 +146,15 @@ impl Bucket {
         partition: TopicIdPartition,
         is_known: impl Fn(Uuid) -> bool,
     ) -> Result<Vec<Segment>, RemoteError> {
-        self.segments_in(&self.directory_of(topic, partition), is_known).await
+        let found = self.segments_in(&self.directory_of(topic, partition), is_known).await?;
+        Ok(found.into_iter().map(|found| found.segment).collect())
     }
 
-    /// Finds the complete segments of all partitions.
+    /// Finds the segments of all partitions.
     ///
     /// # Errors
     /// A request fails, or a manifest is invalid.
-    pub async fn all_segments(&self) -> Result<Vec<Segment>, RemoteError> {
+    pub async fn all_segments(&self) -> Result<Vec<Found>, RemoteError> {
         self.segments_in("", |_| false).await
     }
 
@@ -156,33 +162,43 @@ impl Bucket {
         &self,
         directory: &str,
         is_known: impl Fn(Uuid) -> bool,
-    ) -> Result<Vec<Segment>, RemoteError> {
+    ) -> Result<Vec<Found>, RemoteError> {
         let objects = self.list(directory).await?;
-        let complete = |name: &String| {
+        let is_wanted = |name: &&String| {
             // Deeper objects belong to a cluster with a longer prefix.
-            let stem = name.strip_suffix(MANIFEST).filter(|stem| stem.matches('/').count() == 2)?;
-            let id = parse_kafka_id(stem.get(stem.len().checked_sub(ID_LETTERS)?..)?)?;
-            let bytes = *objects.get(&format!("{stem}{LOG}"))?;
-            (!is_known(id) && objects.contains_key(&format!("{stem}{INDEXES}")))
-                .then(|| (name.clone(), bytes))
+            let stem = name.strip_suffix(MANIFEST).filter(|stem| stem.matches('/').count() == 2);
+            let id = stem.and_then(|stem| parse_kafka_id(stem.get(stem.len().checked_sub(ID_LETTERS)?..)?));
+            id.is_some_and(|id| !is_known(id))
         };
-        let manifests: Vec<(String, u64)> = objects.keys().filter_map(complete).collect();
-        let downloads = manifests.into_iter().map(|(name, bytes)| self.read_manifest(name, bytes));
-        let found: Vec<_> =
-            stream::iter(downloads.collect::<Vec<_>>()).buffered(DOWNLOADS).try_collect().await?;
-        Ok(found.into_iter().flatten().collect())
+        let downloads: Vec<_> =
+            objects.keys().filter(is_wanted).map(|name| self.read_manifest(name)).collect();
+        let segments: Vec<_> = stream::iter(downloads).buffered(DOWNLOADS).try_collect().await?;
+        let found = |segment: Segment| Found {
+            has_batches: objects.get(&self.name_of(&segment, LOG)) == Some(&segment.bytes),
+            has_indexes: objects.contains_key(&self.name_of(&segment, INDEXES)),
+            segment,
+        };
+        Ok(segments.into_iter().flatten().map(found).collect())
     }
 
     /// Returns `None` for a segment that was deleted since the listing.
-    async fn read_manifest(&self, name: String, bytes: u64) -> Result<Option<Segment>, RemoteError> {
-        let Some(text) = RemoteError::optional(self.get(&name).await)? else { return Ok(None) };
-        let segment = Manifest::parse(&text).and_then(|manifest| manifest.segment(bytes));
-        let segment = segment.map_err(|problem| self.damaged(&name, problem))?;
-        if self.name_of(&segment, MANIFEST) != name {
-            return Err(self.damaged(&name, "it describes another segment"));
-        }
-        Ok(Some(segment))
+    async fn read_manifest(&self, name: &str) -> Result<Option<Segment>, RemoteError> {
+        let Some(text) = RemoteError::optional(self.get(name).await)? else { return Ok(None) };
+        let segment = Manifest::parse(&text).and_then(Manifest::segment).and_then(|segment| {
+            let is_own = self.name_of(&segment, MANIFEST) == name;
+            is_own.then_some(segment).ok_or_else(|| "it describes another segment".to_owned())
+        });
+        let fix = "Repair it, or move it out of the bucket to go on without that segment";
+        segment.map(Some).map_err(|problem| self.damaged(name, format_args!("{problem}. {fix}")))
     }
+}
+
+/// Segment with a manifest. Its other objects are missing or incomplete only after damage to the bucket.
+#[derive(Debug)]
+pub struct Found {
+    pub segment: Segment,
+    pub has_batches: bool,
+    pub has_indexes: bool,
 }
 
 /// Upload of a segment's batches. One part is sent while the next is collected.

@@ -48,8 +48,14 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Downloads about `bytes` from the batch with this offset on, at least one batch, and not beyond its segment.
-    pub async fn window(&self, start: Offset, bytes: usize) -> Result<Window, RemoteError> {
+    /// Downloads about `bytes` from the batch with this offset on, at least one batch, and not beyond its segment. Only
+    /// a window for `is_committed` readers needs the outcomes of its transactions, which may be in later segments.
+    pub async fn window(
+        &self,
+        start: Offset,
+        bytes: usize,
+        is_committed: bool,
+    ) -> Result<Window, RemoteError> {
         let (mut offset, mut batches) = (start, Bytes::new());
         // Compaction may have removed the rest of a segment before the topic was tiered.
         while batches.is_empty() && offset < self.local_start {
@@ -64,8 +70,13 @@ impl<'a> Reader<'a> {
         for batch in BatchView::all(&batches).map_while(Result::ok) {
             (end, has_transactions) = (batch.last_offset() + 1, has_transactions || batch.is_transactional());
         }
-        let stable_end = end.min(self.offsets.last_stable);
-        let aborted = if has_transactions { self.aborted(start, stable_end).await? } else { Vec::new() };
+        let stable_end =
+            if has_transactions && !is_committed { start } else { end.min(self.offsets.last_stable) };
+        let aborted = if has_transactions && is_committed {
+            self.aborted(start, stable_end).await?
+        } else {
+            Vec::new()
+        };
         Ok(Window { batches, end, stable_end, aborted })
     }
 
@@ -132,14 +143,12 @@ impl<'a> Reader<'a> {
         while offset < later.local_start {
             let segment = later.segment(offset)?;
             offset = segment.end;
-            if segment.may_have_aborts {
-                let lookup = self.tier.lookup(segment).await?;
-                found.extend(
-                    lookup.aborted.iter().filter(|one| one.last_offset >= start && one.first_offset < end),
-                );
-                if lookup.aborted.last().is_some_and(|one| one.last_stable >= end) {
-                    break;
-                }
+            let lookup = self.tier.lookup(segment).await?;
+            found.extend(
+                lookup.aborted.iter().filter(|one| one.last_offset >= start && one.first_offset < end),
+            );
+            if offset >= end && lookup.oldest_open.is_none_or(|open| open >= end) {
+                break;
             }
         }
         found.sort_unstable_by_key(|one| one.last_offset);

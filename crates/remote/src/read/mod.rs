@@ -53,8 +53,10 @@ impl RemoteStorage {
     async fn download(&self, log: &Arc<Partition>, download: Download) {
         let (tier, began_ms) = (&self.tier, self.host.clock.steady_ms());
         tier.throttle(&tier.fetch_quota).await;
-        let window =
-            async { Reader::new(tier, log).await?.window(download.offset, download.bytes).await }.await;
+        let window = async {
+            Reader::new(tier, log).await?.window(download.offset, download.bytes, download.is_committed).await
+        }
+        .await;
         let window =
             tier.metrics.attempt(log.topic(), [Counter::FetchRequests, Counter::FetchErrors], window);
         if let Err(error) = &window {

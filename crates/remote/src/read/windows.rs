@@ -14,8 +14,11 @@ use klamm_protocol::batch::BatchView;
 const BUDGET_BYTES: usize = 24 << 20;
 const WINDOW_BYTES_MIN: usize = 256 << 10;
 const WINDOW_BYTES_MAX: usize = 4 << 20;
-/// Time after which a window is given up that nobody has asked for.
+/// Time without a reader after which a window gives way to any other.
 const IDLE_MS: i64 = 5_000;
+/// Time for which unread batches stay while there is room: the default `max.poll.interval.ms`. A fetch that has local records
+/// does not wait for its download, so a slow consumer finds it only with its next fetch.
+const UNREAD_MS: i64 = 300_000;
 
 /// Consecutive batches of a log.
 #[derive(Debug, Default)]
@@ -46,6 +49,8 @@ pub(crate) struct Download {
     pub number: u64,
     pub offset: Offset,
     pub bytes: usize,
+    /// True for a `read_committed` reader.
+    pub is_committed: bool,
 }
 
 /// How far a window has been read. Later stages are evicted first.
@@ -73,6 +78,10 @@ impl Slot {
     fn bytes(&self) -> usize {
         let window = self.window.as_ref().and_then(|window| window.as_ref().ok());
         window.map_or(self.download.bytes, |window| window.batches.len().max(WINDOW_BYTES_MIN))
+    }
+
+    fn idle_ms(&self, now_ms: i64) -> i64 {
+        self.used_ms.filter(|_| self.window.is_some()).map_or(0, |used_ms| now_ms - used_ms)
     }
 
     fn has(&self, offset: Offset, is_committed: bool) -> bool {
@@ -108,9 +117,12 @@ impl Windows {
         let find = |slots: &[Slot], offset| {
             slots.iter().position(|slot| slot.log == log && slot.has(offset, is_committed))
         };
+        self.downloads += 1;
+        let number = self.downloads;
+        let download = |offset, bytes| Download { number, offset, bytes, is_committed };
         let Some(index) = find(&self.slots, wanted.offset) else {
             let bytes = wanted.max_bytes.clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX);
-            return Ok(self.reserve(log, wanted.offset, bytes, Use::Awaited));
+            return Ok(self.reserve(log, download(wanted.offset, bytes), Use::Awaited, now_ms));
         };
         let slot = &mut self.slots[index];
         slot.used_ms = Some(now_ms);
@@ -130,14 +142,18 @@ impl Windows {
         slot.stage = if next == end { Use::Finished } else { Use::Optional };
         // A client that takes one batch looks up a record, and does not read on.
         let reads_on = wanted.max_bytes >= WINDOW_BYTES_MIN || next == end;
-        let needed: usize =
-            self.slots.iter().filter(|slot| slot.stage != Use::Finished).map(Slot::bytes).sum();
+        let needed: usize = self
+            .slots
+            .iter()
+            .filter(|slot| slot.stage != Use::Finished && slot.idle_ms(now_ms) < IDLE_MS)
+            .map(Slot::bytes)
+            .sum();
         if reads_on
             && end < wanted.local_start
             && needed <= BUDGET_BYTES / 2
             && find(&self.slots, end).is_none()
         {
-            return Ok(self.reserve(log, end, WINDOW_BYTES_MAX, Use::Optional));
+            return Ok(self.reserve(log, download(end, WINDOW_BYTES_MAX), Use::Optional, now_ms));
         }
         Ok(None)
     }
@@ -146,19 +162,19 @@ impl Windows {
     fn reserve(
         &mut self,
         log: (PartitionId, u32),
-        offset: Offset,
-        bytes: usize,
+        download: Download,
         stage: Use,
+        now_ms: i64,
     ) -> Option<Download> {
-        while self.slots.iter().map(Slot::bytes).sum::<usize>() + bytes > BUDGET_BYTES {
-            let evictable =
-                self.slots.iter().enumerate().filter(|(_, slot)| slot.window.is_some() && slot.stage > stage);
+        while self.slots.iter().map(Slot::bytes).sum::<usize>() + download.bytes > BUDGET_BYTES {
+            let evictable = self.slots.iter().enumerate().filter(|(_, slot)| {
+                slot.window.is_some()
+                    && (slot.stage > stage || (stage == Use::Awaited && slot.idle_ms(now_ms) >= IDLE_MS))
+            });
             let (index, _) =
                 evictable.max_by_key(|(_, slot)| (slot.stage, std::cmp::Reverse(slot.used_ms)))?;
             self.slots.swap_remove(index);
         }
-        self.downloads += 1;
-        let download = Download { number: self.downloads, offset, bytes };
         self.slots.push(Slot { log, download, window: None, stage, used_ms: None });
         Some(download)
     }
@@ -172,7 +188,9 @@ impl Windows {
     /// Frees the windows that nobody has asked for lately.
     pub fn expire(&mut self, now_ms: i64) {
         self.slots.retain_mut(|slot| {
-            slot.window.is_none() || now_ms - *slot.used_ms.get_or_insert(now_ms) < IDLE_MS
+            let is_unread = slot.stage != Use::Finished && matches!(slot.window, Some(Ok(_)));
+            let limit_ms = if is_unread { UNREAD_MS } else { IDLE_MS };
+            slot.window.is_none() || now_ms - *slot.used_ms.get_or_insert(now_ms) < limit_ms
         });
     }
 

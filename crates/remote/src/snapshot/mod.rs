@@ -22,7 +22,7 @@ pub(crate) use take::Status;
 const CLUSTER: &str = "klamm/snapshot";
 /// Object with the records of `_schemas`. It is large and rarely changes.
 const SCHEMAS: &str = "klamm/schemas";
-/// Object with the time of its last write.
+/// Object with the time of its last write, and the interval of the writes.
 const HEARTBEAT: &str = "klamm/heartbeat";
 /// Key of the first record of [`CLUSTER`].
 const FORMAT: &[u8] = b"klamm snapshot 1";
@@ -37,8 +37,6 @@ pub type Commit = (Offset, String);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct State {
     pub taken_ms: TimestampMs,
-    /// Interval in which a running cluster replaces the snapshot and the heartbeat.
-    pub interval_ms: i64,
     /// Last known log start offsets and high watermarks of the tiered partitions, by topic id.
     pub ranges: ByPartition<(Offset, Offset)>,
     /// Committed offsets by group and topic name.
@@ -64,16 +62,6 @@ impl Snapshot {
         object
             .map(|object| Self::decode(&object).map_err(|problem| bucket.damaged(CLUSTER, problem)))
             .transpose()
-    }
-
-    /// Returns the last time at which the cluster was known to run.
-    ///
-    /// # Errors
-    /// The request fails.
-    pub async fn alive_ms(&self, bucket: &Bucket) -> Result<TimestampMs, RemoteError> {
-        let object = RemoteError::optional(bucket.get(HEARTBEAT).await)?;
-        let written_ms = object.and_then(|text| str::from_utf8(&text).ok()?.parse().ok());
-        Ok(self.state.taken_ms.max(written_ms.unwrap_or(0)))
     }
 
     /// Reads the records of `_schemas`.
@@ -105,6 +93,25 @@ impl Snapshot {
             metadata: records.filter_map(|record| record.value).collect(),
         })
     }
+}
+
+/// Returns the last time at which the cluster was known to run, and the interval in which it shows that.
+///
+/// # Errors
+/// The request fails.
+pub async fn heartbeat(bucket: &Bucket) -> Result<Option<(TimestampMs, i64)>, RemoteError> {
+    let object = RemoteError::optional(bucket.get(HEARTBEAT).await)?;
+    Ok(object.and_then(|text| serde_json::from_slice(&text).ok()))
+}
+
+/// Copies the snapshot to `klamm/previous/TIME/`, before a new owner replaces it.
+pub(crate) async fn keep_previous(bucket: &Bucket, now_ms: TimestampMs) -> Result<(), RemoteError> {
+    for name in [SCHEMAS, CLUSTER] {
+        if let Some(object) = RemoteError::optional(bucket.get(name).await)? {
+            bucket.put(&name.replace('/', &format!("/previous/{now_ms}/")), object).await?;
+        }
+    }
+    Ok(())
 }
 
 fn records(object: &Bytes) -> Result<Vec<RecordView>, String> {

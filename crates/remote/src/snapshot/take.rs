@@ -29,6 +29,7 @@ const GROUPS_TOGETHER: usize = 8;
 /// Time after which unchanged schemas are written again, as a former leader may have replaced them by older ones.
 const SCHEMAS_MS: i64 = 600_000;
 const SCHEMAS_TIMEOUT: Duration = Duration::from_secs(60);
+const HEARTBEAT_MS: i64 = 20_000;
 /// Pause after a failure, unless the interval is shorter.
 const RETRY_MS: i64 = 10_000;
 
@@ -43,11 +44,18 @@ pub(crate) struct Status {
 type WrittenSchemas = Option<((Uuid, Offset), i64)>;
 
 impl RemoteStorage {
-    /// Writes snapshots from when a topic is tiered. Returns only if they are disabled.
+    /// Writes snapshots from when a topic is tiered. Never returns.
     pub(crate) async fn keep_snapshot(&self) {
         let interval_ms = self.host.metadata.broker_config().number("klamm.remote.snapshot.interval.ms");
-        if let Some(interval_ms @ 1..) = interval_ms {
-            tokio::join!(self.write_snapshots(interval_ms), self.write_heartbeats(interval_ms));
+        match interval_ms {
+            Some(interval_ms @ 1..) => {
+                tokio::join!(
+                    self.write_snapshots(interval_ms),
+                    self.write_heartbeats(interval_ms.min(HEARTBEAT_MS))
+                );
+            }
+            // The bucket may have an earlier snapshot.
+            Some(_) | None => self.write_heartbeats(HEARTBEAT_MS).await,
         }
     }
 
@@ -62,7 +70,8 @@ impl RemoteStorage {
             if metadata.wait_until(clock, i32::MAX.into(), |image| self.is_writer(image)).await {
                 // The snapshot fails for the same reasons, and reports them.
                 if self.tier.claim().await.is_ok() {
-                    let _ = self.tier.bucket.put(HEARTBEAT, clock.now_ms().to_string()).await;
+                    let _ =
+                        self.tier.bucket.put(HEARTBEAT, format!("[{}, {interval_ms}]", clock.now_ms())).await;
                 }
                 clock.sleep_until(clock.steady_ms().saturating_add(interval_ms)).await;
             }
@@ -80,7 +89,7 @@ impl RemoteStorage {
                 continue;
             }
             let began_ms = clock.steady_ms();
-            let written = Box::pin(self.write_snapshot(interval_ms, &mut schemas)).await;
+            let written = Box::pin(self.write_snapshot(&mut schemas)).await;
             if let Err(error) = &written
                 && self.tier.metrics.should_log("snapshot", began_ms)
             {
@@ -93,18 +102,13 @@ impl RemoteStorage {
         }
     }
 
-    async fn write_snapshot(
-        &self,
-        interval_ms: i64,
-        schemas: &mut WrittenSchemas,
-    ) -> Result<TimestampMs, RemoteError> {
+    async fn write_snapshot(&self, schemas: &mut WrittenSchemas) -> Result<TimestampMs, RemoteError> {
         self.tier.claim().await?;
         let (taken_ms, client) = (self.host.clock.now_ms(), self.journal.client().await?);
         // Fails on a broker that is cut off, which could otherwise replace a newer snapshot.
         let image = self.current_image().await?;
         let mut state = State {
             taken_ms,
-            interval_ms,
             ranges: self.ranges(client, &image).await?,
             groups: committed(client).await?,
             has_schemas: self.write_schemas(client, &image, schemas).await?,
@@ -132,10 +136,7 @@ impl RemoteStorage {
         client: &Cluster,
         image: &Image,
     ) -> Result<ByPartition<(Offset, Offset)>, RemoteError> {
-        let tiered = image
-            .topics
-            .iter()
-            .filter(|topic| self.host.metadata.topic_config(&topic.name).remote_storage_enable);
+        let tiered = image.topics.iter().filter(|topic| image.is_tiered(&topic.name));
         let partitions: Vec<(Uuid, TopicPartition)> = tiered
             .flat_map(|topic| {
                 let key = |partition| TopicPartition { topic: Arc::clone(&topic.name), partition };

@@ -16,8 +16,8 @@ use tokio::sync::Notify;
 use uuid::Uuid;
 
 use crate::journal::{Journal, Reply};
-use crate::segment::Event;
-use crate::view::View;
+use crate::segment::{Event, Segment};
+use crate::view::{View, last_copied};
 use klamm_base::types::TopicIdPartition;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -180,6 +180,10 @@ impl Journal for MemoryJournal {
 
     fn current_view(&self, partition: TopicIdPartition) -> Reply<'_, View> {
         self.publish(partition, Vec::new())
+    }
+
+    fn last_copied(&self) -> Reply<'_, Option<Arc<Segment>>> {
+        Box::pin(async { Ok(last_copied(self.views.lock().values())) })
     }
 
     fn publish(&self, partition: TopicIdPartition, events: Vec<Event>) -> Reply<'_, View> {

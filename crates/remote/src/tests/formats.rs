@@ -45,7 +45,7 @@ fn what_is_written_is_read() {
     let (text, joined) = manifest();
     let parsed = Manifest::parse(&text).unwrap();
     assert_eq!(parsed.split(&joined), Ok(files()));
-    assert_eq!(parsed.segment(1_000), Ok(Segment { may_have_aborts: true, ..segment(5, 9) }));
+    assert_eq!(parsed.segment(), Ok(Segment { may_have_aborts: true, ..segment(5, 9) }));
     assert_eq!(files().epochs(), Ok(vec![(1, 0), (2, 5)]));
     assert_eq!(Snapshot::decode(&snapshot().encode().unwrap()), Ok(snapshot()));
 }
@@ -97,7 +97,7 @@ proptest! {
                 drop((files.epochs(), files.producers()));
                 drop(Lookup::new(&segment(5, 9), &files).map(|lookup| (lookup.position(7), lookup.older_until(7))));
             }
-            drop(manifest.segment(1));
+            drop(manifest.segment());
         }
     }
 }

@@ -151,7 +151,7 @@ impl World {
         let (mut batches, mut offset) = (Vec::new(), self.log.offsets().log_start);
         while offset < self.log.offsets().log_end {
             let pieces = if self.log.is_remote(offset) {
-                vec![self.reader().await.window(offset, 1 << 20).await.unwrap().batches]
+                vec![self.reader().await.window(offset, 1 << 20, true).await.unwrap().batches]
             } else {
                 self.log.read(offset, usize::MAX, true, ReadUpTo::LogEnd).unwrap().batches
             };

@@ -20,7 +20,7 @@ async fn every_offset_and_timestamp_is_found() {
     release_all(&mut world).await;
     let reader = world.reader().await;
     for offset in 0..40 {
-        let window = reader.window(offset, 1).await.unwrap();
+        let window = reader.window(offset, 1, true).await.unwrap();
         assert_eq!(BatchView::first(&window.batches).unwrap().base_offset(), offset);
         assert!(window.end <= if offset < 20 { 20 } else { 40 }, "a read ends with its segment");
         assert_eq!(reader.search(NOW_MS + offset, 40).await.unwrap().map(|found| found.offset), Some(offset));
@@ -52,7 +52,7 @@ async fn a_transaction_is_copied_once_it_has_ended_and_its_abort_is_found_in_lat
         release_all(&mut world).await;
         assert_eq!(world.log.local_start(), local_start);
         for (offset, expected) in [(0, vec![]), (2, vec![(7, 2)]), (3, vec![(7, 2)])] {
-            let aborted = world.reader().await.window(offset, 1_000).await.unwrap().aborted;
+            let aborted = world.reader().await.window(offset, 1_000, true).await.unwrap().aborted;
             assert_eq!(
                 aborted.iter().map(|one| (one.producer_id, one.first_offset)).collect::<Vec<_>>(),
                 expected
@@ -97,7 +97,7 @@ async fn a_damaged_or_missing_object_is_an_error_and_never_other_records() {
     for damaged in flips.chain((0..object.len()).map(|length| object.slice(..length))) {
         bucket.put(&name, damaged.clone()).await.unwrap();
         for (offset, expected) in (0..).zip(&written) {
-            let window = world.reader().await.window(offset, 1_000).await;
+            let window = world.reader().await.window(offset, 1_000, true).await;
             let is_right = |batches: &Bytes| {
                 batches.starts_with(expected) && object.windows(batches.len()).any(|part| part == batches)
             };
@@ -108,5 +108,21 @@ async fn a_damaged_or_missing_object_is_an_error_and_never_other_records() {
         }
     }
     bucket.delete(&name).await.unwrap();
-    assert!(world.reader().await.window(0, 1_000).await.is_err());
+    assert!(world.reader().await.window(0, 1_000, true).await.is_err());
+}
+
+#[tokio::test]
+async fn an_emptied_object_is_not_taken_for_an_empty_segment() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    world.write_segment(2, 10).await;
+    release_all(&mut world).await;
+    let names = world.tier.bucket.list("").await.unwrap().into_keys();
+    for name in names.filter(|name| name.rsplit('.').next() == Some("log")) {
+        world.tier.bucket.put(&name, "").await.unwrap();
+    }
+    world.journal.views.lock().clear();
+    assert_eq!(world.round().await, Some(Ok(())));
+    assert!(world.reader().await.window(0, 1_000, false).await.is_err());
+    assert!(!world.tier.bucket.all_segments().await.unwrap()[0].has_batches);
 }

@@ -114,7 +114,7 @@ async fn an_outage_keeps_records_beyond_their_retention_and_does_not_fill_the_jo
     let broker = Broker::new();
     let mut world = broker.partition();
     world.write_segment(3, 10).await;
-    world.tier.bucket.claim(&world.tier.owner(world.journal.id().unwrap())).await.unwrap();
+    world.tier.claim().await.unwrap();
     world.clock.advance(RETENTION_MS);
     for _ in 0..5 {
         // The view, the owner and perhaps the announcement pass.
@@ -176,8 +176,44 @@ async fn segments_that_the_journal_has_lost_are_found_by_their_manifests() {
     tiered(&mut world, 3).await;
     let written = world.read_all().await;
     world.journal.views.lock().clear();
-    assert!(world.reader().await.window(0, 100).await.is_err());
+    assert!(world.reader().await.window(0, 100, true).await.is_err());
     assert_eq!(world.round().await, Some(Ok(())));
     assert_eq!(world.read_all().await, written);
     world.assert_no_leak().await;
+}
+
+#[tokio::test]
+async fn a_location_without_the_clusters_segments_is_not_claimed() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    tiered(&mut world, 1).await;
+    for name in world.tier.bucket.list("").await.unwrap().keys() {
+        world.tier.bucket.delete(name).await.unwrap();
+    }
+    tiered_later(&mut world).await;
+    let error = world.round().await.unwrap().unwrap_err().to_string();
+    assert!(error.contains("does not seem to be this cluster's"), "{error}");
+    assert!(world.tier.bucket.list("").await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn a_new_owner_keeps_the_previous_snapshot() {
+    let broker = Broker::new();
+    let world = broker.partition();
+    world.tier.bucket.put("klamm/snapshot", "old").await.unwrap();
+    world.tier.claim().await.unwrap();
+    assert_eq!(world.tier.bucket.get(&format!("klamm/previous/{NOW_MS}/snapshot")).await.unwrap(), "old");
+}
+
+#[tokio::test]
+async fn the_last_records_of_an_idle_partition_are_copied_after_segment_ms() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    let mut config = TopicConfig::clone(&world.log.config());
+    (config.segment_ms, config.local_retention_bytes) = (15_000, -1);
+    world.log.set_config(&Arc::new(config));
+    begin_segment(&world).await;
+    for segments in [0, 1, 1, 1] {
+        assert_eq!((world.round().await, world.view().all().count()), (Some(Ok(())), segments));
+    }
 }

@@ -68,3 +68,17 @@ fn many_partitions_take_turns_within_the_budget() {
     }
     assert!(waiting.is_empty(), "{waiting:?}");
 }
+
+#[test]
+fn a_slow_consumer_finds_its_download_unless_others_need_the_room() {
+    let mut windows = Windows::default();
+    for partition in 0..24 {
+        let download = read(&mut windows, partition, 0, 0).unwrap().1.unwrap();
+        windows.finish(download.number, Ok(Window { batches: vec![0; 1 << 20].into(), ..window(0, 10) }));
+    }
+    assert_eq!(read(&mut windows, 24, 0, 0).unwrap(), (0, None));
+    let download = read(&mut windows, 24, 0, 5_000).unwrap().1.unwrap();
+    windows.finish(download.number, Ok(window(0, 10)));
+    windows.expire(5_000);
+    assert_eq!(read(&mut windows, 24, 0, 200_000).unwrap(), (10, None));
+}
