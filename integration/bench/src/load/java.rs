@@ -72,7 +72,7 @@ impl Tools<'_> {
         ];
         measure(broker, || {
             let output = self.run(&arguments)?;
-            let records_per_s = of_consumer(&output)
+            let records_per_s = of_consumer(&output, records)
                 .ok_or_else(|| io::Error::other(format!("unexpected output of the tool: {output}")))?;
             Ok(shown(records, records_per_s))
         })
@@ -126,9 +126,11 @@ fn of_producer(output: &str) -> Option<(f64, Percentiles)> {
     Some((before(" records/sec")?, percentiles))
 }
 
-/// Parses the line below the header, whose last column is the fetch rate in records per second.
-fn of_consumer(output: &str) -> Option<f64> {
+/// Parses the line below the header, whose last column is the fetch rate in records per second. `None` if fewer than
+/// `records` were consumed.
+fn of_consumer(output: &str, records: u64) -> Option<f64> {
     let line = output.lines().rfind(|line| line.matches(", ").count() == 9 && line.starts_with("20"))?;
+    line.split(", ").nth(4)?.parse().ok().filter(|consumed: &u64| *consumed >= records)?;
     line.rsplit(", ").next()?.trim().parse().ok()
 }
 
@@ -146,7 +148,8 @@ mod tests {
         let consumer = "start.time, end.time, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, \
             rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec\n\
             2026-11-22 09:00:00:123, 2026-11-22 09:00:05:456, 292.9688, 54.9, 300000, 56253.5, 3400, 1933, 151.5, 155199.2\n";
-        assert_eq!(of_consumer(consumer), Some(155_199.2));
-        assert_eq!(of_consumer("WARNING: Exiting before consuming\n"), None);
+        assert_eq!(of_consumer(consumer, 300_000), Some(155_199.2));
+        assert_eq!(of_consumer(consumer, 300_001), None);
+        assert_eq!(of_consumer("WARNING: Exiting before consuming\n", 1), None);
     }
 }
