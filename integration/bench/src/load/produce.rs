@@ -200,6 +200,10 @@ impl Producer {
         let mut open = true;
         while open || !waiting.is_empty() {
             while open && waiting.len() < self.in_flight {
+                // A response that stayed unread during the pause would count as late.
+                if self.pace.is_some() && !waiting.is_empty() && due > Instant::now() {
+                    break;
+                }
                 let frame = &mut self.frames[turn % count];
                 turn += 1;
                 let value_bytes = frame.records() * self.value_bytes;
@@ -219,9 +223,6 @@ impl Producer {
                 waiting.push_back(since);
                 self.stream.send(frame.next(correlation_id, self.idempotence.as_mut()))?;
                 correlation_id = correlation_id.wrapping_add(1);
-                if self.pace.is_some() && due > Instant::now() {
-                    break;
-                }
             }
             let Some(sent) = waiting.pop_front() else { continue };
             let (_, answer) = self.stream.receive()?;
