@@ -6,7 +6,7 @@ use super::BrokerHandles;
 use klamm_activity::Problem;
 use klamm_activity::text::{self, sentence};
 use klamm_base::platform;
-use klamm_log::Partition;
+use klamm_log::{Partition, REMOTE_METADATA_TOPIC};
 use klamm_security::tls::Validity;
 
 /// A disk is nearly full with less than a tenth of it free, and less than this.
@@ -115,8 +115,15 @@ fn of_security(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
     }
 }
 
+/// Counts the partitions that need tiered storage. The leaders of its metadata topic write the snapshot and clean up.
 pub(crate) fn tiered_partitions(broker: &BrokerHandles) -> usize {
-    broker.logs.all().iter().filter(|log| log.config().remote_storage_enable).count()
+    let image = broker.metadata.image();
+    let is_in_use = image.topics.get(REMOTE_METADATA_TOPIC).is_some()
+        && image.topics.iter().any(|topic| image.is_tiered(&topic.name));
+    let needs_it = |log: &&Arc<Partition>| {
+        log.config().remote_storage_enable || (is_in_use && **log.topic() == *REMOTE_METADATA_TOPIC)
+    };
+    broker.logs.all().iter().filter(needs_it).count()
 }
 
 fn of_tiered_storage(broker: &BrokerHandles) -> Option<Problem> {
@@ -128,8 +135,8 @@ fn of_tiered_storage(broker: &BrokerHandles) -> Option<Problem> {
     let count = tiered_partitions(broker);
     (count > 0).then(|| {
         critical(
-            format!("The node has no tiered storage, but {count} of its partitions belong to tiered topics."),
-            "Restart it with the `--remote` of the other nodes. Until then, it cannot serve the records in the bucket.",
+            format!("The node has no tiered storage, but {count} of its partitions need it."),
+            "Restart it with the `--remote` of the other nodes. Until then, it cannot serve or save anything in the bucket.",
         )
     })
 }

@@ -88,7 +88,7 @@ pub(crate) fn run(
     NewDataDirectory::check(data)?;
     let Some(snapshot) = runtime.block_on(Snapshot::read(bucket))? else {
         return failed(format!(
-            "{} has no snapshot of a cluster: give the --remote of its brokers. They write one after the first topic is tiered",
+            "{} does not exist or has no snapshot of a cluster: give the --remote of its brokers. They write one after the first topic is tiered",
             bucket.url()
         ));
     };
@@ -134,11 +134,10 @@ fn damaged(bucket: &Bucket, problem: &str) -> BackupError {
     BackupError::Failed(format!("the snapshot in {} cannot be used: {problem}", bucket.url()))
 }
 
-/// Waits until the heartbeat is so old that a running cluster would have replaced it.
+/// Watches the heartbeat. Its age proves nothing: clocks differ, and the bucket may just have had an outage.
 fn await_silence(bucket: &Bucket, runtime: &Handle, pace: Pace<'_>) -> Result<()> {
-    let Some(first @ (alive_ms, interval_ms)) = runtime.block_on(heartbeat(bucket))? else { return Ok(()) };
-    let (clock, silence_ms) = (Clock::system(), interval_ms.saturating_mul(2).saturating_add(GRACE_MS));
-    let wait_ms = silence_ms.saturating_sub(clock.now_ms().saturating_sub(alive_ms).max(0));
+    let Some(first @ (_, interval_ms)) = runtime.block_on(heartbeat(bucket))? else { return Ok(()) };
+    let (clock, wait_ms) = (Clock::system(), interval_ms.saturating_mul(2).saturating_add(GRACE_MS));
     if wait_ms > 5_000 {
         // A closed standard error has no reader.
         let _ = writeln!(

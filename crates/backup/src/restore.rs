@@ -28,7 +28,7 @@ use klamm_storage::{Durability, Key, Ops};
 
 const SKEW: &str = "Warning: the original cluster had several nodes, whose replicas advance independently. A transaction \
                     that ended while the backup began may be incomplete.";
-const TIERED: &str = "Warning: the cluster uses tiered storage, which the backup does not contain. With the same --remote, \
+const TIERED: &str = "Warning: the cluster uses tiered storage, which the backup does not contain. Add its --remote below: \
                       the node reads there, but copies and deletes nothing until you delete the object klamm/owner. Do \
                       that only if the original cluster is gone.";
 

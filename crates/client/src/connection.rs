@@ -20,8 +20,8 @@ use klamm_protocol::messages::{ApiVersionsRequest, Body as _};
 /// Minimum free space of the read buffer, and the space that is added when there is less.
 const READ_BYTES_MIN: usize = 1024;
 const READ_BYTES: usize = 8 * 1024;
-/// Maximum space reserved for a response before its bytes arrive.
-const RESERVE_BYTES_MAX: usize = 1024 * 1024;
+/// Maximum space reserved for a response before its bytes arrive. A follower's response fits, as growing means copying.
+const RESERVE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// No further requests are taken while more than this waits to be written.
 const UNWRITTEN_BYTES_MAX: usize = 1024 * 1024;
 

@@ -250,6 +250,7 @@ config_keys! {
     without fields:
     "cordoned.log.dirs": Vec<String> = "", PerBroker, Distinct, "`*` or the data directory: new partitions are not placed on this broker, for instance before it is removed.";
     "replica.high.watermark.checkpoint.interval.ms": i64 = "5000", ReadOnly, Any, "Maximum time in milliseconds until a changed high watermark of a replicated partition is stored. Below 1, only appends and a graceful shutdown store it.";
+    "klamm.backup.allow.anonymous": bool = "false", ReadOnly, Any, "Lets unauthenticated clients on other machines run `klamm backup` on a node without an authorizer. A backup can contain deleted records and passwords.";
     "klamm.remote.url": Option<String> = null, ReadOnly, Any, "Location of tiered storage, as `--remote` sets it: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or a directory.";
     "klamm.remote.instance.credentials": bool = "false", ReadOnly, Any, "Lets tiered storage get credentials from the cloud's instance metadata service.";
     "klamm.remote.snapshot.interval.ms": i64 = "60000", ReadOnly, AtLeast(0), "Interval in milliseconds in which topics, configurations, committed offsets and schemas are saved to tiered storage for `klamm restore --remote`; 0 disables it.";

@@ -68,7 +68,7 @@ pub use read::record_at_least;
 pub use role::{FollowerAssignment, IsrChanges, ReplicaFetch};
 #[cfg(any(test, feature = "test-util"))]
 pub use simulated::{SequencedRecord, SimulatedProducers};
-pub use tier::{LocalSegment, RemoteLog, RemoteReply, RemoteStart, TierState};
+pub use tier::{LocalSegment, REMOTE_METADATA_TOPIC, RemoteLog, RemoteReply, RemoteStart, TierState};
 pub use transactions::{AbortedTransaction, Marker};
 pub use types::{
     Acks, ActiveProducer, AppendError, Appended, FoundOffset, Isolation, OffsetQuery, Offsets, Origin, Read,

@@ -20,7 +20,7 @@ use super::role::{IsrCandidates, IsrChanges, Role};
 use super::settings::LogConfig;
 use super::state::{PartitionState, Segment};
 use super::tail::{Tail, Tails};
-use super::tier::RemoteLog;
+use super::tier::{REMOTE_METADATA_TOPIC, RemoteLog};
 use super::types::{Acks, ActiveProducer, AppendError, Appended, Offsets, Origin};
 use super::validate::{ValidBatch, into_mut, validate};
 use super::verification::Verification;
@@ -467,6 +467,8 @@ impl Partition {
     fn purpose(&self, origin: Origin) -> Purpose {
         match origin {
             Origin::Internal if self.topic_id == CLUSTER_METADATA_TOPIC_ID => Purpose::Metadata,
+            // Tiered storage has to write there to free a full disk.
+            Origin::Client if **self.topic() == *REMOTE_METADATA_TOPIC => Purpose::Metadata,
             Origin::Client => Purpose::Records,
             Origin::Internal | Origin::Coordinator { .. } => Purpose::State,
         }

@@ -17,6 +17,8 @@ use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
 use klamm_protocol::producer_snapshot::ProducerEntry;
 use klamm_storage::{Durability, Key, Ops};
 
+/// Topic with the states of the remote segments.
+pub const REMOTE_METADATA_TOPIC: &str = "__remote_log_metadata";
 const RETRY_MS: i64 = 500;
 
 pub type RemoteReply<T> = Pin<Box<dyn Future<Output = Result<T, ApiError>> + Send>>;

@@ -1,10 +1,16 @@
 //! Conversion of an image to the records of a snapshot, in Kafka's order (`MetadataImage.write`), and the schedule
 //! of snapshots (`SnapshotGenerator`).
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use super::image::{BrokerImage, Image};
 use klamm_base::types::TimestampMs;
+use klamm_config::BrokerConfig;
+use klamm_config::broker::BROKER_KEYS;
+use klamm_config::key::{ConfigKey, Scope, find};
+use klamm_config::topic::{TOPIC_KEYS, broker_synonyms};
 use klamm_protocol::wire::EncodeError;
 use klamm_records::features::{KRAFT_VERSION, METADATA_VERSION};
 use klamm_records::metadata_record::{
@@ -79,6 +85,18 @@ pub fn records(image: &Image) -> impl Iterator<Item = Record> {
 pub fn values(image: &Image) -> Result<Vec<Bytes>, EncodeError> {
     let level = image.metadata_version().unwrap_or(0);
     records(image).map(|record| record.encode(record.version_at(level))).collect()
+}
+
+/// Returns the defaults for topics that are set for a broker, as keys that can be set for a whole cluster. A cluster that is
+/// restored without them could delete records by another retention.
+pub fn static_topic_defaults(config: &BrokerConfig) -> BTreeMap<String, String> {
+    let default = |topic_key: &ConfigKey| {
+        let synonyms = broker_synonyms(topic_key.name);
+        let key = find(BROKER_KEYS, synonyms.first()?.0).filter(|key| key.scope == Scope::ClusterWide)?;
+        synonyms.iter().find(|(name, _)| config.layers.get(name).is_some())?;
+        Some((key.name.to_owned(), config.topic_default(topic_key.name)?))
+    };
+    TOPIC_KEYS.iter().filter_map(default).collect()
 }
 
 fn broker_record(broker: &BrokerImage, level: i16) -> RegisterBrokerRecord {

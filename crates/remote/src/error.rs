@@ -32,8 +32,18 @@ impl RemoteError {
 impl From<object_store::Error> for RemoteError {
     fn from(error: object_store::Error) -> Self {
         let is_not_found = matches!(error, object_store::Error::NotFound { .. });
-        Self { message: error.to_string(), is_not_found }
+        Self { message: without_body(&error.to_string()), is_not_found }
     }
+}
+
+/// Keeps only the code and the message of an XML error. The other elements may repeat a session token.
+pub(crate) fn without_body(text: &str) -> String {
+    let Some(start) = ["<?xml", "<Error"].into_iter().filter_map(|tag| text.find(tag)).min() else {
+        return text.to_owned();
+    };
+    let element = |tag: &str| text.split_once(tag)?.1.split(['<', '\n']).next();
+    let parts: Vec<&str> = ["<Code>", "<Message>"].into_iter().filter_map(element).collect();
+    format!("{}{}", &text[..start], parts.join(": "))
 }
 
 impl From<Failure> for RemoteError {

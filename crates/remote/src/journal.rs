@@ -36,7 +36,7 @@ use klamm_metadata::{Image, TopicImage};
 use klamm_protocol::batch::{BatchBuilder, BatchView, batch_length};
 use klamm_protocol::messages::{Body as _, Request};
 
-pub const TOPIC: &str = "__remote_log_metadata";
+pub const TOPIC: &str = klamm_log::REMOTE_METADATA_TOPIC;
 pub const DEFAULT_PARTITIONS: i32 = 50;
 const CLIENT_ID: &str = "klamm-tiered-storage";
 const FETCH_WAIT_MS: i32 = 2_000;

@@ -42,6 +42,8 @@ impl RemoteStorage {
     pub(crate) async fn keep_up(self: &Arc<Self>) {
         let (clock, story) = (&self.host.clock, self.host.logs.clock());
         let mut retention = RetentionClock::new(story);
+        // Time for retention, and when it was read. A jump of the clock is ignored until the reading after the next.
+        let mut reading = (story.now_ms(), story.steady_ms());
         let mut running = FuturesUnordered::new();
         // `None` while the partition's round runs.
         let mut attempts = HashMap::<TopicIdPartition, Option<Attempt>>::new();
@@ -54,7 +56,11 @@ impl RemoteStorage {
             self.tier.metrics.retain(|key| jobs.contains_key(key), |topic| image.topics.get(topic).is_some());
             self.windows.lock().expire(clock.steady_ms());
             let created = if jobs.is_empty() { Ok(()) } else { self.journal.create().await };
-            let (now_ms, current) = (retention.now_ms(story), Arc::new(CurrentImage::new()));
+            if story.steady_ms() - reading.1 >= config.log_retention_check_interval_ms {
+                reading = (retention.now_ms(story), story.steady_ms());
+            }
+            let now_ms = story.now_ms().min(reading.0 + (story.steady_ms() - reading.1));
+            let current = Arc::new(CurrentImage::new());
             for (key, job) in jobs {
                 let Some(mut attempt) =
                     attempts.insert(key, None).unwrap_or_else(|| Some(Attempt::default()))
@@ -173,6 +179,8 @@ impl RemoteStorage {
 
     fn report(&self, key: TopicIdPartition, job: &Job, result: Result<(), RemoteError>) {
         let partition = match job {
+            // A reassignment has removed the replica during its round.
+            Job::Tiered(log) | Job::Disabled(log, _) if log.is_deleted() => return,
             Job::Tiered(log) | Job::Disabled(log, _) => log.name().to_owned(),
             Job::Deleted(view) => {
                 view.all().next().map_or_else(String::new, |one| format!("{}-{}", one.topic, key.partition))

@@ -72,6 +72,7 @@ fn a_cluster_survives_the_loss_of_one_disk_and_is_restored_after_the_loss_of_all
     let url = bucket.path().display().to_string();
     let layout = tiered(Layout::three(Kind::Klamm, Voters::Fixed))
         .with("klamm.remote.url", &url)
+        .with("log.retention.hours", "1000")
         .with("klamm.remote.snapshot.interval.ms", "300");
     let mut cluster = Cluster::start(layout);
     let address = cluster.bootstrap();
@@ -136,7 +137,9 @@ fn a_cluster_survives_the_loss_of_one_disk_and_is_restored_after_the_loss_of_all
         read(Routes::new(vec![address.to_owned()])) == records && records.iter().all(|all| all.len() > 20)
     );
     assert_eq!(committed_offsets(address), offsets_before);
-    tool(address, "configs --describe --topic orders", "").contains("max.message.bytes=4321000");
+    tool(address, "configs --describe --all --topic orders", "")
+        .contains("max.message.bytes=4321000")
+        .contains(" retention.ms=3600000000 ");
     tool(address, "console-consumer --topic _schemas --from-beginning --max-messages 1", "")
         .contains("orders-value");
     assert_eq!(offsets(address, "plain", "latest"), [0]);

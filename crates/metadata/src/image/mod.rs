@@ -141,7 +141,7 @@ pub(crate) fn enables_tiering(values: &ConfigValues) -> bool {
 
 /// False for the topics that a broker has to read without tiered storage.
 pub fn may_be_tiered(topic: &str) -> bool {
-    !is_internal_topic(topic) && !["__remote_log_metadata", "_schemas"].contains(&topic)
+    !is_internal_topic(topic) && ![klamm_log::REMOTE_METADATA_TOPIC, "_schemas"].contains(&topic)
 }
 
 /// Configuration values that are set for a resource.

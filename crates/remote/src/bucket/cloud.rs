@@ -11,7 +11,7 @@ use std::time::Duration;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as S3};
 use object_store::azure::{AzureConfigKey as Azure, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey as Google};
-use object_store::{ObjectStore, RetryConfig};
+use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
 
 use super::http::Http;
 use super::location::{Cloud, INSTANCE_CREDENTIALS, Location};
@@ -49,6 +49,7 @@ pub(super) fn connect(
         let is_allowed = has_credentials || location.allows_instance_credentials;
         is_allowed.then_some(()).ok_or_else(|| format!("no credentials for {location}: {fix}"))
     };
+    check_client_options(cloud, &variables)?;
     let http = http(&variables)?;
     let built: object_store::Result<Arc<dyn ObjectStore>> = match cloud {
         Cloud::S3 => {
@@ -88,6 +89,34 @@ pub(super) fn connect(
         }
     };
     built.map_err(|error| format!("cannot use {location}: {error}"))
+}
+
+/// Refuses options of the object store's own HTTP client, as requests go through klamm's.
+fn check_client_options(cloud: Cloud, variables: &Variables) -> Result<(), String> {
+    let prefix = match cloud {
+        Cloud::S3 => "AWS_",
+        Cloud::Azure => "AZURE_",
+        Cloud::Google => "GOOGLE_",
+    };
+    let own =
+        || variables.iter().filter_map(|(name, value)| Some((name.strip_prefix(prefix)?, value.trim())));
+    let is_plain = own().any(|(name, value)| name.contains("ENDPOINT") && value.starts_with("http://"));
+    for (name, value) in own() {
+        match name.to_ascii_lowercase().parse() {
+            Ok(ClientConfigKey::AllowHttp)
+                if !is_plain || value.eq_ignore_ascii_case("true") || value == "1" => {}
+            Ok(ClientConfigKey::AllowHttp) => {
+                return Err(format!("{prefix}{name} forbids the endpoint's http://"));
+            }
+            Ok(_) => {
+                return Err(format!(
+                    "klamm does not support {prefix}{name}: remove it. Use HTTPS_PROXY for a proxy, and AWS_CA_BUNDLE for a CA"
+                ));
+            }
+            Err(_) => {}
+        }
+    }
+    Ok(())
 }
 
 /// Returns the variables with this prefix that the object store knows.

@@ -112,6 +112,7 @@ impl Location {
             Some(("file", path)) if path.starts_with('/') => {
                 return Self::at(Place::Directory(path.into()), "");
             }
+            None if url.starts_with('~') => return Err(invalid("only a shell expands ~")),
             // Catches `s3:/bucket`, which would silently become a directory.
             None if !url.is_empty() && !url.split('/').next().is_some_and(|first| first.contains(':')) => {
                 return Self::at(Place::Directory(url.into()), "");

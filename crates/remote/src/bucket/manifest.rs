@@ -1,4 +1,6 @@
 //! Manifest of a segment, as Aiven's plugin writes it: the sizes of its parts, and its metadata.
+//!
+//! klamm appends a CRC32C to the joined index files. The plugin reads only their ranges, and writes none.
 
 use std::collections::BTreeMap;
 
@@ -105,6 +107,7 @@ impl Manifest {
             leader_epoch: append(&files.epochs),
             transaction: Some(append(&files.aborted)).filter(|part| part.size > 0),
         };
+        joined.extend(crc32c::crc32c(&joined).to_be_bytes());
         let chunks = Chunks {
             r#type: "fixed".to_owned(),
             original_chunk_size: CHUNK_BYTES,
@@ -157,6 +160,14 @@ impl Manifest {
         };
         let Indexes { offset, timestamp, producer_snapshot, leader_epoch, transaction } =
             self.segment_indexes;
+        let parts = [offset, timestamp, producer_snapshot, leader_epoch].into_iter().chain(transaction);
+        let end = parts.map(|part| part.position.saturating_add(part.size)).max().unwrap_or(0);
+        if let Some((files, checksum)) = joined.split_at_checked(end)
+            && !checksum.is_empty()
+            && *checksum != crc32c::crc32c(files).to_be_bytes()
+        {
+            return Err("the checksum of the index files is wrong".to_owned());
+        }
         Ok(IndexFiles {
             offsets: file(offset)?,
             times: file(timestamp)?,

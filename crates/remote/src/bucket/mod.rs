@@ -182,7 +182,9 @@ impl Bucket {
 
     /// Reads a part of an object.
     async fn get_range(&self, name: &str, range: Range<u64>) -> Result<Bytes, RemoteError> {
-        let bytes = self.timed(self.store.get_range(&self.path(name)?, range.clone())).await?;
+        let bytes = self.timed(self.store.get_range(&self.path(name)?, range.clone())).await;
+        let bytes =
+            bytes.map_err(|error| if error.is_not_found { error } else { self.damaged(name, error) })?;
         if bytes.len() as u64 != range.end - range.start {
             return Err(self.damaged(name, "it is truncated"));
         }

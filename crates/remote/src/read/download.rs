@@ -20,6 +20,9 @@ const SEARCH_BYTES: usize = 512 << 10;
 /// Limit of the bytes before an offset that its first download includes.
 const SKIPPED_BYTES_MAX: u64 = 512 << 10;
 
+/// Interval in which a download asks again for more memory.
+const GROW_MS: i64 = 20;
+
 /// Reader of the remote records that a log had when it was created.
 pub(crate) struct Reader<'a> {
     tier: &'a Tier,
@@ -28,13 +31,27 @@ pub(crate) struct Reader<'a> {
     epochs: Vec<(LeaderEpoch, Offset)>,
     offsets: Offsets,
     local_start: Offset,
+    /// Asks for the memory of a batch that is larger than the download. False means not yet.
+    grow: &'a (dyn Fn(usize) -> bool + Sync),
 }
 
 impl<'a> Reader<'a> {
     pub async fn new(tier: &'a Tier, log: &'a Arc<Partition>) -> Result<Self, RemoteError> {
         // The view comes last, so that it has all segments on which the local start relies.
         let (local_start, epochs, offsets) = (log.local_start(), log.epochs(), log.offsets());
-        Ok(Self { tier, log, view: tier.view(key_of(log)).await?, epochs, offsets, local_start })
+        Ok(Self {
+            tier,
+            log,
+            view: tier.view(key_of(log)).await?,
+            epochs,
+            offsets,
+            local_start,
+            grow: &|_| true,
+        })
+    }
+
+    pub fn with_budget(self, grow: &'a (dyn Fn(usize) -> bool + Sync)) -> Self {
+        Self { grow, ..self }
     }
 
     /// Returns the segment with an offset below the local start.
@@ -126,6 +143,10 @@ impl<'a> Reader<'a> {
             position += at as u64;
             if position < segment.bytes && position + needed as u64 > segment.bytes {
                 return Err(damaged(&"its last batch is truncated"));
+            }
+            drop(data);
+            while needed > bytes && !(self.grow)(needed) {
+                tier.clock().sleep_until(tier.clock().steady_ms() + GROW_MS).await;
             }
             length = needed.max(bytes) as u64;
         }

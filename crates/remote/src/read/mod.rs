@@ -53,8 +53,13 @@ impl RemoteStorage {
     async fn download(&self, log: &Arc<Partition>, download: Download) {
         let (tier, began_ms) = (&self.tier, self.host.clock.steady_ms());
         tier.throttle(&tier.fetch_quota).await;
+        let grow = |bytes| self.windows.lock().grow(download.number, bytes, self.host.clock.steady_ms());
         let window = async {
-            Reader::new(tier, log).await?.window(download.offset, download.bytes, download.is_committed).await
+            Reader::new(tier, log)
+                .await?
+                .with_budget(&grow)
+                .window(download.offset, download.bytes, download.is_committed)
+                .await
         }
         .await;
         let window =
@@ -62,7 +67,12 @@ impl RemoteStorage {
         if let Err(error) = &window {
             // Retention may have deleted the segment meanwhile.
             if log.is_remote(download.offset) && tier.metrics.should_log("read", began_ms) {
-                klamm_base::warn!(partition = log.name(), offset = download.offset, %error, "cannot read from tiered storage");
+                let fix = if error.is_not_found {
+                    ": put the object back, or skip it with klamm delete-records"
+                } else {
+                    ""
+                };
+                klamm_base::warn!(partition = log.name(), offset = download.offset, %error, "cannot read from tiered storage{fix}");
             }
             // The next round may find the segment.
             self.wake.notify_one();

@@ -72,6 +72,7 @@ struct Slot {
     stage: Use,
     /// `None` from the end of the download until the next look at the clock.
     used_ms: Option<i64>,
+    exceeds_budget: bool,
 }
 
 impl Slot {
@@ -166,7 +167,27 @@ impl Windows {
         stage: Use,
         now_ms: i64,
     ) -> Option<Download> {
-        while self.slots.iter().map(Slot::bytes).sum::<usize>() + download.bytes > BUDGET_BYTES {
+        self.make_room(download.bytes, stage, now_ms)?;
+        self.slots.push(Slot { log, download, window: None, stage, used_ms: None, exceeds_budget: false });
+        Some(download)
+    }
+
+    /// Enlarges a download for a batch. One at a time may exceed the budget. Returns false if this one has to wait.
+    pub fn grow(&mut self, number: u64, bytes: usize, now_ms: i64) -> bool {
+        self.expire(now_ms);
+        let own = self.slots.iter().find(|slot| slot.download.number == number).map_or(bytes, Slot::bytes);
+        let fits = self.make_room(bytes.saturating_sub(own), Use::Awaited, now_ms).is_some();
+        if !fits && self.slots.iter().any(|slot| slot.exceeds_budget && slot.download.number != number) {
+            return false;
+        }
+        if let Some(slot) = self.slots.iter_mut().find(|slot| slot.download.number == number) {
+            (slot.download.bytes, slot.exceeds_budget) = (bytes.max(own), slot.exceeds_budget || !fits);
+        }
+        true
+    }
+
+    fn make_room(&mut self, bytes: usize, stage: Use, now_ms: i64) -> Option<()> {
+        while self.slots.iter().map(Slot::bytes).sum::<usize>() + bytes > BUDGET_BYTES {
             let evictable = self.slots.iter().enumerate().filter(|(_, slot)| {
                 slot.window.is_some()
                     && (slot.stage > stage || (stage == Use::Awaited && slot.idle_ms(now_ms) >= IDLE_MS))
@@ -175,8 +196,7 @@ impl Windows {
                 evictable.max_by_key(|(_, slot)| (slot.stage, std::cmp::Reverse(slot.used_ms)))?;
             self.slots.swap_remove(index);
         }
-        self.slots.push(Slot { log, download, window: None, stage, used_ms: None });
-        Some(download)
+        Some(())
     }
 
     pub fn finish(&mut self, number: u64, window: Result<Window, ApiError>) {

@@ -19,9 +19,10 @@ use klamm_client::consumer::{Consumer, ConsumerConfig, StartAt};
 use klamm_client::failure::Failure;
 use klamm_client::groups;
 use klamm_client::offsets::{self, EARLIEST, LATEST};
+use klamm_config::BrokerConfig;
 use klamm_metadata::{Image, ResourceType, snapshot};
 use klamm_protocol::batch::BatchBuilder;
-use klamm_records::metadata_record::Record;
+use klamm_records::metadata_record::{ConfigRecord, Record};
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 
 /// Groups whose offsets are requested at the same time.
@@ -124,7 +125,8 @@ impl RemoteStorage {
         for topics in state.groups.values_mut() {
             topics.retain(|name, _| id(&image, name) == id(&later, name));
         }
-        let encoding = move || Snapshot { state, metadata: metadata(&later)? }.encode();
+        let config = self.host.metadata.broker_config();
+        let encoding = move || Snapshot { state, metadata: metadata(&later, &config)? }.encode();
         let object = tokio::task::spawn_blocking(encoding).await??;
         self.tier.claim().await?;
         self.tier.bucket.put_whole(CLUSTER, object).await.map(|()| taken_ms)
@@ -187,7 +189,7 @@ impl RemoteStorage {
 }
 
 /// Encodes the metadata that a restored cluster keeps. A broker's own configuration may have passwords.
-fn metadata(image: &Image) -> Result<Vec<Bytes>, RemoteError> {
+fn metadata(image: &Image, config: &BrokerConfig) -> Result<Vec<Bytes>, RemoteError> {
     let is_kept = |record: &Record| {
         let is_of_node = matches!(record, Record::RegisterBroker(_) | Record::RegisterController(_))
             || matches!(record, Record::Config(config)
@@ -195,8 +197,12 @@ fn metadata(image: &Image) -> Result<Vec<Bytes>, RemoteError> {
         !is_of_node && !matches!(record, Record::DelegationToken(_))
     };
     let level = image.metadata_version().unwrap_or(0);
-    let values =
-        snapshot::records(image).filter(is_kept).map(|record| record.encode(record.version_at(level)));
+    let defaults = snapshot::static_topic_defaults(config).into_iter().map(|(name, value)| {
+        let resource_type = ResourceType::Broker.id();
+        ConfigRecord { resource_type, name, value: Some(value), ..ConfigRecord::default() }.into()
+    });
+    let records = snapshot::records(image).filter(is_kept).chain(defaults);
+    let values = records.map(|record| record.encode(record.version_at(level)));
     values.collect::<Result<_, _>>().map_err(|error| RemoteError::new(error.to_string()))
 }
 

@@ -45,6 +45,10 @@ fn what_is_written_is_read() {
     let (text, joined) = manifest();
     let parsed = Manifest::parse(&text).unwrap();
     assert_eq!(parsed.split(&joined), Ok(files()));
+    assert_eq!(parsed.split(&joined.slice(..joined.len() - 4)), Ok(files()), "without a checksum");
+    for at in 0..joined.len() {
+        assert!(parsed.split(&damaged(&joined, &[(at, !joined[at])], usize::MAX)).is_err(), "byte {at}");
+    }
     assert_eq!(parsed.segment(), Ok(Segment { may_have_aborts: true, ..segment(5, 9) }));
     assert_eq!(files().epochs(), Ok(vec![(1, 0), (2, 5)]));
     assert_eq!(Snapshot::decode(&snapshot().encode().unwrap()), Ok(snapshot()));

@@ -64,3 +64,23 @@ fn keys_of_aivens_plugin_are_used_listed_or_refused() {
         aiven(&format!("{bucket} rsm.config.encryption.enabled=true")).err().unwrap().contains("encryption")
     );
 }
+
+#[test]
+fn options_of_another_http_client_are_refused() {
+    let check = |more: &str| {
+        let variables =
+            format!("AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b AWS_ENDPOINT_URL=http://127.0.0.1:1 {more}");
+        Location::parse("s3://b").unwrap().check(&values(&variables)).is_ok()
+    };
+    assert!(check("AWS_ALLOW_HTTP=true") && check("AZURE_TIMEOUT=1s"));
+    assert!(
+        !check("AWS_ALLOW_HTTP=false") && !check("AWS_PROXY_URL=http://proxy") && !check("AWS_TIMEOUT=1s")
+    );
+}
+
+#[test]
+fn an_error_does_not_repeat_the_session_token() {
+    let body =
+        "<?xml?><Error><Code>ExpiredToken</Code><Message>Expired.</Message><Token-0>secret</Token-0></Error>";
+    assert_eq!(crate::error::without_body(&format!("400: {body}")), "400: ExpiredToken: Expired.");
+}

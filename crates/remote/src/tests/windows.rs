@@ -82,3 +82,13 @@ fn a_slow_consumer_finds_its_download_unless_others_need_the_room() {
     windows.expire(5_000);
     assert_eq!(read(&mut windows, 24, 0, 200_000).unwrap(), (10, None));
 }
+
+#[test]
+fn only_one_large_batch_at_a_time_exceeds_the_budget() {
+    let mut windows = Windows::default();
+    let numbers = [1, 2, 3].map(|partition| read(&mut windows, partition, 0, 0).unwrap().1.unwrap().number);
+    assert_eq!(numbers.map(|number| windows.grow(number, 20 << 20, 0)), [true, true, false]);
+    windows.finish(numbers[1], Ok(window(0, 10)));
+    assert_eq!(read(&mut windows, 2, 0, 0).unwrap().0, 10);
+    assert!(windows.grow(numbers[2], 20 << 20, 0));
+}
