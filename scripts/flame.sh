@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # flame.sh WORKLOAD [SECONDS]   Samples klamm under one load of `bench load` (produce, consume, requests or latency) with perf, and leaves
 # target/flame/WORKLOAD.svg, a flame graph to open in a browser, and WORKLOAD.txt, the functions that took most.
+# Any other WORKLOAD is one of `make bench` on running brokers, such as replicated-1mb. It sets its own duration.
 #
 # perf sees the kernel and RocksDB as well, which are most of the cost, and needs nothing in the binary. Where
 # /proc/sys/kernel/perf_event_paranoid is above 1, only root sees into the kernel; above 2, nobody else may sample at all.
@@ -22,8 +23,8 @@ frequency=499
 stack_bytes=16384
 
 case "$workload" in
-  produce | consume | requests | latency) ;;
-  *) fail "invalid workload '$workload': expected produce, consume, requests or latency." ;;
+  produce | consume | requests | latency) is_load=1 ;;
+  *) is_load="" ;;
 esac
 perf="${PERF:-perf}"
 if ! "$perf" --version >/dev/null 2>&1; then
@@ -45,28 +46,35 @@ work="$(mktemp -d)"
 klamm=""
 trap '[ -z "$klamm" ] || kill "$klamm" 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 
-"$target/profiling/klamm" --data-dir "$work/data" --listen 127.0.0.1:0 --admin-listen 127.0.0.1:0 >"$work/ready" &
-klamm=$!
-bootstrap=""
-for _ in $(seq 200); do
-  bootstrap="$(sed -n 's/.*kafka=\([^ ]*\).*/\1/p' "$work/ready")"
-  [ -z "$bootstrap" ] || break
-  sleep 0.05
-done
-[ -n "$bootstrap" ] || fail "klamm did not start, see above."
+if [ -n "$is_load" ]; then
+  "$target/profiling/klamm" --data-dir "$work/data" --listen 127.0.0.1:0 --admin-listen 127.0.0.1:0 >"$work/ready" &
+  klamm=$!
+  bootstrap=""
+  for _ in $(seq 200); do
+    bootstrap="$(sed -n 's/.*kafka=\([^ ]*\).*/\1/p' "$work/ready")"
+    [ -z "$bootstrap" ] || break
+    sleep 0.05
+  done
+  [ -n "$bootstrap" ] || fail "klamm did not start, see above."
 
-# shellcheck disable=SC2086 # words
-load() { "$target/dist/examples/bench" load "$workload" --bootstrap "$bootstrap" --pid "$klamm" --seconds "$1" ${BENCH_ARGS:-}; }
-load 2 >/dev/null # Warm-up.
-"$perf" record -q -F "$frequency" --call-graph "dwarf,$stack_bytes" -p "$klamm" -o "$work/perf.data" 2>"$work/perf.log" &
-recorder=$!
-load "$seconds"
-kill -INT "$recorder"
-wait "$recorder" || true
+  # shellcheck disable=SC2086 # words
+  load() { "$target/dist/examples/bench" load "$workload" --bootstrap "$bootstrap" --pid "$klamm" --seconds "$1" ${BENCH_ARGS:-}; }
+  load 2 >/dev/null # Warm-up.
+  "$perf" record -q -F "$frequency" --call-graph "dwarf,$stack_bytes" -p "$klamm" -o "$work/perf.data" 2>"$work/perf.log" &
+  recorder=$!
+  load "$seconds"
+  kill -INT "$recorder"
+  wait "$recorder" || true
+else
+  # shellcheck disable=SC2086 # words
+  "$target/dist/examples/bench" compare --klamm "$target/profiling/klamm" --klamm-only --only "$workload" --rounds 1 --repeats 0 \
+    --scratch "$out/bench" --report "$out/bench/report.md" ${BENCH_ARGS:-} \
+    --profiler "'$perf' record -q -F $frequency --call-graph dwarf,$stack_bytes -o '$work/perf.data' 2>'$work/perf.log' -p" >/dev/null
+fi
 [ -s "$work/perf.data" ] || { cat "$work/perf.log" >&2; fail "perf recorded nothing."; }
 
 {
-  echo "klamm under 'bench load $workload ${BENCH_ARGS:-}', $(date -u +%F), $(uname -sr); share of all samples."
+  echo "klamm under '$workload ${BENCH_ARGS:-}', $(date -u +%F), $(uname -sr); share of all samples."
   echo
   "$perf" report -i "$work/perf.data" --stdio --no-children -g none -s comm,dso --percent-limit 0.5 2>/dev/null | grep -v '^#' | grep -v '^ *$'
   echo
