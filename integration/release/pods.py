@@ -102,7 +102,12 @@ class Pods:
         mounts = {path: source for path, source in mounts.items() if source.exists()}
         volumes = {one["name"]: one for one in pod["volumes"]}
         for mount in pod["containers"][0]["volumeMounts"]:
-            if mount["name"] in volumes:
+            if "emptyDir" in volumes.get(mount["name"], {}):
+                empty = mounts[mount["mountPath"]] = self.directory / f"{mount['name']}-{node}"
+                shutil.rmtree(empty, ignore_errors=True)
+                empty.mkdir()
+                empty.chmod(0o777)
+            elif mount["name"] in volumes:
                 volume, directory = volumes[mount["name"]], root / mount["mountPath"][1:]
                 # The kubelet's layout, in which one rename replaces all files.
                 (directory / "..first").mkdir(parents=True)

@@ -110,6 +110,13 @@ def test_other_characters_than_ascii_are_escaped():
     assert (config["super.users"], config["a"]) == (r"User:j\u00fcrgen", r"\u20ac \ud834\udd1e")
 
 
+@pytest.mark.parametrize("own", [[], [{"name": "own", "mountPath": "/var/tmp"}]])
+def test_the_pod_has_one_writable_temporary_directory(own):
+    spec = pod(render({"extraVolumeMounts": own, "extraVolumes": [{"name": "own", "emptyDir": {}}]}))["spec"]
+    (name,) = (one["name"] for one in spec["containers"][0]["volumeMounts"] if one["mountPath"] == "/var/tmp")
+    assert {"name": name, "emptyDir": {}} in spec["volumes"]
+
+
 def test_additions_reach_the_pod():
     additions = {
         "imagePullSecrets": [{"name": "registry"}],

@@ -153,6 +153,17 @@ spec:
               mountPath: /etc/klamm
             - name: quorum
               mountPath: /etc/klamm-quorum
+            {{- $needsTemporary := true }}
+            {{- range .Values.extraVolumeMounts }}
+            {{- if eq (clean (toString .mountPath)) "/var/tmp" }}
+            {{- $needsTemporary = false }}
+            {{- end }}
+            {{- end }}
+            {{- if $needsTemporary }}
+            # For the temporary files of SQL queries.
+            - name: klamm-temporary
+              mountPath: /var/tmp
+            {{- end }}
             {{- range $kind := list "tls" "users" }}
             {{- if (get $.Values $kind).secretName }}
             - name: {{ $kind }}
@@ -176,6 +187,10 @@ spec:
         - name: quorum
           configMap:
             name: {{ include "klamm.name" . }}-quorum
+        {{- if $needsTemporary }}
+        - name: klamm-temporary
+          emptyDir: {}
+        {{- end }}
         {{- range $kind := list "tls" "users" }}
         {{- with (get $.Values $kind).secretName }}
         - name: {{ $kind }}
