@@ -148,7 +148,8 @@ fn a_cluster_comes_back_as_one_node_that_can_grow() {
     until("node 3 to be fenced", PATIENCE, || {
         attempt(&here, &format!("{backup} --dry-run")).stderr.contains("with --node 1,2").then_some(())
     });
-    run(&here, &format!("{backup} --node 1,2"));
+    assert_eq!(attempt(&here, &format!("{backup} --node 1,2")).contains("would be missing: single-").code, 1);
+    run(&here, &format!("{backup} --node 1,2 --allow-incomplete")).contains("INCOMPLETE");
     run(&here, "restore part --data-dir data --dry-run").contains("MISSING").contains("1 are missing");
     cluster.kill9(1);
     cluster.kill9(2);
@@ -242,14 +243,6 @@ fn a_backup_needs_full_permission() {
         "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     ]);
     assert_eq!(backup(&broker, "").contains("it needs ALL on the cluster").code, 1);
-
-    let broker = Klamm::spawn(&[]);
-    assert_eq!(backup(&broker, "").code, 0);
-    let credential = "configs --alter --user alice --add-config SCRAM-SHA-256=[password=secret]";
-    run(here, &format!("{credential} --bootstrap-server {}", broker.bootstrap()));
-    until("the credential", PATIENCE, || {
-        backup(&broker, "").stderr.contains("needs an authorizer").then_some(())
-    });
 }
 
 #[test]

@@ -7,11 +7,8 @@ use bytes::Bytes;
 
 use super::context::Context;
 use crate::node::failure_log::FailureKind;
+use klamm_backup::refusal_without_authorizer;
 use klamm_base::error::{ApiError, ErrorCode};
-use klamm_config::broker::known;
-use klamm_config::dynamic::MIN_ISR_OF_FILES;
-use klamm_config::key::ConfigKey;
-use klamm_metadata::{Image, ResourceType as ConfigType};
 use klamm_security::acl::{CLUSTER, Operation, Permission, ResourceType};
 use klamm_security::authorizer::{Requester, Rule};
 
@@ -20,7 +17,10 @@ use klamm_security::authorizer::{Requester, Rule};
 pub(super) async fn answer(context: &Context, field: &[u8]) -> Result<Bytes, ApiError> {
     let (broker, connection) = (&context.broker, &context.connection);
     let Some(reason) = refusal(context) else {
-        return broker.checkpoints.answer(field, broker.metadata.image().offset).await;
+        return broker
+            .checkpoints
+            .answer(field, broker.metadata.image().offset, broker.metadata.broker_config())
+            .await;
     };
     let (peer, principal) = (connection.peer, connection.principal().as_str());
     if let Some(more) =
@@ -41,11 +41,9 @@ fn refusal(context: &Context) -> Option<&'static str> {
         return Some("log in without a delegation token");
     }
     let Some(access) = &broker.access else {
-        let is_like_node =
-            *principal == broker.principal && !(principal.is_anonymous() && has_secrets(&image));
-        let fix =
-            "a cluster with credentials needs an authorizer for it; start the nodes with --allow 'USER: all'";
-        return (!is_like_node).then_some(fix);
+        let [user, of_nodes] =
+            [principal, &broker.principal].map(|one| (!one.is_anonymous()).then(|| one.as_str()));
+        return refusal_without_authorizer(user, host, of_nodes, &broker.metadata.broker_config());
     };
     let rule = access.decide(
         broker,
@@ -64,13 +62,4 @@ fn refusal(context: &Context) -> Option<&'static str> {
             "it needs ALL on the cluster; grant that with klamm acls, or name another user in --command-config",
         ),
     }
-}
-
-/// True if the metadata has credentials, or broker configurations that DescribeConfigs hides.
-fn has_secrets(image: &Image) -> bool {
-    let is_hidden = |key: &str| key != MIN_ISR_OF_FILES && known(key).is_none_or(ConfigKey::is_sensitive);
-    let mut of_brokers = image.configs().filter(|(resource, _)| resource.kind == ConfigType::Broker);
-    image.security.credentials().next().is_some()
-        || image.security.tokens().next().is_some()
-        || of_brokers.any(|(_, values)| values.keys().any(|key| is_hidden(key)))
 }

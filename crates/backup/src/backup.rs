@@ -8,16 +8,18 @@ use std::thread;
 use bytes::Bytes;
 use indicatif::HumanBytes;
 
+use crate::coverage::{self, View};
 use crate::error::{BackupError, Result, at, failed};
-use crate::layout;
 use crate::manifest::{Checksum, Entry, FORMAT, Manifest, Node, node_directory};
 use crate::pace::{Pace, Stage};
 use crate::source::{self, Placement};
 use crate::target::NewBackup;
 use crate::wire::{Listing, Request};
+use crate::{layout, merge, room};
 use klamm_base::process::private;
 use klamm_base::process::temporary::Temporary;
 use klamm_base::types::NodeId;
+use klamm_metadata::recover::Recovery;
 
 /// Sends a request to a node, and waits for the response.
 pub(crate) type Ask<'a> = &'a (dyn Fn(NodeId, Request) -> Result<Bytes> + Sync);
@@ -73,21 +75,37 @@ fn describe(held: &[Held<'_>]) -> String {
     held.iter().map(line).collect()
 }
 
-/// Checks the directory and the permission, and describes what a backup would have.
+/// Checks that the checkpoints fit into the directory and into TMPDIR. Returns their size, and a directory in TMPDIR.
+fn prepare(directory: &Path, held: &[Held<'_>]) -> Result<(u64, Temporary)> {
+    let bytes = held.iter().fold(0, |sum, one| one.listing.bytes().saturating_add(sum));
+    room::check(directory, &NewBackup::check(directory)?, bytes)?;
+    let files = held.iter().flat_map(|one| &one.listing.files).map(|(path, bytes)| (path.as_str(), *bytes));
+    Ok((bytes, room::scratch(&std::env::temp_dir(), files)?))
+}
+
+/// Checks the directories and the permission, and describes what a backup would have.
 pub(crate) fn dry_run(directory: &Path, nodes: &[NodeId], ask: Ask<'_>) -> Result<String> {
     NewBackup::check(directory)?;
-    Ok(describe(&hold(nodes, ask)?))
+    let held = hold(nodes, ask)?;
+    prepare(directory, &held)?;
+    Ok(describe(&held))
 }
 
 /// Backs up these nodes, and describes what the backup has.
-pub(crate) fn run(directory: &Path, nodes: &[NodeId], ask: Ask<'_>, pace: Pace<'_>) -> Result<String> {
+pub(crate) fn run(
+    directory: &Path,
+    nodes: &[NodeId],
+    allows_incomplete: bool,
+    ask: Ask<'_>,
+    pace: Pace<'_>,
+) -> Result<String> {
     NewBackup::check(directory)?;
     let created = format!("{:.0}", jiff::Timestamp::now());
     let held = hold(nodes, ask)?;
     let Some(first) = held.first() else { return failed("the cluster has no live broker".to_owned()) };
     let (cluster_id, description) = (first.listing.cluster_id.clone(), describe(&held));
+    let (bytes, scratch) = prepare(directory, &held)?;
     let target = NewBackup::begin(directory)?;
-    let bytes = held.iter().fold(0, |sum, one| one.listing.bytes().saturating_add(sum));
     let has_failed = AtomicBool::new(false);
     let is_interrupted = || has_failed.load(Ordering::Relaxed) || (pace.is_interrupted)();
     let stage = Pace { is_interrupted: &is_interrupted, ..pace }.stage("copied", bytes);
@@ -96,14 +114,32 @@ pub(crate) fn run(directory: &Path, nodes: &[NodeId], ask: Ask<'_>, pace: Pace<'
     })?;
     drop(stage);
     let manifest = Manifest { format: FORMAT, cluster_id, created, nodes };
-    manifest.nodes.iter().try_for_each(|node| verify(directory, &manifest, node, pace))?;
+    let open = |node| verify(directory, &manifest, node, scratch.path(), pace);
+    let gaps = gaps(&manifest.newest_first().into_iter().map(open).collect::<Result<Vec<_>>>()?);
+    let shown = directory.display();
+    if !gaps.is_empty() && !allows_incomplete {
+        return failed(format!(
+            "{gaps}The backup in {shown} stays unfinished. Run it again with all nodes, when replicas are in sync and none \
+             is moving, or accept the loss with --allow-incomplete."
+        ));
+    }
     pace.check()?;
     target.finish(&manifest)?;
-    Ok(description)
+    let state = if gaps.is_empty() { "complete and verified" } else { "verified, but INCOMPLETE" };
+    Ok(format!("{description}{gaps}The backup in {shown} is {state}."))
+}
+
+/// Names the partitions that a restore would not bring back completely. The newest checkpoint is the first.
+fn gaps(opened: &[Recovery]) -> String {
+    let views: Vec<_> = opened.iter().map(View::of).collect();
+    let Some(newest) = views.first() else { return String::new() };
+    let chosen = merge::choose(newest.image, views.iter().map(|view| view.logs));
+    coverage::gaps(&coverage::describe(newest.image, &chosen, &views))
 }
 
 fn download(held: &Held<'_>, backup: &Path, stage: &Stage<'_>) -> Result<Node> {
-    let Held { node, listing: Listing { checkpoint, metadata_offset, files, .. }, ask } = held;
+    let Held { node, listing: Listing { checkpoint, metadata_offset, topic_defaults, files, .. }, ask } =
+        held;
     let directory = node_directory(backup, *node);
     layout::create(&directory).map_err(at(&directory))?;
     let mut entries = Vec::new();
@@ -129,22 +165,33 @@ fn download(held: &Held<'_>, backup: &Path, stage: &Stage<'_>) -> Result<Node> {
         entries.push(Entry { path: name.clone(), bytes: *size, sha256: checksum.text() });
     }
     layout::sync(&directory).map_err(at(&directory))?;
-    Ok(Node { id: *node, metadata_offset: *metadata_offset, files: entries })
+    Ok(Node {
+        id: *node,
+        metadata_offset: *metadata_offset,
+        topic_defaults: topic_defaults.clone(),
+        files: entries,
+    })
 }
 
 /// Opens a downloaded checkpoint as a restore does, and reads every value. RocksDB's checksums are as old as the data, so
 /// they also reveal corruption on the node's disk.
-fn verify(backup: &Path, manifest: &Manifest, node: &Node, pace: Pace<'_>) -> Result<()> {
-    let parent = std::env::temp_dir();
-    let scratch = Temporary::create(&parent).map_err(at(&parent))?;
-    source::place(backup, node, scratch.path(), Placement::Link, &pace.stage("read back", node.bytes()))?;
-    let checked = source::open(scratch.path(), backup, &manifest.cluster_id, node).and_then(|recovery| {
+fn verify(
+    backup: &Path,
+    manifest: &Manifest,
+    node: &Node,
+    scratch: &Path,
+    pace: Pace<'_>,
+) -> Result<Recovery> {
+    let placed = node_directory(scratch, node.id);
+    source::place(backup, node, &placed, Placement::Link, &pace.stage("read back", node.bytes()))?;
+    let checked = source::open(&placed, backup, &manifest.cluster_id, node).and_then(|recovery| {
         let stage = pace.stage("verified", node.bytes());
-        recovery.logs().store().verify(|bytes| stage.advance(bytes as u64))
+        recovery.logs().store().verify(|bytes| stage.advance(bytes as u64))?;
+        Ok(recovery)
     });
     match checked {
         Err(error @ (BackupError::Storage(_) | BackupError::Failed(_))) => failed(format!(
-            "the copy of node {} fails verification: {error}\nCheck that node's disk, or back up other nodes with --node",
+            "the copy of node {} fails verification: {error}\nCheck that node's disk, or back up other nodes with --node if they have all its partitions",
             node.id
         )),
         other => other,

@@ -1,8 +1,8 @@
 //! The checkpoints that a node holds for running backups.
 //!
 //! A checkpoint has hard links to the store's files, so it keeps the space of deleted records in use. It ends when its
-//! client says so or falls silent, when the disk fills up, and with the node. It outlasts a connection, which a client
-//! replaces when its SASL session expires.
+//! client says so or falls silent, when a full disk needs its space, and with the node. It outlasts a connection, which
+//! a client replaces when its SASL session expires.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -22,11 +22,15 @@ use klamm_base::error::explain::unusable;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::platform::FileExt as _;
 use klamm_base::types::Offset;
+use klamm_config::BrokerConfig;
+use klamm_metadata::snapshot::static_topic_defaults;
 use klamm_storage::{CHECKPOINTS_DIRECTORY, Purpose, Store};
 
 pub(crate) const CHECKPOINTS_MAX: usize = 4;
 /// Time without a request after which a checkpoint is removed.
 pub(crate) const IDLE_MS: i64 = 60_000;
+/// Size of deleted files from which a checkpoint gives way on a full disk. Routine compactions replace smaller ones.
+pub(crate) const PINNED_BYTES_MAX: u64 = 4 << 20;
 const CHECK_INTERVAL_MS: i64 = 1_000;
 const REQUEST_BYTES_MAX: usize = 1 << 10;
 /// Attempts to copy the metadata snapshots while newer ones replace them.
@@ -45,8 +49,18 @@ struct Checkpoint {
     directory: PathBuf,
     files: Vec<(String, u64)>,
     used_ms: AtomicI64,
-    /// True if the store accepted records at the start. A node whose disk is full already can still be backed up.
+    /// True if the store accepted records at the start. A node whose disk is full already can still be backed up,
+    /// until the checkpoint keeps deleted files.
     had_space: bool,
+}
+
+impl Checkpoint {
+    /// Size of the linked files that the store in `data` has deleted.
+    fn pinned_bytes(&self, data: &Path) -> u64 {
+        let deleted =
+            self.files.iter().filter(|(path, _)| layout::is_immutable(path) && !data.join(path).exists());
+        deleted.map(|(_, bytes)| bytes).sum()
+    }
 }
 
 impl Drop for Checkpoint {
@@ -76,14 +90,19 @@ impl Checkpoints {
     ///
     /// # Errors
     /// `INVALID_REQUEST`, also for a checkpoint that has ended; `KAFKA_STORAGE_ERROR`.
-    pub async fn answer(self: &Arc<Self>, field: &[u8], metadata_offset: Offset) -> Result<Bytes, ApiError> {
+    pub async fn answer(
+        self: &Arc<Self>,
+        field: &[u8],
+        metadata_offset: Offset,
+        config: Arc<BrokerConfig>,
+    ) -> Result<Bytes, ApiError> {
         let request =
             (field.len() <= REQUEST_BYTES_MAX).then(|| serde_json::from_slice(field).ok()).flatten();
         let request =
             request.ok_or_else(|| invalid("invalid backup request: use the node's version of klamm"))?;
         let this = Arc::clone(self);
         let served = spawn_blocking(move || match request {
-            Request::Begin => this.begin(metadata_offset),
+            Request::Begin => this.begin(metadata_offset, &config),
             Request::Read { checkpoint, file, position, bytes } => {
                 this.read(checkpoint, file, position, bytes)
             }
@@ -95,7 +114,7 @@ impl Checkpoints {
         served.await.map_err(|error| ApiError::with(ErrorCode::UnknownServerError, error.to_string()))?
     }
 
-    fn begin(self: &Arc<Self>, metadata_offset: Offset) -> Result<Bytes, ApiError> {
+    fn begin(self: &Arc<Self>, metadata_offset: Offset, config: &BrokerConfig) -> Result<Bytes, ApiError> {
         let _making = self.making.lock();
         if self.held.lock().len() >= CHECKPOINTS_MAX {
             let seconds = IDLE_MS / 1_000;
@@ -115,8 +134,13 @@ impl Checkpoints {
         checkpoint.files = complete(data, &checkpoint.directory).map_err(|error| unusable(data, &error))?;
         checkpoint.used_ms = self.clock.steady_ms().into();
         let cluster_id = self.store.properties().cluster_id.clone();
-        let listing =
-            Listing { checkpoint: id, cluster_id, metadata_offset, files: checkpoint.files.clone() };
+        let listing = Listing {
+            checkpoint: id,
+            cluster_id,
+            metadata_offset,
+            topic_defaults: static_topic_defaults(config),
+            files: checkpoint.files.clone(),
+        };
         self.held.lock().insert(id, Arc::new(checkpoint));
         self.watch(id);
         klamm_base::info!(checkpoint = id, bytes = listing.bytes(), "checkpoint for a backup created");
@@ -157,7 +181,9 @@ impl Checkpoints {
         let Some(checkpoint) = self.held.lock().get(&id).cloned() else { return false };
         let reason = if now_ms - checkpoint.used_ms.load(Ordering::Relaxed) >= IDLE_MS {
             "the client sends no requests"
-        } else if checkpoint.had_space && self.store.refusal(Purpose::Records).is_some() {
+        } else if self.store.refusal(Purpose::Records).is_some()
+            && (checkpoint.had_space || checkpoint.pinned_bytes(self.store.directory()) >= PINNED_BYTES_MAX)
+        {
             "the store refuses records"
         } else {
             return true;

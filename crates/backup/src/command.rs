@@ -21,6 +21,7 @@ use klamm_base::process::descriptors;
 use klamm_base::types::NodeId;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
+use klamm_metadata::recover::ShortList;
 use klamm_protocol::messages::DescribeClusterRequest;
 use klamm_remote::bucket::{Bucket, Location, process_variables};
 use klamm_tools::{Connect, execute_with, exit_by, size};
@@ -57,6 +58,9 @@ struct Backup {
     /// Copy only these brokers; repeatable [default: all]
     #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = value_parser!(NodeId).range(0..))]
     node: Vec<NodeId>,
+    /// Keep a backup that lacks partitions, or records of partitions that were not in sync on the copied brokers
+    #[arg(long)]
+    allow_incomplete: bool,
     #[command(flatten)]
     copying: Copying,
 }
@@ -164,17 +168,20 @@ impl Restore {
 
 impl Backup {
     async fn run(self) -> std::result::Result<String, Failure> {
-        let Self { directory, connect, node, copying } = self;
+        let Self { directory, connect, node, allow_incomplete, copying } = self;
         let cluster = connect.open().await?;
+        let is_partial = !node.is_empty();
         let (nodes, runtime, is_dry_run) =
             (brokers(&cluster, node).await?, Handle::current(), copying.dry_run);
+        if is_partial && !allow_incomplete {
+            check_replicas(&cluster, &nodes).await?;
+        }
         let work = move |pace: Pace<'_>| {
             let ask = |node, request| Ok(runtime.block_on(ask(&cluster, node, request))?);
             if is_dry_run {
                 return Ok(backup::dry_run(&directory, &nodes, &ask)? + "Dry run: nothing was changed.");
             }
-            let nodes = backup::run(&directory, &nodes, &ask, pace)?;
-            Ok(format!("{nodes}The backup in {} is complete and verified.", directory.display()))
+            backup::run(&directory, &nodes, allow_incomplete, &ask, pace)
         };
         copying.supervise(work).await
     }
@@ -199,10 +206,31 @@ async fn brokers(cluster: &Cluster, mut wanted: Vec<NodeId>) -> std::result::Res
     match wanted.iter().find(|id| !live.contains(id)) {
         None => Ok(wanted),
         Some(id) => Err(Failure::Failed(format!(
-            "broker {id} is not running. Start it, or copy the live brokers with --node {}",
+            "broker {id} is not running. Start it, or copy the live brokers with --node {}. If they lack a \
+             partition, that needs --allow-incomplete",
             klamm_tools::join(&live, ",")
         ))),
     }
+}
+
+/// Refuses before the download if a partition that the user can see has no replica on these nodes.
+async fn check_replicas(cluster: &Cluster, nodes: &[NodeId]) -> std::result::Result<(), Failure> {
+    let mut missing = Vec::new();
+    for topic in cluster.topics(None).await? {
+        let name = topic.name.as_ref().map_or("", |name| name.as_str());
+        let elsewhere =
+            topic.partitions.iter().filter(|one| !one.replica_nodes.iter().any(|id| nodes.contains(&id.0)));
+        missing.extend(elsewhere.map(|one| format!("{name}-{}", one.partition_index)));
+    }
+    if missing.is_empty() {
+        return Ok(());
+    }
+    missing.sort_unstable();
+    Err(Failure::Failed(format!(
+        "{} partition(s) would be missing: {}.\nCopy their brokers too, or accept the loss with --allow-incomplete.",
+        missing.len(),
+        ShortList(&missing)
+    )))
 }
 
 /// Sends a request to a broker. A read is repeated while the connection fails, within the API timeout.

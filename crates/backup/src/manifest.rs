@@ -1,6 +1,6 @@
 //! `manifest.json`: the files of a backup with their checksums.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -35,6 +35,9 @@ pub(crate) struct Manifest {
 pub(crate) struct Node {
     pub id: NodeId,
     pub metadata_offset: Offset,
+    /// The node's defaults for topics, as broker keys.
+    #[serde(default)]
+    pub topic_defaults: BTreeMap<String, String>,
     pub files: Vec<Entry>,
 }
 
@@ -105,6 +108,13 @@ impl Node {
 }
 
 impl Manifest {
+    /// The nodes, beginning with the one that is restored.
+    pub fn newest_first(&self) -> Vec<&Node> {
+        let mut nodes: Vec<_> = self.nodes.iter().collect();
+        nodes.sort_by_key(|node| std::cmp::Reverse(node.metadata_offset));
+        nodes
+    }
+
     /// Reads the manifest of a backup, and checks the names and sizes of all files.
     pub fn read(backup: &Path) -> Result<Self> {
         let (path, shown) = (backup.join(FILE), backup.display());

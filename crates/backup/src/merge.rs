@@ -25,12 +25,17 @@ pub(crate) fn choose<'a>(image: &Image, stores: impl Iterator<Item = &'a LogMana
     chosen
 }
 
-/// Replaces logs of a store by the chosen ones of other stores. The manager must be opened again afterwards.
-pub(crate) fn gather(chosen: &Logs, manager: &LogManager, pace: Pace<'_>) -> Result<()> {
+/// The chosen logs that other stores have.
+pub(crate) fn foreign<'a>(chosen: &'a Logs, manager: &LogManager) -> Vec<&'a Arc<Partition>> {
     let is_own = |log: &Arc<Partition>| {
         manager.get(log.topic_id(), log.index()).is_some_and(|own| Arc::ptr_eq(&own, log))
     };
-    let others: Vec<_> = chosen.values().filter(|log| !is_own(log)).collect();
+    chosen.values().filter(|log| !is_own(log)).collect()
+}
+
+/// Replaces logs of a store by the chosen ones of other stores. The manager must be opened again afterwards.
+pub(crate) fn gather(chosen: &Logs, manager: &LogManager, pace: Pace<'_>) -> Result<()> {
+    let others = foreign(chosen, manager);
     let stage = pace.stage("merged", others.iter().map(|log| log.size_bytes()).sum());
     for log in others {
         manager.delete_partitions(log.topic_id(), &[log.index()])?;

@@ -3,31 +3,36 @@
 //! The node with the newest metadata is the base. It gets the better replicas of the other nodes, and is then recovered as
 //! after the loss of its quorum. A new cluster id keeps it apart from any node of the original cluster.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
-use std::sync::Arc;
 
+use crate::coverage::{self, View};
 use crate::error::{Result, at, damaged};
-use crate::manifest::{self, Manifest, Node};
-use crate::merge;
+use crate::manifest::{self, Manifest};
 use crate::pace::Pace;
-use crate::repair::{Logs, Repairs, Reset};
+use crate::repair::{Repairs, Reset};
 use crate::report::{self, Restored};
 use crate::source::{self, Placement};
-use crate::target::NewDataDirectory;
-use klamm_base::process::temporary::Temporary;
+use crate::target::{NewDataDirectory, STAGING};
+use crate::{merge, retention, room};
+use klamm_base::clock::Clock;
 use klamm_base::process::{private, shell};
-use klamm_base::types::{NodeId, TopicPartition, kafka_id, random_kafka_id};
+use klamm_base::types::{NodeId, kafka_id, random_kafka_id};
 use klamm_client::failure::Failure;
 use klamm_config::cluster::Controllers;
 use klamm_config::meta_properties::{self, MetaProperties};
 use klamm_metadata::Image;
-use klamm_metadata::recover::Recovery;
+use klamm_metadata::recover::{Recovery, ShortList};
 use klamm_remote::TOPIC as REMOTE_TOPIC;
 use klamm_storage::{Durability, Key, Ops};
 
 const SKEW: &str = "Warning: the original cluster had several nodes, whose replicas advance independently. A transaction \
                     that ended while the backup began may be incomplete.";
+const UNEQUAL: &str = "Warning: the original nodes had different defaults for topics, which manifest.json lists. Those of \
+                       the restored node apply.";
+/// Option that postpones retention by a day after each start.
+const POSTPONE_RETENTION: &str = "--override log.initial.task.delay.ms=86400000";
 const TIERED: &str = "Warning: the cluster uses tiered storage, which the backup does not contain. Add its --remote below: \
                       the node reads there, but copies and deletes nothing until you delete the object klamm/owner. Do \
                       that only if the original cluster is gone.";
@@ -39,6 +44,10 @@ pub(crate) struct Outcome {
     node: NodeId,
     pub partitions: Vec<Restored>,
     repairs: Repairs,
+    /// Defaults for topics that the new cluster stores, because the original had them in its configuration.
+    defaults: BTreeMap<String, String>,
+    /// Partitions with records beyond their retention.
+    expired: Vec<String>,
     warnings: Vec<&'static str>,
     /// Id of the new cluster; `None` after a dry run.
     pub cluster_id: Option<String>,
@@ -46,12 +55,13 @@ pub(crate) struct Outcome {
 
 pub(crate) fn run(backup: &Path, data: &Path, is_dry_run: bool, pace: Pace<'_>) -> Result<Outcome> {
     let manifest = Manifest::read(backup)?;
-    let mut nodes: Vec<&Node> = manifest.nodes.iter().collect();
-    nodes.sort_by_key(|node| std::cmp::Reverse(node.metadata_offset));
-    NewDataDirectory::check(data)?;
+    let nodes = manifest.newest_first();
+    let base = *nodes.first().ok_or_else(|| damaged(&backup.join(manifest::FILE), "lists no node"))?;
+    let leftovers = [NewDataDirectory::check(data)?, vec![data.join(STAGING)]].concat();
+    room::check(data, &leftovers, base.bytes())?;
+    let linked = nodes.iter().skip(usize::from(!is_dry_run)).flat_map(|node| &node.files);
+    let scratch = room::scratch(&std::env::temp_dir(), linked.map(|file| (file.path.as_str(), file.bytes)))?;
     let target = if is_dry_run { None } else { Some(NewDataDirectory::begin(data)?) };
-    let parent = std::env::temp_dir();
-    let scratch = Temporary::create(&parent).map_err(at(&parent))?;
     let stage = pace.stage("verified", nodes.iter().map(|node| node.bytes()).sum());
     let mut opened = Vec::new();
     for node in &nodes {
@@ -64,12 +74,20 @@ pub(crate) fn run(backup: &Path, data: &Path, is_dry_run: bool, pace: Pace<'_>) 
         opened.push(source::open(placed, backup, &manifest.cluster_id, node)?);
     }
     drop(stage);
-    let base = opened.first().ok_or_else(|| damaged(&backup.join(manifest::FILE), "lists no node"))?;
-    let (image, node) = (base.original_image(), base.logs().store().properties().node_id);
-    let chosen = merge::choose(image, opened.iter().map(|one| &**one.logs()));
-    let partitions = describe(image, &chosen, &nodes);
+    let defaults = opened[0].add_defaults(&base.topic_defaults)?;
+    let views: Vec<_> = opened.iter().map(View::of).collect();
+    let View { image, logs } = views[0];
+    let chosen = merge::choose(image, views.iter().map(|view| view.logs));
+    let merged: u64 = merge::foreign(&chosen, logs).iter().map(|log| log.size_bytes()).sum();
+    room::check(data, &leftovers, base.bytes().saturating_add(merged))?;
+    let partitions = coverage::describe(image, &chosen, &views);
+    let expired = retention::expired(opened[0].image(), base.id, &chosen, Clock::system().now_ms());
     let repairs = Repairs::plan(image, &chosen, Reset::All)?;
-    let warnings = [(image.brokers.len() > 1, SKEW), (image.topics.get(REMOTE_TOPIC).is_some(), TIERED)];
+    let warnings = [
+        (image.brokers.len() > 1, SKEW),
+        (nodes.iter().any(|node| node.topic_defaults != base.topic_defaults), UNEQUAL),
+        (image.topics.get(REMOTE_TOPIC).is_some(), TIERED),
+    ];
     let warnings = warnings
         .into_iter()
         .filter_map(|(applies, text)| applies.then_some(text))
@@ -77,32 +95,14 @@ pub(crate) fn run(backup: &Path, data: &Path, is_dry_run: bool, pace: Pace<'_>) 
         .collect();
     let mut cluster_id = None;
     if let Some(target) = target {
-        merge::gather(&chosen, base.logs(), pace)?;
+        merge::gather(&chosen, logs, pace)?;
         drop((chosen, opened));
         pace.check()?;
-        cluster_id = Some(become_new_cluster(target.staging(), &repairs)?);
+        cluster_id = Some(restart_with(target.staging(), &repairs, &defaults)?);
         target.finish(pace)?;
     }
-    Ok(Outcome { manifest, node, partitions, repairs, warnings, cluster_id })
-}
-
-fn describe(image: &Image, chosen: &Logs, nodes: &[&Node]) -> Vec<Restored> {
-    let mut restored = Vec::new();
-    for topic in image.topics.iter() {
-        for (number, partition) in topic.partitions() {
-            let log = chosen.get(&(topic.id, number));
-            let is_in_sync =
-                |node: &&Node| partition.isr.contains(&node.id) || partition.elr.contains(&node.id);
-            let source = log.map(|log| format!("node {}", log.shared.store.properties().node_id));
-            restored.push(Restored {
-                partition: TopicPartition { topic: Arc::clone(&topic.name), partition: number },
-                offsets: log.map(|log| log.offsets()).map(|offsets| offsets.log_start..offsets.log_end),
-                source: source.unwrap_or_default(),
-                is_behind: !nodes.iter().any(is_in_sync),
-            });
-        }
-    }
-    restored
+    let node = base.id;
+    Ok(Outcome { manifest, node, partitions, repairs, defaults, expired, warnings, cluster_id })
 }
 
 pub(crate) fn security_warning(image: &Image) -> Option<&'static str> {
@@ -115,7 +115,13 @@ pub(crate) fn security_warning(image: &Image) -> Option<&'static str> {
 
 /// Repairs a node, and makes it the only one of a cluster with a new id, which is returned.
 pub(crate) fn become_new_cluster(directory: &Path, repairs: &Repairs) -> Result<String> {
-    let recovery = Recovery::examine(directory, &Controllers::ThisNode)?;
+    restart_with(directory, repairs, &BTreeMap::new())
+}
+
+/// As [`become_new_cluster`], with defaults for all its brokers.
+fn restart_with(directory: &Path, repairs: &Repairs, defaults: &BTreeMap<String, String>) -> Result<String> {
+    let mut recovery = Recovery::examine(directory, &Controllers::ThisNode)?;
+    recovery.add_defaults(defaults)?;
     let store = recovery.logs().store().clone();
     repairs.apply(recovery.image(), recovery.logs())?;
     recovery.apply()?;
@@ -142,6 +148,26 @@ impl Outcome {
         )?;
         report::print(output, &self.partitions)?;
         write!(output, "{}", self.repairs)?;
+        if !self.defaults.is_empty() {
+            let pairs = self.defaults.iter().map(|(name, value)| format!("{name}={value}"));
+            let pairs = klamm_tools::join(pairs, ", ");
+            writeln!(
+                output,
+                "The node's defaults for topics become dynamic defaults of the cluster: {pairs}."
+            )?;
+        }
+        let mut options = String::new();
+        if !self.expired.is_empty() {
+            options = format!(" {POSTPONE_RETENTION}");
+            writeln!(
+                output,
+                "Warning: {} partition(s) have records that are older than their retention: {}. The node deletes them 30 s \
+                 after its start, or a day after it with{options}. To keep them, raise retention.ms with klamm configs \
+                 --alter in that time. Then restart without the option.",
+                self.expired.len(),
+                ShortList(&self.expired)
+            )?;
+        }
         self.warnings.iter().try_for_each(|warning| writeln!(output, "{warning}"))?;
         let (node, data) = (self.node, shell::word(&data.display().to_string()));
         match &self.cluster_id {
@@ -149,7 +175,7 @@ impl Outcome {
             Some(id) => writeln!(
                 output,
                 "Restored as node {node} of the new single-node cluster {id}. Restart all clients after you start it:\n  \
-                 klamm --data-dir {data} --override node.id={node}"
+                 klamm --data-dir {data}{options} --override node.id={node}"
             )?,
         }
         Ok(())

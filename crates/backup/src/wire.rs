@@ -1,6 +1,8 @@
 //! Requests for a node's checkpoint. They are JSON in a tagged field of DescribeCluster, so they have the TLS and the login
 //! of the Kafka port. They contain no paths.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use klamm_base::types::Offset;
@@ -28,6 +30,9 @@ pub(crate) struct Listing {
     pub cluster_id: String,
     /// Offset up to which the node had applied the metadata log.
     pub metadata_offset: Offset,
+    /// The node's defaults for topics, as broker keys. Its configuration file is not in a checkpoint.
+    #[serde(default)]
+    pub topic_defaults: BTreeMap<String, String>,
     /// Paths in a data directory, with their sizes.
     pub files: Vec<(String, u64)>,
 }

@@ -5,6 +5,7 @@
 //! only replica of each partition. Its records are kept, committed or not; records that only other nodes had are
 //! lost.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::follow::load;
-use super::image::{Image, LOST, PartitionImage};
+use super::image::{BrokerImage, ConfigResource, Image, LOST, PartitionImage, ResourceType};
 use super::loader::Loader;
 use super::snapshot;
 use klamm_base::error::StorageError;
@@ -22,7 +23,7 @@ use klamm_log::LogManager;
 use klamm_quorum::core::DurableState;
 use klamm_quorum::offline::OfflineLog;
 use klamm_quorum::{ReplicaKey, VersionRange, Voter};
-use klamm_records::metadata_record::{PartitionChangeRecord, Record};
+use klamm_records::metadata_record::{ConfigRecord, PartitionChangeRecord, Record};
 
 /// Number of producer ids to skip, as other nodes may have got blocks that this one does not know of.
 const PRODUCER_IDS_SKIPPED: i64 = 1_000_000;
@@ -31,6 +32,7 @@ const PRODUCER_IDS_SKIPPED: i64 = 1_000_000;
 const LEADER_EPOCHS_SKIPPED: LeaderEpoch = 1_000;
 /// Limit of partitions that a report names.
 const NAMED_MAX: usize = 20;
+const CORDON: &str = "cordoned.log.dirs";
 
 /// Planned recovery of a node.
 pub struct Recovery {
@@ -120,6 +122,24 @@ impl Recovery {
         &self.report
     }
 
+    /// Sets those of these broker keys for the whole new cluster that it does not set yet, and returns them.
+    ///
+    /// # Errors
+    /// Returns an error if the metadata rejects them.
+    #[doc(hidden)]
+    pub fn add_defaults(
+        &mut self,
+        defaults: &BTreeMap<String, String>,
+    ) -> Result<BTreeMap<String, String>, StorageError> {
+        let (cluster, mut added) = (ConfigResource::cluster(), defaults.clone());
+        added.retain(|name, _| self.image.config(&cluster).is_none_or(|set| !set.contains_key(name)));
+        for (name, value) in &added {
+            let applied = self.image.apply(&setting(&cluster, name, Some(value)));
+            applied.map_err(|problem| StorageError::Damaged(problem.to_string()))?;
+        }
+        Ok(added)
+    }
+
     /// Writes the new cluster.
     ///
     /// # Errors
@@ -155,6 +175,17 @@ fn without_other_nodes(
         restored.brokers.remove(id);
         restored.controllers.remove(id);
     }
+    // A new node with a removed id must not inherit its settings, and the only broker must take new partitions.
+    let (own, cluster) = (ConfigResource::broker(local.id), ConfigResource::cluster());
+    let of_brokers = image.configs().filter(|(one, _)| one.kind == ResourceType::Broker && **one != cluster);
+    for (resource, values) in of_brokers {
+        for name in values.keys().filter(|name| *resource != own || *name == CORDON) {
+            restored.apply(&setting(resource, name, None))?;
+        }
+    }
+    if let Some(broker) = restored.brokers.get_mut(&local.id) {
+        *broker = Arc::new(BrokerImage { cordoned_log_dirs: None, ..BrokerImage::clone(broker) });
+    }
     restored.next_producer_id += PRODUCER_IDS_SKIPPED;
     for topic in image.topics.iter() {
         for (number, partition) in topic.partitions() {
@@ -174,6 +205,16 @@ fn without_other_nodes(
         }
     }
     Ok(restored)
+}
+
+fn setting(resource: &ConfigResource, name: &str, value: Option<&str>) -> Record {
+    Record::from(ConfigRecord {
+        resource_type: resource.kind.id(),
+        resource_name: resource.name.to_string(),
+        name: name.to_owned(),
+        value: value.map(str::to_owned),
+        ..ConfigRecord::default()
+    })
 }
 
 /// Raises the leader epoch of each partition above all that were in use.
@@ -255,8 +296,9 @@ impl fmt::Display for Report {
     }
 }
 
-/// List that is shortened to [`NAMED_MAX`] names.
-struct ShortList<'a>(&'a [String]);
+/// List that is shortened to its first names.
+#[doc(hidden)]
+pub struct ShortList<'a>(pub &'a [String]);
 
 impl fmt::Display for ShortList<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -321,6 +363,27 @@ mod tests {
             image.topics,
             "a second run changes nothing"
         );
+    }
+
+    #[test]
+    fn the_cordon_and_the_settings_of_other_brokers_are_removed() {
+        let mut image = Model::with_brokers(&[1, 2]).image;
+        let resources = [ConfigResource::cluster(), ConfigResource::broker(1), ConfigResource::broker(2)];
+        for resource in &resources {
+            image.apply(&setting(resource, "log.retention.ms", Some("5"))).unwrap();
+        }
+        image.apply(&setting(&resources[1], CORDON, Some("*"))).unwrap();
+        let local = ReplicaKey { id: 1, directory_id: Uuid::from_u128(5) };
+        let broker = Arc::make_mut(image.brokers.get_mut(&1).unwrap());
+        broker.log_dirs = vec![local.directory_id];
+        broker.cordoned_log_dirs = Some(vec![local.directory_id]);
+        assert!(broker.is_cordoned());
+        let image = without_other_nodes(&image, local, &mut Report::default()).unwrap();
+        assert!(
+            !image.brokers[&1].is_cordoned() && !image.config(&resources[1]).unwrap().contains_key(CORDON)
+        );
+        let has_retention = |one| image.config(&one).is_some_and(|set| set.contains_key("log.retention.ms"));
+        assert_eq!(resources.map(has_retention), [true, true, false]);
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! The node's side.
 
 use std::fs;
+use std::sync::Arc;
 
 use super::{FREELY, Running, assert_fails, contents};
-use crate::checkpoints::{CHECKPOINTS_MAX, IDLE_MS};
+use crate::checkpoints::{CHECKPOINTS_MAX, IDLE_MS, PINNED_BYTES_MAX};
 use crate::wire::{CHUNK_BYTES, Listing, Request};
 use crate::{Checkpoints, backup};
 use klamm_base::clock::Clock;
@@ -28,7 +29,10 @@ fn requests_reach_only_the_listed_files() {
     assert_fails(read(checkpoint ^ 1, 0, 0, 1), "the checkpoint is gone");
     let by_path = format!(r#"{{"read":{{"checkpoint":{checkpoint},"file":"../x","position":0,"bytes":1}}}}"#);
     for field in ["", "{}", &by_path, &format!("\"begin\"{}", " ".repeat(2_000))] {
-        let refused = running.runtime.block_on(running.checkpoints.answer(field.as_bytes(), 0)).unwrap_err();
+        let refused = running
+            .runtime
+            .block_on(running.checkpoints.answer(field.as_bytes(), 0, Arc::default()))
+            .unwrap_err();
         assert!(refused.to_string().contains("invalid backup request"), "{field}");
     }
 }
@@ -51,6 +55,22 @@ fn checkpoints_are_limited_and_do_not_stay() {
 }
 
 #[test]
+fn a_checkpoint_on_a_full_disk_ends_when_it_keeps_deleted_files() {
+    let running = Running::new();
+    (0..=PINNED_BYTES_MAX >> 19).for_each(|_| running.append(&vec![2; 1 << 19]));
+    running.store().flush_and_index();
+    running.store().set_free_bytes(50 << 20);
+    running.store().look_at_space();
+    let checkpoint = begin(&running).checkpoint;
+    assert!(running.checkpoints.review(checkpoint, 0));
+    running.node.logs.delete_topic(running.log.topic_id()).unwrap();
+    running.store().flush_and_index();
+    running.store().reclaim().unwrap();
+    assert!(!running.checkpoints.review(checkpoint, 0));
+    assert_eq!(running.checkpoint_count(), 0);
+}
+
+#[test]
 fn a_checkpoint_outlasts_the_deletion_of_its_records() {
     let running = Running::new();
     let ask = |_, request| {
@@ -62,7 +82,7 @@ fn a_checkpoint_outlasts_the_deletion_of_its_records() {
         }
         answer
     };
-    backup::run(&running.path("backup"), &[1], &ask, FREELY).unwrap();
+    backup::run(&running.path("backup"), &[1], false, &ask, FREELY).unwrap();
     running.restore(FREELY).unwrap();
     assert_eq!(running.restored_values(), [&[1; 10_000][..], b"small"]);
 }
@@ -99,7 +119,7 @@ fn a_node_cannot_write_outside_the_backup() {
             let listing = Listing { files: vec![(path.to_owned(), 1)], ..begin(&running) };
             Ok(serde_json::to_vec(&listing).unwrap().into())
         };
-        assert_fails(backup::run(&running.path("backup"), &[1], &ask, FREELY), "unknown file");
+        assert_fails(backup::run(&running.path("backup"), &[1], false, &ask, FREELY), "unknown file");
     }
     assert!(!running.path("backup").exists() && running.checkpoint_count() == 0);
 }

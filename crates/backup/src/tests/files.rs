@@ -9,7 +9,8 @@ use crate::error::{BackupError, Result};
 use crate::manifest::{self, Checksum, Manifest};
 use crate::pace::Pace;
 use crate::target::{NewBackup, NewDataDirectory};
-use crate::{backup, restore};
+use crate::wire::{Listing, Request};
+use crate::{backup, restore, room};
 use klamm_base::platform;
 use klamm_config::meta_properties::StoreOptions;
 use klamm_metadata::testing::Node;
@@ -38,6 +39,51 @@ fn a_restored_node_is_a_new_cluster_with_the_same_data() {
     assert_eq!(values(&log), expected);
     assert!(log.leader_epoch() >= running.log.leader_epoch() + 1_000);
     running.runtime.block_on(restored.create("afterwards", 1));
+}
+
+/// Backs up and restores a node, whose records are from 1970, and returns the report.
+fn report_of(running: &Running) -> String {
+    running.backup(FREELY).unwrap();
+    let mut output = Vec::new();
+    running.restore(FREELY).unwrap().print(&mut output, &running.path("restored")).unwrap();
+    String::from_utf8(output).unwrap()
+}
+
+#[test]
+fn the_defaults_for_topics_are_restored() {
+    let running = Running::with(&[("log.retention.hours", "-1"), ("log.cleanup.policy", "compact,delete")]);
+    let report = report_of(&running);
+    assert!(report.contains("log.retention.ms=-1") && !report.contains("Warning"), "{report}");
+    let restored = running.runtime.block_on(Node::start(&running.path("restored")));
+    let config = restored.metadata.topic_config(TOPIC);
+    assert!(config.retention_ms == -1 && config.compacts());
+}
+
+#[test]
+fn expired_records_are_reported_and_their_deletion_is_postponed() {
+    let report = report_of(&Running::new());
+    assert!(report.contains("older than their retention: orders-0."), "{report}");
+    assert!(report.lines().last().unwrap().contains("log.initial.task.delay.ms"), "{report}");
+}
+
+#[test]
+fn a_lack_of_space_is_found_before_the_download() {
+    let running = Running::new();
+    let ask = |_, request| {
+        let answer = running.ask(request)?;
+        if request != Request::Begin {
+            return Ok(answer);
+        }
+        let files = vec![("store/1.blob".to_owned(), u64::MAX)];
+        Ok(serde_json::to_vec(&Listing { files, ..serde_json::from_slice(&answer).unwrap() }).unwrap().into())
+    };
+    assert_fails(backup::dry_run(&running.path("backup"), &[1], &ask), "free some space");
+    assert_fails(backup::run(&running.path("backup"), &[1], false, &ask, FREELY), "free some space");
+    assert!(!running.path("backup").exists());
+    let scratch = |name, file| room::scratch(&running.path(name), [(file, u64::MAX)].into_iter());
+    scratch("", "store/1.blob").unwrap();
+    assert_fails(scratch("", "store/1.log"), "free some space, or set TMPDIR");
+    assert_fails(scratch("missing", "store/1.blob"), "set TMPDIR");
 }
 
 #[test]

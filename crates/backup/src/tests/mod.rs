@@ -1,6 +1,7 @@
 //! Backup and restore of a node in this process.
 
 mod checkpoints;
+mod coverage;
 mod files;
 mod repair;
 
@@ -40,8 +41,12 @@ struct Running {
 
 impl Running {
     fn new() -> Self {
+        Self::with(&[])
+    }
+
+    fn with(config: &[(&str, &str)]) -> Self {
         let (scratch, runtime) = (tempfile::tempdir().unwrap(), Runtime::new().unwrap());
-        let node = runtime.block_on(Node::start(&scratch.path().join("data")));
+        let node = runtime.block_on(Node::start_with(&scratch.path().join("data"), config));
         let log = node.logs.get(runtime.block_on(node.create(TOPIC, 1)), 0).unwrap();
         let checkpoints = Checkpoints::new(node.logs.store().clone(), Clock::virtual_at(0));
         let running = Self { node, log, checkpoints, runtime, scratch };
@@ -64,13 +69,13 @@ impl Running {
     }
 
     fn ask(&self, request: Request) -> Result<Bytes> {
-        let answer =
-            self.runtime.block_on(self.checkpoints.answer(&serde_json::to_vec(&request).unwrap(), 0));
+        let (field, config) = (serde_json::to_vec(&request).unwrap(), self.node.metadata.broker_config());
+        let answer = self.runtime.block_on(self.checkpoints.answer(&field, 0, config));
         answer.map_err(|error| BackupError::Failed(error.to_string()))
     }
 
     fn backup(&self, pace: Pace<'_>) -> Result<String> {
-        backup::run(&self.path("backup"), &[1], &|_, request| self.ask(request), pace)
+        backup::run(&self.path("backup"), &[1], false, &|_, request| self.ask(request), pace)
     }
 
     fn restore(&self, pace: Pace<'_>) -> Result<Outcome> {
