@@ -5,6 +5,7 @@ import json
 import subprocess
 from urllib.parse import urlencode
 
+import pytest
 from nodes import TIMEOUT, send, started, until
 
 
@@ -33,6 +34,16 @@ def test_a_sql_download_is_refused_if_it_is_too_large_or_incomplete(single):
     assert send(single.producer("writer"), "binary", b"\xff\xfe") is None
     response = download("select value from binary")
     assert response.status == 400 and "incomplete" in response.text
+
+
+def test_a_filtered_download_fails_if_a_key_cannot_be_decoded():
+    with started("--topic", "orders", "--schema-registry=127.0.0.1:0") as node:
+        assert send(node.producer("writer"), "orders", "v", key=b"\0\0\0\0\x63\x06ann") is None
+        assert node.get("/topics/orders?key=ann")["undecoded"] == 1
+        assert len(node.request("/topics/orders/download").text.splitlines()) == 1
+        with pytest.raises(http.client.IncompleteRead) as cut:
+            node.request("/topics/orders/download?key=ann")
+        assert b"Matches may be missing" in cut.value.partial
 
 
 def workers(node):

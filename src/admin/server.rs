@@ -5,12 +5,17 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use axum::http::{Request, Version};
 use axum::{Extension, Router};
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
+use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -131,6 +136,39 @@ async fn secured(
     ))
 }
 
+/// Stream that ends with a TCP reset if a response of HTTP/1.0 may have been cut. In that version a body of unknown
+/// length ends with the connection, so a normal close would pass for its end.
+struct Resetting {
+    stream: ClientStream,
+    resets: AtomicBool,
+}
+
+impl Resetting {
+    fn new(stream: ClientStream) -> Self {
+        let this = Self { stream, resets: AtomicBool::new(false) };
+        // From the start, as a process that is killed drops nothing.
+        this.set_linger(Some(Duration::ZERO));
+        this
+    }
+
+    fn set_linger(&self, time: Option<Duration>) {
+        let socket = match &self.stream {
+            ClientStream::Plain(socket) => socket,
+            ClientStream::Tls(tls) => tls.get_ref().0,
+        };
+        // It fails only if the connection has ended.
+        let _ = SockRef::from(socket).set_linger(time);
+    }
+}
+
+impl Drop for Resetting {
+    fn drop(&mut self) {
+        if !*self.resets.get_mut() {
+            self.set_linger(None);
+        }
+    }
+}
+
 async fn connection(
     stream: ClientStream,
     router: Router,
@@ -140,7 +178,14 @@ async fn connection(
 ) {
     let mut builder = http1::Builder::new();
     builder.max_buf_size(head_bytes_max);
-    let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router)));
+    let (mut guarded, router) = (Resetting::new(stream), TowerToHyperService::new(router));
+    let Resetting { stream, resets } = &mut guarded;
+    let resets = &*resets;
+    let service = service_fn(|request: Request<Incoming>| {
+        resets.store(request.version() < Version::HTTP_11, Ordering::Relaxed);
+        router.call(request)
+    });
+    let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let ended = loop {
         tokio::select! {
             ended = serving.as_mut() => break ended,
@@ -155,13 +200,53 @@ async fn connection(
                 };
                 break tokio::select! {
                     ended = serving.as_mut() => ended,
-                    () = stopped => Ok(()),
-                    () = lease.expiry(request) => Ok(()),
+                    () = stopped => return,
+                    () = lease.expiry(request) => return,
                 };
             }
         }
     };
-    if let Err(error) = ended {
-        klamm_base::debug!(%error, "HTTP connection failed");
+    match ended {
+        Ok(()) => resets.store(false, Ordering::Relaxed),
+        Err(error) => klamm_base::debug!(%error, "HTTP connection failed"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use axum::body::Body;
+    use futures_util::{StreamExt as _, stream};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_cut_response_of_http_1_0_ends_with_a_reset() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        for end in ["complete", "evicted", "stopped"] {
+            let body = move || async move {
+                let rest = stream::pending().take(usize::from(end != "complete"));
+                Body::from_stream(stream::iter([Ok::<_, io::Error>("line\n")]).chain(rest))
+            };
+            let mut client = TcpStream::connect(listener.local_addr().expect("a port")).await.expect("open");
+            let stream = ClientStream::Plain(listener.accept().await.expect("a client").0);
+            let (router, stopping) = (Router::new().fallback(body), CancellationToken::new());
+            let own = stopping.clone();
+            let task = tokio::spawn(async move {
+                connection(stream, router, &Lease::default(), (16 << 10, Duration::ZERO), own).await;
+            });
+            client.write_all(b"GET / HTTP/1.0\r\n\r\n").await.expect("sent");
+            client.read_u8().await.expect("a response");
+            match end {
+                "evicted" => task.abort(),
+                "stopped" => stopping.cancel(),
+                _ => {}
+            }
+            let error = client.read_to_end(&mut Vec::new()).await.err().map(|error| error.kind());
+            assert_eq!(error, (end != "complete").then_some(io::ErrorKind::ConnectionReset), "{end}");
+        }
     }
 }

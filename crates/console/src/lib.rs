@@ -14,6 +14,7 @@ mod records;
 mod routes;
 mod session;
 mod ui;
+mod unsent;
 mod visit;
 
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use tokio::sync::Semaphore;
 
 use klamm_tools::registry_client::{self, Client};
 use records::saved::SavedRanges;
+use unsent::Unsent;
 
 pub use browser::protect;
 pub use routes::{asset, has_path, landing, refusal, wants_json};
@@ -65,11 +67,13 @@ pub struct Console {
     external_registry: Option<Arc<Client>>,
     scans: Arc<Semaphore>,
     ranges: SavedRanges,
+    unsent: Unsent,
 }
 
 impl Console {
     pub fn new(node: NodeInfo, is_read_only: bool, external_registry: Option<Arc<Client>>) -> Self {
         let scans = Arc::new(Semaphore::new(SCANS_MAX));
-        Self { node, is_read_only, external_registry, scans, ranges: SavedRanges::default() }
+        let unsent = Unsent::new(unsent::BYTES_MAX);
+        Self { node, is_read_only, external_registry, scans, ranges: SavedRanges::default(), unsent }
     }
 }

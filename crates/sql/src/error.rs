@@ -58,7 +58,8 @@ impl From<rusqlite::Error> for Error {
             Some(ErrorCode::DiskFull) => Self::Space,
             Some(ErrorCode::TooBig) => Self::Size,
             Some(ErrorCode::CannotOpen | ErrorCode::SystemIoFailure) => Self::Unavailable(format!(
-                "cannot use a temporary file ({error}): set TMPDIR to a writable directory"
+                "cannot use a temporary file ({error}): start klamm with TMPDIR set to a writable directory. In a \
+                 read-only container, mount one at /var/tmp or /tmp"
             )),
             _ => Self::Failed(error.to_string()),
         }

@@ -69,7 +69,7 @@ impl Default for Bounds {
 /// Runs one `SELECT` statement. Dropping the future stops it and frees its temporary files.
 ///
 /// The queries of a process share 256 MiB of memory and 2 GiB of temporary files, and four run at a time. One that
-/// needs more than a quarter is repeated alone, so that no query fails because of another.
+/// needs more than a quarter is repeated alone, and later ones wait behind it. Waiting counts against [`Bounds::time`].
 ///
 /// It starts the program again as its worker, so `main` has to call [`run`].
 ///

@@ -17,6 +17,8 @@ use klamm_base::types::invalid_topic_name;
 const STATEMENT_BYTES_MAX: usize = 64 << 10;
 /// As many as SQLite can join.
 const TOPICS_MAX: usize = 64;
+/// Words that differ from a topic only in case. The statement is compiled once for each.
+const SPELLINGS_MAX: usize = 256;
 const MISSING: &str = "no such table: ";
 const READ_ONLY: &str = "only a single SELECT statement is allowed: topics are read-only here";
 const TABLE_FUNCTIONS: [&str; 4] = ["json_each", "json_tree", "jsonb_each", "jsonb_tree"];
@@ -226,7 +228,7 @@ fn same_but_for_case(one: &str, other: &str) -> Error {
 fn check_spellings(database: &mut Connection, sql: &str, sources: &[Source]) -> Result<(), Error> {
     const PROBE: &str = "klamm$probe";
     let is_of_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
-    let bytes = sql.as_bytes();
+    let (bytes, mut count) = (sql.as_bytes(), 0);
     for Source { topic, .. } in sources {
         for (start, window) in bytes.windows(topic.len()).enumerate() {
             let end = start + topic.len();
@@ -236,6 +238,13 @@ fn check_spellings(database: &mut Connection, sql: &str, sources: &[Source]) -> 
                 || bytes.get(end).is_some_and(is_of_word)
             {
                 continue;
+            }
+            count += 1;
+            if count > SPELLINGS_MAX {
+                return Err(Error::Failed(format!(
+                    "more than {SPELLINGS_MAX} words of the query differ from a topic only in case, such as {}: use fewer",
+                    &sql[start..end]
+                )));
             }
             // Topic names are ASCII, so the window is on character boundaries.
             let probe = format!("{}{PROBE}{}", &sql[..start], &sql[end..]);

@@ -14,12 +14,12 @@ use crate::error::Error;
 use crate::plan::Source;
 use crate::supervisor::Limits;
 use crate::table::Cell;
-use crate::wire::{self, BUFFER_BYTES, Frame, GREETING, Reply, Request};
+use crate::wire::{self, BUFFER_BYTES, Frame, GREETING, Json, Reply, Request};
 
 #[cfg(not(test))]
 const ARGUMENTS: &[&str] = &[crate::worker::COMMAND];
 #[cfg(test)]
-const ARGUMENTS: &[&str] = &["tests::worker", "--exact", "--ignored"];
+pub(crate) const ARGUMENTS: &[&str] = &["tests::worker", "--exact", "--ignored"];
 
 /// A running worker. Dropping it kills the process, which frees its memory and its files.
 pub(crate) struct Worker {
@@ -96,7 +96,7 @@ impl Worker {
         sink.begin(distinct(columns.iter().map(|(name, _)| name.as_str())))?;
         while self.receive().await?.is_none() {
             let values = wire::values(&self.body).zip(&columns);
-            if sink.row(values.map(|(value, (_, has_json))| cell(value, *has_json)).collect())?.is_break() {
+            if sink.row(values.map(|(value, (_, json))| cell(value, *json)).collect())?.is_break() {
                 break;
             }
         }
@@ -120,14 +120,18 @@ fn out_of_order() -> Error {
     Error::Ended("it sent an unexpected reply".to_owned())
 }
 
-fn cell(value: ValueRef<'_>, has_json: bool) -> Cell {
+fn cell(value: ValueRef<'_>, json: Option<Json>) -> Cell {
+    let may_be_json = |text: &str| match json {
+        Some(Json::All) => true,
+        Some(Json::Structures) => text.trim_start().starts_with(['{', '[']),
+        None => false,
+    };
     match value {
         ValueRef::Null => Cell::Null,
         ValueRef::Integer(number) => Cell::Integer(number),
         ValueRef::Real(number) => Cell::Real(number),
         ValueRef::Text(bytes) => match str::from_utf8(bytes) {
-            // A compound SELECT has the declared types of only one of its parts.
-            Ok(text) if has_json && is_json(text) => Cell::Json(text.to_owned()),
+            Ok(text) if may_be_json(text) && is_json(text) => Cell::Json(text.to_owned()),
             Ok(text) => Cell::Text(text.to_owned()),
             Err(_) => Cell::Blob(bytes.to_vec()),
         },

@@ -15,7 +15,7 @@ use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::offsets::{EARLIEST, LATEST, list_offsets_with};
 use klamm_protocol::batch::RecordView;
-use klamm_tools::seed::read::{Extent, Reader};
+use klamm_tools::seed::read::{Extent, Scan, check_topic, topic_id};
 
 /// Time that a partition gets to elect a leader.
 const ELECTION: Duration = Duration::from_secs(3);
@@ -38,7 +38,10 @@ pub(crate) struct Snapshot {
 
 impl Snapshot {
     pub async fn take(cluster: &Cluster, topic: &str, range: &Range) -> Result<Self, Error> {
+        // The id comes first, but the partitions have the better error.
+        let topic_id = topic_id(cluster, topic).await;
         let all = partitions(cluster, topic).await?;
+        let topic_id = topic_id.map_err(|failure| unreadable(topic, &failure))?;
         if let Some(missing) = range.partitions.iter().find(|partition| !all.contains(partition)) {
             let last = all.last().unwrap_or(&0);
             return Err(Error::Failed(format!(
@@ -58,7 +61,7 @@ impl Snapshot {
         let extents = extents.map(|(((partition, start), stable), end)| {
             // -1 if no record is new enough.
             let start = if start < 0 { end } else { start };
-            Extent { partition, start, stable: stable.min(end), end }
+            Extent { partition, topic_id, start, stable: stable.min(end), end }
         });
         Ok(Self { extents: extents.collect(), partition_count: all.len() })
     }
@@ -74,14 +77,16 @@ impl Snapshot {
         let input = &mut loader.input;
         (input.partitions, input.partition_count) = (self.extents.len(), self.partition_count);
         input.since_ms = range.since_ms;
-        let pending = |extent: &Extent| (extent.end - extent.stable.max(extent.start)).max(0).unsigned_abs();
-        input.pending = self.extents.iter().map(pending).sum();
         for extent in &self.extents {
+            if loader.input.cut.is_some() {
+                loader.input.pending += length(&extent.pending());
+                continue;
+            }
             let TopicPartition { topic, partition } = &extent.partition;
             context.report(format!("reading topic {topic}, partition {partition}"));
             let failed = |failure| unreadable(topic, &failure);
-            let mut reader = Reader::open(cluster, extent).await.map_err(failed)?;
-            while let Some(record) = reader.next().await.map_err(failed)? {
+            let mut scan = Scan::open(cluster, extent).await.map_err(failed)?;
+            while let Some(record) = scan.next().await.map_err(failed)? {
                 // Timestamps need not rise with the offsets.
                 if range.since_ms.is_some_and(|ms| record.timestamp < ms) {
                     continue;
@@ -90,14 +95,26 @@ impl Snapshot {
                 if bytes > range.bytes {
                     loader.input.cut =
                         Some(Cut { bytes: range.bytes, partition: *partition, offset: record.offset });
-                    return Ok(());
+                    break;
                 }
                 loader.input.bytes = bytes;
                 loader.add(*partition, &record).await?;
             }
+            loader.input.pending += length(&scan.pending());
+            loader.input.expired += length(&scan.expired);
+            loader.input.unsettled += u64::from(scan.may_lack_keys);
+        }
+        // A scan that is empty or cut has not checked it.
+        if let Some(Extent { partition, topic_id, .. }) = self.extents.first() {
+            let checked = check_topic(cluster, &partition.topic, *topic_id).await;
+            checked.map_err(|failure| unreadable(&partition.topic, &failure))?;
         }
         Ok(())
     }
+}
+
+fn length(offsets: &std::ops::Range<Offset>) -> u64 {
+    offsets.end.abs_diff(offsets.start)
 }
 
 fn unreadable(topic: &str, failure: &Failure) -> Error {

@@ -59,7 +59,7 @@ pub(crate) async fn alone<T: Send + 'static>(
 }
 
 /// Runs one of a server's queries. If its share of the limits is too small, it is repeated with all of them while no
-/// other one runs.
+/// other one runs. Slots are given out in order, so later queries wait behind it: otherwise it might never get all.
 pub(crate) async fn shared<T: Send + 'static>(
     time: Duration,
     work: impl AsyncFnOnce(&Context) -> Result<T, Error> + Clone + Send + 'static,

@@ -50,6 +50,10 @@ pub struct Input {
     pub cut: Option<Cut>,
     /// Offsets that were not read because they follow the start of an open transaction.
     pub pending: u64,
+    /// Offsets that were deleted after the query began, and before their partition was read.
+    pub expired: u64,
+    /// Compacted partitions that kept growing, so that keys may be missing.
+    pub unsettled: u64,
     /// Keys and values that the query uses, but that are neither text nor decoded by a schema.
     pub undecoded: u64,
     /// Position of the first of those, and the reason.
@@ -132,6 +136,11 @@ impl Input {
         format!("{topic}: read {records} ({bytes}) from {selected}{all}{since}")
     }
 
+    /// False if records were left out or not decoded.
+    pub fn is_complete(&self) -> bool {
+        self.cut.is_none() && [self.pending, self.expired, self.unsettled, self.undecoded] == [0; 4]
+    }
+
     /// A line for each reason why the result may not be what the user expects.
     pub fn warnings(&self) -> Vec<String> {
         let cut = self.cut.map(|Cut { bytes, partition, offset }| {
@@ -152,6 +161,12 @@ impl Input {
                 self.pending,
                 "offsets not read",
                 "They follow the start of a transaction that is still open",
+            ),
+            count(self.expired, "offsets not read", "They were deleted before their partition was read"),
+            count(
+                self.unsettled,
+                "compacted partitions that kept growing",
+                "Keys that compaction replaced meanwhile are missing: to be sure, pause the producers",
             ),
             count(
                 self.plain_text,

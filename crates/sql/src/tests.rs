@@ -1,5 +1,6 @@
 //! Queries on records in memory. `integration/tests/sql.rs` reads them from a broker.
 
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -8,9 +9,10 @@ use crate::columns::Contents;
 use crate::error::Error;
 use crate::load::Loader;
 use crate::output::{Format, write};
-use crate::process::Worker;
+use crate::process::{ARGUMENTS, Worker};
 use crate::supervisor::{self, CONCURRENT, Context, Limits, SHARED};
 use crate::table::Collector;
+use crate::wire::{Frame, GREETING, Request};
 use crate::{Bounds, Cell, Table, database, plan, read};
 use klamm_protocol::batch::{BatchBuilder, BatchView};
 
@@ -166,6 +168,7 @@ async fn errors_name_the_cause() {
         (r#"select 1 from "a b""#, "a b"),
         ("select ?", "parameters are not supported"),
         ("select 1\0, 2", "NUL"),
+        (&format!("select 1 from t /* {} */", "T ".repeat(257)), "more than 256 words"),
         (&long, "longer than 65536 bytes"),
         (&tables.join(" union "), "more than 64 topics"),
     ] {
@@ -387,6 +390,35 @@ async fn json_lines_embed_json_and_keep_every_column() {
     let mixed =
         run("select value from t union all select 'x' union all select value from t", values(&[b"[]"])).await;
     assert_eq!(text(&mixed, Format::Jsonl).lines().nth(1), Some(r#"{"value":"x"}"#));
+}
+
+#[tokio::test]
+async fn text_in_a_compound_select_stays_text() {
+    let records: [Record<'_>; 2] = [(0, Some(b"123"), Some(b"[]")), (0, Some(b"true"), Some(b"true"))];
+    let value = "select value as v from t where offset = 0";
+    for (sql, expected) in [
+        (format!("{value} union all select key from t"), r#"[[[]],["123"],["true"]]"#),
+        (format!("{value} union select key from t order by 1"), r#"[["123"],[[]],["true"]]"#),
+        (format!("select * from (select key from t union all {value})"), r#"[["123"],["true"],[[]]]"#),
+        ("/* union */ select value from t;".to_owned(), "[[[]],[true]]"),
+    ] {
+        let rows = run(&sql, vec![("t", 0, batch(&records))]).await.rows;
+        assert_eq!(serde_json::to_string(&rows).expect("JSON"), expected, "{sql}");
+    }
+}
+
+#[test]
+fn a_worker_ends_with_its_input_while_it_plans() {
+    let doubled = |n| format!(", c{n} as (select * from c{0} union all select * from c{0})", n - 1);
+    let tables: String = (1..=12).map(doubled).collect();
+    let sql = format!("with c0 as (select 1 from t){tables} select * from c12 /* {} */", "T ".repeat(256));
+    let mut command = Command::new(std::env::current_exe().expect("a path"));
+    command.args(ARGUMENTS).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = command.spawn().expect("a worker");
+    let mut request = Frame::json(&Request { sql, limits: SHARED }).expect("JSON");
+    request.move_to(&mut child.stdin.take().expect("a pipe")).expect("sent");
+    let output = child.wait_with_output().expect("an end").stdout;
+    assert!(output.ends_with(GREETING.as_bytes()), "{}", String::from_utf8_lossy(&output));
 }
 
 #[tokio::test]

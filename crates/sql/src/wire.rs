@@ -32,10 +32,18 @@ pub(crate) struct Request {
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) enum Reply {
     Sources(Vec<Source>),
-    /// The names, each with whether the column is declared to hold JSON. The rows follow.
-    Columns(Vec<(String, bool)>),
+    /// The names, each with the JSON that the column is declared to hold. The rows follow.
+    Columns(Vec<(String, Option<Json>)>),
     Done,
     Failed(Error),
+}
+
+/// Texts of a column that are JSON, if they are valid.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub(crate) enum Json {
+    All,
+    /// Objects and arrays. The column may also have plain text, such as the key `true`.
+    Structures,
 }
 
 /// A frame that is being built.

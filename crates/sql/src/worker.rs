@@ -3,9 +3,9 @@
 //! SQLite looks for an interrupt only at jumps, and one call of `trim`, `instr` or `json_patch` can take hours. Only a
 //! process can be stopped at any time.
 
-use std::io::{self, BufReader, BufWriter, Read, Stdout, Write as _};
+use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Stdin, Stdout, Write as _};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread;
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use rusqlite::Connection;
@@ -15,7 +15,7 @@ use crate::database::{self, Tables};
 use crate::error::Error;
 use crate::plan::{plan, restrict};
 use crate::supervisor::Limits;
-use crate::wire::{self, BUFFER_BYTES, Frame, GREETING, Reply, Request};
+use crate::wire::{self, BUFFER_BYTES, Frame, GREETING, Json, Reply, Request};
 use klamm_base::process::end::{FAILED, PANICKED, end};
 
 /// Command that starts a worker.
@@ -70,10 +70,12 @@ fn serve(output: &Output) -> Result<(), Error> {
     let Request { sql, limits } = serde_json::from_slice(&body).map_err(io::Error::from)?;
     let watched = output.clone();
     thread::Builder::new().spawn(move || watch(&watched, limits))?;
+    let mut waiting = await_input(input)?;
     let mut database = database::open(limits)?;
     let sources = plan(&mut database, &sql)?;
     output.reply(&Reply::Sources(sources.clone()))?;
     for source in &sources {
+        let mut input = waiting.join().unwrap_or_else(|_| end(PANICKED));
         let mut tables = Tables::new(&database, source)?;
         loop {
             receive(&mut input, &mut body)?;
@@ -82,15 +84,19 @@ fn serve(output: &Output) -> Result<(), Error> {
             }
             tables.insert(wire::values(&body))?;
         }
+        waiting = await_input(input)?;
         tables.finish()?;
     }
-    // A parent that is killed cannot kill its worker, but its pipe closes.
-    thread::Builder::new().spawn(move || {
-        let _ = io::copy(&mut input, &mut io::sink());
-        end(FAILED)
-    })?;
     restrict(&mut database, &sources)?;
     execute(&database, &sql, limits, output)
+}
+
+/// Gives the input back when it has more, and exits at its end: a parent that is killed cannot kill its worker, but
+/// its pipe closes.
+fn await_input(mut input: BufReader<Stdin>) -> io::Result<JoinHandle<BufReader<Stdin>>> {
+    thread::Builder::new().spawn(move || {
+        if input.fill_buf().is_ok_and(|bytes| !bytes.is_empty()) { input } else { end(FAILED) }
+    })
 }
 
 fn watch(output: &Output, limits: Limits) {
@@ -105,11 +111,29 @@ fn watch(output: &Output, limits: Limits) {
     }
 }
 
+/// True if the statement has a compound SELECT, whose columns have the declared types of only one of its parts.
+fn has_compound(database: &Connection, sql: &str) -> Result<bool, Error> {
+    const DETAIL: usize = 3;
+    // A statement may follow empty ones, and then cannot be explained.
+    let Ok(mut plan) = database.prepare(&format!("EXPLAIN QUERY PLAN {sql}")) else { return Ok(true) };
+    let mut steps = plan.raw_query();
+    while let Some(step) = steps.next()? {
+        let detail = step.get_ref(DETAIL)?.as_str().unwrap_or_default();
+        if ["COMPOUND QUERY", "MERGE (", "RECURSIVE STEP"].iter().any(|start| detail.starts_with(start)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 fn execute(database: &Connection, sql: &str, limits: Limits, output: &Output) -> Result<(), Error> {
     let mut statement = database.prepare(sql)?;
-    let columns = statement.columns();
-    let columns: Vec<_> =
-        columns.map(|column| (column.name().to_owned(), column.decl_type() == Some(JSON_TYPE))).collect();
+    let has_json = statement.columns().any(|column| column.decl_type() == Some(JSON_TYPE));
+    let json = if has_json && has_compound(database, sql)? { Json::Structures } else { Json::All };
+    let columns = statement
+        .columns()
+        .map(|column| (column.name().to_owned(), (column.decl_type() == Some(JSON_TYPE)).then_some(json)));
+    let columns: Vec<_> = columns.collect();
     let count = columns.len();
     output.reply(&Reply::Columns(columns))?;
     let (mut rows, mut frame) = (statement.raw_query(), Frame::default());

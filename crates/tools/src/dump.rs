@@ -9,10 +9,12 @@ use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use uuid::Uuid;
+
 use super::options::{Connect, TopicPattern, is_shown, json_string};
 use super::resources::{self, Kind};
 use super::seed::limits::{Config, Limits};
-use super::seed::read::{Extent, Reader, extents};
+use super::seed::read::{Scan, check_topic, extents};
 use super::seed::record::{Line, Record};
 use super::seed::schemas::is_marker;
 use super::seed::source::LINE_BYTES_MAX;
@@ -100,25 +102,29 @@ async fn dump(
     file: &Path,
 ) -> Result<u64, Failure> {
     let acls = acls_text(cluster).await?;
+    // Before the commits, which must not be those of a topic's predecessor.
+    let listed = cluster.topics(None).await?;
     let commits = commits(cluster).await?;
     let mut dumper =
         Dumper { cluster, directory, commits, groups: BTreeMap::new(), files: BTreeSet::new(), records: 0 };
     let mut topics = String::new();
-    for topic in cluster.topics(None).await? {
+    for topic in listed {
         let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
         // Its records describe the segments of this cluster's topics.
         if is_shown(&name, pattern, true) && name != "__remote_log_metadata" {
             check(topic.error_code, None)?;
             if name != SCHEMAS_TOPIC {
-                topics += &dumper.topic(&name).await?;
+                topics += &dumper.topic(&name, topic.topic_id).await?;
             }
         }
     }
     // The schemas are read last, so that they include those of all records, even if the topic is new.
-    let mut names = cluster.topics(None).await?.into_iter().filter_map(|topic| topic.name);
-    if names.any(|name| name.as_str() == SCHEMAS_TOPIC) {
+    let mut listed = cluster.topics(None).await?.into_iter();
+    if let Some(topic) =
+        listed.find(|topic| topic.name.as_ref().is_some_and(|name| name.as_str() == SCHEMAS_TOPIC))
+    {
         if is_shown(SCHEMAS_TOPIC, pattern, true) {
-            topics.insert_str(0, &dumper.topic(SCHEMAS_TOPIC).await?);
+            topics.insert_str(0, &dumper.topic(SCHEMAS_TOPIC, topic.topic_id).await?);
         } else {
             warn(&format!(
                 "the schemas are not in the dump: if its records need them, add {SCHEMAS_TOPIC} to --topic"
@@ -170,7 +176,7 @@ fn file_name(topic: &str, taken: &mut BTreeSet<String>) -> String {
 
 impl Dumper<'_> {
     /// Writes the records of a topic, and returns its part of the YAML file.
-    async fn topic(&mut self, name: &str) -> Result<String, Failure> {
+    async fn topic(&mut self, name: &str, id: Uuid) -> Result<String, Failure> {
         // The name becomes part of a path.
         if let Some(problem) = invalid_topic_name(name) {
             return Err(Failure::Failed(problem));
@@ -185,20 +191,9 @@ impl Dumper<'_> {
         let mut file = None;
         let extents = extents(self.cluster, name).await?;
         for extent in &extents {
-            let Extent { partition, start, stable, end } = extent;
-            if name == SCHEMAS_TOPIC && *start > 0 {
-                warn(&format!(
-                    "topic {name} has lost its records before offset {start}: a registry that is seeded with this dump can give their ids to other schemas"
-                ));
-            }
-            if stable < end {
-                let (partition, last) = (partition.partition, end - 1);
-                warn(&format!(
-                    "topic {name}, partition {partition}: offsets {stable} to {last} are not in the dump, because a transaction is open"
-                ));
-            }
-            let (mut reader, mut count) = (Reader::open(self.cluster, extent).await?, 0);
-            while let Some(view) = reader.next().await? {
+            let partition = &extent.partition;
+            let (mut scan, mut count) = (Scan::open(self.cluster, extent).await?, 0);
+            while let Some(view) = scan.next().await? {
                 // A seeded marker would pass for a second registry, and block registrations.
                 if name == SCHEMAS_TOPIC && is_marker(view.key.as_deref()) {
                     continue;
@@ -214,7 +209,9 @@ impl Dumper<'_> {
             }
             self.convert_commits(partition, Offset::MAX, count);
             self.records += count;
+            warn_of_omissions(partition, &scan);
         }
+        check_topic(self.cluster, name, id).await?;
         // Records may be older than the validation of schemas, or their schema may be deleted.
         let validations = config.iter().filter(|(key, value)| {
             file.is_some() && klamm_config::schemas::is_key(key) && value.trim().eq_ignore_ascii_case("true")
@@ -258,6 +255,31 @@ impl Dumper<'_> {
             }
         }
         if text.is_empty() { text } else { format!("groups:\n{text}") }
+    }
+}
+
+fn warn_of_omissions(TopicPartition { topic, partition }: &TopicPartition, scan: &Scan) {
+    let start = scan.expired.end;
+    if &**topic == SCHEMAS_TOPIC && start > 0 {
+        warn(&format!(
+            "topic {topic} has lost its records before offset {start}: a registry that is seeded with this dump can give their ids to other schemas"
+        ));
+    }
+    for (offsets, reason) in [
+        (scan.expired.clone(), "they were deleted before the partition was read"),
+        (scan.pending(), "a transaction is open"),
+    ] {
+        if !offsets.is_empty() {
+            let (first, last) = (offsets.start, offsets.end - 1);
+            warn(&format!(
+                "topic {topic}, partition {partition}: offsets {first} to {last} are not in the dump, because {reason}"
+            ));
+        }
+    }
+    if scan.may_lack_keys {
+        warn(&format!(
+            "topic {topic}, partition {partition} kept growing: keys that compaction replaced meanwhile are not in the dump. To be sure, pause its producers and run it again"
+        ));
     }
 }
 

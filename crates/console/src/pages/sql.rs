@@ -1,6 +1,7 @@
 //! `/sql`: queries over topics.
 
 use std::io;
+use std::sync::Arc;
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -12,6 +13,7 @@ use crate::error::{Error, Result};
 use crate::ui::format::{clipped, count};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
+use crate::unsent::Unsent;
 use crate::visit::Visit;
 use klamm_sql::{Bounds, Cell, Input, Table};
 
@@ -28,7 +30,7 @@ async fn run(visit: &Visit, is_download: bool) -> Result<Table> {
     if is_download {
         (bounds.rows, bounds.result_bytes) = DOWNLOAD_MAX;
     }
-    Ok(klamm_sql::query(std::sync::Arc::clone(&visit.cluster), visit.registry(), sql, &bounds).await?)
+    Ok(klamm_sql::query(Arc::clone(&visit.cluster), visit.registry(), sql, &bounds).await?)
 }
 
 /// Buffer that refuses to grow beyond the size of a download. JSON lines repeat the names of the columns.
@@ -48,12 +50,11 @@ impl io::Write for File {
 }
 
 /// A file cannot say that it is incomplete, so such a result is refused.
-fn download(table: &Table, is_csv: bool) -> Result<Response> {
+fn download(table: &Table, is_csv: bool, unsent: &Unsent) -> Result<Response> {
     let too_large = || {
         Error::invalid("The result exceeds the console's limits. Narrow the query, or run it with klamm sql.")
     };
-    let is_partial = |input: &&Input| input.cut.is_some() || input.pending > 0 || input.undecoded > 0;
-    if let Some(input) = table.inputs.iter().find(is_partial) {
+    if let Some(input) = table.inputs.iter().find(|input| !input.is_complete()) {
         return Err(Error::invalid(format!(
             "The file would be incomplete: {}. Narrow the query, or run it with klamm sql.",
             input.warnings().join("; ")
@@ -69,7 +70,7 @@ fn download(table: &Table, is_csv: bool) -> Result<Response> {
         (klamm_sql::write_json_lines(table, &mut file), "result.jsonl", "application/jsonl")
     };
     written.map_err(|_| too_large())?;
-    Ok(attachment(name, media_type, file.0.into()))
+    unsent.response(file.0.into_boxed_slice().into(), |body| attachment(name, media_type, body))
 }
 
 #[derive(Serialize)]
@@ -83,7 +84,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     visit.form.only(&["q", "since", "partition", "download"])?;
     if let format @ ("csv" | "jsonl") = visit.form.choice("download", &["", "csv", "jsonl"])? {
         let (table, is_csv) = (run(visit, true).await?, format == "csv");
-        return visit.scan(async move { download(&table, is_csv) }).await;
+        let console = Arc::clone(&visit.console);
+        return visit.scan(async move { download(&table, is_csv, &console.unsent) }).await;
     }
     if visit.wants_json {
         let table = run(visit, false).await?;
@@ -93,7 +95,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
             warnings: table.inputs.iter().flat_map(Input::warnings).collect(),
         });
         let json = json.map_err(|error| Error::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-        return Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response());
+        let respond = |body| ([(header::CONTENT_TYPE, "application/json")], body).into_response();
+        return visit.console.unsent.response(json.into(), respond);
     }
     let result = if visit.form.get("q").is_some() { Some(run(visit, false).await) } else { None };
     let status =

@@ -111,6 +111,17 @@ impl Filter {
     }
 
     pub(crate) fn accepts(&self, read: &Read) -> bool {
+        self.matches(read, [false; 2])
+    }
+
+    /// True if the record has a key or value that could not be decoded, and meets all conditions that need neither.
+    pub(crate) fn might_accept(&self, read: &Read) -> bool {
+        let unknown = [&read.key, &read.value].map(|decoding| matches!(decoding, Some(Err(_))));
+        unknown.contains(&true) && self.matches(read, unknown)
+    }
+
+    /// An unknown key or value meets any condition.
+    fn matches(&self, read: &Read, [is_key_unknown, is_value_unknown]: [bool; 2]) -> bool {
         let record = &read.record;
         let (key, value) =
             (searchable(record.key.as_ref(), &read.key), searchable(record.value.as_ref(), &read.value));
@@ -133,13 +144,12 @@ impl Filter {
         let has_schema = matches!(read.value, Some(Ok(_)));
         (self.times.contains(&record.timestamp)
             || self.times.end == TimestampMs::MAX && record.timestamp == self.times.end)
-            && self.key.as_ref().is_none_or(is_key)
+            && (is_key_unknown || self.key.as_ref().is_none_or(is_key))
             && self.header.as_ref().is_none_or(has_header)
-            && self.text.as_ref().is_none_or(has_text)
-            && self
-                .field
-                .as_ref()
-                .is_none_or(|field| value.is_some_and(|value| field.is_in(value, has_schema)))
+            && (is_key_unknown || is_value_unknown || self.text.as_ref().is_none_or(has_text))
+            && self.field.as_ref().is_none_or(|field| {
+                is_value_unknown || value.is_some_and(|value| field.is_in(value, has_schema))
+            })
     }
 }
 
@@ -211,7 +221,7 @@ mod tests {
     use super::*;
     use klamm_protocol::batch::{BatchBuilder, BatchView};
     use klamm_registry::SchemaId;
-    use klamm_tools::registry_client::Decoded;
+    use klamm_tools::registry_client::{self, Decoded};
 
     fn accepts(query: &str, value: &str, has_schema: bool) -> bool {
         let headers: [(&str, Option<&[u8]>); 1] = [("trace", Some(b"abc=1"))];
@@ -236,6 +246,26 @@ mod tests {
             for query in queries.split_whitespace() {
                 assert_eq!(accepts(query, value, false), expected, "{query}");
             }
+        }
+    }
+
+    #[test]
+    fn a_record_might_match_if_a_condition_needs_its_undecoded_part() {
+        let batch = BatchBuilder::new().record(0, Some(b"k"), Some(b"v")).build();
+        let unknown =
+            |is_unknown: bool| is_unknown.then(|| Err(registry_client::Error::NotFound(String::new())));
+        for (query, expected) in [
+            ("key=a", [true, false]),
+            ("field=a%3Db", [false, true]),
+            ("q=a", [true, true]),
+            ("q=a&header=h", [false, false]),
+        ] {
+            let filter = Filter::parse(&Form::parse(query.as_bytes()).unwrap(), 0).unwrap();
+            let found = [true, false].map(|is_key| {
+                let record = BatchView::first(&batch).unwrap().records().unwrap().next().unwrap().unwrap();
+                filter.might_accept(&Read { record, key: unknown(is_key), value: unknown(!is_key) })
+            });
+            assert_eq!(found, expected, "{query}");
         }
     }
 

@@ -40,7 +40,7 @@ pub(crate) enum Outcome {
 /// Batches from an offset on, without transaction markers.
 #[derive(Default)]
 pub(crate) struct Chunk {
-    /// `None` outside of a transaction.
+    /// `None` outside of a transaction, unless an open one holds the batch back.
     pub(crate) batches: Vec<(BatchView, Option<Outcome>)>,
     /// Offset to continue at. It is greater than the one that was asked for, unless the user is throttled.
     pub(crate) next: Offset,
@@ -226,7 +226,8 @@ fn split(data: PartitionData, from: Offset, is_stable: bool) -> Result<Option<Ch
             (true, true) => Outcome::Aborted,
             (true, false) => Outcome::Committed,
         };
-        let outcome = batch.is_transactional().then_some(outcome);
+        let is_held_back = !is_stable && batch.base_offset() >= data.last_stable_offset;
+        let outcome = (batch.is_transactional() || is_held_back).then_some(outcome);
         chunk.batches.push((batch, outcome));
     }
     Ok((chunk.next > from).then_some(chunk))
@@ -262,7 +263,7 @@ mod tests {
         };
         let (committed, pending) = (Some(Outcome::Committed), Some(Outcome::Pending));
         assert_eq!(outcomes(true), [committed, committed, Some(Outcome::Aborted), committed, None]);
-        assert_eq!(outcomes(false), [pending, pending, pending, pending, None]);
+        assert_eq!(outcomes(false), [pending; 5]);
         assert!(split(data, 6, true).unwrap().is_none());
     }
 }

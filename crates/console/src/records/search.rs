@@ -12,7 +12,7 @@ use super::progress::{Progress, Ranges, Scanned};
 use super::reader::{FETCH_BYTES_MAX, Outcome, Reader, unreadable};
 use crate::error::{Error, Result};
 use crate::query::topics::{Topic, offsets_at};
-use crate::ui::format::some;
+use crate::ui::format::{count, some};
 use crate::visit::Visit;
 use klamm_base::types::{Offset, TimestampMs};
 use klamm_protocol::batch::{BatchView, RecordView, Records};
@@ -114,6 +114,14 @@ pub(crate) fn unavailable_text(partitions: impl IntoIterator<Item = i32>) -> Str
     format!("These partitions have no leader that responds, and were not read: {}.", some(partitions, 10))
 }
 
+/// Says why a result may lack matches.
+pub(crate) fn undecoded_text(records: u64) -> String {
+    format!(
+        "Matches may be missing: in {} only the stored bytes were searched, as the schema of the key or value is unknown or does not match.",
+        count(records, "record")
+    )
+}
+
 /// Reads and filters the records of a topic.
 pub(crate) struct Scanner {
     reader: Reader,
@@ -125,7 +133,7 @@ pub(crate) struct Scanner {
     pub(crate) window: Option<Window>,
     /// Time to wait for a quota before the next step. The caller waits, as it must not hold a thread meanwhile.
     pub(crate) throttle: Duration,
-    /// Records whose contents could not be searched, although they seem to have a schema.
+    /// Records that were left out, but might match if their key or value could be decoded.
     pub(crate) undecoded: u64,
 }
 
@@ -218,14 +226,15 @@ impl Scanner {
             let decoded =
                 [&read.key, &read.value].into_iter().flatten().flatten().map(|decoded| decoded.json.len());
             cost += size + decoded.sum::<usize>() + (1 + headers.0) * ROW_BYTES;
-            if self.filter.reads_contents() {
-                if let Some(failure) = read.registry_failure() {
-                    return Err(failure.clone().into());
-                }
-                self.undecoded += u64::from(matches!(read.value, Some(Err(_))));
+            if self.filter.reads_contents()
+                && let Some(failure) = read.registry_failure()
+            {
+                return Err(failure.clone().into());
             }
             if self.filter.accepts(&read) {
                 found(read.into_row(partition, outcome, detail));
+            } else {
+                self.undecoded += u64::from(self.filter.might_accept(&read));
             }
         }
         self.rest = Some(Rest { at: (partition, step.next), ..rest });

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use serde_json::json;
 
@@ -13,7 +14,7 @@ use super::{load, record};
 use crate::error::{Error, Result};
 use crate::records::field::Detail;
 use crate::records::progress::Ranges;
-use crate::records::search::{Scanner, Wanted, unavailable_text};
+use crate::records::search::{Scanner, Wanted, unavailable_text, undecoded_text};
 use crate::visit::Visit;
 
 const FETCH_BYTES: i32 = 1 << 20;
@@ -34,11 +35,14 @@ pub(crate) async fn part(visit: &Visit, place: [&str; 3], part: &str) -> Result<
     let record = record::find(visit, place).await?.record;
     let bytes = if part == "key" { record.key } else { record.value };
     let bytes = bytes.ok_or_else(|| Error::not_found(format!("The {part} of this record is null.")))?;
-    Ok(attachment(&format!("{}-{part}.bin", place.join("-")), "application/octet-stream", bytes.into()))
+    let name = format!("{}-{part}.bin", place.join("-"));
+    // A slice would keep its whole batch.
+    let bytes = Bytes::copy_from_slice(&bytes);
+    visit.console.unsent.response(bytes, |body| attachment(&name, "application/octet-stream", body))
 }
 
 /// All matching records as JSON lines, by partition and offset. After an error the response is cut off, so that the
-/// download fails. As a client of HTTP/1.0 cannot notice that, the last line is the error.
+/// download fails. The last line is then the error.
 pub(crate) async fn records(visit: &Arc<Visit>, name: &str) -> Result<Response> {
     let topic = load(visit, name).await?;
     let wanted = Wanted::parse(visit, &topic, &[])?;
@@ -68,6 +72,12 @@ async fn next_lines(visit: Arc<Visit>, (mut scanner, mut ranges): State) -> Resu
     let Some((partition, range)) =
         std::iter::from_fn(|| ranges.pop_first()).find(|(_, range)| !range.is_empty())
     else {
+        if scanner.undecoded > 0 {
+            return Err(Error::invalid(format!(
+                "{} Download without q, key and field to get all records.",
+                undecoded_text(scanner.undecoded)
+            )));
+        }
         return Ok(None);
     };
     scanner.pause().await;

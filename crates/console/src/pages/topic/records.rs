@@ -16,7 +16,7 @@ use crate::query::topics::{self, Summary, Topic};
 use crate::records::field::Row;
 use crate::records::progress::{Coverage, Progress, Ranges, write_ranges};
 use crate::records::reader::Outcome;
-use crate::records::search::{Scanner, Wanted, unavailable_text};
+use crate::records::search::{Scanner, Wanted, unavailable_text, undecoded_text};
 use crate::ui::format::{clipped, count, number, size, time};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
@@ -381,9 +381,7 @@ fn render(topic: &str, results: &Results, state: State) -> Markup {
             (ui::callout(Tone::Warning, "Incomplete result", &html! { (unavailable_text(results.unavailable_partitions.iter().copied())) }))
         }
         @if results.undecoded > 0 {
-            (ui::callout(Tone::Warning, "Not decoded", &html! {
-                "The schema of " (count(results.undecoded, "value")) " is unknown or does not match, so only the stored bytes were searched."
-            }))
+            (ui::callout(Tone::Warning, "Not decoded", &html! { (undecoded_text(results.undecoded)) }))
         }
         div.card {
             (status(results, state))
