@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::command::Decommission;
 use crate::mover::{self, METADATA_DELAY, Mover};
-use crate::plan::voters::{Departure, Quorum, departure, rejoins};
+use crate::plan::voters::{Departure, Quorum, check_overlap, departure, rejoins};
 use crate::plan::{Goal, Move, Plan, Snapshot, State, plan};
 use crate::rebalance::elect_preferred;
 use crate::report::{self, DRY_RUN, note, say};
@@ -253,6 +253,11 @@ impl Job<'_> {
             (quorum, _) = survey::quorum(self.cluster).await?;
         }
         let departure = departure(&quorum, self.node, self.auto_joins).map_err(Failure::Failed)?;
+        if departure != Departure::NoVoter {
+            let others = quorum.running.iter().copied().filter(|id| *id != self.node).collect();
+            let leaving = patiently(self.cluster, || survey::drained(self.cluster, &others)).await?;
+            check_overlap(&quorum, self.node, departure, &leaving).map_err(Failure::Failed)?;
+        }
         Ok((quorum, departure))
     }
 
@@ -287,10 +292,20 @@ impl Job<'_> {
             || survey::quorum(self.cluster).await?.0.hears_from(self.node))
     }
 
+    /// Fails if the quorum comes to need the node, because another voter stops or is about to.
     async fn await_stop(&self) -> Result<(), Failure> {
-        let mut seen = Instant::now();
+        let (mut seen, mut checked) = (Instant::now(), Instant::now());
         while seen.elapsed() < SETTLE {
             if self.is_running().await? {
+                if checked.elapsed() >= SETTLE {
+                    match self.leave_quorum().await {
+                        Err(Failure::Failed(why)) => {
+                            return Err(Failure::Failed(format!("Do not stop node {}. {why}", self.node)));
+                        }
+                        left => left?,
+                    };
+                    checked = Instant::now();
+                }
                 seen = Instant::now();
             }
             sleep(POLL).await;

@@ -235,3 +235,20 @@ pub async fn quorum(cluster: &Cluster) -> Result<(Quorum, BTreeMap<NodeId, uuid:
     };
     Ok((quorum, directories))
 }
+
+/// Those of these nodes that are cordoned brokers without replicas, as one is whose decommission waits for its stop.
+pub async fn drained(cluster: &Cluster, nodes: &BTreeSet<NodeId>) -> Result<BTreeSet<NodeId>, Failure> {
+    cluster.metadata(Some(Vec::new()), false).await?;
+    let mut drained = BTreeSet::new();
+    for id in cluster.node_ids().into_iter().filter(|id| nodes.contains(id)) {
+        let directories = log_dirs::describe(cluster, id, Some(Vec::new())).await?;
+        if !directories.is_empty() && directories.iter().all(|directory| directory.is_cordoned) {
+            drained.insert(id);
+        }
+    }
+    if !drained.is_empty() {
+        let partitions = partitions(cluster, None).await?;
+        drained.retain(|id| !partitions.iter().any(|partition| partition.replicas.contains(id)));
+    }
+    Ok(drained)
+}

@@ -216,11 +216,14 @@ fn check_racks(snapshot: &Snapshot, moves: &[Move]) -> Result<(), String> {
     ))
 }
 
-/// Refuses moves that take more than nine tenths of a broker's free space.
+/// Refuses moves that take more than nine tenths of a broker's free space. The replicas that leave it do not count: they
+/// may leave last, and their space is reclaimed later.
 fn check_space(snapshot: &Snapshot, moves: &[Move]) -> Result<(), String> {
-    let before = snapshot.loads();
-    for (id, after) in snapshot.after(moves).loads() {
-        let growth = after.bytes.saturating_sub(before.get(&id).map_or(0, |load| load.bytes));
+    let mut arriving: BTreeMap<NodeId, u64> = BTreeMap::new();
+    for step in moves {
+        step.added().for_each(|id| *arriving.entry(id).or_default() += step.bytes);
+    }
+    for (id, growth) in arriving {
         let free = snapshot.brokers.get(&id).and_then(|broker| broker.free_bytes);
         if let Some(free) = free.filter(|free| growth > free - free / 10) {
             return Err(format!(

@@ -6,7 +6,7 @@ use std::time::Instant;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::{Broker, Goal, Load, Move, Partition, Skip, Snapshot, State, plan};
+use super::{Broker, Goal, Load, Move, Partition, Skip, Snapshot, State, check_space, plan};
 use klamm_base::testing::properties;
 use klamm_base::types::{NodeId, TopicPartition};
 
@@ -189,6 +189,22 @@ fn a_drain_refuses_to_lose_records_replicas_racks_or_space() {
     full.push("orders", &[1], GIB);
     full.brokers.get_mut(&2).unwrap().free_bytes = Some(GIB);
     assert_refused(&full, &drain(1), "Broker 2 would grow by 1.00 GiB");
+}
+
+#[test]
+fn an_exchange_needs_room_for_the_replica_that_arrives() {
+    let mut cluster = brokers("--");
+    [1, 2].into_iter().for_each(|id| cluster.push("orders", &[id], GIB));
+    let exchange = [(0, 1, 2), (1, 2, 1)].map(|(index, from, to)| Move {
+        id: cluster.partitions[index].id.clone(),
+        from: vec![from],
+        to: vec![to],
+        bytes: GIB,
+    });
+    for (free, fits) in [(GIB, false), (2 * GIB, true)] {
+        cluster.brokers.get_mut(&2).unwrap().free_bytes = Some(free);
+        assert_eq!(check_space(&cluster, &exchange).is_ok(), fits);
+    }
 }
 
 #[test]

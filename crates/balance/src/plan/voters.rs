@@ -77,6 +77,33 @@ pub fn departure(quorum: &Quorum, node: NodeId, auto_joins: Option<bool>) -> Res
     }
 }
 
+/// Checks a departure against the other voters that are `leaving`, and so may stop at any time.
+///
+/// # Errors
+/// The remaining voters would have no majority. The text has the cause and the fix.
+pub fn check_overlap(
+    quorum: &Quorum,
+    node: NodeId,
+    departure: Departure,
+    leaving: &BTreeSet<NodeId>,
+) -> Result<(), String> {
+    // The removal of a stopped voter costs no vote.
+    if departure == Departure::NoVoter || leaving.is_empty() || !quorum.hears_from(node) {
+        return Ok(());
+    }
+    let running = quorum.voters.intersection(&quorum.running);
+    let staying = running.filter(|id| **id != node && !leaving.contains(id)).count();
+    if staying >= majority(quorum.voters.len() - usize::from(departure != Departure::StopFirst)) {
+        return Ok(());
+    }
+    Err(format!(
+        "Without node {node} the metadata quorum would lose its majority, as these voters are cordoned and empty, and so \
+         about to stop: {}. Finish their decommission first, or uncordon them with klamm configs --alter --broker ID \
+         --delete-config cordoned.log.dirs.",
+        join(leaving, ", ")
+    ))
+}
+
 pub fn rejoins(node: NodeId) -> String {
     format!(
         "Node {node} rejoins the metadata quorum while it runs, and the quorum has no majority without it. Restart it \
@@ -105,6 +132,21 @@ mod tests {
         assert_eq!(departure(&two, 1, None), Ok(Departure::RemoveAndWatch));
         assert_eq!(departure(&two, 1, Some(true)), Err(rejoins(1)));
         assert_eq!(departure(&quorum(&[1, 2, 3, 4], &[1, 2, 3]), 1, Some(true)), Err(rejoins(1)));
+    }
+
+    #[test]
+    fn voters_leave_together_only_if_the_majority_stays() {
+        let check = |voters: &[NodeId], running: &[NodeId], departure| {
+            check_overlap(&quorum(voters, running), 2, departure, &BTreeSet::from([3]))
+        };
+        let (three, four, five) = (&[1, 2, 3], &[1, 2, 3, 4], &[1, 2, 3, 4, 5]);
+        for departure in [Departure::StopFirst, Departure::Remove] {
+            assert!(check(three, three, departure).is_err_and(|why| why.contains("about to stop: 3.")));
+            assert_eq!(check(five, five, departure), Ok(()));
+        }
+        assert!(check(four, four, Departure::StopFirst).is_err());
+        assert_eq!(check(four, four, Departure::Remove), Ok(()));
+        assert_eq!(check(three, &[1, 3], Departure::Remove), Ok(()), "it has stopped");
     }
 
     #[test]
