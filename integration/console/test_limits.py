@@ -37,7 +37,8 @@ def test_a_sql_download_is_refused_if_it_is_too_large_or_incomplete(single):
 
 
 def test_a_filtered_download_fails_if_a_key_cannot_be_decoded():
-    with started("--topic", "orders", "--schema-registry=127.0.0.1:0") as node:
+    with started() as node:
+        node.seed(topics={"orders": 1}, schemas={"orders-key": {"schema": {"type": "string"}}})
         assert send(node.producer("writer"), "orders", "v", key=b"\0\0\0\0\x63\x06ann") is None
         assert node.get("/topics/orders?key=ann")["undecoded"] == 1
         assert len(node.request("/topics/orders/download").text.splitlines()) == 1
