@@ -12,15 +12,15 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
-use crate::error::{BackupError, Result, at, failed};
+use crate::error::{BackupError, Result, failed};
 use crate::pace::Pace;
 use crate::repair::{PartitionKey, Repairs, Reset, append, logs_of};
 use crate::restore::{become_new_cluster, security_warning};
 use crate::target::NewDataDirectory;
+use crate::{retention, room};
 use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
 use klamm_base::process::shell;
-use klamm_base::process::temporary::Temporary;
 use klamm_base::types::{
     CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, Offset, coordinator_partition,
     kafka_id, random_kafka_id,
@@ -58,6 +58,8 @@ struct Tiered {
     start: RemoteStart,
     /// Offsets, as text, that are known to be lost.
     lost: Vec<String>,
+    /// Largest timestamp of the first segment.
+    oldest_ms: Option<i64>,
 }
 
 /// Result of a restore, or of its dry run.
@@ -69,6 +71,8 @@ pub(crate) struct Outcome {
     empty: Vec<Arc<str>>,
     /// Topics with segments that belong to no tiered partition of the snapshot.
     unknown: BTreeSet<Arc<str>>,
+    /// Partitions with records beyond their retention.
+    expired: Vec<String>,
     groups: usize,
     repairs: Repairs,
     remote_partitions: i32,
@@ -100,8 +104,7 @@ pub(crate) fn run(
     let schemas = runtime.block_on(snapshot.schemas(bucket))?;
     let (tiered, unknown) = find_logs(bucket, &image, &snapshot.state, runtime, pace)?;
     let target = if is_dry_run { None } else { Some(NewDataDirectory::begin(data)?) };
-    let parent = std::env::temp_dir();
-    let scratch = Temporary::create(&parent).map_err(at(&parent))?;
+    let scratch = room::scratch(&std::env::temp_dir(), std::iter::empty())?;
     let directory = target.as_ref().map_or(scratch.path(), NewDataDirectory::staging);
     let repairs = write_logs(directory, &image, &tiered, &snapshot.state, &schemas)?;
     let mut cluster_id = None;
@@ -116,6 +119,12 @@ pub(crate) fn run(
         image.topics.iter().filter(|topic| may_be_tiered(&topic.name) && !image.is_tiered(&topic.name));
     Ok(Outcome {
         taken_ms: snapshot.state.taken_ms,
+        expired: retention::expired_by(
+            &image,
+            1,
+            |key| tiered.get(&key)?.oldest_ms,
+            Clock::system().now_ms(),
+        ),
         tiered,
         empty: empty.map(|topic| Arc::clone(&topic.name)).collect(),
         unknown,
@@ -205,7 +214,12 @@ fn find_logs(
             let found = segments.remove(&(topic.id, number)).unwrap_or_default();
             let (start, lost) =
                 runtime.block_on(find_log(bucket, &found, known.copied().unwrap_or_default()))?;
-            logs.insert((topic.id, number), Tiered { topic: Arc::clone(&topic.name), start, lost });
+            let kept = found.iter().map(|one| &one.segment).filter(|one| one.end > start.log_start);
+            let oldest_ms = kept.min_by_key(|one| one.end).map(|one| one.max_timestamp);
+            logs.insert(
+                (topic.id, number),
+                Tiered { topic: Arc::clone(&topic.name), start, lost, oldest_ms },
+            );
         }
     }
     Ok((logs, segments.into_values().flatten().map(|found| found.segment.topic).collect()))
@@ -337,7 +351,7 @@ impl Outcome {
         )?;
         let mut logs: Vec<_> = self.tiered.iter().collect();
         logs.sort_by_key(|((_, number), log)| (&log.topic, *number));
-        let row = |((_, number), Tiered { topic, start, lost }): (&PartitionKey, &Tiered)| {
+        let row = |((_, number), Tiered { topic, start, lost, .. }): (&PartitionKey, &Tiered)| {
             let lost = if lost.is_empty() { "none known".to_owned() } else { lost.join(", ") };
             vec![
                 topic.to_string(),
@@ -360,6 +374,7 @@ impl Outcome {
             )?;
         }
         write!(output, "{}", self.repairs)?;
+        let options = retention::warn(output, &self.expired)?;
         self.warning.iter().try_for_each(|warning| writeln!(output, "{warning}"))?;
         let Some(id) = &self.cluster_id else {
             return Ok(writeln!(output, "Dry run: nothing was changed.")?);
@@ -371,7 +386,7 @@ impl Outcome {
         Ok(writeln!(
             output,
             "Restored as node 1 of the new single-node cluster {id}. Restart all clients after you start it:\n  \
-             klamm --remote {url} --data-dir {data}{}",
+             klamm --remote {url} --data-dir {data}{options}{}",
             setting.unwrap_or_default()
         )?)
     }

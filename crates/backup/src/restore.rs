@@ -23,7 +23,7 @@ use klamm_client::failure::Failure;
 use klamm_config::cluster::Controllers;
 use klamm_config::meta_properties::{self, MetaProperties};
 use klamm_metadata::Image;
-use klamm_metadata::recover::{Recovery, ShortList};
+use klamm_metadata::recover::Recovery;
 use klamm_remote::TOPIC as REMOTE_TOPIC;
 use klamm_storage::{Durability, Key, Ops};
 
@@ -31,8 +31,6 @@ const SKEW: &str = "Warning: the original cluster had several nodes, whose repli
                     that ended while the backup began may be incomplete.";
 const UNEQUAL: &str = "Warning: the original nodes had different defaults for topics, which manifest.json lists. Those of \
                        the restored node apply.";
-/// Option that postpones retention by a day after each start.
-const POSTPONE_RETENTION: &str = "--override log.initial.task.delay.ms=86400000";
 const TIERED: &str = "Warning: the cluster uses tiered storage, which the backup does not contain. Add its --remote below: \
                       the node reads there, but copies and deletes nothing until you delete the object klamm/owner. Do \
                       that only if the original cluster is gone.";
@@ -156,18 +154,7 @@ impl Outcome {
                 "The node's defaults for topics become dynamic defaults of the cluster: {pairs}."
             )?;
         }
-        let mut options = String::new();
-        if !self.expired.is_empty() {
-            options = format!(" {POSTPONE_RETENTION}");
-            writeln!(
-                output,
-                "Warning: {} partition(s) have records that are older than their retention: {}. The node deletes them 30 s \
-                 after its start, or a day after it with{options}. To keep them, raise retention.ms with klamm configs \
-                 --alter in that time. Then restart without the option.",
-                self.expired.len(),
-                ShortList(&self.expired)
-            )?;
-        }
+        let options = retention::warn(output, &self.expired)?;
         self.warnings.iter().try_for_each(|warning| writeln!(output, "{warning}"))?;
         let (node, data) = (self.node, shell::word(&data.display().to_string()));
         match &self.cluster_id {

@@ -7,7 +7,7 @@ use tokio::task::spawn_blocking;
 use super::RemoteError;
 use super::copy::{Attempt, SegmentCopy};
 use super::metrics::Counter;
-use super::plan::{Plan, Policy, Situation, is_abandoned, plan};
+use super::plan::{Limits, Plan, Policy, Situation, is_abandoned, plan};
 use super::segment::{Event, Segment, State};
 use super::tier::{Tier, key_of};
 use super::view::View;
@@ -24,6 +24,8 @@ pub(crate) struct Round<'a> {
     pub log: &'a Arc<Partition>,
     /// Time for retention at the start of the round.
     pub now_ms: TimestampMs,
+    /// False during `log.initial.task.delay.ms`, in which only local retention applies.
+    pub expires: bool,
     /// `producer.id.expiration.ms`.
     pub producer_expiration_ms: i64,
 }
@@ -50,7 +52,7 @@ impl Round<'_> {
             let plan = plan(&Situation {
                 log: &state,
                 view: &view,
-                policy: Policy::from(&*log.config()),
+                policy: self.policy(),
                 is_leader,
                 node: tier.node,
                 now_ms: self.now_ms + (tier.clock().steady_ms() - began_ms),
@@ -94,6 +96,11 @@ impl Round<'_> {
             }
         }
         failures.copy.or(failures.release).or(failures.delete).map_or(Ok(()), Err)
+    }
+
+    fn policy(&self) -> Policy {
+        let policy = Policy::from(&*self.log.config());
+        if self.expires { policy } else { Policy { total: Limits::default(), ..policy } }
     }
 
     /// Deletes the local records of the first segments that this broker finds in its bucket.

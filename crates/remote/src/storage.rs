@@ -54,6 +54,7 @@ pub struct RemoteStorage {
     pub(crate) wake: Notify,
     /// Downloads may start on threads of the blocking pool, or of none.
     pub(crate) runtime: Handle,
+    pub(crate) started_ms: i64,
     searches: tokio::sync::Semaphore,
 }
 
@@ -64,6 +65,7 @@ impl RemoteStorage {
         let journal = Arc::new(TopicJournal::new(Arc::clone(&host), settings));
         let tier = Tier::new(bucket, journal.clone(), Arc::clone(&host.logs), &host.metadata.broker_config());
         let storage = Arc::new(Self {
+            started_ms: host.clock.steady_ms(),
             host,
             journal,
             tier,

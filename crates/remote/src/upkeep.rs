@@ -133,9 +133,11 @@ impl RemoteStorage {
         let current_image = || async { current.get_or_init(|| self.current_image()).await.clone() };
         match job {
             Job::Tiered(log) => {
-                let producer_expiration_ms =
-                    self.host.metadata.broker_config().producer_id_expiration_ms.into();
-                Round { tier, log, now_ms, producer_expiration_ms }.run(attempt).await
+                let config = self.host.metadata.broker_config();
+                let producer_expiration_ms = config.producer_id_expiration_ms.into();
+                let expires =
+                    self.host.clock.steady_ms() - self.started_ms >= config.log_initial_task_delay_ms;
+                Round { tier, log, now_ms, expires, producer_expiration_ms }.run(attempt).await
             }
             Job::Disabled(log, view) => {
                 current_image().await?;

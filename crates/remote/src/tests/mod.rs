@@ -127,7 +127,7 @@ impl World {
         // A failed check of the ownership is remembered for some seconds.
         self.clock.advance(10_000);
         let (tier, log, now_ms) = (&self.tier, &self.log, self.clock.now_ms());
-        let round = Round { tier, log, now_ms, producer_expiration_ms: 86_400_000 };
+        let round = Round { tier, log, now_ms, expires: true, producer_expiration_ms: 86_400_000 };
         let result = tokio::select! {
             result = Box::pin(round.run(&mut self.attempt)) => Some(result),
             () = self.faults.killed() => None,
