@@ -41,7 +41,7 @@ use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 use klamm_remote::bucket::{Bucket, Found, Owner};
 use klamm_remote::lineage;
 use klamm_remote::segment::Segment;
-use klamm_remote::snapshot::{Snapshot, State, heartbeat};
+use klamm_remote::snapshot::{HEARTBEAT_MS, Snapshot, State, heartbeat};
 use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC};
 use klamm_storage::{Durability, Ops, Store};
 use klamm_tools::{join, print_padded};
@@ -145,7 +145,8 @@ fn damaged(bucket: &Bucket, problem: &str) -> BackupError {
 
 /// Watches the heartbeat. Its age proves nothing: clocks differ, and the bucket may just have had an outage.
 fn await_silence(bucket: &Bucket, runtime: &Handle, pace: Pace<'_>) -> Result<()> {
-    let Some(first @ (_, interval_ms)) = runtime.block_on(heartbeat(bucket))? else { return Ok(()) };
+    let first = runtime.block_on(heartbeat(bucket))?;
+    let interval_ms = first.map_or(HEARTBEAT_MS, |(_, interval_ms)| interval_ms.min(HEARTBEAT_MS));
     let (clock, wait_ms) = (Clock::system(), interval_ms.saturating_mul(2).saturating_add(GRACE_MS));
     if wait_ms > 5_000 {
         // A closed standard error has no reader.
@@ -158,7 +159,7 @@ fn await_silence(bucket: &Bucket, runtime: &Handle, pace: Pace<'_>) -> Result<()
     while clock.steady_ms() < wait_ms {
         pace.check()?;
         std::thread::sleep(POLL);
-        if runtime.block_on(heartbeat(bucket))? != Some(first) {
+        if runtime.block_on(heartbeat(bucket))? != first {
             return failed(format!(
                 "the cluster of {} is still running, and a restore would take its bucket away. Stop all its nodes, or \
                  restore from a copy of the bucket",

@@ -19,7 +19,7 @@ pub(crate) fn warn(output: &mut (dyn Write + Send), expired: &[String]) -> io::R
     }
     writeln!(
         output,
-        "Warning: {} partition(s) have records that are older than their retention: {}. The node deletes them 30 s after \
+        "Warning: {} partition(s) have, or in tiered storage may have, records older than their retention: {}. The node deletes them 30 s after \
          its start, or a day after it with {POSTPONE_RETENTION}. To keep them, raise retention.ms with klamm configs \
          --alter in that time. Then restart without the option.",
         expired.len(),
@@ -32,6 +32,10 @@ pub(crate) fn warn(output: &mut (dyn Write + Send), expired: &[String]) -> io::R
 pub(crate) fn expired(image: &Image, node: NodeId, logs: &Logs, now_ms: TimestampMs) -> Vec<String> {
     let oldest_ms = |key| {
         let state = logs.get(&key)?.tier_state();
+        // The age of records in tiered storage is unknown here.
+        if state.local_start > state.offsets.log_start {
+            return Some(TimestampMs::MIN);
+        }
         let oldest = state.segments.iter().find(|one| one.bytes > 0 && one.end > state.local_start);
         oldest.map(|one| one.largest_timestamp)
     };

@@ -468,7 +468,11 @@ impl Partition {
         match origin {
             Origin::Internal if self.topic_id == CLUSTER_METADATA_TOPIC_ID => Purpose::Metadata,
             // Tiered storage has to write there to free a full disk.
-            Origin::Client if **self.topic() == *REMOTE_METADATA_TOPIC => Purpose::Metadata,
+            Origin::Client
+                if self.shared.remote.get().is_some() && **self.topic() == *REMOTE_METADATA_TOPIC =>
+            {
+                Purpose::State
+            }
             Origin::Client => Purpose::Records,
             Origin::Internal | Origin::Coordinator { .. } => Purpose::State,
         }

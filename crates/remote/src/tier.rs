@@ -30,6 +30,9 @@ const CLAIM_MS: i64 = 5_000;
 /// Interval in which an exceeded quota is checked again.
 const THROTTLE_MS: i64 = 100;
 
+/// Last check of the ownership: its time, the journal's id, and the result.
+type Claim = (i64, Uuid, Result<(), RemoteError>);
+
 pub(crate) struct Tier {
     pub bucket: Bucket,
     pub journal: Arc<dyn Journal>,
@@ -41,8 +44,7 @@ pub(crate) struct Tier {
     pub fetch_quota: ReplicationQuota,
     /// Most recently used first.
     lookups: Mutex<VecDeque<(Uuid, Arc<Lookup>)>>,
-    /// Last check of the ownership: its time, the journal's id, and the result.
-    claim: tokio::sync::Mutex<Option<(i64, Uuid, Result<(), RemoteError>)>>,
+    claim: tokio::sync::Mutex<Option<Claim>>,
 }
 
 pub(crate) fn key_of(log: &Partition) -> TopicIdPartition {
@@ -119,12 +121,21 @@ impl Tier {
                 result.clone()
             }
             Some(_) | None => {
-                let result =
-                    self.bucket.claim(&self.owner(id), async { self.journal.last_copied().await }).await;
+                let result = self.bucket.claim(&self.owner(id), self.last_copied()).await;
                 *last = Some((self.clock().steady_ms(), id, result.clone()));
                 result
             }
         }
+    }
+
+    /// Fails while the journal lacks the segments of remote records, as it does after a restore.
+    async fn last_copied(&self) -> Result<Option<Arc<Segment>>, RemoteError> {
+        let last = self.journal.last_copied().await?;
+        if last.is_none() && self.logs.all().iter().any(|log| log.is_remote(log.local_start() - 1)) {
+            let url = self.bucket.url();
+            return Err(RemoteError::new(format!("{url} has no owner, and none of this cluster's segments")));
+        }
+        Ok(last)
     }
 
     /// Downloads the index files of a segment, and parses some of them.

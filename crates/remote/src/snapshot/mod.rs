@@ -24,6 +24,8 @@ const CLUSTER: &str = "klamm/snapshot";
 const SCHEMAS: &str = "klamm/schemas";
 /// Object with the time of its last write, and the interval of the writes.
 const HEARTBEAT: &str = "klamm/heartbeat";
+/// Longest interval of the heartbeat.
+pub const HEARTBEAT_MS: i64 = 20_000;
 /// Key of the first record of [`CLUSTER`].
 const FORMAT: &[u8] = b"klamm snapshot 1";
 

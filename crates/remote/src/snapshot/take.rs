@@ -9,7 +9,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::{ByPartition, CLUSTER, Commit, HEARTBEAT, SCHEMAS, Snapshot, State};
+use super::{ByPartition, CLUSTER, Commit, HEARTBEAT, HEARTBEAT_MS, SCHEMAS, Snapshot, State};
 use crate::{RemoteError, RemoteStorage, TOPIC};
 use klamm_base::types::{
     CONSUMER_OFFSETS_TOPIC, LeaderEpoch, NodeId, Offset, TimestampMs, TopicPartition, kafka_id,
@@ -30,7 +30,6 @@ const GROUPS_TOGETHER: usize = 8;
 /// Time after which unchanged schemas are written again, as a former leader may have replaced them by older ones.
 const SCHEMAS_MS: i64 = 600_000;
 const SCHEMAS_TIMEOUT: Duration = Duration::from_secs(60);
-const HEARTBEAT_MS: i64 = 20_000;
 /// Pause after a failure, unless the interval is shorter.
 const RETRY_MS: i64 = 10_000;
 
@@ -65,10 +64,11 @@ impl RemoteStorage {
         first.is_some_and(|partition| partition.leader == self.tier.node)
     }
 
+    /// Every broker writes them, as the writer of the snapshot may be down or lack tiered storage.
     async fn write_heartbeats(&self, interval_ms: i64) {
         let (metadata, clock) = (&self.host.metadata, &self.host.clock);
         loop {
-            if metadata.wait_until(clock, i32::MAX.into(), |image| self.is_writer(image)).await {
+            if metadata.wait_until(clock, i32::MAX.into(), |image| image.topics.get(TOPIC).is_some()).await {
                 // The snapshot fails for the same reasons, and reports them.
                 if self.tier.claim().await.is_ok() {
                     let _ =

@@ -78,9 +78,11 @@ impl Broker {
         let mut config = TopicConfig::default();
         (config.remote_storage_enable, config.local_retention_bytes) = (true, 1);
         (config.retention_ms, config.max_message_bytes) = (RETENTION_MS, 16 << 20);
-        let number = self.logs.all().len();
-        let id = Uuid::from_u128(100 + number as u128);
-        let log = self.logs.create(&format!("t{number}"), id, 0, Arc::new(config)).unwrap();
+        // The previous case had another bucket.
+        let previous = self.logs.all().first().map(|log| log.topic_id());
+        previous.into_iter().for_each(|id| self.logs.delete_topic(id).unwrap());
+        let id = Uuid::from_u128(previous.map_or(100, |id| id.as_u128() + 1));
+        let log = self.logs.create("t", id, 0, Arc::new(config)).unwrap();
         let faults = Arc::new(Faults::default());
         let bucket =
             Bucket::open(&Location::parse(".").unwrap(), &Variables::new(), self.clock.clone()).unwrap();

@@ -193,6 +193,9 @@ async fn a_location_without_the_clusters_segments_is_not_claimed() {
     tiered_later(&mut world).await;
     let error = world.round().await.unwrap().unwrap_err().to_string();
     assert!(error.contains("does not seem to be this cluster's"), "{error}");
+    world.journal.views.lock().clear();
+    world.clock.advance(10_000);
+    assert!(world.tier.claim().await.is_err(), "after a restore, only the log knows of segments");
     assert!(world.tier.bucket.list("").await.unwrap().is_empty());
 }
 

@@ -18,7 +18,7 @@ fn read(
     offset: Offset,
     now_ms: i64,
 ) -> Result<(usize, Option<Download>), ApiError> {
-    let partition = PartitionId(partition.into());
+    let partition = PartitionId(partition);
     let wanted = Wanted {
         partition,
         generation: 0,
