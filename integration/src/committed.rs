@@ -15,6 +15,8 @@ use crate::wire::Connection;
 
 /// Fetch version of [`request`]: the last one with topic names instead of topic ids.
 pub const FETCH_VERSION: i16 = 12;
+/// Fetches in a row that may return nothing.
+const ATTEMPTS: u32 = 10;
 const FETCH_BYTES: i32 = 1 << 20;
 
 /// Fetch request for committed records from an offset on, which does not wait for new ones.
@@ -55,9 +57,12 @@ pub fn visible(mut response: FetchResponse, from: i64) -> io::Result<Result<Visi
     if answer.error_code != 0 {
         return Ok(Err(answer.error_code));
     }
+    // Apache Kafka sends no list when a read from tiered storage times out.
+    let is_empty = answer.records.as_ref().is_none_or(Bytes::is_empty);
     let mut aborted: Vec<_> = answer
         .aborted_transactions
         .take()
+        .or(is_empty.then(Vec::new))
         .expect("the list of aborted transactions")
         .iter()
         .map(|aborted| (aborted.first_offset, aborted.producer_id.0))
@@ -132,7 +137,7 @@ pub fn read_all(routes: &mut Routes, topic: &str) -> Option<Vec<Text>> {
     for partition in routes.partitions(topic)? {
         let index = partition.index;
         let mut connection = routes.leader(topic, index).ok()?;
-        let mut position = log_start(&mut connection, topic, index)?;
+        let (mut position, mut attempts) = (log_start(&mut connection, topic, index)?, 0);
         loop {
             let response =
                 connection.call(FETCH_VERSION, &request(topic, index, position, FETCH_BYTES)).ok()?;
@@ -147,8 +152,9 @@ pub fn read_all(routes: &mut Routes, topic: &str) -> Option<Vec<Text>> {
             if found.next >= found.last_stable_offset {
                 break;
             }
-            if found.next == position {
-                // A download from tiered storage is still in progress.
+            // A download from tiered storage may still be in progress.
+            attempts = if found.next == position { attempts + 1 } else { 0 };
+            if attempts == ATTEMPTS {
                 return None;
             }
             position = found.next;

@@ -87,9 +87,10 @@ fn a_cluster_survives_the_loss_of_one_disk_and_is_restored_after_the_loss_of_all
         pace,
         seed: transactions::seed(),
     };
-    under_transactions(work, |_, _| {
+    under_transactions(work, |transactions, _| {
         under_load(&mut cluster, &load(), |cluster, progress| {
-            progress.await_batches(cluster, 20);
+            cluster.until("transactions", |_| (transactions.ended() >= 20).then_some(()));
+            await_release(cluster);
             replace_disk(cluster, 2);
             progress.await_batches(cluster, 20);
         });
@@ -169,8 +170,10 @@ fn manifests(bucket: &Path, topic: &str, partition: i32) -> Vec<PathBuf> {
 
 /// The logs then end within transactions, and one has a gap.
 fn restore_without_some_objects(bucket: &Path, data: &Path, committed_before: &[Text]) {
-    let later = (0..transactions::PARTITIONS)
-        .flat_map(|index| manifests(bucket, transactions::TOPIC, index).split_off(2));
+    let later = (0..transactions::PARTITIONS).flat_map(|index| {
+        let mut all = manifests(bucket, transactions::TOPIC, index);
+        all.split_off(all.len() * 2 / 3)
+    });
     let mut of_orders = manifests(bucket, TOPIC, 1);
     of_orders.truncate(of_orders.len() - 1);
     later.chain(of_orders.split_off(1)).for_each(|path| fs::remove_file(path).expect("a manifest"));
@@ -180,7 +183,12 @@ fn restore_without_some_objects(bucket: &Path, data: &Path, committed_before: &[
     let node = start_restored(&url, data);
     let mut routes = Routes::new(vec![node.bootstrap().to_owned()]);
     let found = until("the records", PATIENCE, || committed::read_all(&mut routes, transactions::TOPIC));
-    assert!(!found.is_empty() && found.iter().all(|record| committed_before.contains(record)));
+    let aborted: Vec<_> = found.iter().filter(|record| !committed_before.contains(record)).collect();
+    assert!(
+        !found.is_empty() && aborted.is_empty(),
+        "of {} records, these were aborted: {aborted:?}",
+        found.len()
+    );
     let line = format!(
         "transactions --bootstrap-server {} describe-producers --topic ledger --partition 0",
         node.bootstrap()
