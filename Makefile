@@ -19,14 +19,14 @@ ARGS ?=
 KILLS ?= 2000
 # Duration of torture.
 MINUTES ?= 10
-# Scope of `make bench`: QUICK=1, FULL=1, ONLY=names or prefixes of workloads, ROUNDS=3, REPEATS=2, RESUME=1, KLAMM_ONLY=1.
+# Scope of `make bench`: QUICK=1, FULL=1, ONLY=names or prefixes of workloads, ROUNDS=3, REPEATS=2, RESUME=1, NO_PEERS=1.
 QUICK ?=
 FULL ?=
 ONLY ?=
 ROUNDS ?=
 REPEATS ?=
 RESUME ?=
-KLAMM_ONLY ?=
+NO_PEERS ?=
 # Target and arguments of libFuzzer: make fuzz FUZZ=security FUZZ_ARGS="-max_total_time=600"
 FUZZ ?= requests
 FUZZ_ARGS ?=
@@ -204,14 +204,14 @@ frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Conne
 	  $(CARGO_TEST) $(patsubst %,--test %,$(filter frameworks_%,$(call names_of_tests,integration))) -- --include-ignored --nocapture --test-threads 1
 
 # Partial runs, and those of another binary, replace neither the committed report nor the rounds of a full run.
-BENCH_PARTIAL := $(ONLY)$(QUICK)$(KLAMM_ONLY)$(KLAMM_BIN)
+BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)
 BENCH_DIR := $(TARGET_DIR)/bench$(if $(BENCH_PARTIAL),/partial)
 .PHONY: bench
-bench: $(if $(KLAMM_BIN),,dist/klamm) $(if $(KLAMM_ONLY),,setup-bench) ## Compare klamm with Apache Kafka; writes docs/benchmarks.md. QUICK=1, ONLY=produce-12,start, RESUME=1
+bench: $(if $(KLAMM_BIN),,dist/klamm) $(if $(NO_PEERS),,setup-bench) ## Compare klamm with Apache Kafka; writes docs/benchmarks.md. QUICK=1, ONLY=produce-12,start, RESUME=1
 	ulimit -n "$$(ulimit -Hn)"; cargo run --profile dist --locked -p bench --example bench -- compare --klamm $(or $(KLAMM_BIN),dist/klamm) \
 	  --scratch $(BENCH_DIR) --report $(if $(BENCH_PARTIAL),$(BENCH_DIR),docs)/benchmarks.md $(if $(QUICK),--quick) $(if $(FULL),--full) \
 	  $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(REPEATS),--repeats $(REPEATS)) $(if $(RESUME),--resume) \
-	  $(if $(KLAMM_ONLY),--klamm-only)
+	  $(if $(NO_PEERS),--klamm-only)
 
 .PHONY: bench-recovery
 bench-recovery: dist/klamm setup-bench ## Measure how long clusters of klamm and of Apache Kafka take to recover; writes docs/recovery.md
