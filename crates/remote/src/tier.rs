@@ -111,6 +111,12 @@ impl Tier {
         Owner { cluster_id: self.logs.store().properties().cluster_id.clone(), topic_id }
     }
 
+    /// True if this cluster is known to own the bucket. Unlike [`Self::claim`], it changes nothing.
+    pub async fn is_owner(&self) -> bool {
+        let Some(id) = self.journal.id() else { return false };
+        self.bucket.is_owned_by(&self.owner(id)).await
+    }
+
     /// Checks that this cluster may change the bucket. Partitions share one check, and its failure.
     pub async fn claim(&self) -> Result<(), RemoteError> {
         let id =
@@ -133,7 +139,9 @@ impl Tier {
         let last = self.journal.last_copied().await?;
         if last.is_none() && self.logs.all().iter().any(|log| log.is_remote(log.local_start() - 1)) {
             let url = self.bucket.url();
-            return Err(RemoteError::new(format!("{url} has no owner, and none of this cluster's segments")));
+            return Err(RemoteError::new(format!(
+                "{url} has no owner, and no segment of this cluster was found there yet: check --remote"
+            )));
         }
         Ok(last)
     }

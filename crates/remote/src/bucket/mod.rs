@@ -277,6 +277,10 @@ impl Bucket {
         )))
     }
 
+    pub(crate) async fn is_owned_by(&self, owner: &Owner) -> bool {
+        self.get(OWNER).await.is_ok_and(|found| found.trim_ascii() == owner.to_string().as_bytes())
+    }
+
     /// Makes a cluster the owner. The previous one stops copying and deleting within seconds.
     ///
     /// # Errors

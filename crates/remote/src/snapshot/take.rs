@@ -64,13 +64,14 @@ impl RemoteStorage {
         first.is_some_and(|partition| partition.leader == self.tier.node)
     }
 
-    /// Every broker writes them, as the writer of the snapshot may be down or lack tiered storage.
+    /// Every broker writes them, as the writer of the snapshot may be down or lack tiered storage. The snapshot fails for
+    /// the same reasons as they do, and reports them.
     async fn write_heartbeats(&self, interval_ms: i64) {
         let (metadata, clock) = (&self.host.metadata, &self.host.clock);
         loop {
             if metadata.wait_until(clock, i32::MAX.into(), |image| image.topics.get(TOPIC).is_some()).await {
-                // The snapshot fails for the same reasons, and reports them.
-                if self.tier.claim().await.is_ok() {
+                // It must not claim a location: this broker may have another one than the rest of the cluster.
+                if self.tier.is_owner().await {
                     let _ =
                         self.tier.bucket.put(HEARTBEAT, format!("[{}, {interval_ms}]", clock.now_ms())).await;
                 }

@@ -204,7 +204,9 @@ async fn a_new_owner_keeps_the_previous_snapshot() {
     let broker = Broker::new();
     let world = broker.partition();
     world.tier.bucket.put("klamm/snapshot", "old").await.unwrap();
+    assert!(!world.tier.is_owner().await && world.tier.bucket.list("").await.unwrap().len() == 1);
     world.tier.claim().await.unwrap();
+    assert!(world.tier.is_owner().await);
     assert_eq!(world.tier.bucket.get(&format!("klamm/previous/{NOW_MS}/snapshot")).await.unwrap(), "old");
 }
 
