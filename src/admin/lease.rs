@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 pub struct Lease {
     ended: CancellationToken,
     is_held: Arc<AtomicBool>,
-    /// Until when a request in flight may go on, although the connection has reached its lifetime.
+    /// Until when an in-flight request may continue, although the connection has reached its lifetime.
     extended: Arc<Mutex<Option<Instant>>>,
 }
 

@@ -16,7 +16,7 @@ use klamm_tools::leader_election::{Election, elect};
 
 /// Number of partitions in one ElectLeaders request.
 const ELECTIONS_PER_REQUEST: usize = 1_000;
-/// Replicas, and voters, that it takes to lose one and go on.
+/// Replicas, and voters, that it takes to tolerate the loss of one.
 const REDUNDANT: usize = 3;
 
 pub async fn run(options: &Rebalance) -> Result<(), Failure> {

@@ -21,7 +21,7 @@ const FACTORS: [(&str, Option<&str>); 4] = [
 
 pub const DRY_RUN: &str = "Dry run: nothing was changed.";
 
-/// Prints a line. The work goes on if nobody reads it.
+/// Prints a line. The work continues if nobody reads it.
 pub fn say(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }

@@ -30,7 +30,7 @@ pub(crate) struct Round<'a> {
     pub producer_expiration_ms: i64,
 }
 
-/// Kinds of steps that need the bucket. One that fails waits for the next round, and the others go on.
+/// Kinds of steps that need the bucket. One that fails waits for the next round, and the others continue.
 #[derive(Default)]
 struct Failures {
     release: Option<RemoteError>,

@@ -32,7 +32,7 @@ impl Progress {
         }
     }
 
-    /// Prints a line above the bar. The work goes on if nobody reads it.
+    /// Prints a line above the bar. The work continues if nobody reads it.
     pub fn say(&self, line: &str) {
         match &self.bar {
             Some(bar) => bar.println(line),

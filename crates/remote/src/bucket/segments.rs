@@ -188,7 +188,7 @@ impl Bucket {
             let is_own = self.name_of(&segment, MANIFEST) == name;
             is_own.then_some(segment).ok_or_else(|| "it describes another segment".to_owned())
         });
-        let fix = "Repair it, or move it out of the bucket to go on without that segment";
+        let fix = "Repair it, or move it out of the bucket to continue without that segment";
         segment.map(Some).map_err(|problem| self.damaged(name, format_args!("{problem}. {fix}")))
     }
 }
