@@ -1,5 +1,6 @@
 //! `klamm backup`: downloads the checkpoints of nodes, and verifies them.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -113,9 +114,14 @@ pub(crate) fn run(
         download(&held, directory, &stage).inspect_err(|_| has_failed.store(true, Ordering::Relaxed))
     })?;
     drop(stage);
-    let manifest = Manifest { format: FORMAT, cluster_id, created, nodes };
-    let open = |node| verify(directory, &manifest, node, scratch.path(), pace);
-    let gaps = gaps(&manifest.newest_first().into_iter().map(open).collect::<Result<Vec<_>>>()?);
+    let mut manifest = Manifest { format: FORMAT, cluster_id, created, nodes };
+    let mut opened = BTreeMap::new();
+    for node in &mut manifest.nodes {
+        let recovery = verify(directory, &manifest.cluster_id, node, scratch.path(), pace)?;
+        node.metadata_end = (recovery.original_image().epoch, recovery.original_image().offset);
+        opened.insert(node.id, recovery);
+    }
+    let gaps = gaps(&manifest, opened)?;
     let shown = directory.display();
     if !gaps.is_empty() && !allows_incomplete {
         return failed(format!(
@@ -129,12 +135,14 @@ pub(crate) fn run(
     Ok(format!("{description}{gaps}The backup in {shown} is {state}."))
 }
 
-/// Names the partitions that a restore would not bring back completely. The newest checkpoint is the first.
-fn gaps(opened: &[Recovery]) -> String {
-    let views: Vec<_> = opened.iter().map(View::of).collect();
-    let Some(newest) = views.first() else { return String::new() };
+/// Names the partitions that a restore would not bring back completely.
+fn gaps(manifest: &Manifest, mut opened: BTreeMap<NodeId, Recovery>) -> Result<String> {
+    let nodes = manifest.newest_first();
+    let opened: Vec<_> = nodes.iter().filter_map(|node| opened.remove(&node.id)).collect();
+    let views = View::all(&nodes, &opened)?;
+    let Some(newest) = views.first() else { return Ok(String::new()) };
     let chosen = merge::choose(newest.image, views.iter().map(|view| view.logs));
-    coverage::gaps(&coverage::describe(newest.image, &chosen, &views))
+    Ok(coverage::gaps(&coverage::describe(newest.image, &chosen, &views)))
 }
 
 fn download(held: &Held<'_>, backup: &Path, stage: &Stage<'_>) -> Result<Node> {
@@ -168,6 +176,7 @@ fn download(held: &Held<'_>, backup: &Path, stage: &Stage<'_>) -> Result<Node> {
     Ok(Node {
         id: *node,
         metadata_offset: *metadata_offset,
+        metadata_end: (0, 0),
         topic_defaults: topic_defaults.clone(),
         files: entries,
     })
@@ -175,16 +184,10 @@ fn download(held: &Held<'_>, backup: &Path, stage: &Stage<'_>) -> Result<Node> {
 
 /// Opens a downloaded checkpoint as a restore does, and reads every value. RocksDB's checksums are as old as the data, so
 /// they also reveal corruption on the node's disk.
-fn verify(
-    backup: &Path,
-    manifest: &Manifest,
-    node: &Node,
-    scratch: &Path,
-    pace: Pace<'_>,
-) -> Result<Recovery> {
+fn verify(backup: &Path, cluster_id: &str, node: &Node, scratch: &Path, pace: Pace<'_>) -> Result<Recovery> {
     let placed = node_directory(scratch, node.id);
     source::place(backup, node, &placed, Placement::Link, &pace.stage("read back", node.bytes()))?;
-    let checked = source::open(&placed, backup, &manifest.cluster_id, node).and_then(|recovery| {
+    let checked = source::open(&placed, backup, cluster_id, node).and_then(|recovery| {
         let stage = pace.stage("verified", node.bytes());
         recovery.logs().store().verify(|bytes| stage.advance(bytes as u64))?;
         Ok(recovery)

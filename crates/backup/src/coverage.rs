@@ -3,24 +3,35 @@
 //! Nodes make their checkpoints at different moments. A replica that is in sync in the newest metadata may have been
 //! catching up in its own checkpoint, and a node may not know yet that it has left the ISR. So both must agree.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::repair::Logs;
+use crate::manifest::Node;
+use crate::repair::{Logs, PartitionKey, damaged, for_each_batch};
 use crate::report::Restored;
-use klamm_base::types::{NodeId, TopicPartition};
+use klamm_base::error::StorageError;
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId, Offset, TopicPartition};
 use klamm_log::LogManager;
 use klamm_metadata::recover::{Recovery, ShortList};
 use klamm_metadata::{Image, PartitionImage, TopicImage};
+use klamm_records::metadata_record::Record;
 
 /// Checkpoint of a node.
 pub(crate) struct View<'a> {
     pub image: &'a Image,
     pub logs: &'a LogManager,
+    /// Partitions that its metadata log has, but whose logs the node may not have created yet.
+    pub unapplied: BTreeSet<PartitionKey>,
 }
 
 impl<'a> View<'a> {
-    pub fn of(opened: &'a Recovery) -> Self {
-        Self { image: opened.original_image(), logs: opened.logs() }
+    /// Views of these nodes, whose checkpoints are in the same order.
+    pub fn all(nodes: &[&Node], opened: &'a [Recovery]) -> Result<Vec<Self>, StorageError> {
+        let view = |(node, opened): (&&Node, &'a Recovery)| {
+            let (image, logs) = (opened.original_image(), opened.logs());
+            Ok(Self { image, logs, unapplied: created_after(logs, node.metadata_offset)? })
+        };
+        nodes.iter().zip(opened).map(view).collect()
     }
 
     fn node(&self) -> NodeId {
@@ -31,6 +42,33 @@ impl<'a> View<'a> {
         let own = self.image.topics.get(&topic.name).filter(|own| own.id == topic.id)?;
         own.partition(number)
     }
+
+    /// True if the node has created its log of the partition, or must have.
+    fn has_begun(&self, topic: &TopicImage, number: i32) -> bool {
+        self.partition(topic, number).is_some()
+            && (!self.unapplied.contains(&(topic.id, number)) || self.logs.get(topic.id, number).is_some())
+    }
+}
+
+/// The partitions that the metadata log creates after this offset.
+fn created_after(logs: &LogManager, offset: Offset) -> Result<BTreeSet<PartitionKey>, StorageError> {
+    let mut created = BTreeSet::new();
+    let Some(log) = logs.get(CLUSTER_METADATA_TOPIC_ID, 0) else { return Ok(created) };
+    for_each_batch(&log, offset.saturating_add(1), |batch| {
+        if batch.is_control() {
+            return Ok(());
+        }
+        for record in batch.records().map_err(|error| damaged(&log, &error))? {
+            let record = record.map_err(|error| damaged(&log, &error))?;
+            let Some(value) = record.value.filter(|_| record.offset > offset) else { continue };
+            let (decoded, _) = Record::decode(value).map_err(|error| damaged(&log, &error))?;
+            if let Record::Partition(partition) = decoded {
+                created.insert((partition.topic_id, partition.partition_id));
+            }
+        }
+        Ok(())
+    })?;
+    Ok(created)
 }
 
 /// Describes each partition of `newest`, the metadata that is restored.
@@ -45,11 +83,9 @@ pub(crate) fn describe(newest: &Image, chosen: &Logs, views: &[View<'_>]) -> Vec
                     && view.partition(topic, number).is_some_and(lists)
                     && view.logs.get(topic.id, number).is_some()
             };
-            // The only leader that it ever had did not know it yet, so it had no records.
+            // The only leader that it ever had had not begun its log, so it had no records.
             let is_new = partition.partition_epoch == 0
-                && views
-                    .iter()
-                    .any(|view| view.node() == partition.leader && view.partition(topic, number).is_none());
+                && views.iter().any(|view| view.node() == partition.leader && !view.has_begun(topic, number));
             let log = chosen.get(&(topic.id, number));
             let offsets = log.map(|log| log.offsets()).map(|offsets| offsets.log_start..offsets.log_end);
             let source = log.map_or(partition.leader, |log| log.shared.store.properties().node_id);

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Result, at, damaged, failed};
 use crate::layout::{self, LAST_COMMIT};
-use klamm_base::types::{NodeId, Offset};
+use klamm_base::types::{LeaderEpoch, NodeId, Offset};
 use klamm_config::meta_properties;
 
 pub(crate) const FILE: &str = "manifest.json";
@@ -34,7 +34,11 @@ pub(crate) struct Manifest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Node {
     pub id: NodeId,
+    /// Offset up to which the node had applied the metadata log before its checkpoint began.
     pub metadata_offset: Offset,
+    /// Epoch and offset of the last metadata record in the checkpoint, which may be much later. Verification finds them.
+    #[serde(default)]
+    pub metadata_end: (LeaderEpoch, Offset),
     /// The node's defaults for topics, as broker keys.
     #[serde(default)]
     pub topic_defaults: BTreeMap<String, String>,
@@ -111,7 +115,7 @@ impl Manifest {
     /// The nodes, beginning with the one that is restored.
     pub fn newest_first(&self) -> Vec<&Node> {
         let mut nodes: Vec<_> = self.nodes.iter().collect();
-        nodes.sort_by_key(|node| std::cmp::Reverse(node.metadata_offset));
+        nodes.sort_by_key(|node| std::cmp::Reverse((node.metadata_end, node.metadata_offset)));
         nodes
     }
 

@@ -73,8 +73,8 @@ pub(crate) fn run(backup: &Path, data: &Path, is_dry_run: bool, pace: Pace<'_>) 
     }
     drop(stage);
     let defaults = opened[0].add_defaults(&base.topic_defaults)?;
-    let views: Vec<_> = opened.iter().map(View::of).collect();
-    let View { image, logs } = views[0];
+    let views = View::all(&nodes, &opened)?;
+    let View { image, logs, .. } = views[0];
     let chosen = merge::choose(image, views.iter().map(|view| view.logs));
     let merged: u64 = merge::foreign(&chosen, logs).iter().map(|log| log.size_bytes()).sum();
     room::check(data, &leftovers, base.bytes().saturating_add(merged))?;

@@ -175,7 +175,7 @@ fn of_topic<'a>(logs: &'a Logs, topic: &'a str) -> impl Iterator<Item = (Partiti
     logs.iter().filter(move |(_, log)| **log.topic() == *topic).map(|(key, log)| (*key, &**log))
 }
 
-fn damaged(log: &Partition, problem: &dyn fmt::Display) -> StorageError {
+pub(crate) fn damaged(log: &Partition, problem: &dyn fmt::Display) -> StorageError {
     StorageError::Damaged(format!("{}: {problem}", log.name()))
 }
 
@@ -184,29 +184,39 @@ fn replay<E: fmt::Display>(
     log: &Partition,
     mut visit: impl FnMut(Entry) -> Result<(), E>,
 ) -> Result<(), StorageError> {
+    for_each_batch(log, 0, |batch| {
+        if batch.is_control() {
+            let visited = Marker::of(batch).map_or(Ok(()), |marker| visit(Entry::Marker(marker)));
+            return visited.map_err(|error| damaged(log, &error));
+        }
+        let transaction = batch.is_transactional().then(|| batch.producer_id());
+        for record in batch.records().map_err(|error| damaged(log, &error))? {
+            let record = record.map_err(|error| damaged(log, &error))?;
+            let Some(key) = record.key else { continue };
+            let entry = Entry::Record { offset: record.offset, key, value: record.value, transaction };
+            visit(entry).map_err(|error| damaged(log, &error))?;
+        }
+        Ok(())
+    })
+}
+
+/// Visits the batches of a log in order, from the one that has this offset.
+pub(crate) fn for_each_batch(
+    log: &Partition,
+    first: Offset,
+    mut visit: impl FnMut(&BatchView) -> Result<(), StorageError>,
+) -> Result<(), StorageError> {
     let offsets = log.offsets();
-    let mut next = offsets.log_start;
+    let mut next = offsets.log_start.max(first);
     while next < offsets.log_end {
         let read =
             log.read(next, READ_BYTES, true, ReadUpTo::LogEnd).map_err(|error| damaged(log, &error))?;
         let from = next;
         for batch in read.batches.iter().flat_map(BatchView::all) {
             let batch = batch.map_err(|error| damaged(log, &error))?;
-            if batch.last_offset() < next {
-                continue;
-            }
-            next = batch.last_offset() + 1;
-            if batch.is_control() {
-                let visited = Marker::of(&batch).map_or(Ok(()), |marker| visit(Entry::Marker(marker)));
-                visited.map_err(|error| damaged(log, &error))?;
-                continue;
-            }
-            let transaction = batch.is_transactional().then(|| batch.producer_id());
-            for record in batch.records().map_err(|error| damaged(log, &error))? {
-                let record = record.map_err(|error| damaged(log, &error))?;
-                let Some(key) = record.key else { continue };
-                let entry = Entry::Record { offset: record.offset, key, value: record.value, transaction };
-                visit(entry).map_err(|error| damaged(log, &error))?;
+            if batch.last_offset() >= next {
+                next = batch.last_offset() + 1;
+                visit(&batch)?;
             }
         }
         // Compaction may have removed the last batches.

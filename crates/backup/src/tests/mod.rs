@@ -20,6 +20,7 @@ use crate::restore::Outcome;
 use crate::wire::Request;
 use crate::{Checkpoints, backup, restore};
 use klamm_base::clock::Clock;
+use klamm_base::types::Offset;
 use klamm_config::cluster::Controllers;
 use klamm_log::{Origin, Partition, ReadUpTo};
 use klamm_metadata::recover::Recovery;
@@ -69,8 +70,13 @@ impl Running {
     }
 
     fn ask(&self, request: Request) -> Result<Bytes> {
+        self.ask_at(self.node.metadata.image().offset, request)
+    }
+
+    /// Asks as if the node had applied its metadata log only up to this offset.
+    fn ask_at(&self, applied: Offset, request: Request) -> Result<Bytes> {
         let (field, config) = (serde_json::to_vec(&request).unwrap(), self.node.metadata.broker_config());
-        let answer = self.runtime.block_on(self.checkpoints.answer(&field, 0, config));
+        let answer = self.runtime.block_on(self.checkpoints.answer(&field, applied, config));
         answer.map_err(|error| BackupError::Failed(error.to_string()))
     }
 
