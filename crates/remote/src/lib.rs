@@ -11,13 +11,14 @@
 //!
 //! Around it:
 //! - [`bucket`]: the object store, and the objects of a segment, whose formats are in [`index`];
-//! - `journal`, `record`: the metadata topic;
+//! - `journal`, `record`: the metadata topic; `claim`: which cluster may change which location;
 //! - `replica`, `copy`: carry out the plans of one partition; `upkeep` runs them for all;
 //! - `read`: downloads for fetches, and searches; `follower`: the start of a new replica;
 //! - [`snapshot`]: the rest of the cluster, for a restore;
 //! - [`RemoteStorage`] connects them to a broker.
 
 pub mod bucket;
+mod claim;
 mod copy;
 mod error;
 mod follower;

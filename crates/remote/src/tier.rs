@@ -8,9 +8,10 @@ use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 use super::RemoteError;
-use super::bucket::{Bucket, Owner, PART_BYTES};
+use super::bucket::{Bucket, PART_BYTES};
+use super::claim::Claim;
 use super::index::{IndexFiles, Lookup};
-use super::journal::{Journal, TOPIC};
+use super::journal::Journal;
 use super::metrics::Metrics;
 use super::segment::Segment;
 use super::view::View;
@@ -25,13 +26,8 @@ const UPLOAD_BYTES: usize = 4 * PART_BYTES;
 /// Memory for the indexes of segments that were read last.
 const LOOKUP_BYTES: usize = 8 << 20;
 const LOOKUPS_MAX: usize = 1_024;
-/// Time for which the ownership of the bucket is not checked again.
-const CLAIM_MS: i64 = 5_000;
 /// Interval in which an exceeded quota is checked again.
 const THROTTLE_MS: i64 = 100;
-
-/// Last check of the ownership: its time, the journal's id, and the result.
-type Claim = (i64, Uuid, Result<(), RemoteError>);
 
 pub(crate) struct Tier {
     pub bucket: Bucket,
@@ -44,7 +40,7 @@ pub(crate) struct Tier {
     pub fetch_quota: ReplicationQuota,
     /// Most recently used first.
     lookups: Mutex<VecDeque<(Uuid, Arc<Lookup>)>>,
-    claim: tokio::sync::Mutex<Option<Claim>>,
+    pub last_claim: tokio::sync::Mutex<Option<Claim>>,
 }
 
 pub(crate) fn key_of(log: &Partition) -> TopicIdPartition {
@@ -74,7 +70,7 @@ impl Tier {
             copy_quota: quota("copy"),
             fetch_quota: quota("fetch"),
             lookups: Mutex::default(),
-            claim: tokio::sync::Mutex::default(),
+            last_claim: tokio::sync::Mutex::default(),
         };
         tier.set_quotas(config);
         tier
@@ -105,45 +101,6 @@ impl Tier {
             Some(view) => Ok(view),
             None => self.journal.current_view(partition).await,
         }
-    }
-
-    pub fn owner(&self, topic_id: Uuid) -> Owner {
-        Owner { cluster_id: self.logs.store().properties().cluster_id.clone(), topic_id }
-    }
-
-    /// True if this cluster is known to own the bucket. Unlike [`Self::claim`], it changes nothing.
-    pub async fn is_owner(&self) -> bool {
-        let Some(id) = self.journal.id() else { return false };
-        self.bucket.is_owned_by(&self.owner(id)).await
-    }
-
-    /// Checks that this cluster may change the bucket. Partitions share one check, and its failure.
-    pub async fn claim(&self) -> Result<(), RemoteError> {
-        let id =
-            self.journal.id().ok_or_else(|| RemoteError::new(format!("topic {TOPIC} does not exist")))?;
-        let mut last = self.claim.lock().await;
-        match &*last {
-            Some((at_ms, owner, result)) if *owner == id && self.clock().steady_ms() - at_ms < CLAIM_MS => {
-                result.clone()
-            }
-            Some(_) | None => {
-                let result = self.bucket.claim(&self.owner(id), self.last_copied()).await;
-                *last = Some((self.clock().steady_ms(), id, result.clone()));
-                result
-            }
-        }
-    }
-
-    /// Fails while the journal lacks the segments of remote records, as it does after a restore.
-    async fn last_copied(&self) -> Result<Option<Arc<Segment>>, RemoteError> {
-        let last = self.journal.last_copied().await?;
-        if last.is_none() && self.logs.all().iter().any(|log| log.is_remote(log.local_start() - 1)) {
-            let url = self.bucket.url();
-            return Err(RemoteError::new(format!(
-                "{url} has no owner, and no segment of this cluster was found there yet: check --remote"
-            )));
-        }
-        Ok(last)
     }
 
     /// Downloads the index files of a segment, and parses some of them.

@@ -1,4 +1,4 @@
-//! The object store: objects by name, and which cluster may change them.
+//! The object store: objects by name.
 //!
 //! - `location`, `cloud`, `http`: where it is, and the client for it;
 //! - `segments`, `manifest`: the objects of a segment.
@@ -22,7 +22,7 @@ use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use super::segment::Segment;
+use super::claim::OWNER;
 use super::{RemoteError, snapshot};
 use klamm_base::clock::Clock;
 use klamm_base::process::private;
@@ -37,8 +37,6 @@ pub(crate) use manifest::Manifest;
 pub use segments::Found;
 pub(crate) use segments::{PART_BYTES, Upload};
 
-/// Object that names the cluster to which the others belong.
-const OWNER: &str = "klamm/owner";
 /// Limit of an object that is read as a whole.
 const OBJECT_BYTES_MAX: u64 = 256 << 20;
 
@@ -199,6 +197,13 @@ impl Bucket {
         self.timed(self.store.put(&self.path(name)?, content.into())).await.map(drop)
     }
 
+    /// Writes an object, and fails if it exists.
+    pub(crate) async fn put_new(&self, name: &str, text: String) -> Result<(), RemoteError> {
+        self.timed(self.store.put_opts(&self.path(name)?, text.into(), PutMode::Create.into()))
+            .await
+            .map(drop)
+    }
+
     /// Writes an object that [`Self::get`] has to be able to read.
     pub(crate) async fn put_whole(&self, name: &str, content: Bytes) -> Result<(), RemoteError> {
         if content.len() as u64 > OBJECT_BYTES_MAX {
@@ -239,46 +244,6 @@ impl Bucket {
             found.extend(name.map(|name| (name.to_owned(), object.size)));
         }
         Ok(found)
-    }
-
-    /// Checks that this cluster may write and delete here. A location without an owner becomes its own if it has the
-    /// segment that the cluster has `copied` last, if any: it may be mistyped, or a directory that is not mounted.
-    pub(crate) async fn claim(
-        &self,
-        owner: &Owner,
-        copied: impl Future<Output = Result<Option<Arc<Segment>>, RemoteError>>,
-    ) -> Result<(), RemoteError> {
-        let (id, url) = (owner.to_string(), &self.url);
-        let found = match RemoteError::optional(self.get(OWNER).await)? {
-            Some(found) => found,
-            None => {
-                if let Some(segment) = copied.await? {
-                    self.confirm(&segment).await.map_err(|error| {
-                        RemoteError::new(format!(
-                            "{url} does not seem to be this cluster's tiered storage: {error}. If it is, and has lost its \
-                             objects, create {url}{OWNER} with the text \"{id}\""
-                        ))
-                    })?;
-                }
-                snapshot::keep_previous(self, self.clock.now_ms()).await?;
-                let path = self.path(OWNER)?;
-                let created =
-                    self.timed(self.store.put_opts(&path, id.clone().into(), PutMode::Create.into())).await;
-                // Another node may have been first.
-                self.get(OWNER).await.map_err(|error| created.err().unwrap_or(error))?
-            }
-        };
-        if found.trim_ascii() == id.as_bytes() {
-            return Ok(());
-        }
-        Err(RemoteError::new(format!(
-            "{url} belongs to another cluster. Use another prefix, or rebuild that cluster with klamm restore --remote. \
-             If this one was restored from its backup and replaces it, delete {url}{OWNER}"
-        )))
-    }
-
-    pub(crate) async fn is_owned_by(&self, owner: &Owner) -> bool {
-        self.get(OWNER).await.is_ok_and(|found| found.trim_ascii() == owner.to_string().as_bytes())
     }
 
     /// Makes a cluster the owner. The previous one stops copying and deleting within seconds.

@@ -16,6 +16,7 @@ use uuid::Uuid;
 
 use crate::RemoteError;
 use crate::bucket::{Bucket, Location, Variables};
+use crate::claim::{LOCATION, OWNER};
 use crate::copy::Attempt;
 use crate::journal::Journal as _;
 use crate::read::Reader;
@@ -168,7 +169,7 @@ impl World {
     /// Checks that the bucket has the three objects of each segment, and no others.
     async fn assert_no_leak(&self) {
         let mut objects: BTreeSet<String> = self.tier.bucket.list("").await.unwrap().into_keys().collect();
-        objects.remove("klamm/owner");
+        objects.retain(|name| ![OWNER, LOCATION].contains(&name.as_str()));
         let view = self.view();
         assert!(view.all().all(|segment| segment.state == State::Copied), "{view:?}");
         let names = view.all().flat_map(|segment| {

@@ -117,11 +117,15 @@ async fn an_outage_keeps_records_beyond_their_retention_and_does_not_fill_the_jo
     world.tier.claim().await.unwrap();
     world.clock.advance(RETENTION_MS);
     for _ in 0..5 {
-        // The view, the owner and perhaps the announcement pass.
-        world.faults.inject(Fault::Outage, 3);
+        // The view, the owner, the location and perhaps the announcement pass.
+        world.faults.inject(Fault::Outage, 4);
         assert!(world.round().await.unwrap().is_err());
     }
-    assert_eq!((world.log.local_start(), *world.journal.events.lock()), (0, 1));
+    assert_eq!(
+        (world.log.local_start(), *world.journal.events.lock()),
+        (0, 2),
+        "the location and one segment"
+    );
 }
 
 #[tokio::test]
@@ -192,11 +196,51 @@ async fn a_location_without_the_clusters_segments_is_not_claimed() {
     }
     tiered_later(&mut world).await;
     let error = world.round().await.unwrap().unwrap_err().to_string();
+    assert!(error.contains("is not this cluster's tiered storage"), "{error}");
+    // Apache Kafka records no location.
+    world.journal.views.lock().retain(|key, _| *key == key_of(&world.log));
+    let error = world.round().await.unwrap().unwrap_err().to_string();
     assert!(error.contains("does not seem to be this cluster's"), "{error}");
     world.journal.views.lock().clear();
     world.clock.advance(10_000);
     assert!(world.tier.claim().await.is_err(), "after a restore, only the log knows of segments");
     assert!(world.tier.bucket.list("").await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn a_cluster_gets_only_one_location_whichever_request_of_the_first_claim_fails() {
+    let broker = Broker::new();
+    for fault in [Fault::Outage, Fault::Unanswered, Fault::Refused] {
+        for passing in 0.. {
+            let (first, mut second) = (broker.partition(), broker.partition());
+            second.tier.journal = first.journal.clone();
+            first.faults.inject(fault, passing);
+            let _ = first.tier.claim().await;
+            let is_reached = first.faults.heal();
+            let second_has_it = second.tier.claim().await.is_ok();
+            broker.clock.advance(10_000);
+            assert_ne!(first.tier.claim().await.is_ok(), second_has_it, "{fault:?} {passing}");
+            assert_ne!(first.tier.is_owner().await, second.tier.is_owner().await);
+            if !is_reached {
+                assert!(!second_has_it);
+                break;
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_lost_location_is_replaced_as_the_error_says() {
+    let broker = Broker::new();
+    let (first, mut second) = (broker.partition(), broker.partition());
+    second.tier.journal = first.journal.clone();
+    first.tier.claim().await.unwrap();
+    let error = second.tier.claim().await.unwrap_err().to_string();
+    assert!(second.tier.bucket.list("").await.unwrap().is_empty());
+    let id = error.rsplit('"').nth(1).unwrap();
+    second.tier.bucket.put(LOCATION, format!("{id}\n")).await.unwrap();
+    broker.clock.advance(10_000);
+    assert_eq!(second.tier.claim().await, Ok(()));
 }
 
 #[tokio::test]
