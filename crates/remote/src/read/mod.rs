@@ -11,6 +11,8 @@ mod windows;
 
 use std::sync::Arc;
 
+use tokio_util::sync::CancellationToken;
+
 use super::RemoteStorage;
 use super::metrics::Counter;
 use super::tier::key_of;
@@ -19,7 +21,7 @@ use klamm_base::types::Offset;
 use klamm_log::{Partition, Read};
 
 pub(crate) use download::Reader;
-pub(crate) use windows::{Download, Wanted, Window, Windows};
+pub(crate) use windows::{Download, Growth, Wanted, Window, Windows};
 
 /// Shortest time until a failed download is reported, so that consumers do not retry in a busy loop.
 const FAILURE_MS: i64 = 250;
@@ -53,15 +55,25 @@ impl RemoteStorage {
     async fn download(&self, log: &Arc<Partition>, download: Download) {
         let (tier, began_ms) = (&self.tier, self.host.clock.steady_ms());
         tier.throttle(&tier.fetch_quota).await;
-        let grow = |bytes| self.windows.lock().grow(download.number, bytes, self.host.clock.steady_ms());
+        let cancelled = CancellationToken::new();
+        let grow = |bytes| {
+            let growth = self.windows.lock().grow(download.number, bytes, self.host.clock.steady_ms());
+            if growth == Growth::Cancelled {
+                cancelled.cancel();
+            }
+            growth == Growth::Granted
+        };
         let window = async {
             Reader::new(tier, log)
                 .await?
                 .with_budget(&grow)
                 .window(download.offset, download.bytes, download.is_committed)
                 .await
-        }
-        .await;
+        };
+        let Some(window) = cancelled.run_until_cancelled(window).await else {
+            // A fetch with a long wait asks again.
+            return log.notify_readers();
+        };
         let window =
             tier.metrics.attempt(log.topic(), [Counter::FetchRequests, Counter::FetchErrors], window);
         if let Err(error) = &window {

@@ -16,6 +16,8 @@ const WINDOW_BYTES_MIN: usize = 256 << 10;
 const WINDOW_BYTES_MAX: usize = 4 << 20;
 /// Time without a reader after which a window gives way to any other.
 const IDLE_MS: i64 = 5_000;
+/// Time without a reader after which a download stops waiting for memory, which it would take from those that have one.
+const ABANDONED_MS: i64 = 2_000;
 /// Time for which unread batches stay while there is room: the default `max.poll.interval.ms`. A fetch that has local records
 /// does not wait for its download, so a slow consumer finds it only with its next fetch.
 const UNREAD_MS: i64 = 300_000;
@@ -53,6 +55,15 @@ pub(crate) struct Download {
     pub is_committed: bool,
 }
 
+/// Answer to a download that needs more memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Growth {
+    Granted,
+    Wait,
+    /// No fetch has asked for it lately. The next one starts it again.
+    Cancelled,
+}
+
 /// How far a window has been read. Later stages are evicted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Use {
@@ -73,6 +84,8 @@ struct Slot {
     /// `None` from the end of the download until the next look at the clock.
     used_ms: Option<i64>,
     exceeds_budget: bool,
+    /// True while the download waits for more memory.
+    is_waiting: bool,
 }
 
 impl Slot {
@@ -168,22 +181,42 @@ impl Windows {
         now_ms: i64,
     ) -> Option<Download> {
         self.make_room(download.bytes, stage, now_ms)?;
-        self.slots.push(Slot { log, download, window: None, stage, used_ms: None, exceeds_budget: false });
+        self.slots.push(Slot {
+            log,
+            download,
+            window: None,
+            stage,
+            used_ms: None,
+            exceeds_budget: false,
+            is_waiting: false,
+        });
         Some(download)
     }
 
-    /// Enlarges a download for a batch. One at a time may exceed the budget. Returns false if this one has to wait.
-    pub fn grow(&mut self, number: u64, bytes: usize, now_ms: i64) -> bool {
+    /// Enlarges a download for a batch. One at a time may exceed the budget.
+    pub fn grow(&mut self, number: u64, bytes: usize, now_ms: i64) -> Growth {
         self.expire(now_ms);
-        let own = self.slots.iter().find(|slot| slot.download.number == number).map_or(bytes, Slot::bytes);
-        let fits = self.make_room(bytes.saturating_sub(own), Use::Awaited, now_ms).is_some();
-        if !fits && self.slots.iter().any(|slot| slot.exceeds_budget && slot.download.number != number) {
-            return false;
+        let Some(index) = self.slots.iter().position(|slot| slot.download.number == number) else {
+            return Growth::Cancelled;
+        };
+        let slot = &self.slots[index];
+        if slot.is_waiting && slot.used_ms.is_some_and(|used_ms| now_ms - used_ms >= ABANDONED_MS) {
+            self.slots.swap_remove(index);
+            return Growth::Cancelled;
         }
+        let own = slot.bytes();
+        let fits = self.make_room(bytes.saturating_sub(own), Use::Awaited, now_ms).is_some();
+        let is_waiting =
+            !fits && self.slots.iter().any(|slot| slot.exceeds_budget && slot.download.number != number);
         if let Some(slot) = self.slots.iter_mut().find(|slot| slot.download.number == number) {
+            slot.is_waiting = is_waiting;
+            if is_waiting {
+                slot.used_ms.get_or_insert(now_ms);
+                return Growth::Wait;
+            }
             (slot.download.bytes, slot.exceeds_budget) = (bytes.max(own), slot.exceeds_budget || !fits);
         }
-        true
+        Growth::Granted
     }
 
     fn make_room(&mut self, bytes: usize, stage: Use, now_ms: i64) -> Option<()> {

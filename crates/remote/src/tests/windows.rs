@@ -1,7 +1,7 @@
 //! Downloads in memory.
 
 use super::*;
-use crate::read::{Download, Wanted, Window, Windows};
+use crate::read::{Download, Growth, Wanted, Window, Windows};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::PartitionId;
 use klamm_log::Read;
@@ -87,8 +87,24 @@ fn a_slow_consumer_finds_its_download_unless_others_need_the_room() {
 fn only_one_large_batch_at_a_time_exceeds_the_budget() {
     let mut windows = Windows::default();
     let numbers = [1, 2, 3].map(|partition| read(&mut windows, partition, 0, 0).unwrap().1.unwrap().number);
-    assert_eq!(numbers.map(|number| windows.grow(number, 20 << 20, 0)), [true, true, false]);
+    assert_eq!(
+        numbers.map(|number| windows.grow(number, 20 << 20, 0)),
+        [Growth::Granted, Growth::Granted, Growth::Wait]
+    );
     windows.finish(numbers[1], Ok(window(0, 10)));
     assert_eq!(read(&mut windows, 2, 0, 0).unwrap().0, 10);
-    assert!(windows.grow(numbers[2], 20 << 20, 0));
+    assert_eq!(windows.grow(numbers[2], 20 << 20, 0), Growth::Granted);
+}
+
+#[test]
+fn a_download_waits_for_memory_only_while_a_fetch_asks_for_it() {
+    let mut windows = Windows::default();
+    let numbers =
+        [1, 2, 3, 4].map(|partition| read(&mut windows, partition, 0, 0).unwrap().1.unwrap().number);
+    let growths = numbers.map(|number| windows.grow(number, 20 << 20, 0));
+    assert_eq!(growths[2..], [Growth::Wait; 2]);
+    assert_eq!(read(&mut windows, 3, 0, 1_500).unwrap(), (0, None));
+    assert_eq!(windows.grow(numbers[2], 20 << 20, 2_000), Growth::Wait);
+    assert_eq!(windows.grow(numbers[3], 20 << 20, 2_000), Growth::Cancelled);
+    assert_eq!(windows.downloading(), 3);
 }
