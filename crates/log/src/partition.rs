@@ -467,11 +467,12 @@ impl Partition {
     fn purpose(&self, origin: Origin) -> Purpose {
         match origin {
             Origin::Internal if self.topic_id == CLUSTER_METADATA_TOPIC_ID => Purpose::Metadata,
-            // Tiered storage has to write there to free a full disk.
+            // Tiered storage has to write there to free a full disk. Other clients must not use up the reserve.
             Origin::Client
                 if self.shared.remote.get().is_some() && **self.topic() == *REMOTE_METADATA_TOPIC =>
             {
-                Purpose::State
+                let is_own = self.remote().is_ok_and(|remote| remote.is_publishing());
+                if is_own { Purpose::Metadata } else { Purpose::State }
             }
             Origin::Client => Purpose::Records,
             Origin::Internal | Origin::Coordinator { .. } => Purpose::State,

@@ -25,6 +25,9 @@ pub type RemoteReply<T> = Pin<Box<dyn Future<Output = Result<T, ApiError>> + Sen
 
 /// Tiered storage, as logs and their readers use it.
 pub trait RemoteLog: Send + Sync {
+    /// True while this broker appends to [`REMOTE_METADATA_TOPIC`].
+    fn is_publishing(&self) -> bool;
+
     /// Fills `read` with batches as [`Partition::read`] does, without blocking. If they have to be downloaded, it stays
     /// empty, and [`Partition::notify_readers`] follows.
     ///

@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
 };
 use tokio::sync::{OnceCell, watch};
 use tokio::time::{sleep, timeout};
+use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
 use super::record::{self, metadata_partition};
@@ -153,6 +154,8 @@ pub(crate) struct TopicJournal {
     /// Clients for requests, and for fetches, which would delay those.
     clients: OnceCell<[Arc<Cluster>; 2]>,
     state: watch::Sender<State>,
+    /// Has a token for each append to a partition that this broker leads.
+    appends: TaskTracker,
 }
 
 fn name() -> TopicName {
@@ -165,7 +168,18 @@ pub(crate) fn only<T>(items: impl IntoIterator<Item = T>) -> Result<T, Failure> 
 
 impl TopicJournal {
     pub fn new(host: Arc<Host>, settings: TopicSettings) -> Self {
-        Self { host, settings, clients: OnceCell::new(), state: watch::Sender::default() }
+        Self {
+            host,
+            settings,
+            clients: OnceCell::new(),
+            state: watch::Sender::default(),
+            appends: TaskTracker::new(),
+        }
+    }
+
+    /// True while an append to a partition that this broker leads is in progress.
+    pub fn is_appending(&self) -> bool {
+        !self.appends.is_empty()
     }
 
     async fn clients(&self) -> Result<&[Arc<Cluster>; 2], Failure> {
@@ -402,6 +416,7 @@ impl TopicJournal {
             .with_acks(-1)
             .with_timeout_ms(BROKER_TIMEOUT_MS)
             .with_topic_data(vec![data]);
+        let _token = (leader == self.host.metadata.node_id()).then(|| self.appends.token());
         let answer = only(only(self.ask(leader, request).await?.responses)?.partition_responses)?;
         check(answer.error_code, answer.error_message.as_deref())
             .map(|()| answer.base_offset + i64::from(count))

@@ -128,6 +128,10 @@ impl RemoteStorage {
 }
 
 impl RemoteLog for RemoteStorage {
+    fn is_publishing(&self) -> bool {
+        self.journal.is_appending()
+    }
+
     fn read(
         self: Arc<Self>,
         log: &Partition,

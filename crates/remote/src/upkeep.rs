@@ -61,6 +61,9 @@ impl RemoteStorage {
             }
             let now_ms = story.now_ms().min(reading.0 + (story.steady_ms() - reading.1));
             let current = Arc::new(CurrentImage::new());
+            // Tiering may be enabled again before the interval ends, and the deletion would be missed.
+            let tiered: Vec<_> = image.topics.iter().filter(|topic| image.is_tiered(&topic.name)).collect();
+            let is_disabled = |image: &Image| tiered.iter().any(|topic| !image.is_tiered(&topic.name));
             for (key, job) in jobs {
                 let Some(mut attempt) =
                     attempts.insert(key, None).unwrap_or_else(|| Some(Attempt::default()))
@@ -84,6 +87,7 @@ impl RemoteStorage {
                 tokio::select! {
                     () = clock.sleep_until(began_ms.saturating_add(interval_ms)) => {}
                     () = self.wake.notified() => {}
+                    true = self.host.metadata.wait_until(clock, i32::MAX.into(), is_disabled) => {}
                 }
             });
             loop {
