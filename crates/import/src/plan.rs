@@ -66,8 +66,7 @@ impl Plan {
                 let values = image.config(&ConfigResource::topic(replica.name.0.as_str()))?;
                 values.get(name).filter(|_| partition.is_some())
             };
-            if setting("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-            {
+            if partition.is_some() && image.is_tiered(&replica.name.0) {
                 return Err(tiered(&replica.name.0));
             }
             let files = replica.files.clone().with_swaps_applied()?;
