@@ -391,18 +391,18 @@ pub fn sync() {
     rustix::fs::sync();
 }
 
-/// Size up to which a load finds its memory at hand.
+/// Size up to which a bulk load finds its memory at hand.
 pub const SETTLED_BYTES: u64 = 1 << 30;
 
-/// Prepares the machine for a load: flushes all dirty pages, and takes the memory that the load writes to. Some virtual
+/// Prepares the machine for a load: flushes all dirty pages, and takes the `bytes` of memory that it writes to. Some virtual
 /// machines return free memory to their host after a while, and using it again costs more CPU than the load itself. The
 /// pages of a file that was removed just before are still there.
 ///
 /// # Errors
 /// If the disk is full.
-pub fn settle(scratch: &Path) -> io::Result<()> {
+pub fn settle(scratch: &Path, bytes: u64) -> io::Result<()> {
     sync();
-    unnamed_file(scratch, SETTLED_BYTES).map(drop)
+    unnamed_file(scratch, bytes).map(drop)
 }
 
 /// Creates a file of this size and removes its name, so that nothing is left behind however the process ends.

@@ -1,4 +1,4 @@
-//! Detects rounds that other load on the machine has disturbed, and repeats them.
+//! Detects turns that other load on the machine has disturbed, and repeats them.
 
 use std::io;
 use std::time::Instant;
@@ -25,28 +25,25 @@ fn highest(round: &Round, figure: Figure) -> f64 {
     round.iter().flatten().filter_map(|sample| sample.get(&figure).copied()).fold(0.0, f64::max)
 }
 
-/// Repeats a round while it is disturbed, at most `repeats_max` times, and returns the calmest attempt. An attempt with
-/// errors is final, so that a repeat never hides one.
+/// Repeats a broker's turn while it is disturbed, at most `repeats_max` times, and returns the calmest attempt. An error
+/// is final, so that a repeat never hides one.
 pub(super) fn calmest(
     repeats_max: u32,
-    mut attempt: impl FnMut() -> (Round, Vec<String>),
-) -> (Round, Vec<String>) {
-    let load = |round: &Round| highest(round, Figure::ForeignCores);
-    let (mut best, mut errors) = attempt();
+    mut attempt: impl FnMut() -> io::Result<Sample>,
+) -> io::Result<Sample> {
+    let load = |sample: &Sample| sample.get(&Figure::ForeignCores).copied().unwrap_or(0.0);
+    let mut best = attempt()?;
     let mut repeats = 0;
-    while errors.is_empty() && load(&best) > CORES_MAX && repeats < repeats_max {
-        eprintln!("    other load took {} cores: repeating the round", number(load(&best)));
+    while load(&best) > CORES_MAX && repeats < repeats_max {
+        eprintln!("    other load took {} cores: repeating the turn", number(load(&best)));
         repeats += 1;
-        let round;
-        (round, errors) = attempt();
-        if errors.is_empty() && load(&round) < load(&best) {
-            best = round;
+        let sample = attempt()?;
+        if load(&sample) < load(&best) {
+            best = sample;
         }
     }
-    for sample in best.iter_mut().flatten() {
-        sample.insert(Figure::Repeats, f64::from(repeats));
-    }
-    (best, errors)
+    best.insert(Figure::Repeats, f64::from(repeats));
+    Ok(best)
 }
 
 /// Item for the report's list of circumstances.
@@ -63,7 +60,7 @@ pub(super) fn summary(outcomes: &[Outcome]) -> String {
         list => format!("**disturbed rounds in the figures**: {list}"),
     };
     format!(
-        "- rounds repeated because other programs and steal time took more than {CORES_MAX} cores: {repeated} of {}; {left}\n",
+        "- rounds with a turn repeated because other programs and steal time took more than {CORES_MAX} cores: {repeated} of {}; {left}\n",
         rounds.count()
     )
 }
@@ -72,29 +69,21 @@ pub(super) fn summary(outcomes: &[Outcome]) -> String {
 mod tests {
     use super::*;
 
-    /// Load and repeats of the round that is kept, and the number of errors. A negative load stands for an error.
-    fn kept(loads: &[f64]) -> (f64, f64, usize) {
+    /// Load and repeats of the attempt that is kept; `None` after an error, for which a negative load stands.
+    fn kept(loads: &[f64]) -> Option<(f64, f64)> {
         let mut loads = loads.iter();
-        let (round, errors) = calmest(2, || {
-            let load = *loads.next().expect("no more attempts");
-            let errors = if load < 0.0 { vec!["lost".to_owned()] } else { Vec::new() };
-            (
-                [
-                    Some([(Figure::ForeignCores, 0.0)].into()),
-                    Some([(Figure::ForeignCores, load)].into()),
-                    None,
-                ],
-                errors,
-            )
+        let sample = calmest(2, || match *loads.next().expect("no more attempts") {
+            load if load < 0.0 => Err(io::Error::other("lost")),
+            load => Ok([(Figure::ForeignCores, load)].into()),
         });
-        (highest(&round, Figure::ForeignCores), highest(&round, Figure::Repeats), errors.len())
+        sample.ok().map(|sample| (sample[&Figure::ForeignCores], sample[&Figure::Repeats]))
     }
 
     #[test]
-    fn disturbed_rounds_are_repeated_a_bounded_number_of_times() {
-        assert_eq!(kept(&[0.05]), (0.05, 0.0, 0));
-        assert_eq!(kept(&[0.5, 0.02]), (0.02, 1.0, 0));
-        assert_eq!(kept(&[0.5, 0.3, 0.9]), (0.3, 2.0, 0));
-        assert_eq!(kept(&[0.5, -1.0]), (0.5, 1.0, 1));
+    fn disturbed_turns_are_repeated_a_bounded_number_of_times() {
+        assert_eq!(kept(&[0.05]), Some((0.05, 0.0)));
+        assert_eq!(kept(&[0.5, 0.02]), Some((0.02, 1.0)));
+        assert_eq!(kept(&[0.5, 0.3, 0.9]), Some((0.3, 2.0)));
+        assert_eq!(kept(&[0.5, -1.0]), None);
     }
 }

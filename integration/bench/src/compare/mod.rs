@@ -29,7 +29,7 @@ use floor::Floors;
 use journal::Journal;
 use report::{Circumstances, Report};
 use run::{DISK_SPEED, DROPPED_BY, Runner, Scale, check_open_files};
-use workloads::{WORKLOADS, Workload};
+use workloads::{Run, WORKLOADS, Workload};
 
 /// Environment variable with the path of klamm's binary. [`integration`] starts the nodes of clusters from there.
 const BINARY: &str = "KLAMM_BIN";
@@ -57,13 +57,13 @@ pub struct Options {
     /// Fewer workloads, bytes and rounds, so that each load takes seconds
     #[arg(long)]
     quick: bool,
-    /// Include workloads that take Apache Kafka minutes
+    /// Include more rates and sizes, and workloads that take Apache Kafka minutes
     #[arg(long, conflicts_with = "quick")]
     full: bool,
     /// Number of rounds
     #[arg(long, value_name = "COUNT")]
     rounds: Option<usize>,
-    /// Maximum number of repeats of a round that other load has disturbed [default: 2; 0 with --quick]
+    /// Maximum number of repeats of a broker's turn that other load has disturbed [default: 2; 0 with --quick]
     #[arg(long, value_name = "COUNT")]
     repeats: Option<u32>,
     /// Keep the rounds in rounds.tsv of --scratch, and run the missing ones. Binary and sizes must be the same
@@ -121,10 +121,18 @@ impl Options {
         if self.resume { Journal::resume(&path, &identity) } else { Journal::create(&path, &identity) }
     }
 
+    fn run(&self) -> Run {
+        match (self.quick, self.full) {
+            (true, _) => Run::Quick,
+            (false, false) => Run::Usual,
+            (false, true) => Run::Full,
+        }
+    }
+
     fn selected(&self) -> io::Result<Vec<&'static Workload>> {
         let is_whole_name = |name: &String| WORKLOADS.iter().any(|workload| workload.name == name.as_str());
         let wanted = |workload: &&Workload| match &self.only[..] {
-            [] => workload.quick || !self.quick,
+            [] => workload.run <= self.run(),
             only => only.iter().any(|name| {
                 workload.name == name.as_str()
                     || !is_whole_name(name) && workload.name.starts_with(name.as_str())

@@ -109,7 +109,7 @@ pub(super) fn warm_up_cycle(broker: &Broker, scale: Scale, number: usize) -> io:
         produce(1_000_000),
         Replicated::Latency { rate: 5_000 },
         Replicated::Transactions { producers: 16 },
-        Replicated::Share { megabytes: 200 },
+        Replicated::Share { megabytes: 100 },
     ];
     for (at, load) in loads.into_iter().enumerate() {
         on_cluster(broker, load, scale.warm_up(), &format!("warm-up-{number}-{at}"))?;

@@ -14,7 +14,7 @@ use crate::load::consume::drain;
 use crate::load::produce::Produce;
 use crate::load::{Broker, Limit, approximate};
 use crate::process::open_files_max;
-use crate::server::{Kind, Server, Setup, drop_page_cache, settle};
+use crate::server::{Kind, SETTLED_BYTES, Server, Setup, drop_page_cache, settle};
 use crate::storage::watch::allocated;
 
 /// Time limit for a load, after which it fails.
@@ -38,7 +38,7 @@ pub struct Scale {
     pub long: f64,
     /// Maximum number of warm-up cycles. The warm-up ends earlier if the CPU time per cycle no longer falls.
     pub warm_up_cycles: usize,
-    /// Maximum number of repeats of a disturbed round.
+    /// Maximum number of repeats of a disturbed turn.
     pub repeats: u32,
     /// Leaves out Apache Kafka and kfake.
     pub klamm_only: bool,
@@ -179,23 +179,31 @@ impl Runner {
         if std::mem::replace(&mut self.warm_for, needed) != needed {
             self.warm = Default::default();
         }
+        let settled_bytes = workload.work.settled_bytes();
         match workload.work {
             work @ (Work::Load(_) | Work::Sustained(_) | Work::Replicated(_)) => {
                 for kind in self.kinds(workload).into_iter().rev() {
-                    let warmed = self.on_warm_broker(kind, work, self.scale.warm_up());
+                    // The JIT compiler needs a run of each workload. Without peers, it replaces the warm-up cycles.
+                    let warmed = if kind == Kind::Kafka || self.scale.klamm_only {
+                        self.on_warm_broker(kind, work, self.scale.warm_up(), 0).map(drop)
+                    } else {
+                        self.keep_warm(kind, work)
+                    };
                     outcome.errors.extend(warmed.err().map(|error| failed(kind, &error)));
                 }
-                self.rounds(&mut outcome, |runner, kind, _| runner.on_warm_broker(kind, work, runner.scale));
+                self.rounds(&mut outcome, |runner, kind, _| {
+                    runner.on_warm_broker(kind, work, runner.scale, settled_bytes)
+                });
                 // It would keep the memory of its records.
                 self.warm[Kind::Kfake as usize] = None;
             }
             Work::Life(Life::Cold { megabytes }) => self.cold(megabytes, &mut outcome),
             Work::Life(life) => self.rounds(&mut outcome, |runner, kind, _| {
-                settle(&runner.setup.scratch)?;
+                settle(&runner.setup.scratch, settled_bytes)?;
                 life::on_new_broker(&runner.setup, life, runner.scale, kind)
             }),
             Work::Cluster { nodes } => self.rounds(&mut outcome, |runner, _, _| {
-                settle(&runner.setup.scratch)?;
+                settle(&runner.setup.scratch, settled_bytes)?;
                 cluster::measure(nodes, &runner.setup.registry)
             }),
         }
@@ -217,12 +225,9 @@ impl Runner {
 
     fn rounds_of(&self, work: Work) -> usize {
         match work {
-            Work::Life(Life::Partitions { count } | Life::Kill { partitions: count, .. })
-                if count > 1_000 =>
-            {
-                1
-            }
-            Work::Cluster { .. } => 1,
+            // Each round starts Apache Kafka twice, or writes gigabytes first.
+            Work::Life(Life::Partitions { .. } | Life::Kill { .. } | Life::Start { megabytes: Some(_) })
+            | Work::Cluster { .. } => 1,
             Work::Life(_) | Work::Load(_) | Work::Sustained(_) | Work::Replicated(_) => self.scale.rounds,
         }
     }
@@ -244,17 +249,13 @@ impl Runner {
             if number % 2 == 1 {
                 kinds.reverse();
             }
-            let (round, errors) = disturbance::calmest(self.scale.repeats, || {
-                let (mut round, mut errors) = (Round::default(), Vec::new());
-                for kind in &kinds {
-                    match disturbance::watched(|| turn(self, *kind, number)) {
-                        Ok(sample) => round[*kind as usize] = Some(sample),
-                        Err(error) => errors.push(failed(*kind, &error)),
-                    }
+            let (mut round, repeats) = (Round::default(), self.scale.repeats);
+            for kind in kinds {
+                match disturbance::calmest(repeats, || disturbance::watched(|| turn(self, kind, number))) {
+                    Ok(sample) => round[kind as usize] = Some(sample),
+                    Err(error) => outcome.errors.push(failed(kind, &error)),
                 }
-                (round, errors)
-            });
-            outcome.errors.extend(errors);
+            }
             if outcome.errors.is_empty() {
                 let saved = self.journal.set(SECONDS_SO_FAR, &self.took().as_secs().to_string());
                 let saved = saved.and_then(|()| self.journal.add(name, number, &round));
@@ -264,18 +265,32 @@ impl Runner {
         }
     }
 
-    /// Runs a workload once on a warmed-up broker, which is started if necessary.
-    fn on_warm_broker(&mut self, kind: Kind, work: Work, scale: Scale) -> io::Result<Sample> {
-        let warm = match self.warm[kind as usize].take().filter(|warm| warm.broker().is_ok()) {
-            Some(warm) => warm,
-            None => self.warm_up(kind, work)?,
-        };
+    /// Takes the warmed-up broker, which is started if necessary.
+    fn take_warm(&mut self, kind: Kind, work: Work) -> io::Result<Warm> {
+        let running = self.warm[kind as usize].take().filter(|warm| warm.broker().is_ok());
+        running.map_or_else(|| self.warm_up(kind, work), Ok)
+    }
+
+    fn keep_warm(&mut self, kind: Kind, work: Work) -> io::Result<()> {
+        self.warm[kind as usize] = Some(self.take_warm(kind, work)?);
+        Ok(())
+    }
+
+    /// Runs a workload once on a warmed-up broker.
+    fn on_warm_broker(
+        &mut self,
+        kind: Kind,
+        work: Work,
+        scale: Scale,
+        settled_bytes: u64,
+    ) -> io::Result<Sample> {
+        let warm = self.take_warm(kind, work)?;
         let warm = &*self.warm[kind as usize].insert(warm);
         let profiler = self.profiler.clone().filter(|_| kind == Kind::Klamm);
         let broker = &Broker { profiler, ..warm.broker()? };
         self.topics += 1;
         let name = &format!("bench-{}", self.topics);
-        settle(&self.setup.scratch)?;
+        settle(&self.setup.scratch, settled_bytes)?;
         let sample = match (work, warm) {
             (Work::Load(load), Warm::Node(server)) => {
                 return warm::on_broker(server, broker, load, scale, name);
@@ -298,15 +313,17 @@ impl Runner {
 
     fn warm_up(&mut self, kind: Kind, work: Work) -> io::Result<Warm> {
         let warm = Warm::start(kind, work, &self.setup)?;
-        // The cycles are for the JVM, and for klamm to have the same history.
-        if kind == Kind::Kfake || self.scale.klamm_only {
+        // The warm-up run of a sustained workload is longer than all cycles.
+        if kind == Kind::Kfake || self.scale.klamm_only || matches!(work, Work::Sustained(_)) {
             return Ok(warm);
         }
+        // One cycle fills klamm's caches, which count for its memory.
+        let scale = if kind == Kind::Klamm { Scale { warm_up_cycles: 1, ..self.scale } } else { self.scale };
         let cycle = match warm {
             Warm::Node(_) => warm::warm_up_cycle,
             Warm::Cluster(_) => replicated::warm_up_cycle,
         };
-        let cycles = warm::warm_up(&warm.broker()?, self.scale, cycle)?;
+        let cycles = warm::warm_up(&warm.broker()?, scale, cycle)?;
         let cycles: Vec<_> = cycles.iter().map(|cpu_s| format!("{cpu_s:.1}")).collect();
         self.notes.push(("warm-up, CPU-s of each cycle", format!("{}: {}", kind.name(), cycles.join(", "))));
         Ok(warm)
@@ -321,7 +338,7 @@ impl Runner {
             let prepared = servers[kind as usize].as_ref();
             let (server, topics) = prepared.map_err(|error| io::Error::other(error.to_string()))?;
             runner.journal.set(DROPPED_BY, drop_page_cache(server.directory()))?;
-            settle(&runner.setup.scratch)?;
+            settle(&runner.setup.scratch, SETTLED_BYTES)?;
             Ok(sample(&drain(&server.broker()?, &topics[round], Produce::USUAL.value_bytes, 1, || {
                 limit(u64::MAX)
             })?))

@@ -6,6 +6,7 @@ use super::replicated::Replicated;
 use super::sustained::Sustained;
 use crate::batch::Compression;
 use crate::load::produce::Produce;
+use crate::server::SETTLED_BYTES;
 
 /// Workload for both brokers.
 #[derive(Clone, Copy, Debug)]
@@ -18,10 +19,21 @@ pub struct Workload {
     pub section: Section,
     /// Load or lifecycle to run.
     pub work: Work,
-    /// True if a quick run includes it.
-    pub quick: bool,
+    /// Shortest run that includes it.
+    pub run: Run,
     /// Goals.
     pub goals: &'static [Goal],
+}
+
+/// Length of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Run {
+    /// With `--quick`.
+    Quick,
+    /// The default.
+    Usual,
+    /// With `--full`.
+    Full,
 }
 
 impl Workload {
@@ -262,6 +274,24 @@ pub enum Work {
     },
 }
 
+impl Work {
+    /// Memory that is prepared for each turn, which takes seconds per gigabyte.
+    pub(super) fn settled_bytes(self) -> u64 {
+        match self {
+            // These write almost nothing, or far more than could be prepared.
+            Self::Load(Load::Group { .. } | Load::Groups { .. })
+            | Self::Sustained(_)
+            | Self::Replicated(Replicated::CatchUp { .. }) => 0,
+            Self::Load(Load::Requests { .. } | Load::Latency { .. })
+            | Self::Replicated(Replicated::Latency { .. } | Replicated::Transactions { .. })
+            | Self::Life(
+                Life::Start { .. } | Life::Idle { .. } | Life::LoginFlood { .. } | Life::Partitions { .. },
+            ) => SETTLED_BYTES / 4,
+            Self::Load(_) | Self::Replicated(_) | Self::Life(_) | Self::Cluster { .. } => SETTLED_BYTES,
+        }
+    }
+}
+
 /// Load on a running, warmed-up broker.
 #[derive(Clone, Copy, Debug)]
 pub enum Load {
@@ -432,19 +462,20 @@ const fn own(figure: Figure, most: f64) -> Goal {
 }
 
 macro_rules! workloads {
-    ($($name:literal $section:ident $quick:ident $what:literal $work:expr, [$($goal:expr),*];)*) => {
+    ($($name:literal $section:ident $run:ident $what:literal $work:expr, [$($goal:expr),*];)*) => {
         /// All workloads in order of execution.
         pub const WORKLOADS: &[Workload] = &[$(Workload {
             name: $name,
             what: $what,
             section: Section::$section,
             work: $work,
-            quick: workloads!(@$quick),
+            run: workloads!(@$run),
             goals: &[$($goal),*],
         }),*];
     };
-    (@quick) => { true };
-    (@whole) => { false };
+    (@quick) => { Run::Quick };
+    (@whole) => { Run::Usual };
+    (@full) => { Run::Full };
 }
 
 workloads! {
@@ -489,7 +520,7 @@ workloads! {
         requests_synced(16), [at_least(Figure::RequestsPerS, 8.0)];
     "consume-tail" Consume quick "1 consumer that keeps up with 100 MB/s in 12 partitions"
         Work::Load(Load::Tail { consumers: 1, rate_mb_s: 100.0 }), [at_most(Figure::ReadCpuPerGb, 0.8)];
-    "consume-fanout-10" Consume whole "10 consumers that keep up with 20 MB/s in 12 partitions (GB read)"
+    "consume-fanout-10" Consume full "10 consumers that keep up with 20 MB/s in 12 partitions (GB read)"
         Work::Load(Load::Tail { consumers: 10, rate_mb_s: 20.0 }), [];
     "consume-catchup" Consume quick "12 partitions from the beginning, right after they were written"
         catch_up(12), [at_most(Figure::CpuPerGb, 0.6)];
@@ -502,22 +533,22 @@ workloads! {
     "latency-1k" Latency whole "1,000 records/s of 100 B" latency(4, 1_000, None), [];
     "latency-10k" Latency quick "10,000 records/s of 100 B" latency(4, 10_000, None),
         [at_most(Figure::EndToEndP99, 0.5), own(Figure::EndToEndP999, 5.0)];
-    "latency-20k" Latency whole "20,000 records/s of 100 B" latency(4, 20_000, None), [];
+    "latency-20k" Latency full "20,000 records/s of 100 B" latency(4, 20_000, None), [];
     "latency-50k-1" Latency whole "50,000 records/s of 100 B into 1 partition" latency(1, 50_000, None), [];
-    "latency-50k-12" Latency whole "the same into 12 partitions" latency(12, 50_000, None), [];
+    "latency-50k-12" Latency full "the same into 12 partitions" latency(12, 50_000, None), [];
     "latency-50k-100" Latency whole "the same into 100 partitions" latency(100, 50_000, None), [];
     "latency-100k" Latency whole "100,000 records/s of 100 B"
         latency(4, 100_000, None), [];
-    "latency-1k-busy" Latency whole "1,000 records/s with 20 MB/s of background load"
+    "latency-1k-busy" Latency full "1,000 records/s with 20 MB/s of background load"
         latency(4, 1_000, Some(20.0)), [];
     "latency-10k-busy" Latency quick "10,000 records/s with 20 MB/s of background load"
         latency(4, 10_000, Some(20.0)), [];
-    "latency-20k-busy" Latency whole "20,000 records/s with 20 MB/s of background load"
+    "latency-20k-busy" Latency full "20,000 records/s with 20 MB/s of background load"
         latency(4, 20_000, Some(20.0)), [];
-    "latency-100k-busy" Latency whole "100,000 records/s with 20 MB/s of background load"
+    "latency-100k-busy" Latency full "100,000 records/s with 20 MB/s of background load"
         latency(4, 100_000, Some(20.0)), [];
-    "group-50" Life whole "50 members join a new group of the classic protocol" Work::Load(Load::Group { members: 50 }), [];
-    "group-500" Life whole "500 members join a new group" Work::Load(Load::Group { members: 500 }), [];
+    "group-50" Life full "50 members join a new group of the classic protocol" Work::Load(Load::Group { members: 50 }), [];
+    "group-500" Life whole "500 members join a new group of the classic protocol" Work::Load(Load::Group { members: 500 }), [];
     "groups-10" Life whole "10 groups with a member each: heartbeats, then commits of one offset, 10 in flight"
         Work::Load(Load::Groups { count: 10 }), [];
     "groups-100" Life whole "the same with 100 groups" Work::Load(Load::Groups { count: 100 }), [];
@@ -526,8 +557,8 @@ workloads! {
         Work::Sustained(Sustained::Steady { seconds: 300.0 }), [at_most(Figure::AckP99, 0.5), at_most(Figure::AckP999, 0.7)];
     "sustained-30gb" Sustained quick "30 GB at full speed, 1 KB, 12 partitions, with 3 GB retained"
         Work::Sustained(Sustained::Flood { megabytes: 30_000 }), [at_least(Figure::MbPerS, 1.0), own(Figure::Peak, PEAK_GOAL_MB)];
-    "consume-old" Consume quick "2 GB in 12 partitions from disk, after 5 GB of newer records, without a restart"
-        Work::Sustained(Sustained::Old { megabytes: 2_000, newer_megabytes: 5_000 }), [at_most(Figure::CpuPerGb, 0.6)];
+    "consume-old" Consume quick "1 GB in 12 partitions from disk, after 4 GB of newer records, without a restart"
+        Work::Sustained(Sustained::Old { megabytes: 1_000, newer_megabytes: 4_000 }), [at_most(Figure::CpuPerGb, 0.6)];
     "replicated-1mb" Replicated quick "1 KB in 1 MB batches, 12 partitions, acks=all; CPU of all three nodes, RSS of the largest"
         replicated(12, 1_000_000, 1_000),
         [at_most(Figure::CpuPerGb, 0.8), at_least(Figure::MbPerS, 1.0), own(Figure::Peak, PEAK_GOAL_MB)];
@@ -539,8 +570,8 @@ workloads! {
         [at_most(Figure::CpuPerRecord, 0.4), at_most(Figure::EndToEndP99, 0.25)];
     "replicated-transactions" Transactions quick "16 producers; a transaction has 10 records of 100 B in each of 2 partitions"
         Work::Replicated(Replicated::Transactions { producers: 16 }), [at_least(Figure::TransactionsPerS, 2.0)];
-    "replicated-share" ReplicatedRecords quick "a share consumer accepts 2 million records of 100 B, 500 per request, 12 partitions"
-        Work::Replicated(Replicated::Share { megabytes: 200 }), [at_least(Figure::RecordsPerS, 2.0)];
+    "replicated-share" ReplicatedRecords quick "a share consumer accepts 1 million records of 100 B, 500 per request, 12 partitions"
+        Work::Replicated(Replicated::Share { megabytes: 100 }), [at_least(Figure::RecordsPerS, 2.0)];
     "replicated-catchup" Replicated quick "a reassignment adds an empty third replica to 5 GB in 12 partitions"
         Work::Replicated(Replicated::CatchUp { megabytes: 5_000 }), [at_most(Figure::CatchUp, 0.8)];
     "idle" Life quick "a broker that has served one record" Work::Life(Life::Idle { connections: 0 }),

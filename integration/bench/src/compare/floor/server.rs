@@ -8,7 +8,7 @@ use std::path::Path;
 
 use super::Floor;
 use super::traffic::Crowd;
-use crate::server::{settle, unnamed_file};
+use crate::server::{SETTLED_BYTES, settle, unnamed_file};
 
 /// Size of a write to the file, as of a usual batch.
 const WRITE_BYTES: usize = 65_536;
@@ -24,7 +24,7 @@ const ALIGNMENT: usize = 64;
 pub fn serve(floor: Floor, directory: &Path) -> io::Result<()> {
     let file = match floor {
         Floor::Produce => {
-            settle(directory)?;
+            settle(directory, SETTLED_BYTES)?;
             unnamed_file(directory, 0)?
         }
         Floor::Consume => unnamed_file(directory, CONSUMED_BYTES)?,
