@@ -15,6 +15,7 @@ mod output;
 mod plan;
 mod process;
 mod read;
+mod slots;
 mod supervisor;
 mod table;
 #[cfg(test)]
@@ -69,7 +70,7 @@ impl Default for Bounds {
 /// Runs one `SELECT` statement. Dropping the future stops it and frees its temporary files.
 ///
 /// The queries of a process share 256 MiB of memory and 2 GiB of temporary files, and four run at a time. One that
-/// needs more than a quarter is repeated alone, and later ones wait behind it. Waiting counts against [`Bounds::time`].
+/// needs more than a quarter is repeated alone. Waiting counts against [`Bounds::time`].
 ///
 /// It starts the program again as its worker, so `main` has to call [`run`].
 ///

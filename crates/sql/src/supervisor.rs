@@ -5,18 +5,17 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::error::Error;
+use crate::slots::{CONCURRENT, Slots};
 use klamm_base::process::end::contain;
 
 /// Limits of all queries of a server together.
 pub(crate) const SHARED: Limits = Limits { memory: 256 << 20, space: 2 << 30 };
-/// Queries of a server that run at a time.
-pub(crate) const CONCURRENT: u32 = 4;
-static SLOTS: Semaphore = Semaphore::const_new(CONCURRENT as usize);
+static SLOTS: Slots = Slots::new();
 /// Schemas are parsed and applied recursively. Only the pages that are touched take memory.
 const STACK_BYTES: usize = 64 << 20;
 
@@ -59,7 +58,7 @@ pub(crate) async fn alone<T: Send + 'static>(
 }
 
 /// Runs one of a server's queries. If its share of the limits is too small, it is repeated with all of them while no
-/// other one runs. Slots are given out in order, so later queries wait behind it: otherwise it might never get all.
+/// other one runs.
 pub(crate) async fn shared<T: Send + 'static>(
     time: Duration,
     work: impl AsyncFnOnce(&Context) -> Result<T, Error> + Clone + Send + 'static,
@@ -83,7 +82,7 @@ async fn in_slots<T: Send + 'static>(
     work: impl AsyncFnOnce(&Context) -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
     activity.send_replace("waiting for other queries".to_owned());
-    let _slots = SLOTS.acquire_many(count).await.map_err(|error| Error::Unavailable(error.to_string()))?;
+    let _turn = SLOTS.acquire(count).await.map_err(|error| Error::Unavailable(error.to_string()))?;
     let share = |bytes: u64| bytes / u64::from(CONCURRENT) * u64::from(count);
     attempt(Limits { memory: share(SHARED.memory), space: share(SHARED.space) }, activity, work).await
 }
