@@ -1,12 +1,13 @@
 """Large and incomplete input: results are whole, or refused."""
 
 import http.client
+import itertools
 import json
 import subprocess
 from urllib.parse import urlencode
 
 import pytest
-from nodes import TIMEOUT, send, started, until
+from nodes import TIMEOUT, Clients, send, started, until
 
 
 def test_records_of_a_batch_that_inflates_beyond_one_step_are_read_once(single):
@@ -34,6 +35,26 @@ def test_a_sql_download_is_refused_if_it_is_too_large_or_incomplete(single):
     assert send(single.producer("writer"), "binary", b"\xff\xfe") is None
     response = download("select value from binary")
     assert response.status == 400 and "incomplete" in response.text
+
+
+def test_transactions_in_a_growing_compacted_topic_leave_sql_complete(single):
+    single.seed(topics={"balances": {"partitions": 1, "config": {"cleanup.policy": "compact"}}})
+    producer, numbers = single.producer("teller", transactional_id="teller-1", linger_ms=0), itertools.count()
+    producer.init_transactions(TIMEOUT)
+
+    def transact():
+        number = next(numbers)
+        producer.begin_transaction()
+        assert send(producer, "balances", "1", key=str(number)) is None
+        (producer.abort_transaction if number % 5 == 1 else producer.commit_transaction)(TIMEOUT)
+
+    for _ in range(3):
+        transact()
+    with Clients(single) as clients:
+        clients.repeat(transact, 0)
+        for _ in range(5):
+            (read,) = single.get("/sql?q=select+count(*)+from+balances")["inputs"]
+            assert (read["unsettled"], read["records"] >= 2) == (0, True)
 
 
 def test_a_filtered_download_fails_if_a_key_cannot_be_decoded():

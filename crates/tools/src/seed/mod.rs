@@ -6,6 +6,7 @@
 pub(crate) mod access;
 mod commits;
 mod document;
+mod gaps;
 mod inline;
 pub(crate) mod limits;
 mod plan;

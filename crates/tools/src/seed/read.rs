@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use super::gaps::has_gap;
 use crate::resources::{self, Kind};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
@@ -198,8 +199,8 @@ impl Reader {
 /// beyond the end, so after missing offsets a compacted partition is read on to its current end.
 pub struct Scan {
     reader: Reader,
-    /// True if the reader has passed offsets without a record. Markers and aborted records look the same.
-    has_gap: bool,
+    /// First offset that the reader has passed without a record.
+    skipped: Option<Offset>,
     extensions: u32,
     /// Offsets that were deleted before the first record was read.
     pub expired: Range<Offset>,
@@ -210,7 +211,7 @@ pub struct Scan {
 impl Scan {
     pub async fn open(cluster: &Arc<Cluster>, extent: &Extent) -> Result<Self, Failure> {
         let (reader, expired) = (Reader::open(cluster, extent).await?, extent.start..extent.start);
-        Ok(Self { reader, has_gap: false, extensions: 0, expired, may_lack_keys: false })
+        Ok(Self { reader, skipped: None, extensions: 0, expired, may_lack_keys: false })
     }
 
     /// Offsets that were not read because a transaction is open.
@@ -224,7 +225,7 @@ impl Scan {
             let position = self.reader.position;
             let extent = match self.reader.next().await {
                 Ok(Some(record)) => {
-                    self.has_gap |= record.offset > position;
+                    self.skipped = self.skipped.or((record.offset > position).then_some(position));
                     return Ok(Some(record));
                 }
                 Ok(None) => match self.extended().await? {
@@ -246,14 +247,15 @@ impl Scan {
         let first = offset_at(cluster, &extent.partition, EARLIEST, false).await.ok();
         let start = first.filter(|first| *first > extent.start)?.min(extent.stable);
         check_topic(cluster, &extent.partition.topic, extent.topic_id).await.ok()?;
-        (self.expired.end, self.has_gap) = (start, true);
+        (self.expired.end, self.skipped) = (start, self.skipped.or(Some(extent.start)));
         Some(Extent { start, ..extent.clone() })
     }
 
     /// The offsets after the end, if they may replace records that were missing.
     async fn extended(&mut self) -> Result<Option<Extent>, Failure> {
         let Reader { cluster, extent, position, .. } = &self.reader;
-        if !std::mem::take(&mut self.has_gap) && *position >= extent.stable {
+        let skipped = self.skipped.take().unwrap_or(*position);
+        if skipped >= extent.stable {
             return Ok(None);
         }
         let topic = &extent.partition.topic;
@@ -264,6 +266,9 @@ impl Scan {
         }
         if !may_be_compacted(cluster, topic).await? {
             return Ok(None);
+        }
+        if !has_gap(cluster, extent, skipped).await? {
+            return check_topic(cluster, topic, extent.topic_id).await.map(|()| None);
         }
         if self.extensions == EXTENSIONS_MAX {
             self.may_lack_keys = true;
