@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from nodes import TIMEOUT, Node, password
+from nodes import TIMEOUT, Node, authorization
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 
 WIDE = {"width": 1280, "height": 800}
@@ -28,13 +28,11 @@ def chromium() -> Iterator[Browser]:
 def new_page(browser: Browser, node: Node, user: str | None = None, **options: Any) -> Page:
     """A page in a context of its own. The user "" does not log in."""
     if user := node.admin if user is None else user:
-        options["http_credentials"] = {"username": user, "password": password(user)}
+        # `http_credentials` needs a visit to /login, and makes Playwright intercept requests and disable the cache.
+        options["extra_http_headers"] = {"Authorization": authorization(user)}
     context = browser.new_context(base_url=node.url, viewport=WIDE, **options)
     context.set_default_timeout(TIMEOUT * 1000)
-    page = context.new_page()
-    if user:
-        page.goto("/login")
-    return page
+    return context.new_page()
 
 
 def faults_of(page: Page, origin: str) -> list[str]:
@@ -55,6 +53,12 @@ def faults_of(page: Page, origin: str) -> list[str]:
     page.on("request", on_request)
     page.on("pageerror", lambda error: faults.append(f"{page.url}: {error}"))
     return faults
+
+
+def watch_stream(page: Page) -> None:
+    """Makes each later document keep the data of its server-sent events in `events`, also of those that it drops."""
+    page.add_init_script("""window.events = []
+        document.addEventListener('htmx:sse:before:message', event => events.push(event.detail.message.data))""")
 
 
 def press(page: Page, name: str) -> None:

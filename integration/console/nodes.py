@@ -30,6 +30,10 @@ def password(user: str) -> str:
     return f"{user}-secret"
 
 
+def authorization(user: str) -> str:
+    return f"Basic {base64.b64encode(f'{user}:{password(user)}'.encode()).decode()}"
+
+
 def until(probe: Callable[[], T], is_done: Callable[[T], object] = bool) -> T:
     """Polls until the result of `probe` is accepted, and returns it."""
     deadline = time.monotonic() + TIMEOUT
@@ -65,9 +69,7 @@ class Node:
         """A GET, or a POST if there is a body. The user "" sends no credentials."""
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
         if user := self.admin if user is None else user:
-            headers.setdefault(
-                "Authorization", f"Basic {base64.b64encode(f'{user}:{password(user)}'.encode()).decode()}"
-            )
+            headers.setdefault("Authorization", authorization(user))
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT)
         try:
             connection.request("GET" if body is None else "POST", path, body, headers)

@@ -79,7 +79,9 @@ def test_a_broker_with_tls_serves_the_console_over_https(visit, tmp_path):
         # Chromium cannot be given a CA, so this checks the certificate.
         with urlopen(f"{node.url}/healthz", context=ssl.create_default_context(cafile=tmp_path / "ca.pem")) as health:
             assert health.status == 200
-        page = visit(node, ignore_https_errors=True)
+        login = {"username": "ann", "password": password("ann")}
+        page = visit(node, "", http_credentials=login, ignore_https_errors=True)
+        page.goto("/login")
         page.get_by_text("kcat", exact=True).click()
         expect(page.locator("details[open] .snippet")).to_contain_text("security.protocol=SASL_SSL")
         page.goto("/topics/vault/produce")

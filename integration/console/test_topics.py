@@ -6,7 +6,7 @@ import struct
 from contextlib import ExitStack
 
 import pytest
-from browser import cells, download, expect_done, fill, press, rows
+from browser import cells, download, expect_done, fill, press, rows, watch_stream
 from confluent_kafka import Consumer, TopicPartition
 from nodes import TIMEOUT, send, started, until
 from playwright.sync_api import expect
@@ -122,6 +122,29 @@ def test_a_tail_shows_new_matching_records(page, node):
     expect(rows(page, "Records")).to_have_count(3)
     press(page, "Stop tail")
     expect(page.locator("#coverage")).to_contain_text("3 records · searched offsets 0 to 3 of partition 0")
+
+
+def test_a_tail_starts_however_late_its_scripts_arrive_and_catches_up_after_a_pause(visit, single):
+    create(single, "letters", [{"value": "first"}])
+    page, held = visit(single), []
+    watch_stream(page)
+    page.route("**/assets/*.js*", lambda route: held.append(route))
+    page.goto("/topics/letters?live=true", wait_until="commit")
+    expect(page.locator("#coverage")).to_be_attached()
+    # Each script arrives after the one before has run, with its timers.
+    for url in page.evaluate("[...document.scripts].map(script => script.src)"):
+        until(lambda url=url: page.title() and any(route.request.url == url for route in held))
+        next(route for route in held if route.request.url == url).continue_()
+        until(lambda url=url: page.evaluate("url => performance.getEntriesByName(url).length", url))
+        page.evaluate("new Promise(resolve => setTimeout(resolve, 100))")
+    expect(page.locator("#results")).to_contain_text("Live")
+
+    page.get_by_role("button", name="Pause updates").click()
+    assert send(single.producer("writer"), "letters", "second") is None
+    until(lambda: page.evaluate("events.some(data => data.includes('second'))"))
+    expect(rows(page, "Records")).to_have_count(1)
+    page.get_by_role("button", name="Resume updates").click()
+    expect(rows(page, "Records")).to_contain_text(["second", "first"])
 
 
 def test_a_list_updates_itself(page, node):
@@ -255,7 +278,10 @@ def test_a_slow_search_shows_its_progress_stops_and_continues(visit):
         quota = ["--alter", "--entity-type", "clients", "--entity-name", "klamm-console"]
         node.tool("configs", *quota, "--add-config", "consumer_byte_rate=50000")
         page = visit(node)
+        watch_stream(page)
         page.goto("/topics/haystack?q=needle")
+        # The stream begins the search again, so it may at first have fewer records than the page.
+        until(lambda: page.evaluate("events.length"))
         progress = page.get_by_role("progressbar")
         expect(progress).to_have_attribute("max", "600")
         expect(rows(page, "Records")).to_have_count(1)
@@ -269,6 +295,7 @@ def test_a_slow_search_shows_its_progress_stops_and_continues(visit):
         expect(page.locator("#coverage")).to_contain_text("complete")
         expect(progress).to_have_count(0)
         assert keys() == ["0"]
+        page.close()
 
 
 def test_a_schema_shows_what_changed(visit, busy):

@@ -11,6 +11,8 @@ const find = (selector) => document.querySelector(selector)
 const padded = (value, digits = 2) => String(value).padStart(digits, '0')
 
 let isPaused = false
+/** @type {{ reader: ReadableStreamDefaultReader | null } | null} Connection of a tail whose update was dropped in a pause. */
+let outdated = null
 
 /** Shows times in the browser's time zone. */
 function localizeTimes() {
@@ -52,6 +54,9 @@ document.addEventListener('click', (event) => {
   } else if (target.matches('#pause')) {
     isPaused = !isPaused
     target.textContent = isPaused ? 'Resume updates' : 'Pause updates'
+    // A tail sends only when it has news. Ending its response makes it reconnect and send the current records.
+    void outdated?.reader?.cancel()
+    outdated = null
   } else if (target.matches('[data-stop]')) {
     // The stream ends with its element.
     find('#stream')?.remove()
@@ -76,8 +81,9 @@ document.addEventListener('htmx:config:request', (event) => {
   if (isPoll && (isPaused || document.hidden || getSelection()?.isCollapsed === false)) event.preventDefault()
 })
 document.addEventListener('htmx:sse:before:message', (event) => {
-  const isTail = find('#stream[data-tail]') !== null
-  if (!find('#stream') || (isPaused && isTail)) event.preventDefault()
+  const isHeld = isPaused && find('#stream[data-tail]') !== null
+  if (isHeld) outdated = /** @type {CustomEvent} */ (event).detail.connection
+  if (isHeld || !find('#stream')) event.preventDefault()
 })
 for (const name of ['htmx:error', 'htmx:response:error', 'htmx:sse:error']) {
   document.addEventListener(name, () => setOffline(true))

@@ -6,12 +6,14 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
+/// htmx processes the page right after its script has run. An extension in a later script would sometimes miss that.
+const HTMX: &str =
+    concat!(include_str!("../assets/htmx-4.0.1.min.js"), "\n", include_str!("../assets/hx-sse-4.0.1.min.js"));
 /// Name, media type and contents.
-const ASSETS: [(&str, &str, &str); 5] = [
+const ASSETS: [(&str, &str, &str); 4] = [
     ("console.css", "text/css; charset=utf-8", include_str!("../assets/console.css")),
     ("console.js", SCRIPT, include_str!("../assets/console.js")),
-    ("htmx.js", SCRIPT, include_str!("../assets/htmx-4.0.1.min.js")),
-    ("hx-sse.js", SCRIPT, include_str!("../assets/hx-sse-4.0.1.min.js")),
+    ("htmx.js", SCRIPT, HTMX),
     ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
 ];
 

@@ -136,7 +136,7 @@ pub(crate) fn page(frame: &Frame<'_>, content: &Markup) -> Markup {
                 title { (frame.title) " · klamm" }
                 link rel="icon" href=(assets::url("icon.svg"));
                 link rel="stylesheet" href=(assets::url("console.css"));
-                @for script in ["console.js", "htmx.js", "hx-sse.js"] {
+                @for script in ["console.js", "htmx.js"] {
                     script defer src=(assets::url(script)) {}
                 }
             }
