@@ -42,8 +42,7 @@ impl Tier {
 
     /// Checks that this cluster may change the bucket. Partitions share one check, and its failure.
     pub async fn claim(&self) -> Result<(), RemoteError> {
-        let id =
-            self.journal.id().ok_or_else(|| RemoteError::new(format!("topic {TOPIC} does not exist")))?;
+        let id = self.record_key()?.topic_id;
         let mut last = self.last_claim.lock().await;
         match &*last {
             Some((at_ms, owner, result)) if *owner == id && self.clock().steady_ms() - at_ms < CLAIM_MS => {
@@ -57,6 +56,24 @@ impl Tier {
         }
     }
 
+    /// Like [`Self::claim`], but does not choose the cluster's location.
+    pub async fn check_claim(&self) -> Result<(), RemoteError> {
+        if self.recorded().await?.is_some() { self.claim().await } else { Ok(()) }
+    }
+
+    fn record_key(&self) -> Result<TopicIdPartition, RemoteError> {
+        let key =
+            self.journal.id().map(|topic_id| TopicIdPartition { topic_id, partition: RECORD_PARTITION });
+        key.ok_or_else(|| RemoteError::new(format!("topic {TOPIC} does not exist")))
+    }
+
+    async fn recorded(&self) -> Result<Option<Arc<Segment>>, RemoteError> {
+        let view = self.view(self.record_key()?).await;
+        let view =
+            view.map_err(|error| RemoteError::new(format!("the cluster's location is unknown: {error}")))?;
+        Ok(view.get(RECORD_ID).cloned())
+    }
+
     async fn bind(&self, journal_id: Uuid) -> Result<(), RemoteError> {
         let (url, own) = (self.bucket.url(), self.owner(journal_id).to_string());
         let check_owner = |owner: &str| {
@@ -68,19 +85,16 @@ impl Tier {
             })
         };
         let has_owner = self.text(OWNER).await?.as_deref().map(check_owner).transpose()?.is_some();
-        let key = TopicIdPartition { topic_id: journal_id, partition: RECORD_PARTITION };
-        let mut view = self.view(key).await?;
-        if view.get(RECORD_ID).is_none() {
+        if self.recorded().await?.is_none() {
             if !has_owner {
                 self.check_segments(&own).await?;
             }
             let new_id = kafka_id(random_kafka_id(&mut rand::rng()));
             let id = self.create(LOCATION, new_id).await?;
-            view = self.journal.publish(key, vec![Event::Added(self.record(key, &id))]).await?;
+            let key = self.record_key()?;
+            self.journal.publish(key, vec![Event::Added(self.record(key, &id))]).await?;
         }
-        let recorded =
-            view.get(RECORD_ID).ok_or_else(|| RemoteError::new(format!("{TOPIC} has lost records")))?;
-        self.check_location(recorded).await?;
+        self.check_location().await?;
         if !has_owner {
             snapshot::keep_previous(&self.bucket, self.clock().now_ms()).await?;
             check_owner(&self.create(OWNER, own.clone()).await?)?;
@@ -106,7 +120,10 @@ impl Tier {
         }
     }
 
-    async fn check_location(&self, recorded: &Arc<Segment>) -> Result<(), RemoteError> {
+    /// Checks, without a cache, that this is the cluster's location. A directory may have been unmounted since the claim.
+    pub async fn check_location(&self) -> Result<(), RemoteError> {
+        let recorded =
+            self.recorded().await?.ok_or_else(|| RemoteError::new(format!("{TOPIC} has lost records")))?;
         let text = String::from_utf8_lossy(recorded.custom.as_deref().unwrap_or_default());
         let (id, first_url) = text.split_once('\n').unwrap_or((&text, ""));
         if self.text(LOCATION).await?.as_deref() == Some(id) {
@@ -115,7 +132,7 @@ impl Tier {
         let (url, broker) = (self.bucket.url(), recorded.broker);
         Err(RemoteError::new(format!(
             "{url} is not this cluster's tiered storage, which broker {broker} has created at {first_url:?}. All brokers \
-             need the same --remote, and a directory must be shared and mounted. To move it, copy all objects. If they \
+             need the same --remote, and a directory must be shared and mounted. To change it, move all objects. If they \
              are lost, create {url}{LOCATION} with the text {id:?}"
         )))
     }

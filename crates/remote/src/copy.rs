@@ -73,6 +73,7 @@ impl SegmentCopy<'_> {
         tier.bucket
             .put_index_files(&segment, index.finish(&producers.into_entries(), &epochs, &aborted))
             .await?;
+        tier.check_location().await?;
         let copied = segment.change(State::Copied, tier.node, tier.logs.clock().now_ms());
         let view = tier.journal.publish(segment.partition, vec![copied]).await?;
         *attempt = Attempt::default();

@@ -95,6 +95,8 @@ impl Round<'_> {
                 }
             }
         }
+        // Also a broker with nothing to do reports a wrong location, which is then the cause of any other failure.
+        tier.check_claim().await?;
         failures.copy.or(failures.release).or(failures.delete).map_or(Ok(()), Err)
     }
 
@@ -129,6 +131,8 @@ impl Round<'_> {
             one.end <= state.offsets.log_start || one.matches(&state.epochs, state.offsets.high_watermark)
         });
         if found.is_empty() {
+            // In a wrong location, the advice below would destroy records.
+            tier.claim().await?;
             let (start, end) = plan.missing.as_ref().map_or((0, 0), |missing| (missing.start, missing.end));
             return Err(RemoteError::new(format!(
                 "the records from offset {start} to {} are neither on this broker nor in {}. Restore their objects, or \

@@ -50,8 +50,10 @@ impl RemoteStorage {
         let mut unknown = HashSet::new();
         loop {
             let config = self.host.metadata.broker_config();
-            let jobs = self.jobs(&mut unknown);
+            // The logs must have the configurations of this image, or a later change would not end the pause.
             let image = self.host.metadata.image();
+            self.host.metadata.wait_for_listeners().await;
+            let jobs = self.jobs(&mut unknown);
             attempts.retain(|key, attempt| attempt.is_none() || jobs.contains_key(key));
             self.tier.metrics.retain(|key| jobs.contains_key(key), |topic| image.topics.get(topic).is_some());
             self.windows.lock().expire(clock.steady_ms());
@@ -68,6 +70,10 @@ impl RemoteStorage {
                 let Some(mut attempt) =
                     attempts.insert(key, None).unwrap_or_else(|| Some(Attempt::default()))
                 else {
+                    // The running round may be from before the topic was disabled.
+                    if matches!(job, Job::Disabled(..)) {
+                        self.wake.notify_one();
+                    }
                     continue;
                 };
                 let (storage, current, created) = (Arc::clone(self), Arc::clone(&current), created.clone());

@@ -1,4 +1,4 @@
-//! One broker with SeaweedFS and with Azurite. Each test has a network namespace with nothing but loopback.
+//! One broker with SeaweedFS, Azurite or a directory. A server has a network namespace with nothing but loopback.
 
 use std::process::Command;
 
@@ -156,4 +156,26 @@ fn seaweedfs_stores_a_topic_through_s3() {
 #[test]
 fn azurite_stores_a_topic() {
     life_cycle("servers::azurite_stores_a_topic", Server::Azure, "azure", "az://tier/prefix");
+}
+
+#[test]
+fn disabling_a_topic_deletes_its_remote_records_before_the_next_interval() {
+    let (bucket, data) = (tempfile::tempdir().expect("a bucket"), tempfile::tempdir().expect("a directory"));
+    let url = bucket.path().display().to_string();
+    let mut broker = start(&url, data.path(), Vec::new());
+    let create =
+        "topics --create --topic t --config remote.storage.enable=true --config local.retention.ms=100";
+    let _ = tool(broker.bootstrap(), create, "").success();
+    let _ = tool(broker.bootstrap(), "console-producer --topic t", "a\nb").success();
+    until("the copy", PATIENCE, || is_all_remote(broker.bootstrap(), "t").then_some(()));
+    broker.terminate();
+
+    let settings = [(INTERVAL.0, "3600000"), METADATA_PARTITIONS];
+    let [interval, partitions] = settings.map(|(key, value)| format!("--override={key}={value}"));
+    let broker = Klamm::spawn_with(data.path(), &["--remote", &url, &interval, &partitions], Vec::new());
+    let broker = broker.expect("klamm starts");
+    assert_eq!(values(&broker), ["a", "b"]);
+    let disable = "configs --alter --topic t --add-config remote.storage.enable=false,remote.log.delete.on.disable=true";
+    let _ = tool(broker.bootstrap(), disable, "").success();
+    until("the deletion", PATIENCE, || (offsets(broker.bootstrap(), "t", "earliest") == [2]).then_some(()));
 }

@@ -79,11 +79,14 @@ impl RemoteStorage {
         if let Err(error) = &window {
             // Retention may have deleted the segment meanwhile.
             if log.is_remote(download.offset) && tier.metrics.should_log("read", began_ms) {
-                let fix = if error.is_not_found {
+                // In a wrong location, that advice would destroy records.
+                let cause = if error.is_not_found { tier.claim().await.err() } else { None };
+                let fix = if error.is_not_found && cause.is_none() {
                     ": put the object back, or skip it with klamm delete-records"
                 } else {
                     ""
                 };
+                let error = cause.as_ref().unwrap_or(error);
                 klamm_base::warn!(partition = log.name(), offset = download.offset, %error, "cannot read from tiered storage{fix}");
             }
             // The next round may find the segment.

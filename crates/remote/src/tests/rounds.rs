@@ -230,6 +230,39 @@ async fn a_cluster_gets_only_one_location_whichever_request_of_the_first_claim_f
 }
 
 #[tokio::test]
+async fn a_copy_is_not_completed_in_a_directory_that_was_unmounted_after_the_claim() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    world.write_segment(3, 10).await;
+    begin_segment(&world).await;
+    world.tier.claim().await.unwrap();
+    world.tier.bucket.delete(LOCATION).await.unwrap();
+    // The round begins at the time of the claim.
+    let (tier, log) = (&world.tier, &world.log);
+    let round = Round { tier, log, now_ms: NOW_MS, expires: true, producer_expiration_ms: 1 };
+    assert!(Box::pin(round.run(&mut world.attempt)).await.is_err());
+    assert_eq!((world.log.local_start(), world.view().copied_after(0).count()), (0, 0));
+}
+
+#[tokio::test]
+async fn a_wrong_location_is_reported_without_work_and_instead_of_missing_records() {
+    let broker = Broker::new();
+    for segments in [0, 1] {
+        let mut world = broker.partition();
+        world.tier.claim().await.unwrap();
+        if segments > 0 {
+            tiered(&mut world, segments).await;
+        }
+        for name in world.tier.bucket.list("").await.unwrap().keys() {
+            world.tier.bucket.delete(name).await.unwrap();
+        }
+        world.journal.views.lock().remove(&key_of(&world.log));
+        let error = world.round().await.unwrap().unwrap_err().to_string();
+        assert!(error.contains("is not this cluster's tiered storage"), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn a_lost_location_is_replaced_as_the_error_says() {
     let broker = Broker::new();
     let (first, mut second) = (broker.partition(), broker.partition());
