@@ -209,6 +209,7 @@ fn a_tiered_partition_moves_between_kafka_and_klamm() {
             "org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
         )
         .with("remote.log.storage.manager.class.path", plugin.trim())
+        .with("rsm.config.transferer.class", "StrictTransferer")
         .with("rsm.config.dir", &stores.scratch().join("bucket").display().to_string())
         .with("remote.log.metadata.manager.listener.name", "PLAINTEXT")
         .with("log.retention.check.interval.ms", "200")
