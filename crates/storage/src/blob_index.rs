@@ -6,7 +6,7 @@
 //! flushed it within the last minute and has not seen its file leave the page cache. On any mismatch the read falls
 //! back to RocksDB, which reports the corruption.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -357,17 +357,22 @@ fn look_up(
     (!spans.is_empty()).then_some(spans)
 }
 
-/// Pool of read buffers. Faulting in new memory costs as much as copying into it.
+/// Pool of read buffers, oldest first. Faulting in new memory costs as much as copying into it.
 #[derive(Debug, Default)]
-struct Buffers(Mutex<Vec<Vec<u8>>>);
+struct Buffers(Mutex<VecDeque<Vec<u8>>>);
 
 impl Buffers {
+    /// Returns a buffer that is at most half as large again as needed: caches and responses count only `length`.
+    fn take(self: &Arc<Self>, length: usize) -> Buffer {
+        let mut pool = self.0.lock();
+        let fitting = pool.iter().rposition(|bytes| (length..=length + length / 2).contains(&bytes.len()));
+        let bytes = fitting.and_then(|position| pool.remove(position));
+        drop(pool);
+        Buffer { bytes: bytes.unwrap_or_else(|| vec![0; length]), length, pool: Arc::clone(self) }
+    }
+
     fn read(self: &Arc<Self>, file: &File, start: u64, length: usize) -> io::Result<Buffer> {
-        let mut bytes = self.0.lock().pop().unwrap_or_default();
-        if bytes.len() < length {
-            bytes.resize(length, 0);
-        }
-        let mut buffer = Buffer { bytes, length, pool: Arc::clone(self) };
+        let mut buffer = self.take(length);
         file.read_exact_at(&mut buffer.bytes[..length], start)?;
         Ok(buffer)
     }
@@ -388,9 +393,29 @@ impl AsRef<[u8]> for Buffer {
 
 impl Drop for Buffer {
     fn drop(&mut self) {
-        let mut pool = self.pool.0.lock();
-        if pool.len() < BUFFERS_MAX && self.bytes.len() <= BUFFER_BYTES_MAX {
-            pool.push(std::mem::take(&mut self.bytes));
+        if self.bytes.len() <= BUFFER_BYTES_MAX {
+            let mut pool = self.pool.0.lock();
+            pool.push_back(std::mem::take(&mut self.bytes));
+            if pool.len() > BUFFERS_MAX {
+                pool.pop_front();
+            }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_extent_does_not_hold_a_large_buffer() {
+        let buffers = Arc::<Buffers>::default();
+        let large = buffers.take(1 << 20).bytes.as_ptr();
+        assert_eq!(buffers.take(8 << 10).bytes.capacity(), 8 << 10);
+        assert_eq!(buffers.take(900 << 10).bytes.as_ptr(), large);
+        (10_000..10_100).for_each(|length| drop(buffers.take(length)));
+        let pool = buffers.0.lock();
+        assert_eq!(pool.len(), BUFFERS_MAX);
+        assert!(pool.iter().all(|bytes| bytes.len() > 10_050), "the newest buffers stay");
     }
 }
