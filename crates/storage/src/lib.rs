@@ -22,7 +22,8 @@
 //!   directories of earlier formats. See `docs/storage.md`.
 //! - Backpressure: `commit` never blocks, because its callers hold locks or run on the threads of the async runtime.
 //!   [`Store::admit`] waits until less than [`QUEUE_BYTES`] are queued, and is awaited before data is taken from a
-//!   client. The queue can exceed the bound by one request per connection, and the listener bounds those.
+//!   client. The queue can exceed the bound by one request per connection, and the listener bounds those. The
+//!   `pacer` slows the writer down while flushes are behind.
 
 mod batch;
 mod blob_file;
@@ -47,6 +48,7 @@ mod memory;
 mod opening;
 mod ops;
 mod options;
+mod pacer;
 mod quarantine;
 mod reclaim;
 mod reclaim_plan;
@@ -413,7 +415,10 @@ impl Store {
 
     /// Returns the space that the store uses, and its write stalls.
     pub fn usage(&self) -> Usage {
-        Usage { rewritten_bytes: self.shared.reclaimer.rewritten_bytes(), ..self.shared.database.usage() }
+        let Shared { database, reclaimer, writer, .. } = &*self.shared;
+        let usage = database.usage();
+        let write_stall = usage.write_stall + writer.paused();
+        Usage { rewritten_bytes: reclaimer.rewritten_bytes(), write_stall, ..usage }
     }
 
     /// True if startup found that fsynced writes were missing, until [`Self::clear_lost_synced_writes`].

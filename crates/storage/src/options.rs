@@ -10,7 +10,8 @@ use super::Memory;
 use super::commits::Tally;
 use klamm_base::process::descriptors::Descriptors;
 
-const MEMTABLE_BYTES: usize = 24 << 20;
+/// Larger memtables take more memory and stall writes for longer. Smaller ones make more blob files.
+pub(crate) const MEMTABLE_BYTES: usize = 16 << 20;
 /// Writes stall while this many memtables wait for a flush. With more than three, RocksDB throttles writes long before.
 pub(crate) const MEMTABLES: u8 = 3;
 /// Size of all WAL files that are in use at a time.
@@ -112,6 +113,8 @@ fn common(verifies_wals: bool) -> Result<Options, rocksdb::Error> {
     options.set_max_manifest_file_size(MANIFEST_BYTES);
     // Log data is read sequentially, and RocksDB itself does not read ahead in blob files.
     options.set_advise_random_on_open(false);
+    // An open reads at most 16 SST files, but would start 15 threads even for none.
+    options.set_max_file_opening_threads(1);
     options.set_skip_stats_update_on_db_open(true);
     options.set_stats_dump_period_sec(0);
     options.set_stats_persist_period_sec(0);

@@ -17,9 +17,8 @@ use super::blob_file::BlobFile;
 use super::blob_index::BlobIndex;
 use super::commits::{Acknowledged, CommitFile, Tally};
 use super::opening::{self, Opened};
-use super::options::MEMTABLES;
 use super::reclaim_plan::Table;
-use super::{Durability, Memory, Usage, internal_key};
+use super::{Durability, Memory, Usage, internal_key, pacer};
 use klamm_base::error::StorageError;
 
 pub(crate) type RawIterator<'a> = DBRawIterator<'a>;
@@ -134,6 +133,11 @@ impl Rocks {
     /// Size of the memtables, which is the space that a flush or the next startup needs.
     pub fn unflushed_bytes(&self) -> u64 {
         self.number("rocksdb.cur-size-all-mem-tables")
+    }
+
+    /// Number of memtables that await a flush.
+    pub(crate) fn full_memtables(&self) -> u64 {
+        self.number("rocksdb.num-immutable-mem-table")
     }
 
     /// Number of the oldest WAL file with writes that are not flushed; `None` if all are.
@@ -284,7 +288,7 @@ impl Rocks {
         if batch.is_empty() {
             return Ok(());
         }
-        let is_behind = |_: &u32| self.number("rocksdb.num-immutable-mem-table") + 1 >= MEMTABLES.into();
+        let is_behind = |_: &u32| pacer::is_behind(self.full_memtables());
         if batch.bytes() >= YIELD_BYTES_MIN {
             (0..YIELD_STEPS).take_while(is_behind).for_each(|_| std::thread::sleep(YIELD_STEP));
         }

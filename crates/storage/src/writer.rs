@@ -18,6 +18,7 @@ use super::batch::Batch;
 use super::database::Database;
 use super::key::Key;
 use super::ops::{ExtentOp, Op};
+use super::pacer::{self, Pacer};
 use super::status::Status;
 use super::{Durability, Ops, QUEUE_BYTES, closed};
 use klamm_base::error::StorageError;
@@ -37,6 +38,8 @@ const GROUP_BYTES_MAX: usize = 32 << 10;
 /// Size limit of a joined extent. An extent is read as a whole, so this bounds the cost of reading one small
 /// batch.
 const EXTENT_BYTES_MAX: usize = 1 << 20;
+/// Interval in which a pause checks whether the flush has ended.
+const PAUSE_STEP: Duration = Duration::from_millis(2);
 
 /// Encoded size of an empty batch, and the overhead of an extent: its key and its entries in both indexes.
 const BATCH_OVERHEAD_BYTES: usize = 64;
@@ -72,6 +75,8 @@ struct Shared {
     buffers: Mutex<Buffers>,
     /// True while `queue.failure` is set; readable without the lock.
     has_failed: AtomicBool,
+    /// Sum of the pauses for flushes.
+    paused: Mutex<Duration>,
     work: Condvar,
     /// Notified when a round of commits was refused after a failure.
     drained: Condvar,
@@ -99,6 +104,7 @@ impl Writer {
             status,
             buffers: Mutex::default(),
             has_failed: AtomicBool::new(false),
+            paused: Mutex::default(),
             work: Condvar::new(),
             drained: Condvar::new(),
             queue_space: Notify::new(),
@@ -158,7 +164,7 @@ impl Writer {
             self.shared.work.notify_one();
             return;
         }
-        let queue = write_round(&self.shared, queue);
+        let (queue, _) = write_round(&self.shared, queue);
         let has_more = queue.open_groups == 0 && !queue.commits.is_empty() || queue.stopping;
         drop(queue);
         if has_more {
@@ -208,6 +214,11 @@ impl Writer {
             self.shared.has_failed.store(false, Ordering::Release);
             self.shared.status.recovered();
         }
+    }
+
+    /// Returns how long the writer has paused for flushes in total.
+    pub(crate) fn paused(&self) -> Duration {
+        *self.shared.paused.lock()
     }
 
     /// Returns how long the current round has been running; `None` without one.
@@ -260,6 +271,7 @@ impl Drop for StopOnExit<'_> {
 
 fn run(shared: &Shared) {
     let _stop_on_exit = StopOnExit(shared);
+    let mut pacer = Pacer::default();
     let mut queue = shared.queue.lock();
     loop {
         while queue.commits.is_empty() || queue.writing_since.is_some() {
@@ -268,8 +280,26 @@ fn run(shared: &Shared) {
             }
             shared.work.wait(&mut queue);
         }
-        queue = write_round(shared, queue);
+        let bytes;
+        (queue, bytes) = write_round(shared, queue);
+        if bytes > GROUP_BYTES_MAX {
+            MutexGuard::unlocked(&mut queue, || pace(shared, &mut pacer, bytes));
+        }
     }
+}
+
+/// Pauses after a round of this size while flushes are behind.
+fn pace(shared: &Shared, pacer: &mut Pacer, bytes: usize) {
+    let full_memtables = || shared.database.rocks().map_or(0, |rocks| rocks.full_memtables());
+    let began = Instant::now();
+    let pause = pacer.pause(bytes, full_memtables(), began);
+    if pause.is_zero() {
+        return;
+    }
+    while began.elapsed() < pause && pacer::is_behind(full_memtables()) {
+        std::thread::sleep(pause.saturating_sub(began.elapsed()).min(PAUSE_STEP));
+    }
+    *shared.paused.lock() += began.elapsed();
 }
 
 /// Marks the store as broken when writing a round panics: part of the changes is lost, and nothing may follow
@@ -292,8 +322,8 @@ impl Drop for PanicGuard<'_> {
     }
 }
 
-/// Writes one round of queued commits and calls their completions.
-fn write_round<'a>(shared: &'a Shared, mut queue: MutexGuard<'a, Queue>) -> MutexGuard<'a, Queue> {
+/// Writes one round of queued commits and calls their completions. Also returns its size.
+fn write_round<'a>(shared: &'a Shared, mut queue: MutexGuard<'a, Queue>) -> (MutexGuard<'a, Queue>, usize) {
     let _panic_guard = PanicGuard(shared);
     queue.writing_since = Some(Instant::now());
     let mut buffers = shared.buffers.lock();
@@ -324,7 +354,7 @@ fn write_round<'a>(shared: &'a Shared, mut queue: MutexGuard<'a, Queue>) -> Mute
     if before >= QUEUE_BYTES && queue.bytes < QUEUE_BYTES {
         shared.queue_space.notify_waiters();
     }
-    queue
+    (queue, bytes)
 }
 
 /// Refuses all writes from now on. Returns the first error.
