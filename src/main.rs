@@ -14,6 +14,7 @@ use klamm::lab::Lab;
 use klamm::logging::LogLevels;
 use klamm_backup::repair::Repairs;
 use klamm_base::clock::{Clock, StoryClock};
+use klamm_base::metrics::Metrics;
 use klamm_base::process::end::{FAILED, STORE_BROKEN, end, exit_on_panic};
 use klamm_base::process::{descriptors, output, signals};
 use klamm_config::meta_properties::{MetaProperties, StoreOptions};
@@ -92,6 +93,7 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
             block_on(options.run_cluster_in(&environment, cluster, &stopping))
         }
         None => {
+            calibrate_metrics_clock();
             for warning in &settings.warnings {
                 tracing::warn!("{warning}");
             }
@@ -119,6 +121,13 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
             block_on(run(broker_settings(settings, &factors, levels), extras, stopping))
         }
     }
+}
+
+/// The first recorder of a process calibrates a clock in a busy loop of 1 to 200 ms. Here that overlaps with the fsyncs
+/// of opening the store.
+fn calibrate_metrics_clock() {
+    // Without the thread, the broker's own recorder does it.
+    let _ = std::thread::Builder::new().name("klamm-calibrate".to_owned()).spawn(|| drop(Metrics::new()));
 }
 
 fn block_on<T, E: Into<Box<dyn Error>>>(
