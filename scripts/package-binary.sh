@@ -10,6 +10,11 @@ tools=""
 cc=cc cxx="${CXX:-c++}"
 build=(cargo rustc --profile dist --locked --bin klamm)
 
+# works_with LINK_ARGUMENT: true if a static program that is linked with it runs here
+works_with() {
+  { echo 'fn main() { println!("ok") }' | rustc - -C target-feature=+crt-static -C "link-arg=$1" -o "$WORK/probe" && "$WORK/probe"; } >/dev/null 2>&1
+}
+
 if [ "$TARGET" != "$HOST_TARGET" ]; then
   [[ "$TARGET $HOST_TARGET" != *darwin* ]] || fail "cross-compiling works between Linux targets only: build for $TARGET on such a machine."
   tools="$TARGET_ARCH-linux-gnu-"
@@ -37,6 +42,10 @@ if [ "$(uname -s)" = Linux ]; then
   build+=(-C "link-arg=-Wl,-z,muldefs")
   # GNU ld searches each archive once, and rustc lists libstdc++ after the libraries that it needs.
   build+=(-C "link-arg=-Wl,-Bstatic,--start-group,-lstdc++,-lm,-lgcc,-lgcc_eh,-lc,--end-group")
+  # For a smaller binary: identical code folding needs LLD, and packed relocations need glibc 2.36.
+  for argument in -Wl,--icf=all -Wl,-z,pack-relative-relocs; do
+    if [ "$TARGET" = "$HOST_TARGET" ] && works_with "$argument"; then build+=(-C "link-arg=$argument"); fi
+  done
 fi
 
 "${build[@]}"
