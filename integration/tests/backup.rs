@@ -171,6 +171,20 @@ fn a_cluster_comes_back_as_one_node_that_can_grow() {
 }
 
 #[test]
+fn a_node_without_its_quorum_is_not_backed_up_as_complete() {
+    let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Fixed).quick());
+    let (here, address) = (cluster.scratch().to_owned(), cluster.node(1).address());
+    cluster.routes().create_topic(TOPIC, 1, 3, &[]);
+    let backup = format!("backup alone --node 1 --dry-run --bootstrap-server {address}");
+    until("node 1 to be up to date", PATIENCE, || (attempt(&here, &backup).code == 0).then_some(()));
+    cluster.kill9(2);
+    cluster.kill9(3);
+    until("a refusal", PATIENCE, || {
+        attempt(&here, &backup).stderr.contains("does not confirm").then_some(())
+    });
+}
+
+#[test]
 fn an_interrupted_backup_releases_its_checkpoint_and_can_be_run_again() {
     let scratch = tempfile::tempdir().expect("a directory");
     let (here, mut broker) = (scratch.path(), Klamm::spawn(&[]));

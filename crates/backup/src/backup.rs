@@ -25,6 +25,15 @@ use klamm_metadata::recover::Recovery;
 /// Sends a request to a node, and waits for the response.
 pub(crate) type Ask<'a> = &'a (dyn Fn(NodeId, Request) -> Result<Bytes> + Sync);
 
+/// What a backup may lack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Terms {
+    Complete,
+    Incomplete,
+    /// Anything, as the nodes may be cut off from the cluster.
+    Outdated,
+}
+
 /// Checkpoint on a node, which is released when this is dropped.
 struct Held<'a> {
     node: NodeId,
@@ -96,7 +105,7 @@ pub(crate) fn dry_run(directory: &Path, nodes: &[NodeId], ask: Ask<'_>) -> Resul
 pub(crate) fn run(
     directory: &Path,
     nodes: &[NodeId],
-    allows_incomplete: bool,
+    terms: Terms,
     ask: Ask<'_>,
     pace: Pace<'_>,
 ) -> Result<String> {
@@ -118,12 +127,13 @@ pub(crate) fn run(
     let mut opened = BTreeMap::new();
     for node in &mut manifest.nodes {
         let recovery = verify(directory, &manifest.cluster_id, node, scratch.path(), pace)?;
+        node.is_outdated = terms == Terms::Outdated;
         node.metadata_end = (recovery.original_image().epoch, recovery.original_image().offset);
         opened.insert(node.id, recovery);
     }
     let gaps = gaps(&manifest, opened)?;
     let shown = directory.display();
-    if !gaps.is_empty() && !allows_incomplete {
+    if !gaps.is_empty() && terms == Terms::Complete {
         return failed(format!(
             "{gaps}The backup in {shown} stays unfinished. Run it again with all nodes, when replicas are in sync and none \
              is moving, or accept the loss with --allow-incomplete."
@@ -131,7 +141,11 @@ pub(crate) fn run(
     }
     pace.check()?;
     target.finish(&manifest)?;
-    let state = if gaps.is_empty() { "complete and verified" } else { "verified, but INCOMPLETE" };
+    let state = if gaps.is_empty() && terms != Terms::Outdated {
+        "complete and verified"
+    } else {
+        "verified, but INCOMPLETE"
+    };
     Ok(format!("{description}{gaps}The backup in {shown} is {state}."))
 }
 
@@ -177,6 +191,7 @@ fn download(held: &Held<'_>, backup: &Path, stage: &Stage<'_>) -> Result<Node> {
         id: *node,
         metadata_offset: *metadata_offset,
         metadata_end: (0, 0),
+        is_outdated: false,
         topic_defaults: topic_defaults.clone(),
         files: entries,
     })

@@ -11,11 +11,13 @@ use bytes::Bytes;
 use clap::{CommandFactory as _, Parser as _, value_parser};
 use tokio::runtime::Handle;
 
+use crate::backup::Terms;
 use crate::error::{BackupError, Result};
 use crate::pace::Pace;
 use crate::wire::{Request, TAG};
 use crate::{backup, bucket, restore};
 use klamm_base::clock::Clock;
+use klamm_base::error::ErrorCode;
 use klamm_base::platform::Interrupts;
 use klamm_base::process::descriptors;
 use klamm_base::types::NodeId;
@@ -24,12 +26,15 @@ use klamm_client::failure::{Failure, check};
 use klamm_metadata::recover::ShortList;
 use klamm_protocol::messages::DescribeClusterRequest;
 use klamm_remote::bucket::{Bucket, Location, process_variables};
+use klamm_tools::metadata_quorum::quorum;
 use klamm_tools::{Connect, execute_with, exit_by, size};
 
 const BACKUP: &str = "backup";
 const RESTORE: &str = "restore";
 /// Time that an interrupted command gets to release its checkpoints.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time in which a copied node has to reach the quorum's high watermark.
+const CURRENT_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
 /// Options of both commands.
@@ -176,12 +181,18 @@ impl Backup {
         if is_partial && !allow_incomplete {
             check_replicas(&cluster, &nodes).await?;
         }
+        let terms = match check_current(&cluster, &nodes).await {
+            Ok(()) if allow_incomplete => Terms::Incomplete,
+            Ok(()) => Terms::Complete,
+            Err(_) if allow_incomplete => Terms::Outdated,
+            Err(failure) => return Err(failure),
+        };
         let work = move |pace: Pace<'_>| {
             let ask = |node, request| Ok(runtime.block_on(ask(&cluster, node, request))?);
             if is_dry_run {
                 return Ok(backup::dry_run(&directory, &nodes, &ask)? + "Dry run: nothing was changed.");
             }
-            backup::run(&directory, &nodes, allow_incomplete, &ask, pace)
+            backup::run(&directory, &nodes, terms, &ask, pace)
         };
         copying.supervise(work).await
     }
@@ -211,6 +222,34 @@ async fn brokers(cluster: &Cluster, mut wanted: Vec<NodeId>) -> std::result::Res
             klamm_tools::join(&live, ",")
         ))),
     }
+}
+
+/// Waits until one of the nodes has all metadata that is committed now. One that is cut off believes that it is in sync.
+async fn check_current(cluster: &Cluster, nodes: &[NodeId]) -> std::result::Result<(), Failure> {
+    let waiting = async {
+        let mut committed = None;
+        loop {
+            let (state, _) = quorum(cluster).await?;
+            committed = committed.or((state.high_watermark >= 0).then_some(state.high_watermark));
+            let replicas = state.current_voters.iter().chain(&state.observers);
+            let ends = replicas.filter(|one| nodes.contains(&one.replica_id.0)).map(|one| one.log_end_offset);
+            if committed.is_some() && ends.max() >= committed {
+                return Ok::<_, Failure>(());
+            }
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        }
+    };
+    let cause = match tokio::time::timeout(CURRENT_TIMEOUT, waiting).await {
+        Ok(Ok(())) => return Ok(()),
+        // A user without this permission may not make a backup either, and gets a better error from the broker.
+        Ok(Err(failure)) if failure.code() == Some(ErrorCode::ClusterAuthorizationFailed) => return Ok(()),
+        Ok(Err(failure)) => failure.to_string().trim_end_matches('.').to_owned(),
+        Err(_) => "they are cut off from it, or it has no leader".to_owned(),
+    };
+    Err(Failure::Failed(format!(
+        "the metadata quorum does not confirm that the brokers are up to date: {cause}.\nCheck klamm metadata-quorum \
+         describe --replication, or accept that records and topics may be missing with --allow-incomplete."
+    )))
 }
 
 /// Refuses before the download if a partition that the user can see has no replica on these nodes.

@@ -22,6 +22,8 @@ pub(crate) struct View<'a> {
     pub logs: &'a LogManager,
     /// Partitions that its metadata log has, but whose logs the node may not have created yet.
     pub unapplied: BTreeSet<PartitionKey>,
+    /// See [`Node::is_outdated`].
+    pub is_outdated: bool,
 }
 
 impl<'a> View<'a> {
@@ -29,7 +31,12 @@ impl<'a> View<'a> {
     pub fn all(nodes: &[&Node], opened: &'a [Recovery]) -> Result<Vec<Self>, StorageError> {
         let view = |(node, opened): (&&Node, &'a Recovery)| {
             let (image, logs) = (opened.original_image(), opened.logs());
-            Ok(Self { image, logs, unapplied: created_after(logs, node.metadata_offset)? })
+            Ok(Self {
+                image,
+                logs,
+                unapplied: created_after(logs, node.metadata_offset)?,
+                is_outdated: node.is_outdated,
+            })
         };
         nodes.iter().zip(opened).map(view).collect()
     }
@@ -79,7 +86,8 @@ pub(crate) fn describe(newest: &Image, chosen: &Logs, views: &[View<'_>]) -> Vec
             let is_in_sync = |view: &View<'_>| {
                 let lists =
                     |one: &PartitionImage| one.isr.contains(&view.node()) || one.elr.contains(&view.node());
-                lists(partition)
+                !view.is_outdated
+                    && lists(partition)
                     && view.partition(topic, number).is_some_and(lists)
                     && view.logs.get(topic.id, number).is_some()
             };

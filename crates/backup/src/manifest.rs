@@ -39,6 +39,9 @@ pub(crate) struct Node {
     /// Epoch and offset of the last metadata record in the checkpoint, which may be much later. Verification finds them.
     #[serde(default)]
     pub metadata_end: (LeaderEpoch, Offset),
+    /// True if the quorum did not confirm that any copied node had its metadata. The node may then have left any ISR.
+    #[serde(default)]
+    pub is_outdated: bool,
     /// The node's defaults for topics, as broker keys.
     #[serde(default)]
     pub topic_defaults: BTreeMap<String, String>,

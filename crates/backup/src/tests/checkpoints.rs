@@ -82,7 +82,7 @@ fn a_checkpoint_outlasts_the_deletion_of_its_records() {
         }
         answer
     };
-    backup::run(&running.path("backup"), &[1], false, &ask, FREELY).unwrap();
+    backup::run(&running.path("backup"), &[1], backup::Terms::Complete, &ask, FREELY).unwrap();
     running.restore(FREELY).unwrap();
     assert_eq!(running.restored_values(), [&[1; 10_000][..], b"small"]);
 }
@@ -119,7 +119,10 @@ fn a_node_cannot_write_outside_the_backup() {
             let listing = Listing { files: vec![(path.to_owned(), 1)], ..begin(&running) };
             Ok(serde_json::to_vec(&listing).unwrap().into())
         };
-        assert_fails(backup::run(&running.path("backup"), &[1], false, &ask, FREELY), "unknown file");
+        assert_fails(
+            backup::run(&running.path("backup"), &[1], backup::Terms::Complete, &ask, FREELY),
+            "unknown file",
+        );
     }
     assert!(!running.path("backup").exists() && running.checkpoint_count() == 0);
 }

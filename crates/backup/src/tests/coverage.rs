@@ -49,6 +49,7 @@ fn a_copy_is_in_sync_if_its_own_and_the_newest_metadata_say_so() {
             image,
             logs,
             unapplied: BTreeSet::new(),
+            is_outdated: false,
         });
         let chosen = merge::choose(newest, views.iter().map(|view| view.logs));
         coverage::gaps(&coverage::describe(newest, &chosen, &views))
@@ -68,10 +69,25 @@ fn an_incomplete_backup_is_kept_only_on_request() {
     running.node.logs.delete_topic(running.log.topic_id()).unwrap();
     assert_fails(running.backup(FREELY), "are missing: orders-0.");
     assert_fails(running.restore(FREELY), "is unfinished");
-    let kept =
-        backup::run(&running.path("backup"), &[1], true, &|_, request| running.ask(request), FREELY).unwrap();
+    let kept = backup::run(
+        &running.path("backup"),
+        &[1],
+        backup::Terms::Incomplete,
+        &|_, request| running.ask(request),
+        FREELY,
+    )
+    .unwrap();
     assert!(kept.contains("are missing: orders-0.") && kept.ends_with("INCOMPLETE."), "{kept}");
     assert_eq!(running.restore(FREELY).unwrap().partitions[0].offsets, None);
+}
+
+#[test]
+fn no_partition_of_a_node_that_may_be_cut_off_is_complete() {
+    let running = Running::new();
+    let ask = |_, request| running.ask(request);
+    let kept = backup::run(&running.path("backup"), &[1], backup::Terms::Outdated, &ask, FREELY).unwrap();
+    assert!(kept.ends_with("INCOMPLETE."), "{kept}");
+    assert!(running.restore(FREELY).unwrap().partitions[0].is_behind);
 }
 
 #[test]
@@ -82,7 +98,13 @@ fn a_partition_is_empty_and_not_missing_until_its_node_applies_its_creation() {
     let after = running.node.metadata.image().offset;
     running.node.logs.delete_topic(late).unwrap();
     let backup = |name, applied| {
-        backup::run(&running.path(name), &[1], false, &|_, request| running.ask_at(applied, request), FREELY)
+        backup::run(
+            &running.path(name),
+            &[1],
+            backup::Terms::Complete,
+            &|_, request| running.ask_at(applied, request),
+            FREELY,
+        )
     };
     assert_fails(backup("applied", after), "are missing: late-0, late-1.");
     assert!(backup("backup", before).unwrap().ends_with("complete and verified."));
@@ -104,7 +126,7 @@ fn the_newest_node_is_the_one_whose_checkpoint_has_the_latest_metadata() {
     let running = Running::new();
     let image = running.node.metadata.image();
     let ask = |_, request| running.ask_at(0, request);
-    backup::run(&running.path("backup"), &[1], false, &ask, FREELY).unwrap();
+    backup::run(&running.path("backup"), &[1], backup::Terms::Complete, &ask, FREELY).unwrap();
     let mut manifest = Manifest::read(&running.path("backup")).unwrap();
     let slow = manifest.nodes[0].clone();
     assert_eq!(slow.metadata_end, (image.epoch, image.offset));

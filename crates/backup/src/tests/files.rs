@@ -78,7 +78,10 @@ fn a_lack_of_space_is_found_before_the_download() {
         Ok(serde_json::to_vec(&Listing { files, ..serde_json::from_slice(&answer).unwrap() }).unwrap().into())
     };
     assert_fails(backup::dry_run(&running.path("backup"), &[1], &ask), "free some space");
-    assert_fails(backup::run(&running.path("backup"), &[1], false, &ask, FREELY), "free some space");
+    assert_fails(
+        backup::run(&running.path("backup"), &[1], backup::Terms::Complete, &ask, FREELY),
+        "free some space",
+    );
     assert!(!running.path("backup").exists());
     let scratch = |name, file| room::scratch(&running.path(name), [(file, u64::MAX)].into_iter());
     scratch("", "store/1.blob").unwrap();

@@ -81,7 +81,13 @@ impl Running {
     }
 
     fn backup(&self, pace: Pace<'_>) -> Result<String> {
-        backup::run(&self.path("backup"), &[1], false, &|_, request| self.ask(request), pace)
+        backup::run(
+            &self.path("backup"),
+            &[1],
+            backup::Terms::Complete,
+            &|_, request| self.ask(request),
+            pace,
+        )
     }
 
     fn restore(&self, pace: Pace<'_>) -> Result<Outcome> {
