@@ -15,7 +15,7 @@ use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::offsets::{EARLIEST, LATEST, list_offsets_with};
 use klamm_protocol::batch::RecordView;
-use klamm_tools::seed::read::{Extent, Scan, check_topic, topic_id};
+use klamm_tools::seed::read::{Extent, Scan, check_topic, identify};
 
 /// Time that a partition gets to elect a leader.
 const ELECTION: Duration = Duration::from_secs(3);
@@ -39,9 +39,9 @@ pub(crate) struct Snapshot {
 impl Snapshot {
     pub async fn take(cluster: &Cluster, topic: &str, range: &Range) -> Result<Self, Error> {
         // The id comes first, but the partitions have the better error.
-        let topic_id = topic_id(cluster, topic).await;
+        let identity = identify(cluster, topic).await;
         let all = partitions(cluster, topic).await?;
-        let topic_id = topic_id.map_err(|failure| unreadable(topic, &failure))?;
+        let (topic_id, epochs) = identity.map_err(|failure| unreadable(topic, &failure))?;
         if let Some(missing) = range.partitions.iter().find(|partition| !all.contains(partition)) {
             let last = all.last().unwrap_or(&0);
             return Err(Error::Failed(format!(
@@ -61,7 +61,8 @@ impl Snapshot {
         let extents = extents.map(|(((partition, start), stable), end)| {
             // -1 if no record is new enough.
             let start = if start < 0 { end } else { start };
-            Extent { partition, topic_id, start, stable: stable.min(end), end }
+            let leader_epoch = epochs.get(&partition.partition).copied();
+            Extent { partition, topic_id, leader_epoch, start, stable: stable.min(end), end }
         });
         Ok(Self { extents: extents.collect(), partition_count: all.len() })
     }

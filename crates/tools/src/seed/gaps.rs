@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::read::Extent;
 use klamm_base::error::ErrorCode;
-use klamm_base::types::Offset;
+use klamm_base::types::{LeaderEpoch, Offset};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
@@ -18,10 +18,12 @@ use klamm_protocol::batch::BatchView;
 
 const FETCH_BYTES: i32 = 1 << 20;
 
-/// False if the log has each offset from `from` to the extent's last stable one. It then also had them when they were read.
+/// False if the log has each offset from `from` to the extent's last stable one. It then also had them when they were read,
+/// unless the leader has changed: each replica compacts on its own.
 pub(super) async fn has_gap(cluster: &Cluster, extent: &Extent, mut from: Offset) -> Result<bool, Failure> {
+    let Some(leader_epoch) = extent.leader_epoch else { return Ok(true) };
     while from < extent.stable {
-        let batches = match cluster.retry(|| fetch(cluster, extent, from)).await {
+        let batches = match cluster.retry(|| fetch(cluster, extent, leader_epoch, from)).await {
             Err(failure) if failure.code() == Some(ErrorCode::OffsetOutOfRange) => return Ok(true),
             fetched => fetched?,
         };
@@ -31,10 +33,17 @@ pub(super) async fn has_gap(cluster: &Cluster, extent: &Extent, mut from: Offset
     Ok(false)
 }
 
-/// Batches from this offset on. They are empty if a quota holds them back for `default.api.timeout.ms`.
-async fn fetch(cluster: &Cluster, extent: &Extent, from: Offset) -> Result<Bytes, Failure> {
+/// Batches from this offset on. They are empty after this leader epoch, or if a quota holds them back for
+/// `default.api.timeout.ms`.
+async fn fetch(
+    cluster: &Cluster,
+    extent: &Extent,
+    leader_epoch: LeaderEpoch,
+    from: Offset,
+) -> Result<Bytes, Failure> {
     let partition = FetchPartition::default()
         .with_partition(extent.partition.partition)
+        .with_current_leader_epoch(leader_epoch)
         .with_fetch_offset(from)
         .with_partition_max_bytes(FETCH_BYTES);
     let topic = FetchTopic::default()
@@ -54,6 +63,9 @@ async fn fetch(cluster: &Cluster, extent: &Extent, from: Offset) -> Result<Bytes
         let throttle = Duration::from_millis(response.throttle_time_ms.try_into().unwrap_or(0));
         let data =
             response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
+        if data.error_code == ErrorCode::FencedLeaderEpoch.code() {
+            return Ok(Bytes::new());
+        }
         check(data.error_code, None)?;
         let batches = data.records.unwrap_or_default();
         if !batches.is_empty() || throttle.is_zero() || Instant::now() + throttle > deadline {

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::gaps::has_gap;
 use crate::resources::{self, Kind};
 use klamm_base::error::ErrorCode;
-use klamm_base::types::{Offset, TimestampMs, TopicPartition};
+use klamm_base::types::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use klamm_client::cluster::Cluster;
 use klamm_client::consumer::{Consumer, ConsumerConfig, StartAt};
 use klamm_client::failure::{Failure, check};
@@ -31,6 +31,8 @@ pub struct Extent {
     pub partition: TopicPartition,
     /// From before the offsets were looked up.
     pub topic_id: Uuid,
+    /// From the same time; `None` if the broker has not named it.
+    pub leader_epoch: Option<LeaderEpoch>,
     pub start: Offset,
     /// Last stable offset. It is below `end` while a transaction is open.
     pub stable: Offset,
@@ -50,12 +52,14 @@ fn has_transactions(topic: &str) -> bool {
     topic != klamm_registry::TOPIC
 }
 
-/// Current id of a topic. It is nil for all topics before Kafka 2.8.
-pub async fn topic_id(cluster: &Cluster, topic: &str) -> Result<Uuid, Failure> {
+/// Current id of a topic, and the leader epochs of its partitions. The id is nil for all topics before Kafka 2.8.
+pub async fn identify(cluster: &Cluster, topic: &str) -> Result<(Uuid, BTreeMap<i32, LeaderEpoch>), Failure> {
     let id = cluster.retry(|| async {
         let found =
             cluster.topics(Some(vec![topic.to_owned()])).await?.into_iter().next().unwrap_or_default();
-        check(found.error_code, None).map(|()| found.topic_id)
+        let known = found.partitions.iter().filter(|one| one.leader_epoch >= 0);
+        let epochs = known.map(|one| (one.partition_index, one.leader_epoch));
+        check(found.error_code, None).map(|()| (found.topic_id, epochs.collect()))
     });
     id.await
 }
@@ -63,8 +67,8 @@ pub async fn topic_id(cluster: &Cluster, topic: &str) -> Result<Uuid, Failure> {
 /// Fails unless the topic still has this id. Offsets and records are requested by name, so they may otherwise be
 /// those of its successor.
 pub async fn check_topic(cluster: &Cluster, topic: &str, id: Uuid) -> Result<(), Failure> {
-    let change = match topic_id(cluster, topic).await {
-        Ok(current) if current == id => return Ok(()),
+    let change = match identify(cluster, topic).await {
+        Ok((current, _)) if current == id => return Ok(()),
         Ok(_) => "deleted and created again",
         Err(failure) if failure.code() == Some(ErrorCode::UnknownTopicOrPartition) => "deleted",
         Err(failure) => return Err(failure),
@@ -74,13 +78,14 @@ pub async fn check_topic(cluster: &Cluster, topic: &str, id: Uuid) -> Result<(),
 
 /// Offsets of all partitions of a topic, in their order.
 pub async fn extents(cluster: &Cluster, topic: &str) -> Result<Vec<Extent>, Failure> {
-    let topic_id = topic_id(cluster, topic).await?;
+    let (topic_id, epochs) = identify(cluster, topic).await?;
     let ends = cluster.retry(|| ends(cluster, vec![topic.to_owned()])).await?;
     let wanted: Vec<_> = ends.keys().map(|partition| (partition.clone(), LATEST)).collect();
     let mut stable = list_offsets_with(cluster, wanted, has_transactions(topic)).await?;
     let extent = |(partition, (start, end)): (TopicPartition, (Offset, Offset))| {
         let stable = stable.remove(&partition).ok_or_else(missing)??.offset.min(end);
-        Ok(Extent { partition, topic_id, start, stable, end })
+        let leader_epoch = epochs.get(&partition.partition).copied();
+        Ok(Extent { partition, topic_id, leader_epoch, start, stable, end })
     };
     ends.into_iter().map(extent).collect()
 }
