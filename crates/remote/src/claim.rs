@@ -61,6 +61,14 @@ impl Tier {
         if self.recorded().await?.is_some() { self.claim().await } else { Ok(()) }
     }
 
+    /// Checks the location before missing objects are reported. In a wrong one, the advice for them would destroy records.
+    pub async fn check_before_advice(&self) -> Result<(), RemoteError> {
+        match self.recorded().await? {
+            Some(_) => self.check_location().await,
+            None => self.claim().await,
+        }
+    }
+
     fn record_key(&self) -> Result<TopicIdPartition, RemoteError> {
         let key =
             self.journal.id().map(|topic_id| TopicIdPartition { topic_id, partition: RECORD_PARTITION });
@@ -131,9 +139,9 @@ impl Tier {
         }
         let (url, broker) = (self.bucket.url(), recorded.broker);
         Err(RemoteError::new(format!(
-            "{url} is not this cluster's tiered storage, which broker {broker} has created at {first_url:?}. All brokers \
-             need the same --remote, and a directory must be shared and mounted. To change it, move all objects. If they \
-             are lost, create {url}{LOCATION} with the text {id:?}"
+            "{url} is not this cluster's tiered storage: {LOCATION} is missing there, or differs. Broker {broker} first \
+             used {first_url:?}. Give all brokers the --remote that has the objects now; a directory must be shared and \
+             mounted. Only if all objects are lost, create {url}{LOCATION} with the text {id:?}"
         )))
     }
 

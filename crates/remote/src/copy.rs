@@ -106,14 +106,17 @@ impl SegmentCopy<'_> {
         let previous = view.chain(self.start - 1, epochs, offsets.high_watermark).next();
         match previous.filter(|previous| previous.end == self.start) {
             Some(previous) if self.start > offsets.log_start => {
-                let entries = self.tier.parse_indexes(previous, |files| files.producers()).await;
-                let entries = entries.map_err(|error| {
-                    RemoteError::new(format!(
-                        "{error}. The copy needs the producer state in that segment's index files. Put them back, or give \
-                         up all records before offset {} with klamm delete-records",
-                        self.start
-                    ))
-                })?;
+                let entries = match self.tier.parse_indexes(previous, |files| files.producers()).await {
+                    Err(error) if error.is_not_found || error.is_damage => {
+                        self.tier.check_before_advice().await?;
+                        return Err(RemoteError::new(format!(
+                            "{error}. The copy needs the producer state in that segment's index files. Put them back, or \
+                             give up all records before offset {} with klamm delete-records",
+                            self.start
+                        )));
+                    }
+                    entries => entries?,
+                };
                 // Relative to the segment, which may be copied long after it was written.
                 Ok(Producers::new(
                     entries,

@@ -10,11 +10,17 @@ pub struct RemoteError {
     message: String,
     /// True if the object store has no such object.
     pub is_not_found: bool,
+    /// True if an object's content is invalid.
+    pub(crate) is_damage: bool,
 }
 
 impl RemoteError {
     pub fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), is_not_found: false }
+        Self { message: message.into(), is_not_found: false, is_damage: false }
+    }
+
+    pub(crate) fn into_damage(self) -> Self {
+        Self { is_damage: true, ..self }
     }
 
     /// Turns an object that does not exist into `None`.
@@ -32,7 +38,7 @@ impl RemoteError {
 impl From<object_store::Error> for RemoteError {
     fn from(error: object_store::Error) -> Self {
         let is_not_found = matches!(error, object_store::Error::NotFound { .. });
-        Self { message: without_body(&error.to_string()), is_not_found }
+        Self { message: without_body(&error.to_string()), is_not_found, is_damage: false }
     }
 }
 

@@ -131,8 +131,7 @@ impl Round<'_> {
             one.end <= state.offsets.log_start || one.matches(&state.epochs, state.offsets.high_watermark)
         });
         if found.is_empty() {
-            // In a wrong location, the advice below would destroy records.
-            tier.claim().await?;
+            tier.check_before_advice().await?;
             let (start, end) = plan.missing.as_ref().map_or((0, 0), |missing| (missing.start, missing.end));
             return Err(RemoteError::new(format!(
                 "the records from offset {start} to {} are neither on this broker nor in {}. Restore their objects, or \
@@ -174,6 +173,8 @@ async fn delete(
         }
         deleted.push(change(segment, State::Deleted));
     }
+    // In a wrong location, every deletion succeeds.
+    tier.check_location().await?;
     let view = tier.journal.publish(partition, deleted).await?;
     result.map(|()| view)
 }

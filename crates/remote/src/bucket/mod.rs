@@ -163,7 +163,7 @@ impl Bucket {
     }
 
     pub(crate) fn damaged(&self, name: &str, problem: impl std::fmt::Display) -> RemoteError {
-        RemoteError::new(format!("cannot read {}{name}: {problem}", self.url))
+        RemoteError::new(format!("cannot read {}{name}: {problem}", self.url)).into_damage()
     }
 
     /// Reads a whole object.

@@ -79,8 +79,7 @@ impl RemoteStorage {
         if let Err(error) = &window {
             // Retention may have deleted the segment meanwhile.
             if log.is_remote(download.offset) && tier.metrics.should_log("read", began_ms) {
-                // In a wrong location, that advice would destroy records.
-                let cause = if error.is_not_found { tier.claim().await.err() } else { None };
+                let cause = if error.is_not_found { tier.check_before_advice().await.err() } else { None };
                 let fix = if error.is_not_found && cause.is_none() {
                     ": put the object back, or skip it with klamm delete-records"
                 } else {

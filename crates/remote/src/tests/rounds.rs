@@ -263,6 +263,32 @@ async fn a_wrong_location_is_reported_without_work_and_instead_of_missing_record
 }
 
 #[tokio::test]
+async fn a_failed_request_never_advises_to_delete_records() {
+    let broker = Broker::new();
+    for passing in 0.. {
+        let mut world = broker.partition();
+        tiered(&mut world, 1).await;
+        tiered_later(&mut world).await;
+        world.faults.inject(Fault::Refused, passing);
+        let error = world.round().await.unwrap().err().map(|error| error.to_string()).unwrap_or_default();
+        assert!(!error.contains("delete-records"), "{error}");
+        if !world.faults.heal() {
+            break;
+        }
+    }
+}
+
+#[tokio::test]
+async fn segments_do_not_count_as_deleted_in_a_directory_that_was_unmounted_after_the_claim() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    tiered(&mut world, 1).await;
+    world.tier.bucket.delete(LOCATION).await.unwrap();
+    assert!(purge(&world.tier, key_of(&world.log), &world.view()).await.is_err());
+    assert!(!world.view().is_empty());
+}
+
+#[tokio::test]
 async fn a_lost_location_is_replaced_as_the_error_says() {
     let broker = Broker::new();
     let (first, mut second) = (broker.partition(), broker.partition());
