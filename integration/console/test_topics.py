@@ -8,6 +8,7 @@ from contextlib import ExitStack
 import pytest
 from browser import cells, download, expect_done, fill, press, rows, watch_stream
 from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from nodes import TIMEOUT, send, started, until
 from playwright.sync_api import expect
 from scenes import COUNT_BY_COUNTRY, COUNTRIES, ORDERS, avro_payment, order
@@ -145,6 +146,13 @@ def test_a_tail_starts_however_late_its_scripts_arrive_and_catches_up_after_a_pa
     expect(rows(page, "Records")).to_have_count(1)
     page.get_by_role("button", name="Resume updates").click()
     expect(rows(page, "Records")).to_contain_text(["second", "first"])
+
+    page.get_by_role("button", name="Pause updates").click()
+    admin = AdminClient(single.client_config())
+    admin.delete_topics(["letters"])["letters"].result()
+    until(lambda: page.evaluate("events.some(data => data.includes('no topic'))"))
+    page.get_by_role("button", name="Resume updates").click()
+    expect(page.locator("#results")).to_contain_text("There is no topic")
 
 
 def test_a_list_updates_itself(page, node):

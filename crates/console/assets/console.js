@@ -11,8 +11,8 @@ const find = (selector) => document.querySelector(selector)
 const padded = (value, digits = 2) => String(value).padStart(digits, '0')
 
 let isPaused = false
-/** @type {{ reader: ReadableStreamDefaultReader | null } | null} Connection of a tail whose update was dropped in a pause. */
-let outdated = null
+/** Releases the message of a tail that waits for the end of a pause. */
+let resume = () => {}
 
 /** Shows times in the browser's time zone. */
 function localizeTimes() {
@@ -54,9 +54,7 @@ document.addEventListener('click', (event) => {
   } else if (target.matches('#pause')) {
     isPaused = !isPaused
     target.textContent = isPaused ? 'Resume updates' : 'Pause updates'
-    // A tail sends only when it has news. Ending its response makes it reconnect and send the current records.
-    void outdated?.reader?.cancel()
-    outdated = null
+    resume()
   } else if (target.matches('[data-stop]')) {
     // The stream ends with its element.
     find('#stream')?.remove()
@@ -81,9 +79,14 @@ document.addEventListener('htmx:config:request', (event) => {
   if (isPoll && (isPaused || document.hidden || getSelection()?.isCollapsed === false)) event.preventDefault()
 })
 document.addEventListener('htmx:sse:before:message', (event) => {
-  const isHeld = isPaused && find('#stream[data-tail]') !== null
-  if (isHeld) outdated = /** @type {CustomEvent} */ (event).detail.connection
-  if (isHeld || !find('#stream')) event.preventDefault()
+  if (!find('#stream')) event.preventDefault()
+  if (!isPaused || !find('#stream[data-tail]')) return
+  // A tail sends its records and its errors only once, so none may be dropped.
+  const { detail } = /** @type {CustomEvent} */ (event)
+  const resumed = new Promise((resolve) => {
+    resume = () => resolve((detail.cancelled = !find('#stream')))
+  })
+  detail.waitUntil(resumed)
 })
 for (const name of ['htmx:error', 'htmx:response:error', 'htmx:sse:error']) {
   document.addEventListener(name, () => setOffline(true))
