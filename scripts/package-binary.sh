@@ -42,10 +42,10 @@ if [ "$(uname -s)" = Linux ]; then
   build+=(-C "link-arg=-Wl,-z,muldefs")
   # GNU ld searches each archive once, and rustc lists libstdc++ after the libraries that it needs.
   build+=(-C "link-arg=-Wl,-Bstatic,--start-group,-lstdc++,-lm,-lgcc,-lgcc_eh,-lc,--end-group")
-  # For a smaller binary: identical code folding needs LLD, and packed relocations need glibc 2.36.
-  for argument in -Wl,--icf=all -Wl,-z,pack-relative-relocs; do
-    if [ "$TARGET" = "$HOST_TARGET" ] && works_with "$argument"; then build+=(-C "link-arg=$argument"); fi
-  done
+  # Packed relocations make the binary smaller, and need glibc 2.36. Identical code folding is not safe: C and C++ libraries may
+  # compare function pointers.
+  packed=-Wl,-z,pack-relative-relocs
+  if [ "$TARGET" = "$HOST_TARGET" ] && works_with "$packed"; then build+=(-C "link-arg=$packed"); fi
 fi
 
 "${build[@]}"
