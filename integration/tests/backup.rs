@@ -182,6 +182,8 @@ fn a_node_without_its_quorum_is_not_backed_up_as_complete() {
     until("a refusal", PATIENCE, || {
         attempt(&here, &backup).stderr.contains("does not confirm").then_some(())
     });
+    run(&here, &format!("backup alone --node 1 --allow-incomplete --bootstrap-server {address}"))
+        .contains("INCOMPLETE");
 }
 
 #[test]

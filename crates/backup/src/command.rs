@@ -181,7 +181,8 @@ impl Backup {
         if is_partial && !allow_incomplete {
             check_replicas(&cluster, &nodes).await?;
         }
-        let terms = match check_current(&cluster, &nodes).await {
+        // A request that it abandons would delay the later ones on the same connection.
+        let terms = match check_current(&cluster.with_own_connections(), &nodes).await {
             Ok(()) if allow_incomplete => Terms::Incomplete,
             Ok(()) => Terms::Complete,
             Err(_) if allow_incomplete => Terms::Outdated,
