@@ -280,7 +280,9 @@ impl Scan {
             return Ok(None);
         }
         self.extensions += 1;
-        Ok(Some(Extent { start: extent.stable, stable, end: extent.end.max(stable), ..extent.clone() }))
+        let leader_epoch = identify(cluster, topic).await?.1.remove(&extent.partition.partition);
+        let end = extent.end.max(stable);
+        Ok(Some(Extent { leader_epoch, start: extent.stable, stable, end, ..extent.clone() }))
     }
 }
 
