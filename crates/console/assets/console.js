@@ -11,8 +11,8 @@ const find = (selector) => document.querySelector(selector)
 const padded = (value, digits = 2) => String(value).padStart(digits, '0')
 
 let isPaused = false
-/** Releases the message of a tail that waits for the end of a pause. */
-let resume = () => {}
+/** Last message of a tail during a pause. Each replaces the one before, and none is sent again. */
+let held = ''
 
 /** Shows times in the browser's time zone. */
 function localizeTimes() {
@@ -54,7 +54,10 @@ document.addEventListener('click', (event) => {
   } else if (target.matches('#pause')) {
     isPaused = !isPaused
     target.textContent = isPaused ? 'Resume updates' : 'Pause updates'
-    resume()
+    const sourceElement = find('#stream')
+    const { htmx } = /** @type {{ htmx?: { swap(context: object): Promise<void> } }} */ (globalThis)
+    if (held && sourceElement) void htmx?.swap({ text: held, sourceElement, target: find('#results'), swap: 'innerMorph' })
+    held = ''
   } else if (target.matches('[data-stop]')) {
     // The stream ends with its element.
     find('#stream')?.remove()
@@ -79,14 +82,9 @@ document.addEventListener('htmx:config:request', (event) => {
   if (isPoll && (isPaused || document.hidden || getSelection()?.isCollapsed === false)) event.preventDefault()
 })
 document.addEventListener('htmx:sse:before:message', (event) => {
-  if (!find('#stream')) event.preventDefault()
-  if (!isPaused || !find('#stream[data-tail]')) return
-  // A tail sends its records and its errors only once, so none may be dropped.
-  const { detail } = /** @type {CustomEvent} */ (event)
-  const resumed = new Promise((resolve) => {
-    resume = () => resolve((detail.cancelled = !find('#stream')))
-  })
-  detail.waitUntil(resumed)
+  const isHeld = isPaused && find('#stream[data-tail]') !== null
+  if (isHeld) held = /** @type {CustomEvent} */ (event).detail.message.data || held
+  if (isHeld || !find('#stream')) event.preventDefault()
 })
 for (const name of ['htmx:error', 'htmx:response:error', 'htmx:sse:error']) {
   document.addEventListener(name, () => setOffline(true))
