@@ -66,7 +66,8 @@ impl Plan {
                 let values = image.config(&ConfigResource::topic(replica.name.0.as_str()))?;
                 values.get(name).filter(|_| partition.is_some())
             };
-            if partition.is_some() && image.is_tiered(&replica.name.0) {
+            if setting("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+            {
                 return Err(tiered(&replica.name.0));
             }
             let files = replica.files.clone().with_swaps_applied()?;
