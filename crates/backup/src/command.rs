@@ -242,9 +242,14 @@ async fn check_current(cluster: &Cluster, nodes: &[NodeId]) -> std::result::Resu
     };
     let cause = match tokio::time::timeout(CURRENT_TIMEOUT, waiting).await {
         Ok(Ok(())) => return Ok(()),
-        // A user without this permission may not make a backup either, and gets a better error from the broker.
-        Ok(Err(failure)) if failure.code() == Some(ErrorCode::ClusterAuthorizationFailed) => return Ok(()),
-        Ok(Err(failure)) => failure.to_string().trim_end_matches('.').to_owned(),
+        Ok(Err(failure)) => {
+            let is_denied = failure.code() == Some(ErrorCode::ClusterAuthorizationFailed);
+            if let Some(node) = nodes.first().filter(|_| is_denied) {
+                // The broker refuses this too, unless its ACLs are outdated, and names the missing permission.
+                ask(cluster, *node, Request::Begin).await?;
+            }
+            failure.to_string().trim_end_matches('.').to_owned()
+        }
         Err(_) => "they are cut off from it, or it has no leader".to_owned(),
     };
     Err(Failure::Failed(format!(
