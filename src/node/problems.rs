@@ -6,7 +6,7 @@ use super::BrokerHandles;
 use klamm_activity::Problem;
 use klamm_activity::text::{self, sentence};
 use klamm_base::platform;
-use klamm_log::{Partition, REMOTE_METADATA_TOPIC};
+use klamm_log::Partition;
 use klamm_security::tls::Validity;
 
 /// A disk is nearly full with less than a tenth of it free, and less than this.
@@ -115,15 +115,9 @@ fn of_security(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
     }
 }
 
-/// Counts the partitions that need tiered storage. The leaders of its metadata topic write the snapshot and clean up.
+/// Counts the partitions that need tiered storage.
 pub(crate) fn tiered_partitions(broker: &BrokerHandles) -> usize {
-    let image = broker.metadata.image();
-    let is_in_use = image.topics.get(REMOTE_METADATA_TOPIC).is_some()
-        && image.topics.iter().any(|topic| image.is_tiered(&topic.name));
-    let needs_it = |log: &&Arc<Partition>| {
-        log.config().remote_storage_enable || (is_in_use && **log.topic() == *REMOTE_METADATA_TOPIC)
-    };
-    broker.logs.all().iter().filter(needs_it).count()
+    broker.logs.all().iter().filter(|log| log.config().remote_storage_enable).count()
 }
 
 fn of_tiered_storage(broker: &BrokerHandles) -> Option<Problem> {

@@ -270,7 +270,10 @@ impl Partition {
     }
 
     pub fn set_config(&self, config: &Arc<TopicConfig>) {
-        self.config.store(Arc::new((Arc::clone(config), LogConfig::from(&**config))));
+        let before = self.config.swap(Arc::new((Arc::clone(config), LogConfig::from(&**config))));
+        if before.0.remote_storage_enable && !config.remote_storage_enable {
+            self.on_tiering_disabled();
+        }
     }
 
     /// What the caller has to check in the records of clients before it appends them.

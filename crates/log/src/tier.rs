@@ -25,6 +25,9 @@ pub type RemoteReply<T> = Pin<Box<dyn Future<Output = Result<T, ApiError>> + Sen
 
 /// Tiered storage, as logs and their readers use it.
 pub trait RemoteLog: Send + Sync {
+    /// False while the broker replays metadata at its start, in which a topic may be disabled that is tiered again now.
+    fn is_running(&self) -> bool;
+
     /// True while this broker appends to [`REMOTE_METADATA_TOPIC`].
     fn is_publishing(&self) -> bool;
 
@@ -175,6 +178,20 @@ impl Partition {
         let mut inner = self.inner.lock();
         if self.can_change(&inner, generation) && before > inner.log_start && before <= inner.high_watermark {
             drop(self.move_log_start(&mut inner, before));
+        }
+    }
+
+    /// Gives up the records that exist only in tiered storage. May block on the disk.
+    pub fn drop_remote_records(&self) {
+        let (generation, local_start) = (self.generation(), self.local_start());
+        self.set_copied_end(None, generation);
+        self.expire_before(local_start, generation);
+    }
+
+    /// Like Kafka, the leader moves the log start at once, as the topic may be tiered again before the next round.
+    pub(crate) fn on_tiering_disabled(&self) {
+        if self.is_leader() && self.remote().is_ok_and(|remote| remote.is_running()) {
+            self.drop_remote_records();
         }
     }
 

@@ -2,32 +2,54 @@
 //!
 //! The location names its owner, so that no other cluster changes it. The journal names the id of the location, so that a
 //! broker with a mistyped one, or with a directory that is not shared or not mounted, moves no records there.
-
-use std::sync::Arc;
+//!
+//! A copy of the location has the same id. So each process also writes a marker there, and adds it to the journal. Only a
+//! location with the latest marker may be changed: after a move, the brokers cannot split between the two copies.
 
 use uuid::Uuid;
 
 use super::RemoteError;
-use super::bucket::Owner;
+use super::bucket::{OWNER, Owner};
 use super::journal::TOPIC;
 use super::segment::{Event, Segment, State};
 use super::snapshot;
 use super::tier::Tier;
-use klamm_base::types::{TopicIdPartition, kafka_id, random_kafka_id};
+use super::view::View;
+use klamm_base::types::{Offset, TopicIdPartition, kafka_id, random_kafka_id};
 
-/// Object that names the cluster to which the others belong.
-pub(crate) const OWNER: &str = "klamm/owner";
 /// Object with the random id of the location. It moves with a copy of the objects.
 pub(crate) const LOCATION: &str = "klamm/location";
+/// Directory of the markers. Old ones stay, as a restored backup looks for the one of its time.
+const MARKERS: &str = "klamm/markers";
 /// Time for which the result is not checked again.
 const CLAIM_MS: i64 = 5_000;
-/// The journal has the location as a segment of a partition that does not exist, which Apache Kafka skips. Its id is
-/// fixed, so the first event for it wins.
+/// The journal has the location, and then the markers, as segments of a partition that does not exist, which Apache Kafka
+/// skips. The id of each follows from its number, so the first event for it wins.
 const RECORD_PARTITION: i32 = i32::MAX;
-const RECORD_ID: Uuid = Uuid::from_u64_pair(0, 2);
 
-/// Last check: its time, the journal's id, and the result.
-pub(crate) type Claim = (i64, Uuid, Result<(), RemoteError>);
+fn record_id(number: Offset) -> Uuid {
+    Uuid::from_u64_pair(0, number.unsigned_abs() + 2)
+}
+
+/// Returns the id of the location or marker in a record, and the URL under which it was written.
+fn contents(record: &Segment) -> (String, String) {
+    let text = String::from_utf8_lossy(record.custom.as_deref().unwrap_or_default());
+    let (id, url) = text.split_once('\n').unwrap_or((&text, ""));
+    (id.to_owned(), url.to_owned())
+}
+
+fn new_id() -> String {
+    kafka_id(random_kafka_id(&mut rand::rng()))
+}
+
+/// What this process has established for a journal.
+#[derive(Debug, Default)]
+pub(crate) struct Claim {
+    journal_id: Uuid,
+    has_marked: bool,
+    /// Time and result of the last check.
+    checked: Option<(i64, Result<(), RemoteError>)>,
+}
 
 impl Tier {
     pub fn owner(&self, topic_id: Uuid) -> Owner {
@@ -42,31 +64,34 @@ impl Tier {
 
     /// Checks that this cluster may change the bucket. Partitions share one check, and its failure.
     pub async fn claim(&self) -> Result<(), RemoteError> {
-        let id = self.record_key()?.topic_id;
-        let mut last = self.last_claim.lock().await;
-        match &*last {
-            Some((at_ms, owner, result)) if *owner == id && self.clock().steady_ms() - at_ms < CLAIM_MS => {
-                result.clone()
-            }
+        let journal_id = self.record_key()?.topic_id;
+        let mut claim = self.last_claim.lock().await;
+        if claim.journal_id != journal_id {
+            *claim = Claim { journal_id, ..Claim::default() };
+        }
+        match &claim.checked {
+            Some((at_ms, result)) if self.clock().steady_ms() - at_ms < CLAIM_MS => result.clone(),
             Some(_) | None => {
-                let result = Box::pin(self.bind(id)).await;
-                *last = Some((self.clock().steady_ms(), id, result.clone()));
+                let result = Box::pin(self.bind(&mut claim)).await;
+                claim.checked = Some((self.clock().steady_ms(), result.clone()));
                 result
             }
         }
     }
 
+    /// True once a broker has chosen the cluster's location.
+    pub async fn has_location(&self) -> Result<bool, RemoteError> {
+        Ok(self.records().await?.get(record_id(0)).is_some())
+    }
+
     /// Like [`Self::claim`], but does not choose the cluster's location.
     pub async fn check_claim(&self) -> Result<(), RemoteError> {
-        if self.recorded().await?.is_some() { self.claim().await } else { Ok(()) }
+        if self.has_location().await? { self.claim().await } else { Ok(()) }
     }
 
     /// Checks the location before missing objects are reported. In a wrong one, the advice for them would destroy records.
     pub async fn check_before_advice(&self) -> Result<(), RemoteError> {
-        match self.recorded().await? {
-            Some(_) => self.check_location().await,
-            None => self.claim().await,
-        }
+        if self.has_location().await? { self.check_location().await } else { self.claim().await }
     }
 
     fn record_key(&self) -> Result<TopicIdPartition, RemoteError> {
@@ -75,15 +100,13 @@ impl Tier {
         key.ok_or_else(|| RemoteError::new(format!("topic {TOPIC} does not exist")))
     }
 
-    async fn recorded(&self) -> Result<Option<Arc<Segment>>, RemoteError> {
+    async fn records(&self) -> Result<View, RemoteError> {
         let view = self.view(self.record_key()?).await;
-        let view =
-            view.map_err(|error| RemoteError::new(format!("the cluster's location is unknown: {error}")))?;
-        Ok(view.get(RECORD_ID).cloned())
+        view.map_err(|error| RemoteError::new(format!("the cluster's location is unknown: {error}")))
     }
 
-    async fn bind(&self, journal_id: Uuid) -> Result<(), RemoteError> {
-        let (url, own) = (self.bucket.url(), self.owner(journal_id).to_string());
+    async fn bind(&self, claim: &mut Claim) -> Result<(), RemoteError> {
+        let (url, own) = (self.bucket.url(), self.owner(claim.journal_id).to_string());
         let check_owner = |owner: &str| {
             (owner == own).then_some(()).ok_or_else(|| {
                 RemoteError::new(format!(
@@ -93,14 +116,15 @@ impl Tier {
             })
         };
         let has_owner = self.text(OWNER).await?.as_deref().map(check_owner).transpose()?.is_some();
-        if self.recorded().await?.is_none() {
+        if !self.has_location().await? {
             if !has_owner {
                 self.check_segments(&own).await?;
             }
-            let new_id = kafka_id(random_kafka_id(&mut rand::rng()));
-            let id = self.create(LOCATION, new_id).await?;
-            let key = self.record_key()?;
-            self.journal.publish(key, vec![Event::Added(self.record(key, &id))]).await?;
+            self.record(0, &self.create(LOCATION, new_id()).await?).await?;
+        }
+        if !claim.has_marked {
+            self.mark().await?;
+            claim.has_marked = true;
         }
         self.check_location().await?;
         if !has_owner {
@@ -110,39 +134,63 @@ impl Tier {
         Ok(())
     }
 
-    fn record(&self, partition: TopicIdPartition, location_id: &str) -> Segment {
-        Segment {
+    /// Adds a marker after the latest one. If another broker is first, its marker serves as well.
+    async fn mark(&self) -> Result<(), RemoteError> {
+        let records = self.journal.current_view(self.record_key()?).await?;
+        let (number, id) = (records.all().last().map_or(1, |latest| latest.end), new_id());
+        self.check_records(&records).await?;
+        self.bucket.put(&format!("{MARKERS}/{id}"), id.clone()).await?;
+        // A marker in a directory that was unmounted just now would lock out all brokers.
+        self.check_records(&records).await?;
+        self.record(number, &id).await
+    }
+
+    async fn record(&self, number: Offset, id: &str) -> Result<(), RemoteError> {
+        let partition = self.record_key()?;
+        let record = Segment {
             topic: TOPIC.into(),
             partition,
-            id: RECORD_ID,
-            start: 0,
-            end: 1,
+            id: record_id(number),
+            start: number,
+            end: number + 1,
             bytes: 0,
             max_timestamp: 0,
             epochs: vec![(0, 0)],
             broker: self.node,
             began_ms: self.logs.clock().now_ms(),
             may_have_aborts: false,
-            custom: Some(format!("{location_id}\n{}", self.bucket.url()).into()),
+            custom: Some(format!("{id}\n{}", self.bucket.url()).into()),
             state: State::Copying,
-        }
+        };
+        self.journal.publish(partition, vec![Event::Added(record)]).await.map(drop)
     }
 
     /// Checks, without a cache, that this is the cluster's location. A directory may have been unmounted since the claim.
     pub async fn check_location(&self) -> Result<(), RemoteError> {
-        let recorded =
-            self.recorded().await?.ok_or_else(|| RemoteError::new(format!("{TOPIC} has lost records")))?;
-        let text = String::from_utf8_lossy(recorded.custom.as_deref().unwrap_or_default());
-        let (id, first_url) = text.split_once('\n').unwrap_or((&text, ""));
-        if self.text(LOCATION).await?.as_deref() == Some(id) {
-            return Ok(());
+        self.check_records(&self.records().await?).await
+    }
+
+    async fn check_records(&self, records: &View) -> Result<(), RemoteError> {
+        let lost = || RemoteError::new(format!("{TOPIC} has lost records"));
+        let (first, latest) = records.get(record_id(0)).zip(records.all().last()).ok_or_else(lost)?;
+        let (url, broker, id, (marker, used_url)) =
+            (self.bucket.url(), latest.broker, contents(first).0, contents(latest));
+        if self.text(LOCATION).await?.as_ref() != Some(&id) {
+            return Err(RemoteError::new(format!(
+                "{url} is not this cluster's tiered storage: {LOCATION} is missing there, or differs. Broker {broker} \
+                 uses {used_url:?}. Give all brokers the --remote that has the objects now; a directory must be shared \
+                 and mounted. Only if all objects are lost, create {url}{LOCATION} with the text {id:?}"
+            )));
         }
-        let (url, broker) = (self.bucket.url(), recorded.broker);
-        Err(RemoteError::new(format!(
-            "{url} is not this cluster's tiered storage: {LOCATION} is missing there, or differs. Broker {broker} first \
-             used {first_url:?}. Give all brokers the --remote that has the objects now; a directory must be shared and \
-             mounted. Only if all objects are lost, create {url}{LOCATION} with the text {id:?}"
-        )))
+        let name = format!("{MARKERS}/{marker}");
+        if latest.start > 0 && self.text(&name).await?.is_none() {
+            return Err(RemoteError::new(format!(
+                "{url} is an outdated copy of this cluster's tiered storage: it lacks {name}, which broker {broker} \
+                 wrote to {used_url:?}. Give all brokers that --remote, or stop them and copy all objects from there. \
+                 Only if that location is lost, create {url}{name} with any text"
+            )));
+        }
+        Ok(())
     }
 
     /// Checks that the bucket has the segment that was copied last, for example by Apache Kafka, if there is one.

@@ -244,15 +244,21 @@ impl TopicJournal {
         creating.await.map_err(|failure| failed("create", failure))
     }
 
-    /// Returns the views of the partitions whose events are in a partition that this broker leads.
-    pub fn views_led_here(&self, image: &Image) -> Vec<(TopicIdPartition, View)> {
-        let Ok(topic) = self.topic(image) else { return Vec::new() };
-        let is_led = |key: &TopicIdPartition| {
-            let partition = topic.partition(self.index(*key));
-            partition.is_some_and(|partition| partition.leader == self.host.metadata.node_id())
-        };
-        let keys: Vec<_> = self.state.borrow().views.keys().copied().filter(is_led).collect();
-        keys.into_iter().filter_map(|key| Some((key, self.view(key)?))).collect()
+    /// Returns the partitions that have segments, with their topics.
+    pub fn partitions(&self) -> Vec<(TopicIdPartition, Arc<str>)> {
+        let state = self.state.borrow();
+        state
+            .views
+            .iter()
+            .filter_map(|(key, view)| Some((*key, Arc::clone(&view.all().next()?.topic))))
+            .collect()
+    }
+
+    /// True if this broker leads the partition of the topic that has a partition's events.
+    pub fn is_led_here(&self, image: &Image, partition: TopicIdPartition) -> bool {
+        let leader =
+            image.topics.get(TOPIC).and_then(|topic| Some(topic.partition(self.index(partition))?.leader));
+        leader == Some(self.host.metadata.node_id())
     }
 
     fn index(&self, partition: TopicIdPartition) -> i32 {

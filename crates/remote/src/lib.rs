@@ -13,6 +13,7 @@
 //! - [`bucket`]: the object store, and the objects of a segment, whose formats are in [`index`];
 //! - `journal`, `record`: the metadata topic; `claim`: which cluster may change which location;
 //! - `replica`, `copy`: carry out the plans of one partition; `upkeep` runs them for all;
+//! - `orphans`: objects that the metadata topic does not know;
 //! - `read`: downloads for fetches, and searches; `follower`: the start of a new replica;
 //! - [`snapshot`]: the rest of the cluster, for a restore;
 //! - [`RemoteStorage`] connects them to a broker.
@@ -26,6 +27,7 @@ pub mod index;
 mod journal;
 pub mod lineage;
 mod metrics;
+mod orphans;
 pub mod plan;
 mod producers;
 mod read;

@@ -7,11 +7,12 @@ use tokio::task::spawn_blocking;
 use super::RemoteError;
 use super::copy::{Attempt, SegmentCopy};
 use super::metrics::Counter;
+use super::orphans::sweep;
 use super::plan::{Limits, Plan, Policy, Situation, is_abandoned, plan};
 use super::segment::{Event, Segment, State};
 use super::tier::{Tier, key_of};
 use super::view::View;
-use klamm_base::types::{TimestampMs, TopicIdPartition};
+use klamm_base::types::{Offset, TimestampMs, TopicIdPartition};
 use klamm_log::{Ops, Partition, TierState};
 use klamm_storage::Durability;
 
@@ -42,6 +43,9 @@ impl Round<'_> {
     pub async fn run(&self, attempt: &mut Attempt) -> Result<(), RemoteError> {
         let Self { tier, log, producer_expiration_ms, .. } = *self;
         let began_ms = tier.clock().steady_ms();
+        if log.is_leader() {
+            tier.orphans.track(log.topic(), key_of(log));
+        }
         let mut view = tier.view(key_of(log)).await?;
         let (mut failures, mut is_current, mut may_roll) = (Failures::default(), false, true);
         while log.config().remote_storage_enable {
@@ -91,6 +95,9 @@ impl Round<'_> {
                     (failures.copy, is_idle) = (copied.err().filter(|_| !is_outdated), false);
                 }
                 if is_idle {
+                    if is_leader && plan.missing.is_none() && failures.delete.is_none() {
+                        failures.delete = self.sweep_orphans(&view, state.offsets.log_start).await.err();
+                    }
                     break;
                 }
             }
@@ -103,6 +110,15 @@ impl Round<'_> {
     fn policy(&self) -> Policy {
         let policy = Policy::from(&*self.log.config());
         if self.expires { policy } else { Policy { total: Limits::default(), ..policy } }
+    }
+
+    async fn sweep_orphans(&self, view: &View, log_start: Offset) -> Result<(), RemoteError> {
+        let Self { tier, log, .. } = *self;
+        // A broker that has copied nothing must not choose the cluster's location.
+        if tier.orphans.is_due(key_of(log), log_start) && tier.has_location().await? {
+            Box::pin(sweep(tier, log.topic(), key_of(log), view, log_start)).await?;
+        }
+        Ok(())
     }
 
     /// Deletes the local records of the first segments that this broker finds in its bucket.
@@ -179,9 +195,16 @@ async fn delete(
     result.map(|()| view)
 }
 
-/// Deletes the segments of a view whose topic was deleted or is no longer tiered. The caller has checked that after it
-/// got the view, as later segments may belong to a topic that is tiered again.
-pub(crate) async fn purge(tier: &Tier, partition: TopicIdPartition, view: &View) -> Result<(), RemoteError> {
+/// Deletes the orphans and the segments of a view whose topic was deleted or is no longer tiered. The caller has checked
+/// that after it got the view, as later segments may belong to a topic that is tiered again.
+pub(crate) async fn purge(
+    tier: &Tier,
+    topic: &Arc<str>,
+    partition: TopicIdPartition,
+    view: &View,
+) -> Result<(), RemoteError> {
+    // First, as only the known segments make another process continue after a crash.
+    Box::pin(sweep(tier, topic, partition, view, Offset::MAX)).await?;
     let now_ms = tier.logs.clock().now_ms();
     let mut segments: Vec<_> =
         view.all().filter(|one| is_abandoned(one, tier.node, now_ms)).cloned().collect();

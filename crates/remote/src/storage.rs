@@ -1,6 +1,7 @@
 //! Tiered storage of a broker.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -56,6 +57,7 @@ pub struct RemoteStorage {
     pub(crate) runtime: Handle,
     pub(crate) started_ms: i64,
     searches: tokio::sync::Semaphore,
+    is_running: AtomicBool,
 }
 
 impl RemoteStorage {
@@ -74,6 +76,7 @@ impl RemoteStorage {
             wake: Notify::new(),
             runtime: Handle::current(),
             searches: tokio::sync::Semaphore::new(SEARCHES),
+            is_running: AtomicBool::new(false),
         });
         storage.host.logs.set_remote(Arc::<Self>::downgrade(&storage));
         storage
@@ -82,6 +85,8 @@ impl RemoteStorage {
     /// Copies and deletes until the broker stops. The broker must have caught up with the metadata.
     pub async fn run(self: Arc<Self>) {
         let working = async {
+            self.host.metadata.wait_for_listeners().await;
+            self.is_running.store(true, Ordering::Release);
             tokio::join!(self.journal.follow(), self.keep_up(), self.keep_snapshot(), self.follow_quotas())
         };
         self.host.stopping.run_until_cancelled(Box::pin(working)).await;
@@ -128,6 +133,10 @@ impl RemoteStorage {
 }
 
 impl RemoteLog for RemoteStorage {
+    fn is_running(&self) -> bool {
+        self.is_running.load(Ordering::Acquire)
+    }
+
     fn is_publishing(&self) -> bool {
         self.journal.is_appending()
     }

@@ -13,6 +13,7 @@ use super::claim::Claim;
 use super::index::{IndexFiles, Lookup};
 use super::journal::Journal;
 use super::metrics::Metrics;
+use super::orphans::Orphans;
 use super::segment::Segment;
 use super::view::View;
 use klamm_base::clock::Clock;
@@ -40,7 +41,8 @@ pub(crate) struct Tier {
     pub fetch_quota: ReplicationQuota,
     /// Most recently used first.
     lookups: Mutex<VecDeque<(Uuid, Arc<Lookup>)>>,
-    pub last_claim: tokio::sync::Mutex<Option<Claim>>,
+    pub last_claim: tokio::sync::Mutex<Claim>,
+    pub orphans: Orphans,
 }
 
 pub(crate) fn key_of(log: &Partition) -> TopicIdPartition {
@@ -71,6 +73,7 @@ impl Tier {
             fetch_quota: quota("fetch"),
             lookups: Mutex::default(),
             last_claim: tokio::sync::Mutex::default(),
+            orphans: Orphans::default(),
         };
         tier.set_quotas(config);
         tier

@@ -1,6 +1,6 @@
 //! Runs a round for every partition that has, or will have, segments in the bucket. Partitions do not wait for each other.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -25,6 +25,11 @@ use klamm_metadata::Image;
 const METADATA_TIMEOUT_MS: i64 = 10_000;
 /// Shortest pause between two rounds, however often readers ask for one.
 const PAUSE_MS_MIN: i64 = 1_000;
+/// Rounds without progress after which any broker cleans up a deleted topic. The responsible one may lack tiered storage.
+const TAKEOVER_ROUNDS: usize = 4;
+
+/// Partitions of unknown topics: their number of segments, and for how many rounds they have had it.
+type Unknown = HashMap<TopicIdPartition, (usize, usize)>;
 
 /// Metadata as of some time after the start of a round. The partitions of the round share the request for it.
 type CurrentImage = OnceCell<Result<Arc<Image>, RemoteError>>;
@@ -34,7 +39,7 @@ enum Job {
     /// The topic has records in the bucket, but is no longer tiered.
     Disabled(Arc<Partition>, View),
     /// The topic does not exist. The leader of its partition of the metadata topic cleans up, as it has no replicas.
-    Deleted(View),
+    Deleted(Arc<str>, View),
 }
 
 impl RemoteStorage {
@@ -47,7 +52,7 @@ impl RemoteStorage {
         let mut running = FuturesUnordered::new();
         // `None` while the partition's round runs.
         let mut attempts = HashMap::<TopicIdPartition, Option<Attempt>>::new();
-        let mut unknown = HashSet::new();
+        let mut unknown = Unknown::new();
         loop {
             let config = self.host.metadata.broker_config();
             // The logs must have the configurations of this image, or a later change would not end the pause.
@@ -55,6 +60,7 @@ impl RemoteStorage {
             self.host.metadata.wait_for_listeners().await;
             let jobs = self.jobs(&mut unknown);
             attempts.retain(|key, attempt| attempt.is_none() || jobs.contains_key(key));
+            self.tier.orphans.retain(|key| jobs.contains_key(key));
             self.tier.metrics.retain(|key| jobs.contains_key(key), |topic| image.topics.get(topic).is_some());
             self.windows.lock().expire(clock.steady_ms());
             let created = if jobs.is_empty() { Ok(()) } else { self.journal.create().await };
@@ -63,7 +69,7 @@ impl RemoteStorage {
             }
             let now_ms = story.now_ms().min(reading.0 + (story.steady_ms() - reading.1));
             let current = Arc::new(CurrentImage::new());
-            // Tiering may be enabled again before the interval ends, and the deletion would be missed.
+            // Objects of a topic that is disabled are deleted without waiting for the interval.
             let tiered: Vec<_> = image.topics.iter().filter(|topic| image.is_tiered(&topic.name)).collect();
             let is_disabled = |image: &Image| tiered.iter().any(|topic| !image.is_tiered(&topic.name));
             for (key, job) in jobs {
@@ -106,9 +112,8 @@ impl RemoteStorage {
     }
 
     /// Lists the work of a round. A topic counts as deleted once it has been `unknown` in two rounds.
-    fn jobs(&self, unknown: &mut HashSet<TopicIdPartition>) -> HashMap<TopicIdPartition, Job> {
-        let image = self.host.metadata.image();
-        let mut jobs = HashMap::new();
+    fn jobs(&self, unknown: &mut Unknown) -> HashMap<TopicIdPartition, Job> {
+        let (mut jobs, orphaned) = (HashMap::new(), self.tier.orphans.pending());
         for log in self.host.logs.all() {
             let key = key_of(&log);
             if log.config().remote_storage_enable {
@@ -116,15 +121,20 @@ impl RemoteStorage {
                 continue;
             }
             let view = self.journal.view(key).filter(|_| log.is_leader()).unwrap_or_default();
-            if !view.is_empty() || log.is_remote(log.local_start() - 1) {
+            if !view.is_empty() || log.is_remote(log.local_start() - 1) || orphaned.contains_key(&key) {
                 jobs.insert(key, Job::Disabled(log, view));
             }
         }
-        let before = std::mem::take(unknown);
-        for (key, view) in self.journal.views_led_here(&image) {
-            if !view.is_empty() && image.topics.by_id(key.topic_id).is_none() {
-                unknown.insert(key);
-                jobs.extend(before.contains(&key).then_some((key, Job::Deleted(view))));
+        let (image, before) = (self.host.metadata.image(), std::mem::take(unknown));
+        let stored = self.journal.partitions().into_iter().chain(orphaned.clone());
+        for (key, topic) in stored.filter(|(key, _)| image.topics.by_id(key.topic_id).is_none()) {
+            let view = self.journal.view(key).unwrap_or_default();
+            let (segments, seen) = (view.all().count(), before.get(&key));
+            let rounds = seen.filter(|(count, _)| *count == segments).map_or(0, |(_, rounds)| rounds + 1);
+            unknown.insert(key, (segments, rounds));
+            let is_responsible = self.journal.is_led_here(&image, key) || orphaned.contains_key(&key);
+            if (is_responsible && seen.is_some()) || rounds >= TAKEOVER_ROUNDS {
+                jobs.insert(key, Job::Deleted(topic, view));
             }
         }
         jobs
@@ -154,17 +164,15 @@ impl RemoteStorage {
                 if self.host.metadata.topic_config(log.topic()).remote_storage_enable {
                     return Ok(());
                 }
-                let (state, log) = (log.tier_state(), Arc::clone(log));
-                log.set_copied_end(None, state.generation);
                 tier.metrics.observe(log.topic(), key, None);
-                tokio::task::spawn_blocking(move || log.expire_before(state.local_start, state.generation))
-                    .await?;
-                purge(tier, key, view).await
+                let shared = Arc::clone(log);
+                tokio::task::spawn_blocking(move || shared.drop_remote_records()).await?;
+                purge(tier, log.topic(), key, view).await
             }
-            Job::Deleted(view) if current_image().await?.topics.by_id(key.topic_id).is_none() => {
-                purge(tier, key, view).await
+            Job::Deleted(topic, view) if current_image().await?.topics.by_id(key.topic_id).is_none() => {
+                purge(tier, topic, key, view).await
             }
-            Job::Deleted(_) => Ok(()),
+            Job::Deleted(..) => Ok(()),
         }
     }
 
@@ -194,9 +202,7 @@ impl RemoteStorage {
             // A reassignment has removed the replica during its round.
             Job::Tiered(log) | Job::Disabled(log, _) if log.is_deleted() => return,
             Job::Tiered(log) | Job::Disabled(log, _) => log.name().to_owned(),
-            Job::Deleted(view) => {
-                view.all().next().map_or_else(String::new, |one| format!("{}-{}", one.topic, key.partition))
-            }
+            Job::Deleted(topic, _) => format!("{topic}-{}", key.partition),
         };
         let metrics = &self.tier.metrics;
         if let Err(error) = &result

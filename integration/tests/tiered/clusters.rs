@@ -198,6 +198,29 @@ fn restore_without_some_objects(bucket: &Path, data: &Path, committed_before: &[
 }
 
 #[test]
+fn other_brokers_take_over_from_a_leader_of_the_metadata_topic_without_tiered_storage() {
+    let bucket = tempfile::tempdir().expect("a bucket");
+    let url = bucket.path().display().to_string();
+    let layout =
+        tiered(Layout::three(Kind::Klamm, Voters::Initial)).with("klamm.remote.snapshot.interval.ms", "300");
+    let mut layout =
+        [1, 2].into_iter().fold(layout, |all, id| all.with_node_config(id, "klamm.remote.url", &url));
+    (layout.roles, layout.voters_at_first) = (vec!["broker,controller", "broker", "broker"], 1);
+    let mut cluster = Cluster::start(layout);
+    let address = cluster.node(1).address();
+    let create = |line: &str| drop(tool(&address, &format!("topics --create --topic {line}"), "").success());
+    create("__remote_log_metadata --replica-assignment 3,3");
+    let keys = TIERED.map(|(key, value)| format!(" --config {key}={value}")).concat();
+    create(&format!("{TOPIC} --replica-assignment 1{keys}"));
+    let _ = tool(&address, &format!("console-producer --topic {TOPIC}"), "a").success();
+    cluster.until("the copy", |_| is_all_remote(&address, TOPIC).then_some(()));
+    await_snapshot(bucket.path());
+    let _ = tool(&address, &format!("topics --delete --topic {TOPIC}"), "").success();
+    let entries = || fs::read_dir(bucket.path()).expect("the bucket").count();
+    cluster.until("the deletion of all but klamm/", |_| (entries() == 1).then_some(()));
+}
+
+#[test]
 fn a_tiered_partition_moves_between_kafka_and_klamm() {
     let stores = Framework::new("object-stores");
     let plugin = stores.complete("plugin", "plugin", PATIENCE);

@@ -159,7 +159,7 @@ fn azurite_stores_a_topic() {
 }
 
 #[test]
-fn disabling_a_topic_deletes_its_remote_records_before_the_next_interval() {
+fn disabling_a_topic_deletes_its_remote_records_even_if_it_is_enabled_at_once() {
     let (bucket, data) = (tempfile::tempdir().expect("a bucket"), tempfile::tempdir().expect("a directory"));
     let url = bucket.path().display().to_string();
     let mut broker = start(&url, data.path(), Vec::new());
@@ -177,5 +177,15 @@ fn disabling_a_topic_deletes_its_remote_records_before_the_next_interval() {
     assert_eq!(values(&broker), ["a", "b"]);
     let disable = "configs --alter --topic t --add-config remote.storage.enable=false,remote.log.delete.on.disable=true";
     let _ = tool(broker.bootstrap(), disable, "").success();
+    let enable = "configs --alter --topic t --add-config remote.storage.enable=true";
+    let _ = tool(broker.bootstrap(), enable, "").success();
     until("the deletion", PATIENCE, || (offsets(broker.bootstrap(), "t", "earliest") == [2]).then_some(()));
+    let _ = tool(broker.bootstrap(), "console-producer --topic t", "c").success();
+    drop(broker);
+
+    // A start replays the metadata in which the topic was disabled.
+    let mut broker = start(&url, data.path(), Vec::new());
+    until("the copy", PATIENCE, || is_all_remote(broker.bootstrap(), "t").then_some(()));
+    broker.terminate();
+    assert_eq!(values(&start(&url, data.path(), Vec::new())), ["c"]);
 }

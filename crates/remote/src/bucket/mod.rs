@@ -18,11 +18,10 @@ use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use super::claim::OWNER;
 use super::{RemoteError, snapshot};
 use klamm_base::clock::Clock;
 use klamm_base::process::private;
@@ -37,6 +36,8 @@ pub(crate) use manifest::Manifest;
 pub use segments::Found;
 pub(crate) use segments::{PART_BYTES, Upload};
 
+/// Object that names the cluster to which the others belong.
+pub(crate) const OWNER: &str = "klamm/owner";
 /// Limit of an object that is read as a whole.
 const OBJECT_BYTES_MAX: u64 = 256 << 20;
 
@@ -54,7 +55,7 @@ impl std::fmt::Display for Owner {
     }
 }
 
-/// Object store with a prefix. Names are relative to that.
+/// Object store with a prefix. Names are relative to that, unless they start with `/`.
 pub struct Bucket {
     store: Arc<dyn ObjectStore>,
     /// Location, for messages.
@@ -159,11 +160,16 @@ impl Bucket {
     }
 
     fn path(&self, name: &str) -> Result<Path, RemoteError> {
-        Path::parse(format!("{}{name}", self.prefix)).map_err(|error| RemoteError::new(error.to_string()))
+        Path::parse(self.key(name)).map_err(|error| RemoteError::new(error.to_string()))
+    }
+
+    fn key(&self, name: &str) -> String {
+        name.strip_prefix('/').map_or_else(|| format!("{}{name}", self.prefix), str::to_owned)
     }
 
     pub(crate) fn damaged(&self, name: &str, problem: impl std::fmt::Display) -> RemoteError {
-        RemoteError::new(format!("cannot read {}{name}: {problem}", self.url)).into_damage()
+        let root = self.url.strip_suffix(&self.prefix).unwrap_or(&self.url);
+        RemoteError::new(format!("cannot read {root}{}: {problem}", self.key(name))).into_damage()
     }
 
     /// Reads a whole object.
@@ -176,6 +182,11 @@ impl Bucket {
             return Err(self.damaged(name, format_args!("it has more than {OBJECT_BYTES_MAX} bytes")));
         }
         self.timed(object.bytes()).await
+    }
+
+    /// Returns the metadata of an object; `None` if it does not exist.
+    pub(crate) async fn head(&self, name: &str) -> Result<Option<ObjectMeta>, RemoteError> {
+        RemoteError::optional(self.timed(self.store.head(&self.path(name)?)).await)
     }
 
     /// Reads a part of an object.
@@ -244,6 +255,24 @@ impl Bucket {
             found.extend(name.map(|name| (name.to_owned(), object.size)));
         }
         Ok(found)
+    }
+
+    /// Returns the names of the objects in a directory whose write was killed. Only a file system keeps parts of those.
+    async fn list_staged(&self, directory: &str) -> Result<Vec<String>, RemoteError> {
+        let Some(root) = &self.directory else { return Ok(Vec::new()) };
+        let path = root.join(self.key(directory));
+        let failed = |error| RemoteError::new(format!("cannot list {}: {error}", path.display()));
+        let mut entries = match tokio::fs::read_dir(&path).await {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.map_err(failed)?,
+        };
+        let mut names = Vec::new();
+        while let Some(entry) = entries.next_entry().await.map_err(failed)? {
+            let file = entry.file_name();
+            let name = file.to_str().and_then(|file| file.rsplit_once('#'));
+            names.extend(name.map(|(name, _)| format!("{directory}/{name}")));
+        }
+        Ok(names)
     }
 
     /// Makes a cluster the owner. The previous one stops copying and deleting within seconds.

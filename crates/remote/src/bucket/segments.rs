@@ -1,5 +1,6 @@
 //! Objects of a segment. The manifest is written last and deleted first, so a segment that has one is complete.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -14,7 +15,8 @@ use super::manifest::Manifest;
 use crate::RemoteError;
 use crate::index::IndexFiles;
 use crate::segment::Segment;
-use klamm_base::types::{TopicIdPartition, kafka_id, parse_kafka_id};
+use klamm_base::types::{Offset, TopicIdPartition, kafka_id, parse_kafka_id};
+use klamm_protocol::schema::{Schema as _, schema};
 
 /// Size of the parts of an upload: the minimum of S3. Some stores also need all parts to be equal.
 pub(crate) const PART_BYTES: usize = 5 << 20;
@@ -26,8 +28,26 @@ const INDEXES: &str = ".indexes";
 const MANIFEST: &str = ".rsm-manifest";
 /// Index files of [`Layout::Files`], in the order of [`IndexFiles`].
 const FILES: [&str; 5] = [".index", ".timeindex", ".snapshot", ".leader_epoch_checkpoint", ".txnindex"];
-/// Length of an id in Kafka's Base64.
-const ID_LETTERS: usize = 22;
+
+schema! {
+    /// Custom metadata of Aiven's plugin (`custom.metadata.fields.include`), which takes precedence over its configuration.
+    pub struct ObjectKey, versions 0..=0, flexible 0.. {
+        prefix: Option<String> [tag 1] = None,
+        stem: Option<String> [tag 2] = None,
+    }
+}
+
+/// Splits the name of a segment's object into its start offset, its id and its suffix.
+fn parse_name(name: &str) -> Option<(Offset, Uuid, &str)> {
+    let (start, rest) = name.rsplit('/').next()?.split_once('-')?;
+    let (id, suffix) = rest.split_at(rest.find('.')?);
+    Some((start.parse().ok()?, parse_kafka_id(id)?, suffix))
+}
+
+/// Returns the names of a segment's objects without their suffixes.
+fn stem_in(directory: &str, start: Offset, id: Uuid) -> String {
+    format!("{directory}/{start:020}-{}", kafka_id(id))
+}
 
 impl Bucket {
     fn directory_of(&self, topic: &str, partition: TopicIdPartition) -> String {
@@ -39,8 +59,13 @@ impl Bucket {
     }
 
     fn name_of(&self, segment: &Segment, suffix: &str) -> String {
-        let directory = self.directory_of(&segment.topic, segment.partition);
-        format!("{directory}/{:020}-{}{suffix}", segment.start, kafka_id(segment.id))
+        let custom = segment.custom.clone().filter(|_| self.layout == Layout::Manifests);
+        let key = custom.and_then(|mut custom| ObjectKey::decode(&mut custom, 0).ok()).unwrap_or_default();
+        // A record in the metadata topic must not be able to name the objects of another segment.
+        let stem = key.stem.filter(|stem| stem.ends_with(&kafka_id(segment.id))).unwrap_or_else(|| {
+            stem_in(&self.directory_of(&segment.topic, segment.partition), segment.start, segment.id)
+        });
+        key.prefix.map_or_else(|| format!("{stem}{suffix}"), |prefix| format!("/{prefix}{stem}{suffix}"))
     }
 
     /// Returns an error about the batches of a segment.
@@ -66,8 +91,7 @@ impl Bucket {
             if self.layout == Layout::Manifests { &[INDEXES, MANIFEST] } else { &FILES[..4] };
         for suffix in [&LOG].into_iter().chain(others) {
             let name = self.name_of(segment, suffix);
-            let found = RemoteError::optional(self.timed(self.store.head(&self.path(&name)?)).await)?;
-            if found.is_none_or(|object| *suffix == LOG && object.size != segment.bytes) {
+            if self.head(&name).await?.is_none_or(|object| *suffix == LOG && object.size != segment.bytes) {
                 let problem = format!(
                     "it is missing or has another size, though broker {} has copied it. All brokers need the same location",
                     segment.broker
@@ -129,11 +153,50 @@ impl Bucket {
 
     /// Deletes whichever objects of a segment exist.
     pub(crate) async fn delete_segment(&self, segment: &Segment) -> Result<(), RemoteError> {
-        let first: &[&str] = if self.layout == Layout::Manifests { &[MANIFEST, INDEXES] } else { &FILES };
-        for suffix in first.iter().chain([&LOG]) {
-            self.delete(&self.name_of(segment, suffix)).await?;
+        self.delete_objects(&self.name_of(segment, "")).await
+    }
+
+    pub(crate) async fn delete_objects(&self, stem: &str) -> Result<(), RemoteError> {
+        for suffix in self.suffixes() {
+            self.delete(&format!("{stem}{suffix}")).await?;
         }
         Ok(())
+    }
+
+    /// Returns the suffixes of a segment's objects, in the order of their deletion.
+    fn suffixes(&self) -> impl Iterator<Item = &'static str> + Send + use<> {
+        let first: &[&str] = if self.layout == Layout::Manifests { &[MANIFEST, INDEXES] } else { &FILES };
+        first.iter().copied().chain([LOG])
+    }
+
+    /// Lists the segments of a partition, also incomplete ones, except for those that `is_known`.
+    pub(crate) async fn list_segments(
+        &self,
+        topic: &str,
+        partition: TopicIdPartition,
+        is_known: impl Fn(Uuid) -> bool,
+    ) -> Result<Vec<Listed>, RemoteError> {
+        let directory = self.directory_of(topic, partition);
+        let mut names = self.list_staged(&directory).await?;
+        names.extend(self.list(&directory).await?.into_keys());
+        let mut listed = BTreeMap::new();
+        for name in &names {
+            let Some((start, id, suffix)) = parse_name(name) else { continue };
+            let stem = stem_in(&directory, start, id);
+            if is_known(id) || *name != format!("{stem}{suffix}") || !self.suffixes().any(|own| own == suffix)
+            {
+                continue;
+            }
+            let one = listed.entry(stem.clone()).or_insert(Listed { id, stem, end: start.saturating_add(1) });
+            if suffix == MANIFEST {
+                one.end = match self.read_manifest(name).await {
+                    Ok(segment) => segment.map_or(one.end, |segment| segment.end),
+                    Err(error) if error.is_damage => Offset::MAX,
+                    Err(error) => return Err(error),
+                };
+            }
+        }
+        Ok(listed.into_values().collect())
     }
 
     /// Finds the segments of a partition by their manifests, except for those that `is_known`.
@@ -166,9 +229,8 @@ impl Bucket {
         let objects = self.list(directory).await?;
         let is_wanted = |name: &&String| {
             // Deeper objects belong to a cluster with a longer prefix.
-            let stem = name.strip_suffix(MANIFEST).filter(|stem| stem.matches('/').count() == 2);
-            let id = stem.and_then(|stem| parse_kafka_id(stem.get(stem.len().checked_sub(ID_LETTERS)?..)?));
-            id.is_some_and(|id| !is_known(id))
+            name.matches('/').count() == 2
+                && parse_name(name).is_some_and(|(_, id, suffix)| suffix == MANIFEST && !is_known(id))
         };
         let downloads: Vec<_> =
             objects.keys().filter(is_wanted).map(|name| self.read_manifest(name)).collect();
@@ -199,6 +261,15 @@ pub struct Found {
     pub segment: Segment,
     pub has_batches: bool,
     pub has_indexes: bool,
+}
+
+/// Segment of which a listing has some objects.
+pub(crate) struct Listed {
+    pub id: Uuid,
+    /// Names of its objects without their suffixes.
+    pub stem: String,
+    /// End offset in its manifest. Without one, only its first offset counts; with a damaged one, all do.
+    pub end: Offset,
 }
 
 /// Upload of a segment's batches. One part is sent while the next is collected.

@@ -16,6 +16,8 @@ use klamm_base::types::{Offset, TimestampMs};
 use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
 use klamm_protocol::compression::Compression;
 
+#[cfg(test)]
+pub(crate) use take::Standby;
 pub(crate) use take::Status;
 
 /// Object with the [`State`] as JSON, followed by the metadata records.

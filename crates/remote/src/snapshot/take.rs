@@ -1,4 +1,5 @@
-//! Writes the snapshot, on the leader of the first partition of the metadata topic.
+//! Writes the snapshot, on the leader of the first partition of the metadata topic. That one may be Apache Kafka, or lack
+//! access to the bucket, so the other brokers take over when the snapshot stops changing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::ObjectMeta;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -32,6 +34,9 @@ const SCHEMAS_MS: i64 = 600_000;
 const SCHEMAS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause after a failure, unless the interval is shorter.
 const RETRY_MS: i64 = 10_000;
+/// Intervals, and least time, for which the snapshot is unchanged before another broker takes over.
+const TAKEOVER_INTERVALS: i64 = 3;
+const TAKEOVER_MS_MIN: i64 = 10_000;
 
 /// Outcome of the snapshots, while this broker writes them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,6 +47,25 @@ pub(crate) struct Status {
 
 /// Schemas that this broker wrote last: the topic's id and end offset, and the time.
 type WrittenSchemas = Option<((Uuid, Offset), i64)>;
+
+/// Decides whether a broker writes in place of the leader. Of several that begin together, the last to write continues.
+#[derive(Debug, Default)]
+pub(crate) struct Standby {
+    /// Snapshot that this broker has seen or written last.
+    pub seen: Option<ObjectMeta>,
+    /// When it last saw that another broker had written.
+    since_ms: Option<i64>,
+}
+
+impl Standby {
+    /// `found` is `None` if the bucket did not answer.
+    pub fn is_needed(&mut self, found: Option<Option<ObjectMeta>>, now_ms: i64, patience_ms: i64) -> bool {
+        if let Some(found) = found.filter(|found| *found != self.seen) {
+            *self = Self { seen: found, since_ms: None };
+        }
+        now_ms - *self.since_ms.get_or_insert(now_ms) >= patience_ms
+    }
+}
 
 impl RemoteStorage {
     /// Writes snapshots from when a topic is tiered. Never returns.
@@ -83,15 +107,29 @@ impl RemoteStorage {
     async fn write_snapshots(&self, interval_ms: i64) {
         let (metadata, clock) = (&self.host.metadata, &self.host.clock);
         let is_writer = |image: &Image| self.is_writer(image);
-        let mut schemas = None;
+        let patience_ms = interval_ms.saturating_mul(TAKEOVER_INTERVALS).max(TAKEOVER_MS_MIN);
+        let (mut schemas, mut standby) = (None, Standby::default());
         loop {
-            if !is_writer(&metadata.image()) {
+            if !metadata.wait_until(clock, i32::MAX.into(), |image| image.topics.get(TOPIC).is_some()).await {
+                continue;
+            }
+            let is_leader = is_writer(&metadata.image());
+            if is_leader {
+                standby = Standby::default();
+            } else if !standby.is_needed(
+                self.tier.bucket.head(CLUSTER).await.ok(),
+                clock.steady_ms(),
+                patience_ms,
+            ) {
                 (*self.snapshots.lock(), schemas) = (Status::default(), None);
-                metadata.wait_until(clock, i32::MAX.into(), is_writer).await;
+                metadata.wait_until(clock, interval_ms.min(i32::MAX.into()), is_writer).await;
                 continue;
             }
             let began_ms = clock.steady_ms();
             let written = Box::pin(self.write_snapshot(&mut schemas)).await;
+            if !is_leader && written.is_ok() {
+                standby.seen = self.tier.bucket.head(CLUSTER).await.ok().flatten();
+            }
             if let Err(error) = &written
                 && self.tier.metrics.should_log("snapshot", began_ms)
             {

@@ -4,6 +4,7 @@
 mod faults;
 mod formats;
 mod locations;
+mod orphans;
 mod reads;
 mod rounds;
 mod windows;
@@ -16,11 +17,11 @@ use uuid::Uuid;
 
 use crate::RemoteError;
 use crate::bucket::{Bucket, Location, Variables};
-use crate::claim::{LOCATION, OWNER};
+use crate::claim::LOCATION;
 use crate::copy::Attempt;
 use crate::journal::Journal as _;
 use crate::read::Reader;
-use crate::replica::Round;
+use crate::replica::{Round, purge};
 use crate::segment::{Segment, State};
 use crate::tier::{Tier, key_of};
 use crate::view::View;
@@ -136,9 +137,18 @@ impl World {
             () = self.faults.killed() => None,
         };
         if result.is_none() {
-            self.attempt = Attempt::default();
+            self.restart();
         }
         result
+    }
+
+    /// Forgets what only a process knows.
+    fn restart(&mut self) {
+        (self.tier.last_claim, self.tier.orphans, self.attempt) = Default::default();
+    }
+
+    async fn purge(&self) -> Result<(), RemoteError> {
+        purge(&self.tier, self.log.topic(), key_of(&self.log), &self.view()).await
     }
 
     fn view(&self) -> View {
@@ -169,7 +179,7 @@ impl World {
     /// Checks that the bucket has the three objects of each segment, and no others.
     async fn assert_no_leak(&self) {
         let mut objects: BTreeSet<String> = self.tier.bucket.list("").await.unwrap().into_keys().collect();
-        objects.retain(|name| ![OWNER, LOCATION].contains(&name.as_str()));
+        objects.retain(|name| !name.starts_with("klamm/"));
         let view = self.view();
         assert!(view.all().all(|segment| segment.state == State::Copied), "{view:?}");
         let names = view.all().flat_map(|segment| {

@@ -3,10 +3,9 @@
 use super::faults::Fault;
 use super::*;
 use crate::bucket::PART_BYTES;
-use crate::replica::purge;
 
 /// Plays a case with each fault at each of its requests. It returns whether the fault was reached.
-async fn at_every_request(least: usize, case: impl AsyncFn(World, Fault, usize) -> bool) {
+pub async fn at_every_request(least: usize, case: impl AsyncFn(World, Fault, usize) -> bool) {
     let broker = Broker::new();
     for fault in Fault::ALL {
         let mut after = 0;
@@ -36,7 +35,7 @@ async fn begin_segment(world: &World) {
     world.append(BatchBuilder::new().record(world.clock.now_ms(), None, Some(b"last")).build()).await;
 }
 
-async fn tiered(world: &mut World, segments: usize) {
+pub async fn tiered(world: &mut World, segments: usize) {
     for _ in 0..segments {
         world.write_segment(3, 10).await;
     }
@@ -93,15 +92,14 @@ async fn tiered_later(world: &mut World) {
 async fn a_fault_at_any_request_of_a_topic_deletion_leaks_nothing() {
     at_every_request(8, async |mut world: World, fault, after| {
         tiered(&mut world, 2).await;
-        let (key, view) = (key_of(&world.log), world.view());
         world.faults.inject(fault, after);
         tokio::select! {
-            _ = purge(&world.tier, key, &view) => {}
+            _ = world.purge() => {}
             () = world.faults.killed() => {}
         }
         let is_reached = world.faults.heal();
         world.clock.advance(10_000);
-        purge(&world.tier, key, &world.view()).await.unwrap();
+        world.purge().await.unwrap();
         assert!(world.view().is_empty());
         world.assert_no_leak().await;
         is_reached
@@ -117,14 +115,14 @@ async fn an_outage_keeps_records_beyond_their_retention_and_does_not_fill_the_jo
     world.tier.claim().await.unwrap();
     world.clock.advance(RETENTION_MS);
     for _ in 0..5 {
-        // The view, the owner, the location and perhaps the announcement pass.
-        world.faults.inject(Fault::Outage, 4);
+        // The view, the owner, the location, the marker and perhaps the announcement pass.
+        world.faults.inject(Fault::Outage, 5);
         assert!(world.round().await.unwrap().is_err());
     }
     assert_eq!(
         (world.log.local_start(), *world.journal.events.lock()),
-        (0, 2),
-        "the location and one segment"
+        (0, 3),
+        "the location, a marker and one segment"
     );
 }
 
@@ -284,7 +282,7 @@ async fn segments_do_not_count_as_deleted_in_a_directory_that_was_unmounted_afte
     let mut world = broker.partition();
     tiered(&mut world, 1).await;
     world.tier.bucket.delete(LOCATION).await.unwrap();
-    assert!(purge(&world.tier, key_of(&world.log), &world.view()).await.is_err());
+    assert!(world.purge().await.is_err());
     assert!(!world.view().is_empty());
 }
 
@@ -299,7 +297,84 @@ async fn a_lost_location_is_replaced_as_the_error_says() {
     let id = error.rsplit('"').nth(1).unwrap();
     second.tier.bucket.put(LOCATION, format!("{id}\n")).await.unwrap();
     broker.clock.advance(10_000);
+    let error = second.tier.claim().await.unwrap_err().to_string();
+    let marker = error.split("it lacks ").nth(1).unwrap().split(',').next().unwrap();
+    second.tier.bucket.put(marker, "").await.unwrap();
+    broker.clock.advance(10_000);
     assert_eq!(second.tier.claim().await, Ok(()));
+}
+
+#[tokio::test]
+async fn only_one_copy_of_a_moved_location_is_used_whichever_request_fails() {
+    let broker = Broker::new();
+    for fault in [Fault::Outage, Fault::Unanswered, Fault::Refused] {
+        for passing in 0.. {
+            let (mut old, mut new) = (broker.partition(), broker.partition());
+            new.tier.journal = old.journal.clone();
+            old.tier.claim().await.unwrap();
+            for name in old.tier.bucket.list("").await.unwrap().keys() {
+                new.tier.bucket.put(name, old.tier.bucket.get(name).await.unwrap()).await.unwrap();
+            }
+            old.restart();
+            old.faults.inject(fault, passing);
+            let _ = old.tier.claim().await;
+            let is_reached = old.faults.heal();
+            let is_moved = new.tier.claim().await.is_ok();
+            broker.clock.advance(10_000);
+            assert_ne!(old.tier.claim().await.is_ok(), is_moved, "{fault:?} {passing}");
+            if !is_reached {
+                assert!(new.tier.claim().await.unwrap_err().to_string().contains("is an outdated copy"));
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_standby_writes_snapshots_while_no_other_broker_does() {
+    let version = |size| object_store::ObjectMeta {
+        location: "snapshot".into(),
+        last_modified: std::time::UNIX_EPOCH.into(),
+        size,
+        e_tag: None,
+        version: None,
+    };
+    let mut standby = crate::snapshot::Standby::default();
+    let mut is_needed = |found: Option<Option<u64>>, now_ms| {
+        standby.is_needed(found.map(|found| found.map(version)), now_ms, 10)
+    };
+    assert!(!is_needed(Some(None), 100) && is_needed(Some(None), 110));
+    assert!(!is_needed(Some(Some(1)), 111) && !is_needed(Some(Some(2)), 130) && !is_needed(None, 139));
+    assert!(is_needed(Some(Some(2)), 140) && !is_needed(Some(Some(3)), 141));
+}
+
+#[tokio::test]
+async fn objects_are_under_the_key_that_aivens_plugin_has_recorded() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    tiered(&mut world, 1).await;
+    let (bucket, plain) = (&world.tier.bucket, Segment::clone(world.view().all().next().unwrap()));
+    let files = bucket.index_files(&plain).await.unwrap();
+    let id = kafka_id(plain.id);
+    let stem = format!("t-{}/0/{:020}-{id}", kafka_id(plain.partition.topic_id), 0);
+    // Tagged fields: the size, the prefix and the key.
+    let with = |key: &str| {
+        let length = u8::try_from(key.len()).unwrap();
+        let custom = [b"\x03\x00\x01\x07\x01\x05\x05old/\x02", &[length + 1, length + 1][..], key.as_bytes()];
+        Segment { custom: Some(custom.concat().into()), ..plain.clone() }
+    };
+    for (key, used) in [(format!("x/{id}"), format!("x/{id}")), ("x/other".to_owned(), stem.clone())] {
+        assert!(
+            bucket.confirm(&with(&key)).await.unwrap_err().to_string().contains(&format!("/old/{used}.log"))
+        );
+        for suffix in [".log", ".indexes", ".rsm-manifest"] {
+            let object = bucket.get(&format!("{stem}{suffix}")).await.unwrap();
+            bucket.put(&format!("old/{used}{suffix}"), object).await.unwrap();
+        }
+        assert_eq!(bucket.index_files(&with(&key)).await.unwrap(), files);
+        bucket.delete_segment(&with(&key)).await.unwrap();
+        world.assert_no_leak().await;
+    }
 }
 
 #[tokio::test]
