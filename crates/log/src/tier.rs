@@ -188,9 +188,10 @@ impl Partition {
         self.expire_before(local_start, generation);
     }
 
-    /// Like Kafka, the leader moves the log start at once, as the topic may be tiered again before the next round.
+    /// Moves the log start at once, as the topic may be tiered again before the next round. This drops no later records:
+    /// a replica gives up local ones only with current metadata.
     pub(crate) fn on_tiering_disabled(&self) {
-        if self.is_leader() && self.remote().is_ok_and(|remote| remote.is_running()) {
+        if self.remote().is_ok_and(|remote| remote.is_running()) {
             self.drop_remote_records();
         }
     }

@@ -3,8 +3,8 @@
 //! The location names its owner, so that no other cluster changes it. The journal names the id of the location, so that a
 //! broker with a mistyped one, or with a directory that is not shared or not mounted, moves no records there.
 //!
-//! A copy of the location has the same id. So each process also writes a marker there, and adds it to the journal. Only a
-//! location with the latest marker may be changed: after a move, the brokers cannot split between the two copies.
+//! A copy of the location has the same id. So before its first upload, each process writes a marker there, and adds it to
+//! the journal. Only a location with the latest marker may be changed: the brokers cannot split between two copies.
 
 use uuid::Uuid;
 
@@ -72,11 +72,22 @@ impl Tier {
         match &claim.checked {
             Some((at_ms, result)) if self.clock().steady_ms() - at_ms < CLAIM_MS => result.clone(),
             Some(_) | None => {
-                let result = Box::pin(self.bind(&mut claim)).await;
+                let result = Box::pin(self.bind(journal_id)).await;
                 claim.checked = Some((self.clock().steady_ms(), result.clone()));
                 result
             }
         }
+    }
+
+    /// Like [`Self::claim`], before an upload. Deletions need no new marker, so they work in a store that is full.
+    pub async fn claim_for_upload(&self) -> Result<(), RemoteError> {
+        self.claim().await?;
+        let mut claim = self.last_claim.lock().await;
+        if !claim.has_marked {
+            Box::pin(self.mark()).await?;
+            claim.has_marked = true;
+        }
+        Ok(())
     }
 
     /// True once a broker has chosen the cluster's location.
@@ -105,8 +116,8 @@ impl Tier {
         view.map_err(|error| RemoteError::new(format!("the cluster's location is unknown: {error}")))
     }
 
-    async fn bind(&self, claim: &mut Claim) -> Result<(), RemoteError> {
-        let (url, own) = (self.bucket.url(), self.owner(claim.journal_id).to_string());
+    async fn bind(&self, journal_id: Uuid) -> Result<(), RemoteError> {
+        let (url, own) = (self.bucket.url(), self.owner(journal_id).to_string());
         let check_owner = |owner: &str| {
             (owner == own).then_some(()).ok_or_else(|| {
                 RemoteError::new(format!(
@@ -122,10 +133,6 @@ impl Tier {
             }
             self.record(0, &self.create(LOCATION, new_id()).await?).await?;
         }
-        if !claim.has_marked {
-            self.mark().await?;
-            claim.has_marked = true;
-        }
         self.check_location().await?;
         if !has_owner {
             snapshot::keep_previous(&self.bucket, self.clock().now_ms()).await?;
@@ -139,10 +146,26 @@ impl Tier {
         let records = self.journal.current_view(self.record_key()?).await?;
         let (number, id) = (records.all().last().map_or(1, |latest| latest.end), new_id());
         self.check_records(&records).await?;
+        self.check_last_copy().await?;
         self.bucket.put(&format!("{MARKERS}/{id}"), id.clone()).await?;
         // A marker in a directory that was unmounted just now would lock out all brokers.
         self.check_records(&records).await?;
         self.record(number, &id).await
+    }
+
+    /// Refuses a copy of the location that was made after the latest marker, but before the latest segment.
+    async fn check_last_copy(&self) -> Result<(), RemoteError> {
+        // A partition of the journal that is offline must not stop all uploads.
+        let Ok(Some(segment)) = self.journal.last_copied().await else { return Ok(()) };
+        let (url, waiver) = (self.bucket.url(), format!("{MARKERS}/{}", kafka_id(segment.id)));
+        match self.bucket.confirm(&segment).await {
+            Err(error) if error.is_damage && self.text(&waiver).await?.is_some() => Ok(()),
+            Err(error) if error.is_damage => Err(RemoteError::new(format!(
+                "{url} may be an outdated copy of this cluster's tiered storage: {error}. Only if it is the right one, \
+                 and that segment is lost, create {url}{waiver} with any text"
+            ))),
+            result => result,
+        }
     }
 
     async fn record(&self, number: Offset, id: &str) -> Result<(), RemoteError> {
@@ -185,9 +208,10 @@ impl Tier {
         let name = format!("{MARKERS}/{marker}");
         if latest.start > 0 && self.text(&name).await?.is_none() {
             return Err(RemoteError::new(format!(
-                "{url} is an outdated copy of this cluster's tiered storage: it lacks {name}, which broker {broker} \
-                 wrote to {used_url:?}. Give all brokers that --remote, or stop them and copy all objects from there. \
-                 Only if that location is lost, create {url}{name} with any text"
+                "{url} lacks {name}, which broker {broker} wrote to {used_url:?}, so the cluster has continued in another \
+                 copy of its tiered storage. Stop the brokers, copy the objects that only one location has to the one \
+                 that you keep, and give all brokers that --remote. Only if the other is lost, create {url}{name} with \
+                 any text"
             )));
         }
         Ok(())

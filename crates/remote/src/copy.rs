@@ -55,7 +55,7 @@ impl SegmentCopy<'_> {
 
     async fn copy(&self, view: &View, attempt: &mut Attempt) -> Result<View, RemoteError> {
         let Self { tier, log, state, local, start, .. } = *self;
-        tier.claim().await?;
+        tier.claim_for_upload().await?;
         let bytes =
             usize::try_from(local.bytes).unwrap_or(usize::MAX).clamp(UPLOAD_BYTES_MIN, 2 * PART_BYTES);
         // The semaphore is never closed.

@@ -50,6 +50,8 @@ impl Follower<'_> {
                 let parsed =
                     storage.tier.parse_indexes(segment, |files| Ok((files.epochs()?, files.producers()?)));
                 let (epochs, producers) = parsed.await?;
+                // An earlier disabling of the topic must not drop the records that are skipped now.
+                storage.journal.await_metadata().await?;
                 return Ok(RemoteStart { log_start, log_end: segment.end, epochs, producers });
             }
         }

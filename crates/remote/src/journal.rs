@@ -14,7 +14,8 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest, TopicName,
+    BrokerId, CreateTopicsRequest, DescribeQuorumRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
+    TopicName, describe_quorum_request,
 };
 use tokio::sync::{OnceCell, watch};
 use tokio::time::{sleep, timeout};
@@ -26,7 +27,7 @@ use super::segment::{Event, Segment};
 use super::view::{View, last_copied};
 use super::{Host, RemoteError};
 use klamm_base::error::ErrorCode;
-use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs, TopicIdPartition};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC, LeaderEpoch, NodeId, Offset, TimestampMs, TopicIdPartition};
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check, refuse};
@@ -47,6 +48,8 @@ const BROKER_TIMEOUT_MS: i32 = 5_000;
 const REQUEST_TIMEOUT_MS: i64 = 7_000;
 /// Time for which a request is repeated during an election, and for which this broker may lag behind the topic.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// Time for which this broker's metadata may lag behind the controller's.
+const METADATA_TIMEOUT_MS: i64 = 10_000;
 const RETRY: Duration = Duration::from_millis(200);
 /// Events in one batch, which then stays below the default `max.message.bytes`.
 const BATCH_EVENTS: usize = 200;
@@ -63,6 +66,9 @@ pub(crate) trait Journal: Send + Sync {
 
     /// Returns a view with all events that were committed before this call.
     fn current_view(&self, partition: TopicIdPartition) -> Reply<'_, View>;
+
+    /// Waits until the logs have the configurations and roles that the controller had committed before this call.
+    fn await_metadata(&self) -> Reply<'_, ()>;
 
     /// Returns the segment of any partition whose copy began last, among those that are copied.
     fn last_copied(&self) -> Reply<'_, Option<Arc<Segment>>>;
@@ -196,6 +202,27 @@ impl TopicJournal {
     /// Returns a client with the principal of this node.
     pub async fn client(&self) -> Result<&Arc<Cluster>, Failure> {
         Ok(&self.clients().await?[0])
+    }
+
+    /// Returns metadata with all changes that the controller had committed before this call.
+    pub async fn current_image(&self) -> Result<Arc<Image>, RemoteError> {
+        let topic = describe_quorum_request::TopicData::default()
+            .with_topic_name(TopicName(text(CLUSTER_METADATA_TOPIC)))
+            .with_partitions(vec![describe_quorum_request::PartitionData::default()]);
+        let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
+        let response = self.client().await?.ask(request).await?;
+        check(response.error_code, None)?;
+        let quorum = only(only(response.topics)?.partitions)?;
+        check(quorum.error_code, None)?;
+        let (metadata, end) = (&self.host.metadata, quorum.high_watermark);
+        if end < 0
+            || !metadata
+                .wait_until(&self.host.clock, METADATA_TIMEOUT_MS, |image| image.offset + 1 >= end)
+                .await
+        {
+            return Err(RemoteError::new("this broker's metadata is behind the controller's"));
+        }
+        Ok(metadata.image())
     }
 
     /// Sends a request to a broker.
@@ -473,6 +500,16 @@ impl Journal for TopicJournal {
 
     fn current_view(&self, partition: TopicIdPartition) -> Reply<'_, View> {
         Box::pin(self.up_to("read", partition, |_, leader, index| self.offset(leader, index, LATEST)))
+    }
+
+    fn await_metadata(&self) -> Reply<'_, ()> {
+        Box::pin(async {
+            let unknown =
+                |error| RemoteError::new(format!("cannot confirm that the metadata is current: {error}"));
+            self.current_image().await.map_err(unknown)?;
+            self.host.metadata.wait_for_listeners().await;
+            Ok(())
+        })
     }
 
     fn last_copied(&self) -> Reply<'_, Option<Arc<Segment>>> {

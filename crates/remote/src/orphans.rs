@@ -1,8 +1,8 @@
 //! Deletes orphans: objects of segments that the journal does not have. A restore leaves them behind, from an upload that
 //! the disaster interrupted or from copies that were made after a backup.
 //!
-//! An orphan may be the only copy of records that the cluster has lost. So it stays until retention reaches its offsets,
-//! or until its topic is deleted or no longer tiered.
+//! An orphan may be the only copy of records that the cluster has lost. So it stays until retention reaches it, or until
+//! its topic is deleted or no longer tiered.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,61 +11,95 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::RemoteError;
+use super::bucket::Listed;
 use super::tier::Tier;
 use super::view::View;
-use klamm_base::types::{Offset, TopicIdPartition};
+use klamm_base::types::{Offset, TimestampMs, TopicIdPartition};
 use klamm_log::Ops;
 use klamm_storage::Durability;
 
 /// Partitions that are swept at the same time.
 const SWEEPS: usize = 8;
 
+/// How far retention has come.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Cutoff {
+    pub log_start: Offset,
+    /// Objects that were written before this time are older than `retention.ms`.
+    pub written_ms: TimestampMs,
+}
+
+impl Cutoff {
+    pub const ALL: Self = Self { log_start: Offset::MAX, written_ms: TimestampMs::MAX };
+
+    /// Without a manifest, the end offset is unknown, so the age decides as well.
+    fn expires(self, orphan: &Listed) -> bool {
+        let is_old = orphan.start < self.log_start && orphan.written_ms < self.written_ms;
+        orphan.end.map_or(is_old, |end| end <= self.log_start)
+    }
+}
+
+struct Tracked {
+    topic: Arc<str>,
+    /// Orphans that the last sweep has left; `None` until one has succeeded.
+    kept: Option<Vec<Listed>>,
+}
+
+impl Tracked {
+    fn is_due(&self, cutoff: Cutoff) -> bool {
+        self.kept.as_ref().is_none_or(|kept| kept.iter().any(|orphan| cutoff.expires(orphan)))
+    }
+}
+
 /// What this process knows about the orphans of the partitions that it has led.
 pub(crate) struct Orphans {
-    /// Topic, and the log start offset at which the next sweep is due; `None` if the last one left no orphans.
-    due: Mutex<HashMap<TopicIdPartition, (Arc<str>, Option<Offset>)>>,
+    partitions: Mutex<HashMap<TopicIdPartition, Tracked>>,
     turns: Semaphore,
 }
 
 impl Default for Orphans {
     fn default() -> Self {
-        Self { due: Mutex::default(), turns: Semaphore::new(SWEEPS) }
+        Self { partitions: Mutex::default(), turns: Semaphore::new(SWEEPS) }
     }
 }
 
 impl Orphans {
     /// Schedules the first sweep of a partition.
     pub fn track(&self, topic: &Arc<str>, partition: TopicIdPartition) {
-        self.due.lock().entry(partition).or_insert_with(|| (Arc::clone(topic), Some(0)));
+        self.partitions
+            .lock()
+            .entry(partition)
+            .or_insert_with(|| Tracked { topic: Arc::clone(topic), kept: None });
     }
 
-    pub fn is_due(&self, partition: TopicIdPartition, log_start: Offset) -> bool {
-        self.due.lock().get(&partition).and_then(|(_, due)| *due).is_some_and(|due| due <= log_start)
+    pub fn is_due(&self, partition: TopicIdPartition, cutoff: Cutoff) -> bool {
+        self.partitions.lock().get(&partition).is_some_and(|tracked| tracked.is_due(cutoff))
     }
 
     /// Returns the partitions that may have orphans, with their topics.
     pub fn pending(&self) -> HashMap<TopicIdPartition, Arc<str>> {
-        let due = self.due.lock();
-        let pending = due.iter().filter(|(_, (_, due))| due.is_some());
-        pending.map(|(partition, (topic, _))| (*partition, Arc::clone(topic))).collect()
+        let partitions = self.partitions.lock();
+        let pending = partitions.iter().filter(|(_, tracked)| tracked.is_due(Cutoff::ALL));
+        pending.map(|(partition, tracked)| (*partition, Arc::clone(&tracked.topic))).collect()
     }
 
     /// Forgets the partitions without orphans, except for those that `is_kept`.
     pub fn retain(&self, is_kept: impl Fn(&TopicIdPartition) -> bool) {
-        self.due.lock().retain(|partition, (_, due)| due.is_some() || is_kept(partition));
+        self.partitions.lock().retain(|partition, tracked| tracked.is_due(Cutoff::ALL) || is_kept(partition));
     }
 }
 
-/// Deletes the orphans below an offset. The log must have all records from there on, locally or in the segments of `view`.
+/// Deletes the expired orphans. The log must have all its records locally or in the segments of `view`.
 pub(crate) async fn sweep(
     tier: &Tier,
     topic: &Arc<str>,
     partition: TopicIdPartition,
     view: &View,
-    before: Offset,
+    cutoff: Cutoff,
 ) -> Result<(), RemoteError> {
-    let schedule = |due| tier.orphans.due.lock().insert(partition, (Arc::clone(topic), due));
-    schedule(Some(0));
+    let remember =
+        |kept| tier.orphans.partitions.lock().insert(partition, Tracked { topic: Arc::clone(topic), kept });
+    remember(None);
     // The semaphore is never closed.
     let _turn = tier.orphans.turns.acquire().await.ok();
     tier.claim().await?;
@@ -75,18 +109,18 @@ pub(crate) async fn sweep(
         let current = tier.journal.current_view(partition).await?;
         orphans.retain(|orphan| current.get(orphan.id).is_none());
     }
-    let (expired, kept): (Vec<_>, Vec<_>) = orphans.into_iter().partition(|orphan| orphan.end <= before);
+    let (expired, kept): (Vec<_>, Vec<_>) = orphans.into_iter().partition(|orphan| cutoff.expires(orphan));
     if !expired.is_empty() {
         // After a power failure, the log must not start before these segments again.
         tier.logs.store().commit(Ops::new(), Durability::Disk).await?;
         for orphan in &expired {
-            tier.bucket.delete_objects(&orphan.stem).await?;
+            tier.bucket.delete_listed(orphan).await?;
         }
         let partition = format!("{topic}-{}", partition.partition);
         klamm_base::info!(partition, segments = expired.len(), "deleted orphaned segments in tiered storage");
     }
     // A wrong location lists nothing.
     tier.check_location().await?;
-    schedule(kept.iter().map(|orphan| orphan.end).min());
+    remember(Some(kept));
     Ok(())
 }

@@ -7,7 +7,7 @@ use tokio::task::spawn_blocking;
 use super::RemoteError;
 use super::copy::{Attempt, SegmentCopy};
 use super::metrics::Counter;
-use super::orphans::sweep;
+use super::orphans::{Cutoff, sweep};
 use super::plan::{Limits, Plan, Policy, Situation, is_abandoned, plan};
 use super::segment::{Event, Segment, State};
 use super::tier::{Tier, key_of};
@@ -81,7 +81,8 @@ impl Round<'_> {
             } else {
                 let mut is_idle = true;
                 if !plan.release.is_empty() && failures.release.is_none() {
-                    (failures.release, is_idle) = (self.release(&state, &plan.release).await.err(), false);
+                    let released = self.release(&state, &plan.release).await;
+                    (failures.release, is_idle) = (released.map(|new| view = new).err(), false);
                 }
                 if !plan.delete.is_empty() && failures.delete.is_none() {
                     let deleted = delete(tier, key_of(log), &plan.delete).await;
@@ -95,7 +96,7 @@ impl Round<'_> {
                     (failures.copy, is_idle) = (copied.err().filter(|_| !is_outdated), false);
                 }
                 if is_idle {
-                    if is_leader && plan.missing.is_none() && failures.delete.is_none() {
+                    if is_leader && self.expires && plan.missing.is_none() && failures.delete.is_none() {
                         failures.delete = self.sweep_orphans(&view, state.offsets.log_start).await.err();
                     }
                     break;
@@ -114,28 +115,37 @@ impl Round<'_> {
 
     async fn sweep_orphans(&self, view: &View, log_start: Offset) -> Result<(), RemoteError> {
         let Self { tier, log, .. } = *self;
+        let written_ms = self.policy().total.ms.map_or(i64::MIN, |ms| self.now_ms.saturating_sub(ms));
+        let cutoff = Cutoff { log_start, written_ms };
         // A broker that has copied nothing must not choose the cluster's location.
-        if tier.orphans.is_due(key_of(log), log_start) && tier.has_location().await? {
-            Box::pin(sweep(tier, log.topic(), key_of(log), view, log_start)).await?;
+        if tier.orphans.is_due(key_of(log), cutoff) && tier.has_location().await? {
+            Box::pin(sweep(tier, log.topic(), key_of(log), view, cutoff)).await?;
         }
         Ok(())
     }
 
     /// Deletes the local records of the first segments that this broker finds in its bucket.
-    async fn release(&self, state: &TierState, segments: &[Arc<Segment>]) -> Result<(), RemoteError> {
-        let (mut confirmed, mut result) = (None, Ok(()));
+    async fn release(&self, state: &TierState, segments: &[Arc<Segment>]) -> Result<View, RemoteError> {
+        let Self { tier, log, .. } = *self;
+        let (mut confirmed, mut result) = (Vec::new(), Ok(()));
         for segment in segments.iter().take(STEP_SEGMENTS) {
-            result = self.tier.bucket.confirm(segment).await;
+            result = tier.bucket.confirm(segment).await;
             if result.is_err() {
                 break;
             }
-            confirmed = Some(segment.end);
+            confirmed.push(segment);
         }
-        if let Some(before) = confirmed.filter(|_| self.log.config().remote_storage_enable) {
-            let (log, generation) = (Arc::clone(self.log), state.generation);
+        // The topic may have been disabled meanwhile, which deletes these segments.
+        tier.journal.await_metadata().await?;
+        let view = tier.journal.current_view(key_of(log)).await?;
+        let is_copied =
+            |segment: &&Arc<Segment>| view.get(segment.id).is_some_and(|now| now.state == State::Copied);
+        let end = confirmed.into_iter().take_while(is_copied).last().map(|segment| segment.end);
+        if let Some(before) = end.filter(|_| log.config().remote_storage_enable) {
+            let (log, generation) = (Arc::clone(log), state.generation);
             spawn_blocking(move || log.delete_local_before(before, generation)).await?;
         }
-        result
+        result.map(|()| view)
     }
 
     /// Announces the segments in the bucket that the metadata topic lacks, after a restore or its loss.
@@ -172,14 +182,10 @@ async fn delete(
     partition: TopicIdPartition,
     segments: &[Arc<Segment>],
 ) -> Result<View, RemoteError> {
-    let change = |segment: &Arc<Segment>, state| segment.change(state, tier.node, tier.logs.clock().now_ms());
     tier.claim().await?;
     // After a power failure, the log must not start before these segments again.
     tier.logs.store().commit(Ops::new(), Durability::Disk).await?;
-    let unmarked = segments.iter().filter(|segment| segment.state != State::Deleting);
-    tier.journal
-        .publish(partition, unmarked.map(|segment| change(segment, State::Deleting)).collect())
-        .await?;
+    mark_deleting(tier, partition, segments).await?;
     let (mut deleted, mut result) = (Vec::new(), Ok(()));
     for segment in segments.iter().take(STEP_SEGMENTS) {
         let counters = [Counter::DeleteRequests, Counter::DeleteErrors];
@@ -187,7 +193,7 @@ async fn delete(
         if result.is_err() {
             break;
         }
-        deleted.push(change(segment, State::Deleted));
+        deleted.push(segment.change(State::Deleted, tier.node, tier.logs.clock().now_ms()));
     }
     // In a wrong location, every deletion succeeds.
     tier.check_location().await?;
@@ -195,19 +201,53 @@ async fn delete(
     result.map(|()| view)
 }
 
-/// Deletes the orphans and the segments of a view whose topic was deleted or is no longer tiered. The caller has checked
-/// that after it got the view, as later segments may belong to a topic that is tiered again.
+async fn mark_deleting(
+    tier: &Tier,
+    partition: TopicIdPartition,
+    segments: &[Arc<Segment>],
+) -> Result<View, RemoteError> {
+    let unmarked = segments.iter().filter(|segment| segment.state != State::Deleting);
+    let events =
+        unmarked.map(|segment| segment.change(State::Deleting, tier.node, tier.logs.clock().now_ms()));
+    tier.journal.publish(partition, events.collect()).await
+}
+
+/// Returns the segments whose objects nobody writes any more.
+pub(crate) fn abandoned(tier: &Tier, view: &View) -> Vec<Arc<Segment>> {
+    let now_ms = tier.logs.clock().now_ms();
+    view.all().filter(|one| is_abandoned(one, tier.node, now_ms)).cloned().collect()
+}
+
+/// Marks the segments of a topic that is no longer tiered as being deleted, and returns them. If it is tiered again,
+/// replicas rely on the unmarked ones. So no request to the bucket may come between the check and the mark.
+pub(crate) async fn retire(
+    tier: &Tier,
+    log: &Partition,
+    view: &View,
+) -> Result<Vec<Arc<Segment>>, RemoteError> {
+    let segments = abandoned(tier, view);
+    if segments.is_empty() {
+        return Ok(segments);
+    }
+    tier.claim().await?;
+    tier.logs.store().commit(Ops::new(), Durability::Disk).await?;
+    tier.journal.await_metadata().await?;
+    if log.config().remote_storage_enable || !log.is_leader() {
+        return Ok(Vec::new());
+    }
+    let view = mark_deleting(tier, key_of(log), &segments).await?;
+    Ok(segments.iter().filter_map(|segment| view.get(segment.id).cloned()).collect())
+}
+
+/// Deletes the orphans and these segments of a topic that was deleted or is no longer tiered.
 pub(crate) async fn purge(
     tier: &Tier,
     topic: &Arc<str>,
     partition: TopicIdPartition,
-    view: &View,
+    mut segments: Vec<Arc<Segment>>,
 ) -> Result<(), RemoteError> {
     // First, as only the known segments make another process continue after a crash.
-    Box::pin(sweep(tier, topic, partition, view, Offset::MAX)).await?;
-    let now_ms = tier.logs.clock().now_ms();
-    let mut segments: Vec<_> =
-        view.all().filter(|one| is_abandoned(one, tier.node, now_ms)).cloned().collect();
+    Box::pin(sweep(tier, topic, partition, &tier.view(partition).await?, Cutoff::ALL)).await?;
     while !segments.is_empty() {
         let view = delete(tier, partition, &segments).await?;
         segments = segments.iter().filter_map(|segment| view.get(segment.id).cloned()).collect();

@@ -4,25 +4,19 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
-use kafka_protocol::messages::{DescribeQuorumRequest, TopicName};
 use tokio::sync::OnceCell;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::copy::Attempt;
-use super::journal::{Journal as _, only};
-use super::replica::{Round, purge};
+use super::journal::Journal as _;
+use super::replica::{Round, abandoned, purge, retire};
 use super::tier::key_of;
 use super::view::View;
 use super::{RemoteError, RemoteStorage};
-use klamm_base::types::{CLUSTER_METADATA_TOPIC, TimestampMs, TopicIdPartition};
-use klamm_client::failure::check;
-use klamm_client::text;
+use klamm_base::types::{TimestampMs, TopicIdPartition};
 use klamm_log::{Partition, RetentionClock};
 use klamm_metadata::Image;
 
-/// Time for which this broker's metadata may lag behind the controller's.
-const METADATA_TIMEOUT_MS: i64 = 10_000;
 /// Shortest pause between two rounds, however often readers ask for one.
 const PAUSE_MS_MIN: i64 = 1_000;
 /// Rounds without progress after which any broker cleans up a deleted topic. The responsible one may lack tiered storage.
@@ -150,7 +144,7 @@ impl RemoteStorage {
     ) -> Result<(), RemoteError> {
         let tier = &self.tier;
         // This broker may not have learned yet of a new topic, or that one is tiered again.
-        let current_image = || async { current.get_or_init(|| self.current_image()).await.clone() };
+        let current_image = || async { current.get_or_init(|| self.journal.current_image()).await.clone() };
         match job {
             Job::Tiered(log) => {
                 let config = self.host.metadata.broker_config();
@@ -167,34 +161,13 @@ impl RemoteStorage {
                 tier.metrics.observe(log.topic(), key, None);
                 let shared = Arc::clone(log);
                 tokio::task::spawn_blocking(move || shared.drop_remote_records()).await?;
-                purge(tier, log.topic(), key, view).await
+                purge(tier, log.topic(), key, retire(tier, log, view).await?).await
             }
             Job::Deleted(topic, view) if current_image().await?.topics.by_id(key.topic_id).is_none() => {
-                purge(tier, topic, key, view).await
+                purge(tier, topic, key, abandoned(tier, view)).await
             }
             Job::Deleted(..) => Ok(()),
         }
-    }
-
-    /// Returns metadata with all changes that the controller had committed before this call.
-    pub(crate) async fn current_image(&self) -> Result<Arc<Image>, RemoteError> {
-        let topic = TopicData::default()
-            .with_topic_name(TopicName(text(CLUSTER_METADATA_TOPIC)))
-            .with_partitions(vec![PartitionData::default()]);
-        let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-        let response = self.journal.client().await?.ask(request).await?;
-        check(response.error_code, None)?;
-        let quorum = only(only(response.topics)?.partitions)?;
-        check(quorum.error_code, None)?;
-        let (metadata, end) = (&self.host.metadata, quorum.high_watermark);
-        if end < 0
-            || !metadata
-                .wait_until(&self.host.clock, METADATA_TIMEOUT_MS, |image| image.offset + 1 >= end)
-                .await
-        {
-            return Err(RemoteError::new("this broker's metadata is behind the controller's"));
-        }
-        Ok(metadata.image())
     }
 
     fn report(&self, key: TopicIdPartition, job: &Job, result: Result<(), RemoteError>) {

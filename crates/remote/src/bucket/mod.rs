@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
@@ -25,7 +26,7 @@ use uuid::Uuid;
 use super::{RemoteError, snapshot};
 use klamm_base::clock::Clock;
 use klamm_base::process::private;
-use klamm_base::types::kafka_id;
+use klamm_base::types::{TimestampMs, kafka_id};
 use klamm_config::ConfigError;
 use location::{Layout, Place};
 
@@ -34,7 +35,7 @@ pub use location::Location;
 #[cfg(test)]
 pub(crate) use manifest::Manifest;
 pub use segments::Found;
-pub(crate) use segments::{PART_BYTES, Upload};
+pub(crate) use segments::{Listed, PART_BYTES, Upload};
 
 /// Object that names the cluster to which the others belong.
 pub(crate) const OWNER: &str = "klamm/owner";
@@ -248,31 +249,44 @@ impl Bucket {
     /// # Errors
     /// A request fails.
     pub async fn list(&self, directory: &str) -> Result<BTreeMap<String, u64>, RemoteError> {
+        self.list_with(directory, |object| object.size).await
+    }
+
+    async fn list_with<T>(
+        &self,
+        directory: &str,
+        describe: fn(&ObjectMeta) -> T,
+    ) -> Result<BTreeMap<String, T>, RemoteError> {
         let mut objects = self.store.list(Some(&self.path(directory)?));
         let mut found = BTreeMap::new();
         while let Some(object) = self.timed(objects.try_next()).await? {
             let name = object.location.as_ref().strip_prefix(&self.prefix);
-            found.extend(name.map(|name| (name.to_owned(), object.size)));
+            found.extend(name.map(|name| (name.to_owned(), describe(&object))));
         }
         Ok(found)
     }
 
-    /// Returns the names of the objects in a directory whose write was killed. Only a file system keeps parts of those.
-    async fn list_staged(&self, directory: &str) -> Result<Vec<String>, RemoteError> {
-        let Some(root) = &self.directory else { return Ok(Vec::new()) };
+    /// Returns the names of the objects in a directory, and when they were written. Includes those whose write was killed,
+    /// of which only a file system keeps parts.
+    async fn list_written(&self, directory: &str) -> Result<BTreeMap<String, TimestampMs>, RemoteError> {
+        let mut objects = self.list_with(directory, |object| object.last_modified.timestamp_millis()).await?;
+        let Some(root) = &self.directory else { return Ok(objects) };
         let path = root.join(self.key(directory));
         let failed = |error| RemoteError::new(format!("cannot list {}: {error}", path.display()));
         let mut entries = match tokio::fs::read_dir(&path).await {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(objects),
             entries => entries.map_err(failed)?,
         };
-        let mut names = Vec::new();
         while let Some(entry) = entries.next_entry().await.map_err(failed)? {
-            let file = entry.file_name();
-            let name = file.to_str().and_then(|file| file.rsplit_once('#'));
-            names.extend(name.map(|(name, _)| format!("{directory}/{name}")));
+            if let Some((name, _)) = entry.file_name().to_string_lossy().rsplit_once('#')
+                // A write that is in progress may have renamed the file.
+                && let Ok(written) = entry.metadata().await.and_then(|file| file.modified())
+            {
+                let written_ms = written.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+                objects.insert(format!("{directory}/{name}"), written_ms.try_into().unwrap_or(0));
+            }
         }
-        Ok(names)
+        Ok(objects)
     }
 
     /// Makes a cluster the owner. The previous one stops copying and deleting within seconds.

@@ -15,7 +15,7 @@ use super::manifest::Manifest;
 use crate::RemoteError;
 use crate::index::IndexFiles;
 use crate::segment::Segment;
-use klamm_base::types::{Offset, TopicIdPartition, kafka_id, parse_kafka_id};
+use klamm_base::types::{Offset, TimestampMs, TopicIdPartition, kafka_id, parse_kafka_id};
 use klamm_protocol::schema::{Schema as _, schema};
 
 /// Size of the parts of an upload: the minimum of S3. Some stores also need all parts to be equal.
@@ -30,7 +30,7 @@ const MANIFEST: &str = ".rsm-manifest";
 const FILES: [&str; 5] = [".index", ".timeindex", ".snapshot", ".leader_epoch_checkpoint", ".txnindex"];
 
 schema! {
-    /// Custom metadata of Aiven's plugin (`custom.metadata.fields.include`), which takes precedence over its configuration.
+    /// Custom metadata of Aiven's plugin (`custom.metadata.fields.include`).
     pub struct ObjectKey, versions 0..=0, flexible 0.. {
         prefix: Option<String> [tag 1] = None,
         stem: Option<String> [tag 2] = None,
@@ -58,14 +58,28 @@ impl Bucket {
         }
     }
 
-    fn name_of(&self, segment: &Segment, suffix: &str) -> String {
+    fn recorded_key(&self, segment: &Segment) -> ObjectKey {
         let custom = segment.custom.clone().filter(|_| self.layout == Layout::Manifests);
-        let key = custom.and_then(|mut custom| ObjectKey::decode(&mut custom, 0).ok()).unwrap_or_default();
+        custom.and_then(|mut custom| ObjectKey::decode(&mut custom, 0).ok()).unwrap_or_default()
+    }
+
+    fn name_of(&self, segment: &Segment, suffix: &str) -> String {
         // A record in the metadata topic must not be able to name the objects of another segment.
-        let stem = key.stem.filter(|stem| stem.ends_with(&kafka_id(segment.id))).unwrap_or_else(|| {
+        let is_own = |stem: &String| !stem.starts_with('/') && stem.ends_with(&kafka_id(segment.id));
+        let stem = self.recorded_key(segment).stem.filter(is_own).unwrap_or_else(|| {
             stem_in(&self.directory_of(&segment.topic, segment.partition), segment.start, segment.id)
         });
-        key.prefix.map_or_else(|| format!("{stem}{suffix}"), |prefix| format!("/{prefix}{stem}{suffix}"))
+        stem + suffix
+    }
+
+    /// Returns the names of a segment's objects without their suffixes. They are under the prefix that Aiven's plugin has
+    /// recorded, unless they have been copied to this one.
+    async fn locate(&self, segment: &Segment) -> Result<String, RemoteError> {
+        let stem = self.name_of(segment, "");
+        Ok(match self.recorded_key(segment).prefix.filter(|prefix| *prefix != self.prefix) {
+            Some(prefix) if self.head(&format!("{stem}{LOG}")).await?.is_none() => format!("/{prefix}{stem}"),
+            Some(_) | None => stem,
+        })
     }
 
     /// Returns an error about the batches of a segment.
@@ -78,7 +92,7 @@ impl Bucket {
     /// # Errors
     /// The request fails, or the object is too short.
     pub async fn read_segment(&self, segment: &Segment, range: Range<u64>) -> Result<Bytes, RemoteError> {
-        self.get_range(&self.name_of(segment, LOG), range).await
+        self.get_range(&(self.locate(segment).await? + LOG), range).await
     }
 
     /// Checks that this object store has the objects of a segment. Another broker may have copied them to a different one.
@@ -89,8 +103,9 @@ impl Bucket {
         // The index of aborted transactions is optional.
         let others: &[&str] =
             if self.layout == Layout::Manifests { &[INDEXES, MANIFEST] } else { &FILES[..4] };
+        let stem = self.locate(segment).await?;
         for suffix in [&LOG].into_iter().chain(others) {
-            let name = self.name_of(segment, suffix);
+            let name = format!("{stem}{suffix}");
             if self.head(&name).await?.is_none_or(|object| *suffix == LOG && object.size != segment.bytes) {
                 let problem = format!(
                     "it is missing or has another size, though broker {} has copied it. All brokers need the same location",
@@ -107,12 +122,13 @@ impl Bucket {
     /// # Errors
     /// A request fails, or the manifest is invalid.
     pub async fn index_files(&self, segment: &Segment) -> Result<IndexFiles, RemoteError> {
-        let get = async |suffix| self.get(&self.name_of(segment, suffix)).await;
+        let stem = self.locate(segment).await?;
+        let get = async |suffix| self.get(&format!("{stem}{suffix}")).await;
         match self.layout {
             Layout::Manifests => {
                 let (manifest, joined) = tokio::try_join!(get(MANIFEST), get(INDEXES))?;
                 let files = Manifest::parse(&manifest).and_then(|manifest| manifest.split(&joined));
-                files.map_err(|problem| self.damaged(&self.name_of(segment, MANIFEST), problem))
+                files.map_err(|problem| self.damaged(&format!("{stem}{MANIFEST}"), problem))
             }
             Layout::Files => Ok(IndexFiles {
                 offsets: get(FILES[0]).await?,
@@ -151,22 +167,32 @@ impl Bucket {
         }
     }
 
-    /// Deletes whichever objects of a segment exist.
+    /// Deletes whichever objects of a segment exist under the prefix. Those under another may belong to another cluster.
     pub(crate) async fn delete_segment(&self, segment: &Segment) -> Result<(), RemoteError> {
-        self.delete_objects(&self.name_of(segment, "")).await
+        if let Some(key) = self.locate(segment).await?.strip_prefix('/') {
+            klamm_base::warn!(
+                key,
+                "the objects of a deleted segment are under another prefix: delete them yourself"
+            );
+        }
+        for suffix in self.suffixes() {
+            self.delete(&self.name_of(segment, suffix)).await?;
+        }
+        Ok(())
     }
 
-    pub(crate) async fn delete_objects(&self, stem: &str) -> Result<(), RemoteError> {
-        for suffix in self.suffixes() {
-            self.delete(&format!("{stem}{suffix}")).await?;
+    /// Deletes the manifest last, so that the segment's offsets are still known after a failure.
+    pub(crate) async fn delete_listed(&self, segment: &Listed) -> Result<(), RemoteError> {
+        for suffix in self.suffixes().iter().rev() {
+            self.delete(&format!("{}{suffix}", segment.stem)).await?;
         }
         Ok(())
     }
 
     /// Returns the suffixes of a segment's objects, in the order of their deletion.
-    fn suffixes(&self) -> impl Iterator<Item = &'static str> + Send + use<> {
+    fn suffixes(&self) -> Vec<&'static str> {
         let first: &[&str] = if self.layout == Layout::Manifests { &[MANIFEST, INDEXES] } else { &FILES };
-        first.iter().copied().chain([LOG])
+        [first, &[LOG]].concat()
     }
 
     /// Lists the segments of a partition, also incomplete ones, except for those that `is_known`.
@@ -177,22 +203,19 @@ impl Bucket {
         is_known: impl Fn(Uuid) -> bool,
     ) -> Result<Vec<Listed>, RemoteError> {
         let directory = self.directory_of(topic, partition);
-        let mut names = self.list_staged(&directory).await?;
-        names.extend(self.list(&directory).await?.into_keys());
         let mut listed = BTreeMap::new();
-        for name in &names {
-            let Some((start, id, suffix)) = parse_name(name) else { continue };
+        for (name, written_ms) in self.list_written(&directory).await? {
+            let Some((start, id, suffix)) = parse_name(&name) else { continue };
             let stem = stem_in(&directory, start, id);
-            if is_known(id) || *name != format!("{stem}{suffix}") || !self.suffixes().any(|own| own == suffix)
-            {
+            if is_known(id) || name != format!("{stem}{suffix}") || !self.suffixes().contains(&suffix) {
                 continue;
             }
-            let one = listed.entry(stem.clone()).or_insert(Listed { id, stem, end: start.saturating_add(1) });
+            let one = listed.entry(stem.clone()).or_insert(Listed { id, stem, start, end: None, written_ms });
+            one.written_ms = one.written_ms.max(written_ms);
             if suffix == MANIFEST {
-                one.end = match self.read_manifest(name).await {
-                    Ok(segment) => segment.map_or(one.end, |segment| segment.end),
-                    Err(error) if error.is_damage => Offset::MAX,
-                    Err(error) => return Err(error),
+                one.end = match self.read_manifest(&name).await {
+                    Err(error) if error.is_damage => None,
+                    segment => segment?.map(|segment| segment.end),
                 };
             }
         }
@@ -267,9 +290,11 @@ pub struct Found {
 pub(crate) struct Listed {
     pub id: Uuid,
     /// Names of its objects without their suffixes.
-    pub stem: String,
-    /// End offset in its manifest. Without one, only its first offset counts; with a damaged one, all do.
-    pub end: Offset,
+    stem: String,
+    pub start: Offset,
+    /// End offset; `None` without a valid manifest.
+    pub end: Option<Offset>,
+    pub written_ms: TimestampMs,
 }
 
 /// Upload of a segment's batches. One part is sent while the next is collected.

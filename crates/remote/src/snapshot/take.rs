@@ -146,14 +146,14 @@ impl RemoteStorage {
         self.tier.claim().await?;
         let (taken_ms, client) = (self.host.clock.now_ms(), self.journal.client().await?);
         // Fails on a broker that is cut off, which could otherwise replace a newer snapshot.
-        let image = self.current_image().await?;
+        let image = self.journal.current_image().await?;
         let mut state = State {
             taken_ms,
             ranges: self.ranges(client, &image).await?,
             groups: committed(client).await?,
             has_schemas: self.write_schemas(client, &image, schemas).await?,
         };
-        let later = self.current_image().await?;
+        let later = self.journal.current_image().await?;
         // A broker lists only the groups that it coordinates at that moment.
         let coordinators = coordinators(&image);
         if coordinators.iter().any(|(leader, _)| *leader < 0) || coordinators != self::coordinators(&later) {

@@ -161,11 +161,18 @@ pub struct MemoryJournal {
     faults: Arc<Faults>,
     pub views: Mutex<HashMap<TopicIdPartition, View>>,
     pub events: Mutex<usize>,
+    /// Applies the metadata that the broker has not seen yet.
+    pub lagging: Mutex<Option<Box<dyn FnOnce() + Send>>>,
 }
 
 impl MemoryJournal {
     pub fn new(faults: &Arc<Faults>) -> Self {
-        Self { faults: Arc::clone(faults), views: Mutex::default(), events: Mutex::default() }
+        Self {
+            faults: Arc::clone(faults),
+            views: Mutex::default(),
+            events: Mutex::default(),
+            lagging: Mutex::default(),
+        }
     }
 }
 
@@ -180,6 +187,14 @@ impl Journal for MemoryJournal {
 
     fn current_view(&self, partition: TopicIdPartition) -> Reply<'_, View> {
         self.publish(partition, Vec::new())
+    }
+
+    fn await_metadata(&self) -> Reply<'_, ()> {
+        let applying = async {
+            self.lagging.lock().take().into_iter().for_each(|apply| apply());
+            Ok(())
+        };
+        Box::pin(async { Ok(self.faults.pass(applying).await?) })
     }
 
     fn last_copied(&self) -> Reply<'_, Option<Arc<Segment>>> {

@@ -21,7 +21,7 @@ use crate::claim::LOCATION;
 use crate::copy::Attempt;
 use crate::journal::Journal as _;
 use crate::read::Reader;
-use crate::replica::{Round, purge};
+use crate::replica::{Round, abandoned, purge};
 use crate::segment::{Segment, State};
 use crate::tier::{Tier, key_of};
 use crate::view::View;
@@ -147,8 +147,15 @@ impl World {
         (self.tier.last_claim, self.tier.orphans, self.attempt) = Default::default();
     }
 
+    /// Returns a function that enables or disables tiering.
+    fn tiering(&self, is_enabled: bool) -> Box<dyn FnOnce() + Send> {
+        let (log, mut config) = (Arc::clone(&self.log), TopicConfig::clone(&self.log.config()));
+        config.remote_storage_enable = is_enabled;
+        Box::new(move || log.set_config(&Arc::new(config)))
+    }
+
     async fn purge(&self) -> Result<(), RemoteError> {
-        purge(&self.tier, self.log.topic(), key_of(&self.log), &self.view()).await
+        purge(&self.tier, self.log.topic(), key_of(&self.log), abandoned(&self.tier, &self.view())).await
     }
 
     fn view(&self) -> View {

@@ -14,6 +14,11 @@ async fn put_orphan(world: &World, start: Offset, end: Offset, has_manifest: boo
     name
 }
 
+/// The object store dates its objects by the system's clock.
+fn outlive_objects(world: &World) {
+    world.clock.advance(Clock::system().now_ms() - NOW_MS + 2 * RETENTION_MS);
+}
+
 async fn exist<const N: usize>(world: &World, names: &[String; N]) -> [bool; N] {
     let objects = world.tier.bucket.list("").await.unwrap();
     names.each_ref().map(|name| objects.contains_key(name))
@@ -27,11 +32,13 @@ async fn orphans_stay_until_retention_reaches_them() {
     let names = [format!("{partial}.saved"), partial, complete];
     world.tier.bucket.put(&names[0], "not klamm's").await.unwrap();
     tiered(&mut world, 2).await;
-    for (log_start, expected) in [(3, [true; 3]), (4, [true, false, true]), (5, [true, false, false])] {
+    for (log_start, expected) in [(4, [true; 3]), (5, [true, true, false])] {
         world.log.expire_before(log_start, world.log.generation());
         assert_eq!((world.round().await, exist(&world, &names).await), (Some(Ok(())), expected));
     }
     assert_eq!(world.read_all().await.len(), 2);
+    outlive_objects(&world);
+    assert_eq!((world.round().await, exist(&world, &names).await), (Some(Ok(())), [true, false, false]));
     world.tier.bucket.delete(&names[0]).await.unwrap();
     world.assert_no_leak().await;
 }
@@ -47,6 +54,7 @@ async fn batches_without_a_manifest_stay_while_the_log_lacks_their_records() {
     world.tier.bucket.delete(&manifest).await.unwrap();
     world.journal.views.lock().remove(&key_of(&world.log));
     world.restart();
+    outlive_objects(&world);
     assert!(world.round().await.unwrap().is_err());
     assert_eq!(exist(&world, &[manifest.replace(".rsm-manifest", ".log")]).await, [true]);
 }
@@ -57,7 +65,7 @@ async fn a_fault_at_any_request_of_a_sweep_loses_and_leaks_nothing() {
         tiered(&mut world, 2).await;
         world.log.expire_before(2, world.log.generation());
         put_orphan(&world, 0, 2, true).await;
-        put_orphan(&world, 1, 3, false).await;
+        put_orphan(&world, 1, 2, true).await;
         let written = world.read_all().await;
         world.restart();
         world.faults.inject(fault, after);

@@ -3,6 +3,7 @@
 use super::faults::Fault;
 use super::*;
 use crate::bucket::PART_BYTES;
+use crate::replica::retire;
 
 /// Plays a case with each fault at each of its requests. It returns whether the fault was reached.
 pub async fn at_every_request(least: usize, case: impl AsyncFn(World, Fault, usize) -> bool) {
@@ -112,7 +113,7 @@ async fn an_outage_keeps_records_beyond_their_retention_and_does_not_fill_the_jo
     let broker = Broker::new();
     let mut world = broker.partition();
     world.write_segment(3, 10).await;
-    world.tier.claim().await.unwrap();
+    world.tier.claim_for_upload().await.unwrap();
     world.clock.advance(RETENTION_MS);
     for _ in 0..5 {
         // The view, the owner, the location, the marker and perhaps the announcement pass.
@@ -291,14 +292,14 @@ async fn a_lost_location_is_replaced_as_the_error_says() {
     let broker = Broker::new();
     let (first, mut second) = (broker.partition(), broker.partition());
     second.tier.journal = first.journal.clone();
-    first.tier.claim().await.unwrap();
+    first.tier.claim_for_upload().await.unwrap();
     let error = second.tier.claim().await.unwrap_err().to_string();
     assert!(second.tier.bucket.list("").await.unwrap().is_empty());
     let id = error.rsplit('"').nth(1).unwrap();
     second.tier.bucket.put(LOCATION, format!("{id}\n")).await.unwrap();
     broker.clock.advance(10_000);
     let error = second.tier.claim().await.unwrap_err().to_string();
-    let marker = error.split("it lacks ").nth(1).unwrap().split(',').next().unwrap();
+    let marker = error.split(" lacks ").nth(1).unwrap().split(',').next().unwrap();
     second.tier.bucket.put(marker, "").await.unwrap();
     broker.clock.advance(10_000);
     assert_eq!(second.tier.claim().await, Ok(()));
@@ -311,23 +312,70 @@ async fn only_one_copy_of_a_moved_location_is_used_whichever_request_fails() {
         for passing in 0.. {
             let (mut old, mut new) = (broker.partition(), broker.partition());
             new.tier.journal = old.journal.clone();
-            old.tier.claim().await.unwrap();
+            old.tier.claim_for_upload().await.unwrap();
             for name in old.tier.bucket.list("").await.unwrap().keys() {
                 new.tier.bucket.put(name, old.tier.bucket.get(name).await.unwrap()).await.unwrap();
             }
             old.restart();
             old.faults.inject(fault, passing);
-            let _ = old.tier.claim().await;
+            let _ = old.tier.claim_for_upload().await;
             let is_reached = old.faults.heal();
-            let is_moved = new.tier.claim().await.is_ok();
+            let is_moved = new.tier.claim_for_upload().await.is_ok();
             broker.clock.advance(10_000);
-            assert_ne!(old.tier.claim().await.is_ok(), is_moved, "{fault:?} {passing}");
+            assert_ne!(old.tier.claim_for_upload().await.is_ok(), is_moved, "{fault:?} {passing}");
             if !is_reached {
-                assert!(new.tier.claim().await.unwrap_err().to_string().contains("is an outdated copy"));
+                assert!(
+                    new.tier
+                        .claim_for_upload()
+                        .await
+                        .unwrap_err()
+                        .to_string()
+                        .contains("has continued in another copy")
+                );
                 break;
             }
         }
     }
+}
+
+#[tokio::test]
+async fn a_copy_of_the_location_without_the_last_segment_gets_no_marker_unless_that_is_lost() {
+    let broker = Broker::new();
+    let (mut stale, mut world) = (broker.partition(), broker.partition());
+    stale.tier.journal = world.journal.clone();
+    tiered(&mut world, 1).await;
+    for name in world.tier.bucket.list("klamm").await.unwrap().keys() {
+        stale.tier.bucket.put(name, world.tier.bucket.get(name).await.unwrap()).await.unwrap();
+    }
+    let error = stale.tier.claim_for_upload().await.unwrap_err().to_string();
+    assert_eq!(world.tier.check_location().await, Ok(()));
+    let waiver = error.split("create ./").nth(1).unwrap().split(' ').next().unwrap();
+    stale.tier.bucket.put(waiver, "").await.unwrap();
+    assert_eq!(stale.tier.claim_for_upload().await, Ok(()));
+}
+
+#[tokio::test]
+async fn a_deletion_after_a_restart_writes_no_object() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    tiered(&mut world, 1).await;
+    let before = world.tier.bucket.list("klamm").await.unwrap();
+    world.restart();
+    world.purge().await.unwrap();
+    assert_eq!(world.tier.bucket.list("").await.unwrap(), before);
+}
+
+#[tokio::test]
+async fn outdated_metadata_deletes_neither_local_records_nor_segments() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    *world.journal.lagging.lock() = Some(world.tiering(false));
+    tiered(&mut world, 1).await;
+    assert_eq!((world.log.local_start(), world.view().copied_after(0).count()), (0, 1));
+    *world.journal.lagging.lock() = Some(world.tiering(true));
+    assert_eq!(retire(&world.tier, &world.log, &world.view()).await, Ok(Vec::new()));
+    world.tiering(false)();
+    assert_eq!(retire(&world.tier, &world.log, &world.view()).await.unwrap()[0].state, State::Deleting);
 }
 
 #[test]
@@ -363,18 +411,15 @@ async fn objects_are_under_the_key_that_aivens_plugin_has_recorded() {
         let custom = [b"\x03\x00\x01\x07\x01\x05\x05old/\x02", &[length + 1, length + 1][..], key.as_bytes()];
         Segment { custom: Some(custom.concat().into()), ..plain.clone() }
     };
-    for (key, used) in [(format!("x/{id}"), format!("x/{id}")), ("x/other".to_owned(), stem.clone())] {
-        assert!(
-            bucket.confirm(&with(&key)).await.unwrap_err().to_string().contains(&format!("/old/{used}.log"))
-        );
-        for suffix in [".log", ".indexes", ".rsm-manifest"] {
-            let object = bucket.get(&format!("{stem}{suffix}")).await.unwrap();
-            bucket.put(&format!("old/{used}{suffix}"), object).await.unwrap();
-        }
-        assert_eq!(bucket.index_files(&with(&key)).await.unwrap(), files);
-        bucket.delete_segment(&with(&key)).await.unwrap();
-        world.assert_no_leak().await;
+    let (suffixes, key) = ([".log", ".indexes", ".rsm-manifest"], format!("x/{id}"));
+    assert!(bucket.confirm(&with(&key)).await.unwrap_err().to_string().contains(&format!("/old/{key}.log")));
+    assert_eq!(bucket.confirm(&with("x/other")).await, Ok(()), "a copy under the own prefix");
+    for suffix in suffixes {
+        let object = bucket.get(&format!("{stem}{suffix}")).await.unwrap();
+        bucket.put(&format!("old/{key}{suffix}"), object).await.unwrap();
     }
+    bucket.delete_segment(&with(&key)).await.unwrap();
+    assert_eq!(bucket.index_files(&with(&key)).await.unwrap(), files, "another prefix is only read");
 }
 
 #[tokio::test]
