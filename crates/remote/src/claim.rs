@@ -42,13 +42,14 @@ fn new_id() -> String {
     kafka_id(random_kafka_id(&mut rand::rng()))
 }
 
-/// What this process has established for a journal.
+/// Last check: its time, the journal's id, and the result.
+type Check = tokio::sync::Mutex<Option<(i64, Uuid, Result<(), RemoteError>)>>;
+
+/// Checks that all partitions share, with their failures.
 #[derive(Debug, Default)]
-pub(crate) struct Claim {
-    journal_id: Uuid,
-    has_marked: bool,
-    /// Time and result of the last check.
-    checked: Option<(i64, Result<(), RemoteError>)>,
+pub(crate) struct Claims {
+    claim: Check,
+    marker: Check,
 }
 
 impl Tier {
@@ -62,32 +63,35 @@ impl Tier {
         self.text(OWNER).await == Ok(Some(self.owner(id).to_string()))
     }
 
-    /// Checks that this cluster may change the bucket. Partitions share one check, and its failure.
+    /// Checks that this cluster may change the bucket.
     pub async fn claim(&self) -> Result<(), RemoteError> {
-        let journal_id = self.record_key()?.topic_id;
-        let mut claim = self.last_claim.lock().await;
-        if claim.journal_id != journal_id {
-            *claim = Claim { journal_id, ..Claim::default() };
-        }
-        match &claim.checked {
-            Some((at_ms, result)) if self.clock().steady_ms() - at_ms < CLAIM_MS => result.clone(),
-            Some(_) | None => {
-                let result = Box::pin(self.bind(journal_id)).await;
-                claim.checked = Some((self.clock().steady_ms(), result.clone()));
-                result
-            }
-        }
+        self.cached(&self.claims.claim, CLAIM_MS, Box::pin(self.bind())).await
     }
 
     /// Like [`Self::claim`], before an upload. Deletions need no new marker, so they work in a store that is full.
     pub async fn claim_for_upload(&self) -> Result<(), RemoteError> {
         self.claim().await?;
-        let mut claim = self.last_claim.lock().await;
-        if !claim.has_marked {
-            Box::pin(self.mark()).await?;
-            claim.has_marked = true;
+        self.cached(&self.claims.marker, i64::MAX, Box::pin(self.mark())).await
+    }
+
+    /// Runs a check unless its last result is still valid. A success is so for `success_ms`.
+    async fn cached(
+        &self,
+        last: &Check,
+        success_ms: i64,
+        check: impl Future<Output = Result<(), RemoteError>>,
+    ) -> Result<(), RemoteError> {
+        let id = self.record_key()?.topic_id;
+        let mut last = last.lock().await;
+        if let Some((at_ms, journal_id, result)) = &*last
+            && *journal_id == id
+            && self.clock().steady_ms() - at_ms < if result.is_ok() { success_ms } else { CLAIM_MS }
+        {
+            return result.clone();
         }
-        Ok(())
+        let result = check.await;
+        *last = Some((self.clock().steady_ms(), id, result.clone()));
+        result
     }
 
     /// True once a broker has chosen the cluster's location.
@@ -95,9 +99,18 @@ impl Tier {
         Ok(self.records().await?.get(record_id(0)).is_some())
     }
 
-    /// Like [`Self::claim`], but does not choose the cluster's location.
+    /// Like [`Self::claim`], but does not choose the cluster's first location. After a move, it writes the marker at once,
+    /// so that a broker on the old copy deletes nothing there.
     pub async fn check_claim(&self) -> Result<(), RemoteError> {
-        if self.has_location().await? { self.claim().await } else { Ok(()) }
+        match self.records().await?.all().last() {
+            Some(latest) if self.has_moved(latest) => self.claim_for_upload().await,
+            Some(_) => self.claim().await,
+            None => Ok(()),
+        }
+    }
+
+    fn has_moved(&self, latest: &Segment) -> bool {
+        contents(latest).1 != self.bucket.url()
     }
 
     /// Checks the location before missing objects are reported. In a wrong one, the advice for them would destroy records.
@@ -116,8 +129,8 @@ impl Tier {
         view.map_err(|error| RemoteError::new(format!("the cluster's location is unknown: {error}")))
     }
 
-    async fn bind(&self, journal_id: Uuid) -> Result<(), RemoteError> {
-        let (url, own) = (self.bucket.url(), self.owner(journal_id).to_string());
+    async fn bind(&self) -> Result<(), RemoteError> {
+        let (url, own) = (self.bucket.url(), self.owner(self.record_key()?.topic_id).to_string());
         let check_owner = |owner: &str| {
             (owner == own).then_some(()).ok_or_else(|| {
                 RemoteError::new(format!(
@@ -146,7 +159,9 @@ impl Tier {
         let records = self.journal.current_view(self.record_key()?).await?;
         let (number, id) = (records.all().last().map_or(1, |latest| latest.end), new_id());
         self.check_records(&records).await?;
-        self.check_last_copy().await?;
+        if records.all().last().is_some_and(|latest| self.has_moved(latest)) {
+            self.check_last_copy().await?;
+        }
         self.bucket.put(&format!("{MARKERS}/{id}"), id.clone()).await?;
         // A marker in a directory that was unmounted just now would lock out all brokers.
         self.check_records(&records).await?;
@@ -155,8 +170,7 @@ impl Tier {
 
     /// Refuses a copy of the location that was made after the latest marker, but before the latest segment.
     async fn check_last_copy(&self) -> Result<(), RemoteError> {
-        // A partition of the journal that is offline must not stop all uploads.
-        let Ok(Some(segment)) = self.journal.last_copied().await else { return Ok(()) };
+        let Some(segment) = self.journal.last_copied().await? else { return Ok(()) };
         let (url, waiver) = (self.bucket.url(), format!("{MARKERS}/{}", kafka_id(segment.id)));
         match self.bucket.confirm(&segment).await {
             Err(error) if error.is_damage && self.text(&waiver).await?.is_some() => Ok(()),

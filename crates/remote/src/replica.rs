@@ -66,7 +66,8 @@ impl Round<'_> {
                 log.set_copied_end(plan.copied_end, state.generation);
             }
             tier.metrics.observe(log.topic(), key_of(log), is_leader.then_some((&plan, &view)));
-            let needs_current = is_leader && (plan.copy.is_some() || plan.missing.is_some());
+            let skips_gap = plan.expire_before.is_some() && plan.copied_end < Some(state.local_start);
+            let needs_current = is_leader && (plan.copy.is_some() || plan.missing.is_some() || skips_gap);
             if needs_current && !is_current {
                 // A former leader may have copied more.
                 (view, is_current) = (tier.journal.current_view(key_of(log)).await?, true);

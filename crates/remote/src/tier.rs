@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::RemoteError;
 use super::bucket::{Bucket, PART_BYTES};
-use super::claim::Claim;
+use super::claim::Claims;
 use super::index::{IndexFiles, Lookup};
 use super::journal::Journal;
 use super::metrics::Metrics;
@@ -41,7 +41,7 @@ pub(crate) struct Tier {
     pub fetch_quota: ReplicationQuota,
     /// Most recently used first.
     lookups: Mutex<VecDeque<(Uuid, Arc<Lookup>)>>,
-    pub last_claim: tokio::sync::Mutex<Claim>,
+    pub claims: Claims,
     pub orphans: Orphans,
 }
 
@@ -72,7 +72,7 @@ impl Tier {
             copy_quota: quota("copy"),
             fetch_quota: quota("fetch"),
             lookups: Mutex::default(),
-            last_claim: tokio::sync::Mutex::default(),
+            claims: Claims::default(),
             orphans: Orphans::default(),
         };
         tier.set_quotas(config);

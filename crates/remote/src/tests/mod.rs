@@ -144,7 +144,7 @@ impl World {
 
     /// Forgets what only a process knows.
     fn restart(&mut self) {
-        (self.tier.last_claim, self.tier.orphans, self.attempt) = Default::default();
+        (self.tier.claims, self.tier.orphans, self.attempt) = Default::default();
     }
 
     /// Returns a function that enables or disables tiering.

@@ -343,15 +343,30 @@ async fn a_copy_of_the_location_without_the_last_segment_gets_no_marker_unless_t
     let broker = Broker::new();
     let (mut stale, mut world) = (broker.partition(), broker.partition());
     stale.tier.journal = world.journal.clone();
+    let copy =
+        Bucket::open(&Location::parse("..").unwrap(), &Variables::new(), broker.clock.clone()).unwrap();
+    stale.tier.bucket = copy.with_store(Arc::new(FaultyStore::new(&stale.faults)));
     tiered(&mut world, 1).await;
     for name in world.tier.bucket.list("klamm").await.unwrap().keys() {
         stale.tier.bucket.put(name, world.tier.bucket.get(name).await.unwrap()).await.unwrap();
     }
-    let error = stale.tier.claim_for_upload().await.unwrap_err().to_string();
+    let error = stale.tier.check_claim().await.unwrap_err().to_string();
     assert_eq!(world.tier.check_location().await, Ok(()));
-    let waiver = error.split("create ./").nth(1).unwrap().split(' ').next().unwrap();
+    let waiver = error.split("create ../").nth(1).unwrap().split(' ').next().unwrap();
     stale.tier.bucket.put(waiver, "").await.unwrap();
-    assert_eq!(stale.tier.claim_for_upload().await, Ok(()));
+    broker.clock.advance(10_000);
+    assert_eq!(stale.tier.check_claim().await, Ok(()));
+    assert!(world.tier.check_location().await.is_err(), "the move counts without an upload");
+}
+
+#[tokio::test]
+async fn a_lost_segment_does_not_stop_the_uploads_of_other_partitions_after_a_restart() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    tiered(&mut world, 1).await;
+    world.tier.bucket.delete_segment(world.view().all().next().unwrap()).await.unwrap();
+    world.restart();
+    assert_eq!(world.tier.claim_for_upload().await, Ok(()));
 }
 
 #[tokio::test]
