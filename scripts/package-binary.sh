@@ -9,6 +9,8 @@ output="$1/dist"
 tools=""
 cc=cc cxx="${CXX:-c++}"
 build=(cargo rustc --profile dist --locked --bin klamm)
+# Fat LTO merges the copies that crates have of the same generic code. The profile's other users keep the quicker thin LTO.
+flags=(-C lto=fat)
 
 # works_with LINK_ARGUMENT: true if a static program that is linked with it runs here
 works_with() {
@@ -37,18 +39,18 @@ if [ "$(uname -s)" = Linux ]; then
   ln -sf "$archive" "$static/libstdc++.a"
   nss="$static/nss-$(cksum <packages/binary/nss.c | cut -d ' ' -f 1).o"
   "$cc" -O2 -fPIC -c packages/binary/nss.c -o "$nss"
-  build+=(-- -C target-feature=+crt-static -L "native=$static" -C "link-arg=$nss")
+  flags+=(-C target-feature=+crt-static -L "native=$static" -C "link-arg=$nss")
   # C++'s `new` and `delete` are in mimalloc, too. Both use mimalloc's memory, so it does not matter which the linker takes.
-  build+=(-C "link-arg=-Wl,-z,muldefs")
+  flags+=(-C "link-arg=-Wl,-z,muldefs")
   # GNU ld searches each archive once, and rustc lists libstdc++ after the libraries that it needs.
-  build+=(-C "link-arg=-Wl,-Bstatic,--start-group,-lstdc++,-lm,-lgcc,-lgcc_eh,-lc,--end-group")
+  flags+=(-C "link-arg=-Wl,-Bstatic,--start-group,-lstdc++,-lm,-lgcc,-lgcc_eh,-lc,--end-group")
   # Packed relocations make the binary smaller, and need glibc 2.36. Identical code folding is not safe: C and C++ libraries may
   # compare function pointers.
   packed=-Wl,-z,pack-relative-relocs
-  if [ "$TARGET" = "$HOST_TARGET" ] && works_with "$packed"; then build+=(-C "link-arg=$packed"); fi
+  if [ "$TARGET" = "$HOST_TARGET" ] && works_with "$packed"; then flags+=(-C "link-arg=$packed"); fi
 fi
 
-"${build[@]}"
+"${build[@]}" -- "${flags[@]}"
 
 mkdir -p dist
 # The program with its symbols stays in the target directory, for stack traces.
