@@ -68,7 +68,7 @@ config_keys! {
     "replica.fetch.response.max.bytes" replica_fetch_response_max_bytes: i32 = "10485760", ReadOnly, AtLeast(0), "Maximum bytes in the response to a follower's fetch; one batch is always returned.";
     "replica.fetch.backoff.ms" replica_fetch_backoff_ms: i32 = "1000", ReadOnly, AtLeast(0), "Backoff in milliseconds before a follower fetches a partition again after an error.";
     "replica.socket.timeout.ms" replica_socket_timeout_ms: i32 = "30000", ReadOnly, Any, "Timeout in milliseconds of a follower's requests.";
-    "replica.socket.receive.buffer.bytes" replica_socket_receive_buffer_bytes: i32 = "65536", ReadOnly, Any, "Receive buffer (SO_RCVBUF) in bytes of a follower's connection; -1 for the OS default.";
+    "replica.socket.receive.buffer.bytes" replica_socket_receive_buffer_bytes: i32 = "-1", ReadOnly, Any, "Receive buffer (SO_RCVBUF) in bytes of a follower's connection; -1 for the OS default." differs "65536" "a buffer sized by the operating system does not limit replication to 64 KB per round trip";
     "replica.selector.class" replica_selector_class: Option<String> = null, ReadOnly, Any, "Selects the replica that consumers fetch from: with org.apache.kafka.common.replica.RackAwareReplicaSelector one in their rack (KIP-392), otherwise the leader.";
     "replication.quota.window.num" replication_quota_window_num: i32 = "11", ReadOnly, AtLeast(1), "Number of windows over which the rate of throttled replication is measured.";
     "replication.quota.window.size.seconds" replication_quota_window_size_seconds: i32 = "1", ReadOnly, AtLeast(1), "Length in seconds of a window for the rate of throttled replication.";
