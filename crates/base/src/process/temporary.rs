@@ -42,6 +42,10 @@ impl Temporary {
         // They may be large, and nobody waits for them. If no thread can be started, the next start removes them.
         let _ =
             thread::Builder::new().name("klamm-sweep".to_owned()).spawn(move || remove_abandoned(&abandoned));
+        Self::make(parent)
+    }
+
+    fn make(parent: &Path) -> io::Result<Self> {
         for _ in 0..ATTEMPTS {
             let private = platform::permissions(super::private::DIRECTORY_MODE);
             let path =
@@ -128,7 +132,8 @@ mod tests {
             fs::write(path.join("file"), "content").unwrap();
             path
         };
-        let used = Temporary::create(parent.path()).unwrap();
+        // The thread of `create` would race with the call below for the lock of the abandoned directory.
+        let used = Temporary::make(parent.path()).unwrap();
         let (abandoned, older, others) =
             (make("klamm-ephemeral-abandoned"), make("klamm-a1b2c3"), make("other"));
         let file = parent.path().join("klamm-ephemeral-file");
