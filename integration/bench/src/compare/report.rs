@@ -247,7 +247,7 @@ impl Report<'_> {
     pub fn text(&self) -> String {
         let mut text = self.circumstances.list();
         let rounds = self.outcomes.iter().map(|outcome| outcome.rounds.len()).max().unwrap_or_default();
-        let _ = writeln!(text, "- measured rounds per workload: at most {rounds}");
+        let _ = writeln!(text, "- measured rounds per workload: {rounds}");
         text.push_str(&disturbance::summary(self.outcomes));
         let [ours, theirs] = self.highest_peaks().map(|peak| peak.map_or_else(|| "–".to_owned(), number));
         let _ = writeln!(text, "- peak RSS over all workloads: klamm {ours} MB, Apache Kafka {theirs} MB\n");

@@ -166,8 +166,7 @@ impl Runner {
     pub fn run(&mut self, workload: &'static Workload) -> Outcome {
         let start = Instant::now();
         let mut outcome = Outcome { workload, rounds: Vec::new(), errors: Vec::new(), took: Duration::ZERO };
-        let finished =
-            (0..self.rounds_of(workload.work)).map(|round| self.journal.round(workload.name, round));
+        let finished = (0..self.scale.rounds).map(|round| self.journal.round(workload.name, round));
         if let Some(rounds) = finished.map(Option::<&Round>::cloned).collect() {
             return Outcome { rounds, ..outcome };
         }
@@ -223,15 +222,6 @@ impl Runner {
         std::iter::once(Kind::Klamm).chain(peers.map(|(kind, _)| kind)).collect()
     }
 
-    fn rounds_of(&self, work: Work) -> usize {
-        match work {
-            // Each round starts Apache Kafka twice, or writes gigabytes first.
-            Work::Life(Life::Partitions { .. } | Life::Kill { .. } | Life::Start { megabytes: Some(_) })
-            | Work::Cluster { .. } => 1,
-            Work::Life(_) | Work::Load(_) | Work::Sustained(_) | Work::Replicated(_) => self.scale.rounds,
-        }
-    }
-
     /// Runs the measured rounds, in which the brokers take turns in going first. A round with a failure stays out of the
     /// journal, so a resumed run tries it again.
     fn rounds(
@@ -240,7 +230,7 @@ impl Runner {
         mut turn: impl FnMut(&mut Self, Kind, usize) -> io::Result<Sample>,
     ) {
         let name = outcome.workload.name;
-        for number in 0..self.rounds_of(outcome.workload.work) {
+        for number in 0..self.scale.rounds {
             if let Some(round) = self.journal.round(name, number) {
                 outcome.rounds.push(round.clone());
                 continue;
