@@ -25,7 +25,7 @@ use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, Peer, PeerOptions};
 use klamm_config::BrokerConfig;
 use klamm_log::{LeaderResponse, LogManager, Ops, Partition, PendingAppend, RemoteStart};
-use klamm_storage::{Durability, GroupCommit, Health};
+use klamm_storage::{Durability, Health};
 
 /// Interval in which changed log start offsets are reported to the leader.
 const REFRESH_MS: i64 = 500;
@@ -360,8 +360,6 @@ impl Fetcher {
         let (mut appends, mut truncations) = (Vec::new(), Vec::new());
         {
             let mut partitions = self.partitions.lock();
-            // Begun under the lock, whose other holders may wait for a write.
-            let mut group = Some(self.environment.logs.group_commit());
             for answer in answer.partitions {
                 let key = answer.key;
                 let Some(asked) = state.session.get(&key).map(asked) else { continue };
@@ -383,17 +381,12 @@ impl Fetcher {
                             self.environment.fetched.record(answer.records.len() as u64, now_ms);
                         }
                         appends.extend(followed.append(answer, asked, now_ms, backoff_ms));
-                        // The writer thread starts on a large response while the rest is verified.
-                        group.take_if(|group| group.is_large());
                     }
                     change @ (LogChange::Truncate(_) | LogChange::ResetTo(_)) => {
                         truncations.push((key, asked.current_leader_epoch, change));
                     }
                 }
             }
-            drop(partitions);
-            // A small response is written here, which saves two thread wakeups.
-            group.iter_mut().for_each(GroupCommit::write);
         }
         if !truncations.is_empty() {
             self.truncate(truncations).await;

@@ -34,15 +34,10 @@ impl GroupCommit {
                 return Poll::Pending;
             }
         }
-        self.write();
-        Poll::Ready(())
-    }
-
-    /// Like [`Self::poll_write`], without waiting for other tasks.
-    pub fn write(&mut self) {
         if let Some(shared) = self.shared.take() {
             shared.writer.end_group(true);
         }
+        Poll::Ready(())
     }
 }
 
