@@ -418,7 +418,8 @@ impl Store {
         let Shared { database, reclaimer, writer, .. } = &*self.shared;
         let usage = database.usage();
         let write_stall = usage.write_stall + writer.paused();
-        Usage { rewritten_bytes: reclaimer.rewritten_bytes(), write_stall, ..usage }
+        let is_write_stalled = usage.is_write_stalled || writer.is_pausing();
+        Usage { rewritten_bytes: reclaimer.rewritten_bytes(), write_stall, is_write_stalled, ..usage }
     }
 
     /// True if startup found that fsynced writes were missing, until [`Self::clear_lost_synced_writes`].

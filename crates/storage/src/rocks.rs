@@ -169,9 +169,12 @@ impl Rocks {
             unflushed_bytes: self.unflushed_bytes(),
             rewritten_bytes: 0,
             write_stall: write_stall(&statistics).unwrap_or_default(),
-            is_write_stalled: self.number("rocksdb.is-write-stopped") > 0
-                || self.number("rocksdb.actual-delayed-write-rate") > 0,
+            is_write_stalled: self.is_write_stalled(),
         }
+    }
+
+    pub(crate) fn is_write_stalled(&self) -> bool {
+        self.number("rocksdb.is-write-stopped") > 0 || self.number("rocksdb.actual-delayed-write-rate") > 0
     }
 
     pub(crate) fn blob_files(&self) -> Result<Vec<BlobFile>, StorageError> {

@@ -35,6 +35,9 @@ const EXTENT_BYTES_WANTED: usize = 64 << 10;
 const ROUND_BYTES_MAX: usize = 8 << 20;
 /// A group commit leaves more than this to the writer thread, which can write while further requests arrive.
 const GROUP_BYTES_MAX: usize = 32 << 10;
+/// After this much, a group commit leaves a round to the writer thread, which checks the flushes. Far less than a
+/// memtable, so that no caller's thread runs into a write stall.
+const UNPACED_BYTES_MAX: usize = 256 << 10;
 /// Size limit of a joined extent. An extent is read as a whole, so this bounds the cost of reading one small
 /// batch.
 const EXTENT_BYTES_MAX: usize = 1 << 20;
@@ -62,6 +65,10 @@ struct Queue {
     open_groups: usize,
     /// Start of the round that is being written.
     writing_since: Option<Instant>,
+    /// Size of the rounds since the writer thread last checked the flushes.
+    unpaced_bytes: usize,
+    /// True unless that check found that writes will not stall soon.
+    may_stall: bool,
     stopping: bool,
     failure: Option<StorageError>,
     /// True when a panic caused the failure. The store does not recover from that.
@@ -77,6 +84,7 @@ struct Shared {
     has_failed: AtomicBool,
     /// Sum of the pauses for flushes.
     paused: Mutex<Duration>,
+    is_pausing: AtomicBool,
     work: Condvar,
     /// Notified when a round of commits was refused after a failure.
     drained: Condvar,
@@ -105,6 +113,7 @@ impl Writer {
             buffers: Mutex::default(),
             has_failed: AtomicBool::new(false),
             paused: Mutex::default(),
+            is_pausing: AtomicBool::new(false),
             work: Condvar::new(),
             drained: Condvar::new(),
             queue_space: Notify::new(),
@@ -148,7 +157,7 @@ impl Writer {
     }
 
     /// Writes what is queued, or wakes the writer thread for it. Writes on this thread only if `may_write` is
-    /// set, the queue is small, and nobody else writes.
+    /// set, the queue is small, nobody else writes, and no write stall is near.
     pub(crate) fn end_group(&self, may_write: bool) {
         let mut queue = self.shared.queue.lock();
         queue.open_groups -= 1;
@@ -157,6 +166,8 @@ impl Writer {
             return;
         }
         let is_small = may_write
+            && !queue.may_stall
+            && queue.unpaced_bytes <= UNPACED_BYTES_MAX
             && queue.bytes <= GROUP_BYTES_MAX
             && queue.commits.iter().all(|commit| commit.durability == Durability::Process);
         if !is_small {
@@ -164,7 +175,7 @@ impl Writer {
             self.shared.work.notify_one();
             return;
         }
-        let (queue, _) = write_round(&self.shared, queue);
+        let queue = write_round(&self.shared, queue);
         let has_more = queue.open_groups == 0 && !queue.commits.is_empty() || queue.stopping;
         drop(queue);
         if has_more {
@@ -219,6 +230,10 @@ impl Writer {
     /// Returns how long the writer has paused for flushes in total.
     pub(crate) fn paused(&self) -> Duration {
         *self.shared.paused.lock()
+    }
+
+    pub(crate) fn is_pausing(&self) -> bool {
+        self.shared.is_pausing.load(Ordering::Relaxed)
     }
 
     /// Returns how long the current round has been running; `None` without one.
@@ -280,26 +295,29 @@ fn run(shared: &Shared) {
             }
             shared.work.wait(&mut queue);
         }
-        let bytes;
-        (queue, bytes) = write_round(shared, queue);
-        if bytes > GROUP_BYTES_MAX {
-            MutexGuard::unlocked(&mut queue, || pace(shared, &mut pacer, bytes));
+        queue = write_round(shared, queue);
+        if queue.may_stall || queue.unpaced_bytes > GROUP_BYTES_MAX {
+            let bytes = std::mem::take(&mut queue.unpaced_bytes);
+            queue.may_stall = true;
+            queue.may_stall = MutexGuard::unlocked(&mut queue, || pace(shared, &mut pacer, bytes));
         }
     }
 }
 
-/// Pauses after a round of this size while flushes are behind.
-fn pace(shared: &Shared, pacer: &mut Pacer, bytes: usize) {
+/// Pauses after this many bytes while flushes are behind. Returns true if later writes may stall.
+fn pace(shared: &Shared, pacer: &mut Pacer, bytes: usize) -> bool {
     let full_memtables = || shared.database.rocks().map_or(0, |rocks| rocks.full_memtables());
-    let began = Instant::now();
-    let pause = pacer.pause(bytes, full_memtables(), began);
-    if pause.is_zero() {
-        return;
+    let (began, backlog) = (Instant::now(), full_memtables());
+    let pause = pacer.pause(bytes, backlog, began);
+    if !pause.is_zero() {
+        shared.is_pausing.store(true, Ordering::Relaxed);
+        while began.elapsed() < pause && pacer::is_behind(full_memtables()) {
+            std::thread::sleep(pause.saturating_sub(began.elapsed()).min(PAUSE_STEP));
+        }
+        shared.is_pausing.store(false, Ordering::Relaxed);
+        *shared.paused.lock() += began.elapsed();
     }
-    while began.elapsed() < pause && pacer::is_behind(full_memtables()) {
-        std::thread::sleep(pause.saturating_sub(began.elapsed()).min(PAUSE_STEP));
-    }
-    *shared.paused.lock() += began.elapsed();
+    pacer::is_behind(backlog) || shared.database.rocks().is_ok_and(|rocks| rocks.is_write_stalled())
 }
 
 /// Marks the store as broken when writing a round panics: part of the changes is lost, and nothing may follow
@@ -322,8 +340,8 @@ impl Drop for PanicGuard<'_> {
     }
 }
 
-/// Writes one round of queued commits and calls their completions. Also returns its size.
-fn write_round<'a>(shared: &'a Shared, mut queue: MutexGuard<'a, Queue>) -> (MutexGuard<'a, Queue>, usize) {
+/// Writes one round of queued commits and calls their completions.
+fn write_round<'a>(shared: &'a Shared, mut queue: MutexGuard<'a, Queue>) -> MutexGuard<'a, Queue> {
     let _panic_guard = PanicGuard(shared);
     queue.writing_since = Some(Instant::now());
     let mut buffers = shared.buffers.lock();
@@ -350,11 +368,12 @@ fn write_round<'a>(shared: &'a Shared, mut queue: MutexGuard<'a, Queue>) -> (Mut
     let mut queue = shared.queue.lock();
     let before = queue.bytes;
     queue.bytes -= bytes;
+    queue.unpaced_bytes += bytes;
     queue.writing_since = None;
     if before >= QUEUE_BYTES && queue.bytes < QUEUE_BYTES {
         shared.queue_space.notify_waiters();
     }
-    (queue, bytes)
+    queue
 }
 
 /// Refuses all writes from now on. Returns the first error.

@@ -495,6 +495,25 @@ async fn large_and_synced_groups_are_left_to_the_writer_thread() {
 }
 
 #[tokio::test]
+async fn small_groups_let_the_writer_thread_check_the_flushes_long_before_a_memtable_is_full() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path()).unwrap();
+    let mut threads = Vec::new();
+    for number in 0..64 {
+        let (mut group, mut ops) = (store.group_commit(), Ops::new());
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        ops.extent(PartitionId(1), number, Bytes::from(vec![1; 16_000]), None);
+        store.commit_then(ops, Durability::Process, move |result| {
+            result.unwrap();
+            sender.send(std::thread::current().name().unwrap_or_default().to_owned()).unwrap();
+        });
+        std::future::poll_fn(|task| group.poll_write(task)).await;
+        threads.push(receiver.await.unwrap());
+    }
+    assert!(threads.split(|name| name == "klamm-writer").all(|inline| inline.len() < 20), "{threads:?}");
+}
+
+#[tokio::test]
 async fn concurrent_groups_are_written_in_order() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path()).unwrap();
