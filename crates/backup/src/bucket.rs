@@ -239,16 +239,30 @@ async fn find_log(
     };
     let mut start = RemoteStart { log_start, log_end: log_start, ..RemoteStart::default() };
     let mut missing = Vec::new();
-    if let Some(newest) =
-        lineage::newest(&segments(|one| one.has_indexes)).filter(|newest| newest.end > log_start)
-    {
-        let files = bucket.index_files(newest).await?;
-        let invalid = |problem| BackupError::from(bucket.damaged_segment(newest, problem));
-        let (epochs, producers) = (files.epochs().map_err(invalid)?, files.producers().map_err(invalid)?);
+    let (mut candidates, mut abandoned) = (segments(|one| one.has_indexes), None);
+    while let Some(newest) = lineage::newest(&candidates) {
+        let is_deleted = newest.end <= log_start;
+        let (epochs, producers) = if is_deleted {
+            Default::default()
+        } else {
+            let files = bucket.index_files(newest).await?;
+            let invalid = |problem| BackupError::from(bucket.damaged_segment(newest, problem));
+            (files.epochs().map_err(invalid)?, files.producers().map_err(invalid)?)
+        };
+        if lineage::is_abandoned(&candidates, newest, &epochs, log_start) {
+            let epoch = newest.last_epoch();
+            abandoned = Some("the records of an earlier restore".to_owned());
+            candidates.retain(|one| one.last_epoch() != epoch);
+            continue;
+        }
+        if is_deleted {
+            break;
+        }
         let extent = lineage::extent(&segments(|_| true), newest, &epochs, log_start);
         start =
             RemoteStart { log_start: extent.offsets.start, log_end: extent.offsets.end, epochs, producers };
         missing = extent.gaps;
+        break;
     }
     let damaged = segments(|one| !one.has_batches || !one.has_indexes).into_iter();
     missing.extend(damaged.filter(|one| one.end > log_start).map(|one| one.start..one.end));
@@ -259,7 +273,7 @@ async fn find_log(
         missing.iter().map(|range| format!("{} to {} (OBJECTS ARE MISSING)", range.start, range.end - 1));
     let after =
         (start.log_end < known_end).then(|| format!("{} to at least {}", start.log_end, known_end - 1));
-    Ok((start, before.into_iter().chain(missing).chain(after).collect()))
+    Ok((start, before.into_iter().chain(missing).chain(after).chain(abandoned).collect()))
 }
 
 /// Creates the store with the logs that are not empty. Returns their repairs.

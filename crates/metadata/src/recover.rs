@@ -17,7 +17,7 @@ use super::image::{BrokerImage, ConfigResource, Image, LOST, PartitionImage, Res
 use super::loader::Loader;
 use super::snapshot;
 use klamm_base::error::StorageError;
-use klamm_base::types::{LeaderEpoch, NodeId, TimestampMs};
+use klamm_base::types::{LeaderEpoch, NodeId};
 use klamm_config::cluster::Controllers;
 use klamm_log::LogManager;
 use klamm_quorum::core::DurableState;
@@ -30,8 +30,9 @@ const PRODUCER_IDS_SKIPPED: i64 = 1_000_000;
 /// Number of leader epochs to skip, as other nodes may have begun epochs that this one does not know of. Clients,
 /// committed offsets, transaction markers and tiered segments remember them, and would take a lower one for stale.
 const LEADER_EPOCHS_SKIPPED: LeaderEpoch = 1_000;
-/// 2026-01-01, from which a recovery counts seconds for its leader epochs.
-const EPOCH_ORIGIN_MS: TimestampMs = 1_767_225_600_000;
+/// Most epochs that are skipped at random beyond those, so that two restores of one backup get different epochs.
+/// Otherwise their tiered segments would pass for the same records.
+const RANDOM_EPOCHS_MAX: LeaderEpoch = 1_000_000;
 /// Limit of partitions that a report names.
 const NAMED_MAX: usize = 20;
 const CORDON: &str = "cordoned.log.dirs";
@@ -221,26 +222,17 @@ fn setting(resource: &ConfigResource, name: &str, value: Option<&str>) -> Record
 
 /// Raises the leader epoch of each partition above all that were in use.
 fn with_later_epochs(image: &Image, logs: &LogManager) -> Result<Image, super::image::ImageError> {
-    let (mut raised, now_ms) = (image.clone(), logs.clock().now_ms());
+    let mut raised = image.clone();
+    let skipped = LEADER_EPOCHS_SKIPPED + rand::random_range(0..=RANDOM_EPOCHS_MAX);
     for topic in image.topics.iter() {
         for (number, partition) in topic.partitions() {
             let mut record = partition.to_record(topic.id, number);
             let of_log = logs.get(topic.id, number).map_or(0, |log| log.leader_epoch());
-            record.leader_epoch = later_epoch(record.leader_epoch.max(of_log), now_ms);
+            record.leader_epoch = record.leader_epoch.max(of_log).saturating_add(skipped);
             raised.apply(&Record::from(record))?;
         }
     }
     Ok(raised)
-}
-
-/// Depends on the time, so that two restores of one backup get different epochs. Otherwise their tiered segments would
-/// pass for the same records.
-fn later_epoch(last: LeaderEpoch, now_ms: TimestampMs) -> LeaderEpoch {
-    let least = last.saturating_add(LEADER_EPOCHS_SKIPPED);
-    // A clock that is decades ahead must not use up the epochs.
-    let seconds = (now_ms.saturating_sub(EPOCH_ORIGIN_MS) / 1_000).clamp(0, (LeaderEpoch::MAX / 2).into());
-    let seconds = LeaderEpoch::try_from(seconds).unwrap_or(0);
-    if seconds >= least { seconds } else { least.saturating_add(seconds % LEADER_EPOCHS_SKIPPED) }
 }
 
 fn is_only_replica(partition: &PartitionImage, local: ReplicaKey) -> bool {
@@ -403,13 +395,5 @@ mod tests {
         let names: Vec<String> = (0..NAMED_MAX + 3).map(|number| number.to_string()).collect();
         assert!(ShortList(&names).to_string().ends_with("19 and 3 more"));
         assert_eq!(ShortList(&names[..2]).to_string(), "0, 1");
-    }
-
-    #[test]
-    fn restores_at_different_times_get_different_epochs() {
-        let at = |last, seconds: i64| later_epoch(last, EPOCH_ORIGIN_MS + seconds * 1_000);
-        assert_eq!([at(7, 50_000), at(7, 50_001)], [50_000, 50_001]);
-        assert_eq!([at(50_000, 50_010), at(50_000, 50_011)], [51_010, 51_011], "soon after another restore");
-        assert_eq!([at(7, -9), at(7, 1 << 40)], [1_007, LeaderEpoch::MAX / 2], "a wrong clock");
     }
 }

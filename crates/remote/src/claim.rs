@@ -161,6 +161,9 @@ impl Tier {
         self.check_records(&records).await?;
         if records.all().last().is_some_and(|latest| self.has_moved(latest)) {
             self.check_last_copy().await?;
+        } else if let Err(error) = self.check_last_copy().await {
+            // More likely one segment is lost, which must not stop all uploads.
+            klamm_base::warn!(%error, "cannot confirm the latest segment in tiered storage; uploads continue");
         }
         self.bucket.put(&format!("{MARKERS}/{id}"), id.clone()).await?;
         // A marker in a directory that was unmounted just now would lock out all brokers.

@@ -110,8 +110,9 @@ impl SegmentCopy<'_> {
                     Err(error) if error.is_not_found || error.is_damage => {
                         self.tier.check_before_advice().await?;
                         return Err(RemoteError::new(format!(
-                            "{error}. The copy needs the producer state in that segment's index files. Put them back, or \
-                             give up all records before offset {} with klamm delete-records",
+                            "{error}. The copy needs the producer state in that segment's index files. Check that --remote \
+                             is not an outdated copy. Put them back, or give up all records before offset {} with klamm \
+                             delete-records",
                             self.start
                         )));
                     }

@@ -520,7 +520,9 @@ impl Journal for TopicJournal {
             };
             match timeout(PATIENCE, self.state.subscribe().wait_for(is_loaded)).await {
                 Ok(Ok(state)) => Ok(last_copied(state.views.values())),
-                Ok(Err(_)) | Err(_) => Err(RemoteError::new(format!("this broker is still loading {TOPIC}"))),
+                Ok(Err(_)) | Err(_) => Err(RemoteError::new(format!(
+                    "this broker is still loading {TOPIC}: all its partitions must have a leader"
+                ))),
             }
         })
     }

@@ -11,6 +11,13 @@ pub fn newest(segments: &[Segment]) -> Option<&Segment> {
     segments.iter().max_by_key(|segment| (segment.last_epoch(), segment.end))
 }
 
+/// True if the log that ends with `newest` and has these epochs was given up for one with earlier epochs, as when a
+/// backup is restored again: a segment with other records was copied later.
+pub fn is_abandoned(segments: &[Segment], newest: &Segment, epochs: &Epochs, log_start: Offset) -> bool {
+    let mut later = segments.iter().filter(|one| one.began_ms > newest.began_ms && one.end > log_start);
+    later.any(|one| one.last_epoch() < newest.last_epoch() && !one.matches(epochs, newest.end))
+}
+
 /// Offsets of a restored log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Extent {

@@ -78,6 +78,24 @@ fn a_restore_takes_the_latest_leaders_segments_and_reports_gaps() {
     assert_eq!(extents.map(|extent| extent.offsets), [0..40, 12..40, 50..50]);
 }
 
+#[test]
+fn a_log_is_abandoned_if_other_records_were_copied_after_its_last_segment() {
+    let copied = |began_ms, epoch, start, end| Segment {
+        epochs: vec![(epoch, start)],
+        began_ms,
+        ..segment(start, end)
+    };
+    let is_abandoned = |other, log_start| {
+        let segments = [copied(1, 0, 0, 10), copied(5, 9_000, 10, 20), other];
+        lineage::is_abandoned(&segments, &segments[1], &[(0, 0), (9_000, 10)], log_start)
+    };
+    assert!(is_abandoned(copied(6, 2_000, 10, 15), 0));
+    assert!(is_abandoned(copied(6, 2_000, 20, 30), 0));
+    assert!(!is_abandoned(copied(4, 2_000, 10, 30), 0), "the other log was abandoned");
+    assert!(!is_abandoned(copied(6, 0, 5, 10), 0), "the same records, from a clock that is ahead");
+    assert!(!is_abandoned(copied(6, 2_000, 10, 15), 15), "deleted records");
+}
+
 fn damaged(original: &[u8], changes: &[(usize, u8)], length: usize) -> Bytes {
     let mut bytes = original.to_vec();
     changes.iter().for_each(|(at, byte)| bytes[at % original.len()] = *byte);
