@@ -18,7 +18,7 @@ const BATCH_BYTES_MIN: usize = 8 << 10;
 
 impl Partition {
     /// Finds batches as [`Self::read_memory`] does, in files that are in the page cache. The result has none in
-    /// [`Read::batches`]. Returns `None` if the records have to be read.
+    /// [`Read::batches`]. Returns `None` if any of the records have to be loaded or read.
     ///
     /// # Errors
     /// Those of [`Self::read`].
@@ -52,7 +52,8 @@ impl Partition {
             }
             parts.push(extent.slice(chosen));
         }
-        if parts.is_empty() && !walk.is_over() {
+        // Short reads would add up: some partitions of a lagging consumer would fall behind the others, and into retention.
+        if !walk.is_over() {
             return Ok(None);
         }
         if read.aborted.is_some() {

@@ -101,12 +101,8 @@ fn check(partition: &Partition, model: &Model, offset: i64, bytes_max: usize, at
         Ok(Some(read)) => assert_eq!(Some(read.batches.concat()), expected, "in memory at {offset}"),
         Err(error) => assert_eq!((error.code, &expected), (ErrorCode::OffsetOutOfRange, &None)),
     }
-    // Ends where small batches begin.
     if let Ok(Some((_, parts))) = partition.read_in_place(offset, bytes_max, at_least_one, upto) {
-        let found = bytes_of(&parts);
-        let expected = expected.as_ref().expect("the offset is in the log");
-        assert!(expected.starts_with(&found), "in place at {offset}");
-        assert_eq!(found.is_empty(), expected.is_empty(), "in place at {offset}");
+        assert_eq!(Some(bytes_of(&parts)), expected, "in place at {offset}");
     }
     match partition.read(offset, bytes_max, at_least_one, upto) {
         Ok(read) => assert_eq!(Some(read.batches.concat()), expected, "at {offset}"),
@@ -257,17 +253,17 @@ async fn large_batches_are_found_in_files() {
     let upto = ReadUpTo::HighWatermark;
     let in_place = |offset, bytes_max| partition.read_in_place(offset, bytes_max, false, upto).unwrap();
     let all = partition.read(0, usize::MAX, true, upto).unwrap().batches.concat();
-    let (read, parts) = in_place(0, usize::MAX).expect("they were flushed just now");
+    let (read, parts) = in_place(0, 35_000).expect("they were flushed just now");
     assert!(read.batches.is_empty() && read.offsets.high_watermark == 5);
     let found = bytes_of(&parts);
-    assert!(found.len() > 40_000 && found.len() < all.len() - 10_000, "up to the small one");
-    assert!(all.starts_with(&found));
+    assert!(found.len() > 30_000 && all.starts_with(&found));
+    assert!(in_place(0, usize::MAX).is_none(), "a short read would put this partition behind the others");
     assert!(bytes_of(&in_place(1, 25_000).expect("one fits").1).len() > 20_000);
     assert!(in_place(3, usize::MAX).is_none(), "small ones are read");
     for (offset, bytes_max) in [(1, 15_000), (5, usize::MAX)] {
         assert!(in_place(offset, bytes_max).expect("there is nothing to return").1.is_empty());
     }
-    let committed = partition.read_in_place(0, usize::MAX, true, ReadUpTo::LastStable).unwrap();
+    let committed = partition.read_in_place(0, 35_000, true, ReadUpTo::LastStable).unwrap();
     assert_eq!(committed.expect("it is the same").0.aborted, Some(Vec::new()));
     partition.delete_records(1).await.unwrap();
     partition.read_in_place(0, usize::MAX, true, upto).unwrap_err();
