@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,8 +23,8 @@ use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
 use klamm_base::process::shell;
 use klamm_base::types::{
-    CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, Offset, coordinator_partition,
-    kafka_id, random_kafka_id,
+    CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, LeaderEpoch, Offset,
+    coordinator_partition, kafka_id, random_kafka_id,
 };
 use klamm_client::failure::Failure;
 use klamm_config::TopicConfig;
@@ -58,6 +59,8 @@ struct Tiered {
     start: RemoteStart,
     /// Offsets, as text, that are known to be lost.
     lost: Vec<String>,
+    /// Offsets that the lost cluster never had: they were copied by the cluster from which it was restored.
+    inherited: Option<Range<Offset>>,
     /// Largest timestamp of the first segment.
     oldest_ms: Option<i64>,
 }
@@ -209,38 +212,31 @@ fn find_logs(
     }
     let mut logs = BTreeMap::new();
     for topic in image.topics.iter().filter(|topic| image.is_tiered(&topic.name)) {
-        for (number, _) in topic.partitions() {
+        for (number, partition) in topic.partitions() {
             pace.check()?;
             let known = state.ranges.get(&kafka_id(topic.id)).and_then(|ranges| ranges.get(&number));
             let found = segments.remove(&(topic.id, number)).unwrap_or_default();
-            let (start, lost) =
-                runtime.block_on(find_log(bucket, &found, known.copied().unwrap_or_default()))?;
-            let kept = found.iter().map(|one| &one.segment).filter(|one| one.end > start.log_start);
-            let oldest_ms = kept.min_by_key(|one| one.end).map(|one| one.max_timestamp);
-            logs.insert(
-                (topic.id, number),
-                Tiered { topic: Arc::clone(&topic.name), start, lost, oldest_ms },
-            );
+            let finding = find_log(bucket, &topic.name, found, known.copied(), partition.leader_epoch);
+            logs.insert((topic.id, number), runtime.block_on(finding)?);
         }
     }
     Ok((logs, segments.into_values().flatten().map(|found| found.segment.topic).collect()))
 }
 
-/// Returns the state of a log, and what it has lost. Damaged segments stay part of it: reading them fails until their
-/// objects are put back.
+/// Chooses the segments of a partition. Damaged ones stay part of its log: reading them fails until their objects are
+/// put back. `known` and `epoch` are the partition's offsets and leader epoch in the snapshot.
 async fn find_log(
     bucket: &Bucket,
-    found: &[Found],
-    known: (Offset, Offset),
-) -> Result<(RemoteStart, Vec<String>)> {
-    let (log_start, known_end) = known;
-    let segments = |is_taken: fn(&Found) -> bool| -> Vec<Segment> {
-        found.iter().filter(|one| is_taken(one)).map(|one| one.segment.clone()).collect()
-    };
+    topic: &Arc<str>,
+    mut found: Vec<Found>,
+    known: Option<(Offset, Offset)>,
+    epoch: LeaderEpoch,
+) -> Result<Tiered> {
+    let (log_start, known_end) = known.unwrap_or_default();
     let mut start = RemoteStart { log_start, log_end: log_start, ..RemoteStart::default() };
-    let mut missing = Vec::new();
-    let (mut candidates, mut abandoned) = (segments(|one| one.has_indexes), None);
-    while let Some(newest) = lineage::newest(&candidates) {
+    let (mut missing, mut inherited) = (Vec::new(), None);
+    let mut left_out = Vec::new();
+    while let Some(newest) = lineage::newest(&segments(&found, |one| one.has_indexes)) {
         let is_deleted = newest.end <= log_start;
         let (epochs, producers) = if is_deleted {
             Default::default()
@@ -249,22 +245,36 @@ async fn find_log(
             let invalid = |problem| BackupError::from(bucket.damaged_segment(newest, problem));
             (files.epochs().map_err(invalid)?, files.producers().map_err(invalid)?)
         };
-        if lineage::is_abandoned(&candidates, newest, &epochs, log_start) {
-            let epoch = newest.last_epoch();
-            abandoned = Some("the records of an earlier restore".to_owned());
-            candidates.retain(|one| one.last_epoch() != epoch);
+        let all = segments(&found, |_| true);
+        if lineage::is_abandoned(&all, newest, &epochs, log_start, epoch) {
+            left_out.extend(found.extract_if(.., |one| one.segment.last_epoch() == newest.last_epoch()));
             continue;
         }
         if is_deleted {
             break;
         }
-        let extent = lineage::extent(&segments(|_| true), newest, &epochs, log_start);
+        // A later segment lacks its index files, and continues this log.
+        let is_later = |one: &Segment| (one.last_epoch(), one.end) > (newest.last_epoch(), newest.end);
+        left_out.extend(found.extract_if(.., |one| {
+            one.segment.end > log_start
+                && !one.segment.matches(&epochs, newest.end)
+                && !is_later(&one.segment)
+        }));
+        let intact =
+            segments(&found, |one| one.has_batches && one.has_indexes && one.segment.end > log_start);
+        for (one, other, offset) in lineage::overlaps(&intact) {
+            bucket.compare(one, other, offset).await?;
+        }
+        let extent = lineage::extent(&all, newest, &epochs, log_start);
+        if known.is_some() && known_end < newest.end && lineage::predates_restore(newest, epoch) {
+            inherited = Some(known_end.max(extent.offsets.start)..newest.end);
+        }
         start =
             RemoteStart { log_start: extent.offsets.start, log_end: extent.offsets.end, epochs, producers };
         missing = extent.gaps;
         break;
     }
-    let damaged = segments(|one| !one.has_batches || !one.has_indexes).into_iter();
+    let damaged = segments(&found, |one| !one.has_batches || !one.has_indexes).into_iter();
     missing.extend(damaged.filter(|one| one.end > log_start).map(|one| one.start..one.end));
     missing.sort_unstable_by_key(|range| range.start);
     let before = (log_start < start.log_start)
@@ -273,7 +283,23 @@ async fn find_log(
         missing.iter().map(|range| format!("{} to {} (OBJECTS ARE MISSING)", range.start, range.end - 1));
     let after =
         (start.log_end < known_end).then(|| format!("{} to at least {}", start.log_end, known_end - 1));
-    Ok((start, before.into_iter().chain(missing).chain(after).chain(abandoned).collect()))
+    let left_out = segments(&left_out, |one| one.segment.end > start.log_start);
+    let replaced = left_out.iter().map(|one| one.start).min().zip(left_out.iter().map(|one| one.end).max());
+    let replaced = replaced.map(|(first, end)| {
+        format!("segments from {first} to {} that an earlier restore or unclean election replaced", end - 1)
+    });
+    let kept = segments(&found, |one| one.segment.end > start.log_start);
+    Ok(Tiered {
+        topic: Arc::clone(topic),
+        lost: before.into_iter().chain(missing).chain(after).chain(replaced).collect(),
+        oldest_ms: kept.iter().min_by_key(|one| one.end).map(|one| one.max_timestamp),
+        inherited,
+        start,
+    })
+}
+
+fn segments(found: &[Found], is_taken: impl Fn(&Found) -> bool) -> Vec<Segment> {
+    found.iter().filter(|one| is_taken(one)).map(|one| one.segment.clone()).collect()
 }
 
 /// Creates the store with the logs that are not empty. Returns their repairs.
@@ -376,7 +402,18 @@ impl Outcome {
                 lost,
             ]
         };
-        print_padded(output, &COLUMNS, &logs.into_iter().map(row).collect::<Vec<_>>())?;
+        print_padded(output, &COLUMNS, &logs.iter().copied().map(row).collect::<Vec<_>>())?;
+        for ((_, number), log) in logs {
+            if let Some(Range { start, end }) = log.inherited {
+                writeln!(
+                    output,
+                    "Warning: the lost cluster did not have the records {start} to {} of {}-{number}. They are from before \
+                     its own restore, and come back unless you move their segments out of the bucket and restore again.",
+                    end - 1,
+                    log.topic
+                )?;
+            }
+        }
         if !self.empty.is_empty() {
             writeln!(output, "These topics are not tiered, and restart empty: {}.", join(&self.empty, ", "))?;
         }

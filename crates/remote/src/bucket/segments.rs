@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::{MultipartUpload, ObjectStoreExt as _, PutPayload};
 use tokio_util::task::AbortOnDropHandle;
@@ -13,9 +13,10 @@ use super::Bucket;
 use super::location::Layout;
 use super::manifest::Manifest;
 use crate::RemoteError;
-use crate::index::IndexFiles;
+use crate::index::{IndexFiles, Lookup};
 use crate::segment::Segment;
 use klamm_base::types::{Offset, TimestampMs, TopicIdPartition, kafka_id, parse_kafka_id};
+use klamm_protocol::batch::HEADER_BYTES;
 use klamm_protocol::schema::{Schema as _, schema};
 
 /// Size of the parts of an upload: the minimum of S3. Some stores also need all parts to be equal.
@@ -47,6 +48,21 @@ fn parse_name(name: &str) -> Option<(Offset, Uuid, &str)> {
 /// Returns the names of a segment's objects without their suffixes.
 fn stem_in(directory: &str, start: Offset, id: Uuid) -> String {
     format!("{directory}/{start:020}-{}", kafka_id(id))
+}
+
+/// Returns the header of the first batch that reaches an offset. The records of the last batch may be cut off.
+fn find_header(mut batches: Bytes, offset: Offset) -> Option<Bytes> {
+    loop {
+        let mut fields = batches.get(..HEADER_BYTES)?;
+        let (base_offset, length) = (fields.get_i64(), usize::try_from(fields.get_i32()).ok()?);
+        let next = length.checked_add(HEADER_BYTES - fields.len())?;
+        // Leader epoch, magic, CRC and attributes.
+        fields.advance(11);
+        if base_offset.saturating_add(fields.get_i32().into()) >= offset {
+            return Some(batches.slice(..HEADER_BYTES));
+        }
+        batches.advance(next.min(batches.len()));
+    }
 }
 
 impl Bucket {
@@ -93,6 +109,35 @@ impl Bucket {
     /// The request fails, or the object is too short.
     pub async fn read_segment(&self, segment: &Segment, range: Range<u64>) -> Result<Bytes, RemoteError> {
         self.get_range(&(self.locate(segment).await? + LOG), range).await
+    }
+
+    /// Checks that two segments have the same batch at an offset, by its header, which has the CRC of its records.
+    ///
+    /// # Errors
+    /// They do not, or a request fails.
+    pub async fn compare(&self, one: &Segment, other: &Segment, offset: Offset) -> Result<(), RemoteError> {
+        if self.header_at(one, offset).await? == self.header_at(other, offset).await? {
+            return Ok(());
+        }
+        Err(RemoteError::new(format!(
+            "{} and {} in {} have different records at offset {offset}, as after a node was started from an older copy \
+             of its data directory. Move the segments that you do not want out of the bucket, with all their objects. \
+             Their modification times show which run of the node wrote them",
+            self.name_of(one, LOG),
+            self.name_of(other, LOG),
+            self.url()
+        )))
+    }
+
+    async fn header_at(&self, segment: &Segment, offset: Offset) -> Result<Option<Bytes>, RemoteError> {
+        let lookup = Lookup::new(segment, &self.index_files(segment).await?);
+        let (start, next) =
+            lookup.map_err(|problem| self.damaged_segment(segment, problem))?.position(offset);
+        let end = next.map_or(segment.bytes, |next| segment.bytes.min(next + HEADER_BYTES as u64));
+        if start >= end {
+            return Ok(None);
+        }
+        Ok(find_header(self.read_segment(segment, start..end).await?, offset))
     }
 
     /// Checks that this object store has the objects of a segment. Another broker may have copied them to a different one.

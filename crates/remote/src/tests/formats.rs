@@ -87,13 +87,65 @@ fn a_log_is_abandoned_if_other_records_were_copied_after_its_last_segment() {
     };
     let is_abandoned = |other, log_start| {
         let segments = [copied(1, 0, 0, 10), copied(5, 9_000, 10, 20), other];
-        lineage::is_abandoned(&segments, &segments[1], &[(0, 0), (9_000, 10)], log_start)
+        lineage::is_abandoned(&segments, &segments[1], &[(0, 0), (9_000, 10)], log_start, 2_000)
     };
     assert!(is_abandoned(copied(6, 2_000, 10, 15), 0));
     assert!(is_abandoned(copied(6, 2_000, 20, 30), 0));
     assert!(!is_abandoned(copied(4, 2_000, 10, 30), 0), "the other log was abandoned");
     assert!(!is_abandoned(copied(6, 0, 5, 10), 0), "the same records, from a clock that is ahead");
     assert!(!is_abandoned(copied(6, 2_000, 10, 15), 15), "deleted records");
+}
+
+#[test]
+fn a_clock_that_is_ahead_does_not_undo_an_unclean_election() {
+    let discarded = Segment { epochs: vec![(0, 10)], began_ms: 9, ..segment(10, 15) };
+    let segments = [discarded, Segment { epochs: vec![(2, 10)], began_ms: 5, ..segment(10, 30) }];
+    let is_abandoned =
+        |current| lineage::is_abandoned(&segments, &segments[1], &[(0, 0), (2, 10)], 0, current);
+    assert_eq!([is_abandoned(2), is_abandoned(5_000)], [false; 2]);
+    assert!(is_abandoned(0), "the cluster of the snapshot never had that epoch");
+}
+
+#[test]
+fn overlapping_segments_are_compared_at_their_last_common_offset() {
+    let segments = [segment(16, 20), segment(0, 10), segment(10, 14), segment(10, 16), segment(14, 22)];
+    let pairs =
+        lineage::overlaps(&segments).into_iter().map(|(one, other, offset)| (one.end, other.end, offset));
+    assert_eq!(pairs.collect::<Vec<_>>(), [(14, 16, 13), (16, 22, 15), (22, 20, 19)]);
+}
+
+/// Uploads a segment with one batch for each offset.
+async fn put_segment(world: &World, offsets: std::ops::Range<Offset>, fork: Offset) -> Segment {
+    let batch = |offset: Offset| {
+        let value = vec![u8::from(offset >= fork); 1_500];
+        BatchBuilder::new().base_offset(offset).record(NOW_MS, None, Some(&value)).build()
+    };
+    let batches: Vec<Bytes> = offsets.clone().map(batch).collect();
+    let bytes = batches.iter().map(|batch| batch.len() as u64).sum();
+    let segment = Segment { bytes, ..segment(offsets.start, offsets.end) };
+    let mut index = crate::index::IndexBuilder::new(&segment);
+    let mut upload = crate::bucket::Upload::new(&world.tier.bucket, &segment);
+    for batch in batches {
+        index.add(&BatchView::first(&batch).unwrap());
+        upload.write(batch).await.unwrap();
+    }
+    upload.finish().await.unwrap();
+    world.tier.bucket.put_index_files(&segment, index.finish(&[], &segment.epochs, &[])).await.unwrap();
+    segment
+}
+
+#[tokio::test]
+async fn segments_of_one_epoch_are_told_apart_by_their_records() {
+    let broker = Broker::new();
+    let world = broker.partition();
+    let (original, copy) =
+        (put_segment(&world, 0..30, Offset::MAX).await, put_segment(&world, 4..25, 17).await);
+    for offset in 4..25 {
+        let compared = world.tier.bucket.compare(&original, &copy, offset).await;
+        let is_refused =
+            compared.map_err(|error| assert!(error.to_string().contains("different records"), "{error}"));
+        assert_eq!(is_refused.is_err(), offset >= 17, "offset {offset}");
+    }
 }
 
 fn damaged(original: &[u8], changes: &[(usize, u8)], length: usize) -> Bytes {
