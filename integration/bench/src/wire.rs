@@ -475,7 +475,10 @@ impl Fetcher {
         let partition = usize::try_from(reader.i32()?).map_err(io::Error::other)?;
         let code = reader.i16()?;
         if code != 0 {
-            return Err(refused("a fetched partition", code));
+            return Err(refused(
+                &format!("partition {partition}, with the offsets {:?}", self.offsets),
+                code,
+            ));
         }
         // High watermark, last stable offset and log start offset.
         reader.bytes(24)?;

@@ -25,8 +25,8 @@ pub(super) const PROPERTIES: [&str; 3] = [
 const PARTITIONS: i32 = 12;
 /// Megabytes that retention keeps of a topic.
 const RETAINED_MB: u64 = 3_000;
-/// Disk use at which a load fails.
-const DISK_BYTES_MAX: u64 = 10_000_000_000;
+/// Disk use at which a load fails. At full speed, Apache Kafka's deletions lag by more than 7 GB.
+const DISK_BYTES_MAX: u64 = 20_000_000_000;
 /// Megabytes that are written to measure the disk.
 const DISK_PROBE_MB: u64 = 4_000;
 /// Lowest speed of a load, in bytes per second, from which its time limit follows.
