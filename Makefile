@@ -19,7 +19,7 @@ ARGS ?=
 KILLS ?= 2000
 # Duration of torture.
 MINUTES ?= 10
-# Scope of `make bench`: QUICK=1, FULL=1, ONLY=names or prefixes of workloads, ROUNDS=3, REPEATS=2, RESUME=1, NO_PEERS=1.
+# Scope of `make bench`: QUICK=1, FULL=1, ONLY=names or prefixes of workloads, ROUNDS=3, REPEATS=4, RESUME=1, NO_PEERS=1.
 QUICK ?=
 FULL ?=
 ONLY ?=

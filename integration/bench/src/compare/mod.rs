@@ -63,7 +63,7 @@ pub struct Options {
     /// Number of rounds
     #[arg(long, value_name = "COUNT")]
     rounds: Option<usize>,
-    /// Maximum number of repeats of a broker's turn that other load has disturbed [default: 2; 0 with --quick]
+    /// Maximum number of repeats of a broker's turn that other load has disturbed [default: 4; 0 with --quick]
     #[arg(long, value_name = "COUNT")]
     repeats: Option<u32>,
     /// Keep the rounds in rounds.tsv of --scratch, and run the missing ones. Binary and sizes must be the same
@@ -99,7 +99,7 @@ impl Options {
 
     fn scale(&self) -> Scale {
         let (rounds, size, long, warm_up_cycles, repeats) =
-            if self.quick { (2, 0.4, 0.02, 2, 0) } else { (3, 1.0, 1.0, 8, 2) };
+            if self.quick { (2, 0.4, 0.02, 2, 0) } else { (3, 1.0, 1.0, 8, 4) };
         Scale {
             rounds: self.rounds.unwrap_or(rounds).max(1),
             size,
