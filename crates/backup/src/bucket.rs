@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
-use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,8 +22,8 @@ use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
 use klamm_base::process::shell;
 use klamm_base::types::{
-    CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, LeaderEpoch, Offset,
-    coordinator_partition, kafka_id, random_kafka_id,
+    CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, Offset, coordinator_partition,
+    kafka_id, random_kafka_id,
 };
 use klamm_client::failure::Failure;
 use klamm_config::TopicConfig;
@@ -41,6 +40,7 @@ use klamm_records::metadata_record::Record;
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 use klamm_remote::bucket::{Bucket, Found, Owner};
 use klamm_remote::lineage;
+use klamm_remote::lineage::History;
 use klamm_remote::segment::Segment;
 use klamm_remote::snapshot::{HEARTBEAT_MS, Snapshot, State, heartbeat};
 use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC};
@@ -59,8 +59,6 @@ struct Tiered {
     start: RemoteStart,
     /// Offsets, as text, that are known to be lost.
     lost: Vec<String>,
-    /// Offsets that the lost cluster never had: they were copied by the cluster from which it was restored.
-    inherited: Option<Range<Offset>>,
     /// Largest timestamp of the first segment.
     oldest_ms: Option<i64>,
 }
@@ -214,9 +212,16 @@ fn find_logs(
     for topic in image.topics.iter().filter(|topic| image.is_tiered(&topic.name)) {
         for (number, partition) in topic.partitions() {
             pace.check()?;
-            let known = state.ranges.get(&kafka_id(topic.id)).and_then(|ranges| ranges.get(&number));
+            let id = kafka_id(topic.id);
+            let known = state.ranges.get(&id).and_then(|ranges| ranges.get(&number));
+            let epochs = state.epochs.get(&id).and_then(|epochs| epochs.get(&number));
+            let history = History {
+                epochs: epochs.map_or(&[], Vec::as_slice),
+                leader_epoch: partition.leader_epoch,
+                taken_ms: state.taken_ms,
+            };
             let found = segments.remove(&(topic.id, number)).unwrap_or_default();
-            let finding = find_log(bucket, &topic.name, found, known.copied(), partition.leader_epoch);
+            let finding = find_log(bucket, &topic.name, found, known.copied().unwrap_or_default(), history);
             logs.insert((topic.id, number), runtime.block_on(finding)?);
         }
     }
@@ -224,58 +229,40 @@ fn find_logs(
 }
 
 /// Chooses the segments of a partition. Damaged ones stay part of its log: reading them fails until their objects are
-/// put back. `known` and `epoch` are the partition's offsets and leader epoch in the snapshot.
+/// put back.
 async fn find_log(
     bucket: &Bucket,
     topic: &Arc<str>,
     mut found: Vec<Found>,
-    known: Option<(Offset, Offset)>,
-    epoch: LeaderEpoch,
+    (log_start, known_end): (Offset, Offset),
+    history: History<'_>,
 ) -> Result<Tiered> {
-    let (log_start, known_end) = known.unwrap_or_default();
+    found.retain(|one| one.segment.end > log_start);
+    let candidates = segments(&found, |one| one.has_indexes && history.admits(&one.segment));
+    let newest = lineage::newest(&candidates);
     let mut start = RemoteStart { log_start, log_end: log_start, ..RemoteStart::default() };
-    let (mut missing, mut inherited) = (Vec::new(), None);
-    let mut left_out = Vec::new();
-    while let Some(newest) = lineage::newest(&segments(&found, |one| one.has_indexes)) {
-        let is_deleted = newest.end <= log_start;
-        let (epochs, producers) = if is_deleted {
-            Default::default()
-        } else {
-            let files = bucket.index_files(newest).await?;
-            let invalid = |problem| BackupError::from(bucket.damaged_segment(newest, problem));
-            (files.epochs().map_err(invalid)?, files.producers().map_err(invalid)?)
-        };
-        let all = segments(&found, |_| true);
-        if lineage::is_abandoned(&all, newest, &epochs, log_start, epoch) {
-            left_out.extend(found.extract_if(.., |one| one.segment.last_epoch() == newest.last_epoch()));
-            continue;
-        }
-        if is_deleted {
-            break;
-        }
-        // A later segment lacks its index files, and continues this log.
-        let is_later = |one: &Segment| (one.last_epoch(), one.end) > (newest.last_epoch(), newest.end);
-        left_out.extend(found.extract_if(.., |one| {
-            one.segment.end > log_start
-                && !one.segment.matches(&epochs, newest.end)
-                && !is_later(&one.segment)
-        }));
-        let intact =
-            segments(&found, |one| one.has_batches && one.has_indexes && one.segment.end > log_start);
-        for (one, other, offset) in lineage::overlaps(&intact) {
-            bucket.compare(one, other, offset).await?;
-        }
-        let extent = lineage::extent(&all, newest, &epochs, log_start);
-        if known.is_some() && known_end < newest.end && lineage::predates_restore(newest, epoch) {
-            inherited = Some(known_end.max(extent.offsets.start)..newest.end);
-        }
+    let mut missing = Vec::new();
+    if let Some(newest) = newest {
+        let files = bucket.index_files(newest).await?;
+        let invalid = |problem| BackupError::from(bucket.damaged_segment(newest, problem));
+        let (epochs, producers) = (files.epochs().map_err(invalid)?, files.producers().map_err(invalid)?);
+        let extent = lineage::extent(&segments(&found, |_| true), newest, &epochs, log_start);
         start =
             RemoteStart { log_start: extent.offsets.start, log_end: extent.offsets.end, epochs, producers };
         missing = extent.gaps;
-        break;
+    }
+    // Such a segment continues the log, but lacks its index files.
+    let place = |one: &Segment| (one.last_epoch(), one.end);
+    let is_later = |one: &Segment| history.admits(one) && Some(place(one)) > newest.map(place);
+    let (found, left_out): (Vec<_>, Vec<_>) = found
+        .into_iter()
+        .partition(|one| one.segment.matches(&start.epochs, start.log_end) || is_later(&one.segment));
+    for (one, other, offset) in lineage::overlaps(&segments(&found, |one| one.has_batches && one.has_indexes))
+    {
+        bucket.compare(one, other, offset).await?;
     }
     let damaged = segments(&found, |one| !one.has_batches || !one.has_indexes).into_iter();
-    missing.extend(damaged.filter(|one| one.end > log_start).map(|one| one.start..one.end));
+    missing.extend(damaged.map(|one| one.start..one.end));
     missing.sort_unstable_by_key(|range| range.start);
     let before = (log_start < start.log_start)
         .then(|| format!("{log_start} to {} (expired or missing)", start.log_start - 1));
@@ -293,7 +280,6 @@ async fn find_log(
         topic: Arc::clone(topic),
         lost: before.into_iter().chain(missing).chain(after).chain(replaced).collect(),
         oldest_ms: kept.iter().min_by_key(|one| one.end).map(|one| one.max_timestamp),
-        inherited,
         start,
     })
 }
@@ -402,18 +388,7 @@ impl Outcome {
                 lost,
             ]
         };
-        print_padded(output, &COLUMNS, &logs.iter().copied().map(row).collect::<Vec<_>>())?;
-        for ((_, number), log) in logs {
-            if let Some(Range { start, end }) = log.inherited {
-                writeln!(
-                    output,
-                    "Warning: the lost cluster did not have the records {start} to {} of {}-{number}. They are from before \
-                     its own restore, and come back unless you move their segments out of the bucket and restore again.",
-                    end - 1,
-                    log.topic
-                )?;
-            }
-        }
+        print_padded(output, &COLUMNS, &logs.into_iter().map(row).collect::<Vec<_>>())?;
         if !self.empty.is_empty() {
             writeln!(output, "These topics are not tiered, and restart empty: {}.", join(&self.empty, ", "))?;
         }

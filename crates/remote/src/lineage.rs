@@ -3,8 +3,7 @@
 use std::ops::Range;
 
 use super::segment::{Epochs, Segment};
-use klamm_base::types::{LeaderEpoch, Offset};
-use klamm_metadata::recover::LEADER_EPOCHS_SKIPPED;
+use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
 
 /// Returns the segment with which the restored log ends: the last one of the latest leader. After an unclean election
 /// another one may end later, with records that the log no longer had.
@@ -12,27 +11,28 @@ pub fn newest(segments: &[Segment]) -> Option<&Segment> {
     segments.iter().max_by_key(|segment| (segment.last_epoch(), segment.end))
 }
 
-/// True if a restore or recovery lies between the last record of a segment and a later epoch.
-pub fn predates_restore(segment: &Segment, later: LeaderEpoch) -> bool {
-    segment.last_epoch().is_some_and(|epoch| later.saturating_sub(epoch) >= LEADER_EPOCHS_SKIPPED)
+/// What the snapshot knows of a partition. The bucket may also have segments of logs that a restore or an unclean election
+/// replaced, with any epochs.
+#[derive(Clone, Copy, Debug)]
+pub struct History<'a> {
+    /// Latest epochs of the log; empty if its leader never answered.
+    pub epochs: &'a Epochs,
+    /// Leader epoch in the metadata. It is above the log's if the leader did not answer.
+    pub leader_epoch: LeaderEpoch,
+    pub taken_ms: TimestampMs,
 }
 
-/// True if the log that ends with `newest` and has these epochs was given up for one with earlier epochs, as when a
-/// backup is restored again: a segment with other records was copied later. `current` is the epoch in the snapshot.
-pub fn is_abandoned(
-    segments: &[Segment],
-    newest: &Segment,
-    epochs: &Epochs,
-    log_start: Offset,
-    current: LeaderEpoch,
-) -> bool {
-    let Some(epoch) = newest.last_epoch() else { return false };
-    // Within one cluster the epochs decide, as the clocks of its brokers may differ.
-    let is_of_other_cluster = |one: &Segment| epoch > current || predates_restore(one, epoch);
-    let mut later = segments.iter().filter(|one| one.began_ms > newest.began_ms && one.end > log_start);
-    later.any(|one| {
-        one.last_epoch() < Some(epoch) && !one.matches(epochs, newest.end) && is_of_other_cluster(one)
-    })
+impl History<'_> {
+    /// True if the restored log may end with this segment.
+    pub fn admits(&self, segment: &Segment) -> bool {
+        let Some(epoch) = segment.last_epoch() else { return false };
+        match self.epochs.first().zip(self.epochs.last()) {
+            Some(((first, start), _)) if epoch < *first => segment.end <= *start,
+            Some((_, (last, _))) if epoch <= *last => segment.matches(self.epochs, Offset::MAX),
+            // Only an election after the snapshot explains a higher epoch.
+            Some(_) | None => epoch <= self.leader_epoch || segment.began_ms >= self.taken_ms,
+        }
+    }
 }
 
 /// Returns overlapping segments with their last common offset, at which they must have the same batch. Equal epochs do

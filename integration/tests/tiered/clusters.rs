@@ -267,3 +267,38 @@ fn a_tiered_partition_moves_between_kafka_and_klamm() {
     let metrics = http::get(&format!("{}/metrics", cluster.node(3).admin_url())).expect("metrics").body;
     assert!(metrics.contains("buildremotelogauxstaterequests_total{topic=\"orders\"}"), "{metrics}");
 }
+
+#[test]
+fn a_restore_leaves_out_segments_that_were_given_up_for_a_backup() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| scratch.path().join(name);
+    let (url, backup) = (path("bucket").display().to_string(), path("backup").display().to_string());
+    let interval = format!("--override={}={}", INTERVAL.0, INTERVAL.1);
+    let arguments = ["--remote", &url, &interval, "--override=klamm.remote.snapshot.interval.ms=300"];
+    let start = |name: &str| Klamm::spawn_in(&path(name), &arguments).expect("the node starts");
+    let tier = |node: &Klamm, lines: &str| {
+        let _ = tool(node.bootstrap(), &format!("console-producer --topic {TOPIC}"), lines).success();
+        until("the copy", PATIENCE, || is_all_remote(node.bootstrap(), TOPIC).then_some(()));
+    };
+    let restore = |from: &str, name: &str| {
+        klamm(&format!("restore {from} --data-dir {}", path(name).display()), "", &[]).success()
+    };
+    let original = start("original");
+    let keys = TIERED.map(|(key, value)| format!(" --config {key}={value}")).concat();
+    let _ = tool(original.bootstrap(), &format!("topics --create --topic {TOPIC}{keys}"), "").success();
+    tier(&original, "a\nb");
+    let _ = tool(original.bootstrap(), &format!("backup {backup}"), "").success();
+    tier(&original, "c\nd\ne");
+    drop(original);
+
+    let _ = restore(&backup, "second");
+    fs::remove_file(path("bucket/klamm/owner")).expect("the owner");
+    let second = start("second");
+    await_snapshot(&path("bucket"));
+    drop(second);
+
+    restore(&format!("--remote {url}"), "third").contains("segments from 2 to 4 that an earlier restore");
+    let third = start("third");
+    let ends = until("the end", PATIENCE, || offsets(third.bootstrap(), TOPIC, "latest").pop());
+    assert_eq!(ends, 2);
+}

@@ -121,8 +121,8 @@ impl Bucket {
         }
         Err(RemoteError::new(format!(
             "{} and {} in {} have different records at offset {offset}, as after a node was started from an older copy \
-             of its data directory. Move the segments that you do not want out of the bucket, with all their objects. \
-             Their modification times show which run of the node wrote them",
+             of its data directory. Move all segments of the run that you do not want out of the bucket, with all their \
+             objects: one of these two, and every later one that it wrote. Their modification times show which run wrote them",
             self.name_of(one, LOG),
             self.name_of(other, LOG),
             self.url()

@@ -3,6 +3,7 @@
 //! Each of its two objects is one record batch, for its checksum, and is replaced atomically. A third one shows that the
 //! cluster is running, also while it cannot take a snapshot. `take` writes them.
 
+mod epochs;
 mod take;
 
 use std::collections::BTreeMap;
@@ -12,13 +13,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::RemoteError;
 use crate::bucket::Bucket;
-use klamm_base::types::{Offset, TimestampMs};
+use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
 use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
 use klamm_protocol::compression::Compression;
 
-#[cfg(test)]
-pub(crate) use take::Standby;
 pub(crate) use take::Status;
+#[cfg(test)]
+pub(crate) use {epochs::Walk, take::Standby};
 
 /// Object with the [`State`] as JSON, followed by the metadata records.
 const CLUSTER: &str = "klamm/snapshot";
@@ -43,6 +44,9 @@ pub struct State {
     pub taken_ms: TimestampMs,
     /// Last known log start offsets and high watermarks of the tiered partitions, by topic id.
     pub ranges: ByPartition<(Offset, Offset)>,
+    /// Their leader epochs with start offsets, at least from the last copied record on.
+    #[serde(default)]
+    pub epochs: ByPartition<Vec<(LeaderEpoch, Offset)>>,
     /// Committed offsets by group and topic name.
     pub groups: BTreeMap<String, ByPartition<Commit>>,
     /// True if the cluster has `_schemas`.

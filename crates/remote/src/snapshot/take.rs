@@ -1,7 +1,7 @@
 //! Writes the snapshot, on the leader of the first partition of the metadata topic. That one may be Apache Kafka, or lack
 //! access to the bucket, so the other brokers take over when the snapshot stops changing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use object_store::ObjectMeta;
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use super::epochs::{self, Walk};
 use super::{ByPartition, CLUSTER, Commit, HEARTBEAT, HEARTBEAT_MS, SCHEMAS, Snapshot, State};
 use crate::{RemoteError, RemoteStorage, TOPIC};
 use klamm_base::types::{
@@ -27,6 +28,8 @@ use klamm_protocol::batch::BatchBuilder;
 use klamm_records::metadata_record::{ConfigRecord, Record};
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 
+/// Timestamp of ListOffsets for the last copied record.
+const LATEST_TIERED: TimestampMs = -5;
 /// Groups whose offsets are requested at the same time.
 const GROUPS_TOGETHER: usize = 8;
 /// Time after which unchanged schemas are written again, as a former leader may have replaced them by older ones.
@@ -147,12 +150,9 @@ impl RemoteStorage {
         let (taken_ms, client) = (self.host.clock.now_ms(), self.journal.client().await?);
         // Fails on a broker that is cut off, which could otherwise replace a newer snapshot.
         let image = self.journal.current_image().await?;
-        let mut state = State {
-            taken_ms,
-            ranges: self.ranges(client, &image).await?,
-            groups: committed(client).await?,
-            has_schemas: self.write_schemas(client, &image, schemas).await?,
-        };
+        let mut state = State { taken_ms, ..self.logs(client, &image).await? };
+        state.groups = committed(client).await?;
+        state.has_schemas = self.write_schemas(client, &image, schemas).await?;
         let later = self.journal.current_image().await?;
         // A broker lists only the groups that it coordinates at that moment.
         let coordinators = coordinators(&image);
@@ -171,36 +171,48 @@ impl RemoteStorage {
         self.tier.bucket.put_whole(CLUSTER, object).await.map(|()| taken_ms)
     }
 
-    /// A partition without a leader keeps its range of the previous snapshot, or its deleted records would come back.
-    async fn ranges(
-        &self,
-        client: &Cluster,
-        image: &Image,
-    ) -> Result<ByPartition<(Offset, Offset)>, RemoteError> {
+    /// Returns the ranges and epochs. A partition without a leader keeps those of the previous snapshot, or its deleted
+    /// records would come back.
+    async fn logs(&self, client: &Cluster, image: &Image) -> Result<State, RemoteError> {
         let tiered = image.topics.iter().filter(|topic| image.is_tiered(&topic.name));
-        let partitions: Vec<(Uuid, TopicPartition)> = tiered
+        let partitions: Vec<_> = tiered
             .flat_map(|topic| {
                 let key = |partition| TopicPartition { topic: Arc::clone(&topic.name), partition };
-                topic.partitions().map(move |(partition, _)| (topic.id, key(partition)))
+                topic.partitions().map(move |(number, partition)| (topic.id, key(number), partition))
             })
             .collect();
-        let at = |time| partitions.iter().map(|(_, key)| (key.clone(), time)).collect::<Vec<_>>();
+        let at = |time| partitions.iter().map(|(_, key, _)| (key.clone(), time)).collect::<Vec<_>>();
         let starts = offsets::list_offsets(client, at(EARLIEST)).await?;
         let ends = offsets::list_offsets(client, at(LATEST)).await?;
-        let mut before = None;
-        if starts.values().chain(ends.values()).any(Result::is_err) {
-            before = Snapshot::read(&self.tier.bucket).await?.map(|snapshot| snapshot.state.ranges);
-        }
-        let mut ranges = ByPartition::new();
-        for (id, key) in partitions {
-            let id = kafka_id(id);
-            let offset = |found: &offsets::Offsets| Some(found.get(&key)?.as_ref().ok()?.offset);
-            let known = || before.as_ref()?.get(&id)?.get(&key.partition).copied();
-            if let Some(range) = offset(&starts).zip(offset(&ends)).or_else(known) {
-                ranges.entry(id).or_default().insert(key.partition, range);
+        let copied = offsets::list_offsets(client, at(LATEST_TIERED)).await?;
+        let offset = |found: &offsets::Offsets, key| Some(found.get(key)?.as_ref().ok()?.offset);
+        let mut walks = BTreeMap::<NodeId, HashMap<_, _>>::new();
+        for (_, key, partition) in &partitions {
+            if let Some(start) = offset(&starts, key).filter(|_| partition.leader >= 0) {
+                let walk = Walk::new(partition.leader_epoch, start.max(offset(&copied, key).unwrap_or(0)));
+                walks.entry(partition.leader).or_default().insert(key.clone(), walk);
             }
         }
-        Ok(ranges)
+        let mut histories = HashMap::new();
+        for (leader, walks) in walks {
+            histories.extend(epochs::ask(client, leader, walks).await);
+        }
+        let (mut state, mut before) = (State::default(), State::default());
+        if histories.len() < partitions.len() || ends.values().any(Result::is_err) {
+            before = Snapshot::read(&self.tier.bucket).await?.unwrap_or_default().state;
+        }
+        for (id, key, _) in &partitions {
+            let id = kafka_id(*id);
+            let known = || before.ranges.get(&id)?.get(&key.partition).copied();
+            if let Some(range) = offset(&starts, key).zip(offset(&ends, key)).or_else(known) {
+                state.ranges.entry(id.clone()).or_default().insert(key.partition, range);
+            }
+            let known = || before.epochs.get(&id)?.get(&key.partition).cloned();
+            if let Some(history) = histories.remove(key).or_else(known) {
+                state.epochs.entry(id).or_default().insert(key.partition, history);
+            }
+        }
+        Ok(state)
     }
 
     /// Returns false if the cluster has no schemas.

@@ -6,7 +6,7 @@ use super::*;
 use crate::bucket::Manifest;
 use crate::index::{IndexBuilder, IndexFiles, Lookup};
 use crate::segment::Event;
-use crate::snapshot::{Snapshot, State as SnapshotState};
+use crate::snapshot::{Snapshot, State as SnapshotState, Walk};
 use crate::{lineage, record};
 use klamm_base::testing::properties;
 use klamm_log::AbortedTransaction;
@@ -29,6 +29,7 @@ fn manifest() -> (Vec<u8>, Bytes) {
 fn snapshot() -> Snapshot {
     let offsets = [("t".to_owned(), [(0, (5, "note".to_owned()))].into())].into();
     let state = SnapshotState {
+        epochs: [("id".to_owned(), [(0, vec![(3, 5)])].into())].into(),
         taken_ms: NOW_MS,
         groups: [("g".to_owned(), offsets)].into(),
         ..SnapshotState::default()
@@ -79,31 +80,47 @@ fn a_restore_takes_the_latest_leaders_segments_and_reports_gaps() {
 }
 
 #[test]
-fn a_log_is_abandoned_if_other_records_were_copied_after_its_last_segment() {
-    let copied = |began_ms, epoch, start, end| Segment {
-        epochs: vec![(epoch, start)],
-        began_ms,
-        ..segment(start, end)
+fn a_restored_log_ends_with_a_segment_of_the_snapshots_history() {
+    let admits = |epochs, (epoch, end, began_ms)| {
+        let history = lineage::History { epochs, leader_epoch: 5_000, taken_ms: 100 };
+        history.admits(&Segment { epochs: vec![(epoch, 0)], began_ms, ..segment(0, end) })
     };
-    let is_abandoned = |other, log_start| {
-        let segments = [copied(1, 0, 0, 10), copied(5, 9_000, 10, 20), other];
-        lineage::is_abandoned(&segments, &segments[1], &[(0, 0), (9_000, 10)], log_start, 2_000)
-    };
-    assert!(is_abandoned(copied(6, 2_000, 10, 15), 0));
-    assert!(is_abandoned(copied(6, 2_000, 20, 30), 0));
-    assert!(!is_abandoned(copied(4, 2_000, 10, 30), 0), "the other log was abandoned");
-    assert!(!is_abandoned(copied(6, 0, 5, 10), 0), "the same records, from a clock that is ahead");
-    assert!(!is_abandoned(copied(6, 2_000, 10, 15), 15), "deleted records");
+    // The cluster was restored at offset 15.
+    let restored = &[(2, 10), (5_000, 15)][..];
+    for (copied, is_admitted, what) in [
+        ((1, 10, 0), true, "before the known epochs"),
+        ((1, 12, 0), false, "replaced by an unclean election"),
+        ((2, 15, 0), true, "before the restore"),
+        ((2, 20, 900), false, "of the original cluster, whatever its clock"),
+        ((3_000, 20, 0), false, "of an earlier restore with a lower epoch"),
+        ((9_000, 20, 99), false, "of an earlier restore with a higher epoch"),
+        ((5_000, 90, 0), true, "its own, whatever its clock"),
+        ((5_001, 12, 100), true, "after an election since the snapshot"),
+    ] {
+        assert_eq!(admits(restored, copied), is_admitted, "{what}");
+    }
+    for unanswered in [&restored[..1], &[]] {
+        assert!(admits(unanswered, (4_999, 20, 0)) && !admits(unanswered, (5_001, 20, 0)));
+    }
 }
 
 #[test]
-fn a_clock_that_is_ahead_does_not_undo_an_unclean_election() {
-    let discarded = Segment { epochs: vec![(0, 10)], began_ms: 9, ..segment(10, 15) };
-    let segments = [discarded, Segment { epochs: vec![(2, 10)], began_ms: 5, ..segment(10, 30) }];
-    let is_abandoned =
-        |current| lineage::is_abandoned(&segments, &segments[1], &[(0, 0), (2, 10)], 0, current);
-    assert_eq!([is_abandoned(2), is_abandoned(5_000)], [false; 2]);
-    assert!(is_abandoned(0), "the cluster of the snapshot never had that epoch");
+fn the_epochs_of_a_log_are_found_from_the_last_one_back() {
+    let walked = |log: &[(i32, Offset)], floor| {
+        let mut walk = Walk::new(log[log.len() - 1].0, floor);
+        while let Some(asked) = walk.question() {
+            let higher = log.partition_point(|(epoch, _)| *epoch <= asked);
+            walk.answer(higher.checked_sub(1).map_or(asked, |at| log[at].0), log[higher].1);
+        }
+        walk.finish().unwrap()
+    };
+    let log = [(0, 0), (3, 10), (4, 20), (900, 30)];
+    for (floor, first) in [(0, 0), (9, 0), (10, 1), (29, 2), (30, 3), (99, 3)] {
+        assert_eq!(walked(&log, floor), log[first..], "floor {floor}");
+    }
+    assert_eq!(walked(&log[..1], 0), [(0, 0)]);
+    assert_eq!(walked(&log[1..], 0), log[1..], "the log start has moved meanwhile");
+    assert_eq!(Walk::new(3, 0).finish(), None);
 }
 
 #[test]

@@ -1,0 +1,110 @@
+//! Asks the leaders for the latest leader epochs of their logs. They tell the cluster's segments from those of others.
+
+use std::collections::{BTreeMap, HashMap};
+
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use kafka_protocol::messages::{BrokerId, OffsetForLeaderEpochRequest, TopicName};
+
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use klamm_client::cluster::Cluster;
+use klamm_client::text;
+
+/// Epochs with their start offsets, in ascending order.
+type History = Vec<(LeaderEpoch, Offset)>;
+
+/// Walk back through the epochs of a log. OffsetForLeaderEpoch returns one at a time.
+#[derive(Debug)]
+pub(crate) struct Walk {
+    leader_epoch: LeaderEpoch,
+    /// The walk ends with the epoch of this offset.
+    floor: Offset,
+    /// Epoch whose start offset is still unknown; `None` at the end.
+    open: Option<LeaderEpoch>,
+    found: History,
+}
+
+impl Walk {
+    pub fn new(leader_epoch: LeaderEpoch, floor: Offset) -> Self {
+        let mut walk = Self { leader_epoch, floor, open: None, found: Vec::new() };
+        walk.enter(leader_epoch);
+        walk
+    }
+
+    fn enter(&mut self, epoch: LeaderEpoch) {
+        if epoch == 0 {
+            self.found.insert(0, (0, 0));
+        } else {
+            self.open = Some(epoch);
+        }
+    }
+
+    /// Returns the epoch to ask for next.
+    pub fn question(&self) -> Option<LeaderEpoch> {
+        self.open.map(|epoch| epoch - 1)
+    }
+
+    /// Takes the last epoch up to the requested one, and its end offset.
+    pub fn answer(&mut self, epoch: LeaderEpoch, end: Offset) {
+        // Below its first epoch, a leader repeats that one's start offset.
+        let is_new = self.found.first().is_none_or(|(_, start)| end < *start);
+        if let Some(open) = self.open.take().filter(|_| is_new) {
+            self.found.insert(0, (open, end));
+            if end > self.floor {
+                self.enter(epoch);
+            }
+        }
+    }
+
+    /// Returns `None` if a question was not answered.
+    pub fn finish(self) -> Option<History> {
+        self.open.is_none().then_some(self.found)
+    }
+}
+
+/// Completes the walks of one leader's partitions. Those that it does not answer for are left out.
+pub(super) async fn ask(
+    client: &Cluster,
+    leader: NodeId,
+    mut walks: HashMap<TopicPartition, Walk>,
+) -> HashMap<TopicPartition, History> {
+    let mut histories = HashMap::new();
+    loop {
+        let finished = walks.extract_if(|_, walk| walk.question().is_none());
+        histories.extend(finished.filter_map(|(key, walk)| Some((key, walk.finish()?))));
+        if walks.is_empty() {
+            return histories;
+        }
+        let Ok(response) = client.ask_node(leader, request(&walks)).await else { return histories };
+        let mut asked = std::mem::take(&mut walks);
+        for topic in response.topics {
+            for found in topic.partitions {
+                let key = TopicPartition { topic: topic.topic.as_str().into(), partition: found.partition };
+                if let Some(mut walk) = asked.remove(&key)
+                    && found.error_code == 0
+                    && found.leader_epoch >= 0
+                {
+                    walk.answer(found.leader_epoch, found.end_offset);
+                    walks.insert(key, walk);
+                }
+            }
+        }
+    }
+}
+
+fn request(walks: &HashMap<TopicPartition, Walk>) -> OffsetForLeaderEpochRequest {
+    let mut topics = BTreeMap::<&str, Vec<_>>::new();
+    for (key, walk) in walks {
+        topics.entry(&key.topic).or_default().extend(walk.question().map(|epoch| {
+            OffsetForLeaderPartition::default()
+                .with_partition(key.partition)
+                .with_current_leader_epoch(walk.leader_epoch)
+                .with_leader_epoch(epoch)
+        }));
+    }
+    let topics = topics.into_iter().map(|(name, partitions)| {
+        OffsetForLeaderTopic::default().with_topic(TopicName(text(name))).with_partitions(partitions)
+    });
+    OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1)).with_topics(topics.collect())
+}
