@@ -234,12 +234,15 @@ async fn find_log(
     bucket: &Bucket,
     topic: &Arc<str>,
     mut found: Vec<Found>,
-    (log_start, known_end): (Offset, Offset),
+    known: (Offset, Offset),
     history: History<'_>,
 ) -> Result<Tiered> {
-    found.retain(|one| one.segment.end > log_start);
     let candidates = segments(&found, |one| one.has_indexes && history.admits(&one.segment));
     let newest = lineage::newest(&candidates);
+    let is_superseded = newest.is_some_and(|newest| history.is_superseded(newest, known.0));
+    let (log_start, known_end) = if is_superseded { (0, 0) } else { known };
+    let newest = newest.filter(|newest| newest.end > log_start);
+    found.retain(|one| one.segment.end > log_start);
     let mut start = RemoteStart { log_start, log_end: log_start, ..RemoteStart::default() };
     let mut missing = Vec::new();
     if let Some(newest) = newest {
@@ -273,7 +276,7 @@ async fn find_log(
     let left_out = segments(&left_out, |one| one.segment.end > start.log_start);
     let replaced = left_out.iter().map(|one| one.start).min().zip(left_out.iter().map(|one| one.end).max());
     let replaced = replaced.map(|(first, end)| {
-        format!("segments from {first} to {} that an earlier restore or unclean election replaced", end - 1)
+        format!("segments from {first} to {} that the lost cluster did not have at its snapshot", end - 1)
     });
     let kept = segments(&found, |one| one.segment.end > start.log_start);
     Ok(Tiered {

@@ -15,7 +15,7 @@ pub fn newest(segments: &[Segment]) -> Option<&Segment> {
 /// replaced, with any epochs.
 #[derive(Clone, Copy, Debug)]
 pub struct History<'a> {
-    /// Latest epochs of the log; empty if its leader never answered.
+    /// Epochs of the log; empty if its leader never answered.
     pub epochs: &'a Epochs,
     /// Leader epoch in the metadata. It is above the log's if the leader did not answer.
     pub leader_epoch: LeaderEpoch,
@@ -26,12 +26,16 @@ impl History<'_> {
     /// True if the restored log may end with this segment.
     pub fn admits(&self, segment: &Segment) -> bool {
         let Some(epoch) = segment.last_epoch() else { return false };
-        match self.epochs.first().zip(self.epochs.last()) {
-            Some(((first, start), _)) if epoch < *first => segment.end <= *start,
-            Some((_, (last, _))) if epoch <= *last => segment.matches(self.epochs, Offset::MAX),
-            // Only an election after the snapshot explains a higher epoch.
-            Some(_) | None => epoch <= self.leader_epoch || segment.began_ms >= self.taken_ms,
+        if self.epochs.last().is_some_and(|(last, _)| epoch <= *last) {
+            return segment.matches(self.epochs, Offset::MAX);
         }
+        // Only an election after the snapshot explains a higher epoch.
+        epoch <= self.leader_epoch || segment.began_ms >= self.taken_ms
+    }
+
+    /// True if an unclean election after the snapshot cut the log to below the snapshot's log start, which is then void.
+    pub fn is_superseded(&self, newest: &Segment, log_start: Offset) -> bool {
+        newest.epochs.iter().any(|(epoch, start)| *epoch > self.leader_epoch && *start < log_start)
     }
 }
 

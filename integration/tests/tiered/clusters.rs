@@ -297,7 +297,7 @@ fn a_restore_leaves_out_segments_that_were_given_up_for_a_backup() {
     await_snapshot(&path("bucket"));
     drop(second);
 
-    restore(&format!("--remote {url}"), "third").contains("segments from 2 to 4 that an earlier restore");
+    restore(&format!("--remote {url}"), "third").contains("segments from 2 to 4 that the lost cluster");
     let third = start("third");
     let ends = until("the end", PATIENCE, || offsets(third.bootstrap(), TOPIC, "latest").pop());
     assert_eq!(ends, 2);

@@ -1,4 +1,4 @@
-//! Asks the leaders for the latest leader epochs of their logs. They tell the cluster's segments from those of others.
+//! Asks the leaders for the leader epochs of their logs. They tell the cluster's segments from those of others.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -18,16 +18,15 @@ type History = Vec<(LeaderEpoch, Offset)>;
 #[derive(Debug)]
 pub(crate) struct Walk {
     leader_epoch: LeaderEpoch,
-    /// The walk ends with the epoch of this offset.
-    floor: Offset,
+    log_start: Offset,
     /// Epoch whose start offset is still unknown; `None` at the end.
     open: Option<LeaderEpoch>,
     found: History,
 }
 
 impl Walk {
-    pub fn new(leader_epoch: LeaderEpoch, floor: Offset) -> Self {
-        let mut walk = Self { leader_epoch, floor, open: None, found: Vec::new() };
+    pub fn new(leader_epoch: LeaderEpoch, log_start: Offset) -> Self {
+        let mut walk = Self { leader_epoch, log_start, open: None, found: Vec::new() };
         walk.enter(leader_epoch);
         walk
     }
@@ -51,7 +50,7 @@ impl Walk {
         let is_new = self.found.first().is_none_or(|(_, start)| end < *start);
         if let Some(open) = self.open.take().filter(|_| is_new) {
             self.found.insert(0, (open, end));
-            if end > self.floor {
+            if end > self.log_start {
                 self.enter(epoch);
             }
         }

@@ -44,7 +44,7 @@ pub struct State {
     pub taken_ms: TimestampMs,
     /// Last known log start offsets and high watermarks of the tiered partitions, by topic id.
     pub ranges: ByPartition<(Offset, Offset)>,
-    /// Their leader epochs with start offsets, at least from the last copied record on.
+    /// Their leader epochs with start offsets.
     #[serde(default)]
     pub epochs: ByPartition<Vec<(LeaderEpoch, Offset)>>,
     /// Committed offsets by group and topic name.

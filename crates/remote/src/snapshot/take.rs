@@ -28,8 +28,6 @@ use klamm_protocol::batch::BatchBuilder;
 use klamm_records::metadata_record::{ConfigRecord, Record};
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 
-/// Timestamp of ListOffsets for the last copied record.
-const LATEST_TIERED: TimestampMs = -5;
 /// Groups whose offsets are requested at the same time.
 const GROUPS_TOGETHER: usize = 8;
 /// Time after which unchanged schemas are written again, as a former leader may have replaced them by older ones.
@@ -184,12 +182,11 @@ impl RemoteStorage {
         let at = |time| partitions.iter().map(|(_, key, _)| (key.clone(), time)).collect::<Vec<_>>();
         let starts = offsets::list_offsets(client, at(EARLIEST)).await?;
         let ends = offsets::list_offsets(client, at(LATEST)).await?;
-        let copied = offsets::list_offsets(client, at(LATEST_TIERED)).await?;
         let offset = |found: &offsets::Offsets, key| Some(found.get(key)?.as_ref().ok()?.offset);
         let mut walks = BTreeMap::<NodeId, HashMap<_, _>>::new();
         for (_, key, partition) in &partitions {
             if let Some(start) = offset(&starts, key).filter(|_| partition.leader >= 0) {
-                let walk = Walk::new(partition.leader_epoch, start.max(offset(&copied, key).unwrap_or(0)));
+                let walk = Walk::new(partition.leader_epoch, start);
                 walks.entry(partition.leader).or_default().insert(key.clone(), walk);
             }
         }

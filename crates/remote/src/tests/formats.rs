@@ -88,7 +88,6 @@ fn a_restored_log_ends_with_a_segment_of_the_snapshots_history() {
     // The cluster was restored at offset 15.
     let restored = &[(2, 10), (5_000, 15)][..];
     for (copied, is_admitted, what) in [
-        ((1, 10, 0), true, "before the known epochs"),
         ((1, 12, 0), false, "replaced by an unclean election"),
         ((2, 15, 0), true, "before the restore"),
         ((2, 20, 900), false, "of the original cluster, whatever its clock"),
@@ -99,6 +98,10 @@ fn a_restored_log_ends_with_a_segment_of_the_snapshots_history() {
     ] {
         assert_eq!(admits(restored, copied), is_admitted, "{what}");
     }
+    let history = lineage::History { epochs: restored, leader_epoch: 5_000, taken_ms: 100 };
+    let is_superseded =
+        |epoch| history.is_superseded(&Segment { epochs: vec![(2, 0), (epoch, 5)], ..segment(0, 8) }, 10);
+    assert_eq!([5_000, 5_001].map(is_superseded), [false, true]);
     for unanswered in [&restored[..1], &[]] {
         assert!(admits(unanswered, (4_999, 20, 0)) && !admits(unanswered, (5_001, 20, 0)));
     }
@@ -106,8 +109,8 @@ fn a_restored_log_ends_with_a_segment_of_the_snapshots_history() {
 
 #[test]
 fn the_epochs_of_a_log_are_found_from_the_last_one_back() {
-    let walked = |log: &[(i32, Offset)], floor| {
-        let mut walk = Walk::new(log[log.len() - 1].0, floor);
+    let walked = |log: &[(i32, Offset)], log_start| {
+        let mut walk = Walk::new(log[log.len() - 1].0, log_start);
         while let Some(asked) = walk.question() {
             let higher = log.partition_point(|(epoch, _)| *epoch <= asked);
             walk.answer(higher.checked_sub(1).map_or(asked, |at| log[at].0), log[higher].1);
@@ -115,8 +118,8 @@ fn the_epochs_of_a_log_are_found_from_the_last_one_back() {
         walk.finish().unwrap()
     };
     let log = [(0, 0), (3, 10), (4, 20), (900, 30)];
-    for (floor, first) in [(0, 0), (9, 0), (10, 1), (29, 2), (30, 3), (99, 3)] {
-        assert_eq!(walked(&log, floor), log[first..], "floor {floor}");
+    for (log_start, first) in [(0, 0), (9, 0), (10, 1), (29, 2), (30, 3), (99, 3)] {
+        assert_eq!(walked(&log, log_start), log[first..], "from {log_start}");
     }
     assert_eq!(walked(&log[..1], 0), [(0, 0)]);
     assert_eq!(walked(&log[1..], 0), log[1..], "the log start has moved meanwhile");
