@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::{MultipartUpload, ObjectStoreExt as _, PutPayload};
 use tokio_util::task::AbortOnDropHandle;
@@ -16,7 +16,7 @@ use crate::RemoteError;
 use crate::index::{IndexFiles, Lookup};
 use crate::segment::Segment;
 use klamm_base::types::{Offset, TimestampMs, TopicIdPartition, kafka_id, parse_kafka_id};
-use klamm_protocol::batch::HEADER_BYTES;
+use klamm_protocol::batch::{BatchError, BatchView, HEADER_BYTES, RecordView, stated_length};
 use klamm_protocol::schema::{Schema as _, schema};
 
 /// Size of the parts of an upload: the minimum of S3. Some stores also need all parts to be equal.
@@ -48,21 +48,6 @@ fn parse_name(name: &str) -> Option<(Offset, Uuid, &str)> {
 /// Returns the names of a segment's objects without their suffixes.
 fn stem_in(directory: &str, start: Offset, id: Uuid) -> String {
     format!("{directory}/{start:020}-{}", kafka_id(id))
-}
-
-/// Returns the header of the first batch that reaches an offset. The records of the last batch may be cut off.
-fn find_header(mut batches: Bytes, offset: Offset) -> Option<Bytes> {
-    loop {
-        let mut fields = batches.get(..HEADER_BYTES)?;
-        let (base_offset, length) = (fields.get_i64(), usize::try_from(fields.get_i32()).ok()?);
-        let next = length.checked_add(HEADER_BYTES - fields.len())?;
-        // Leader epoch, magic, CRC and attributes.
-        fields.advance(11);
-        if base_offset.saturating_add(fields.get_i32().into()) >= offset {
-            return Some(batches.slice(..HEADER_BYTES));
-        }
-        batches.advance(next.min(batches.len()));
-    }
 }
 
 impl Bucket {
@@ -111,12 +96,14 @@ impl Bucket {
         self.get_range(&(self.locate(segment).await? + LOG), range).await
     }
 
-    /// Checks that two segments have the same batch at an offset, by its header, which has the CRC of its records.
+    /// Checks that two segments have the same records in their batches at an offset. Compaction may have removed some
+    /// from either.
     ///
     /// # Errors
     /// They do not, or a request fails.
     pub async fn compare(&self, one: &Segment, other: &Segment, offset: Offset) -> Result<(), RemoteError> {
-        if self.header_at(one, offset).await? == self.header_at(other, offset).await? {
+        let (ours, theirs) = (self.records_at(one, offset).await?, self.records_at(other, offset).await?);
+        if ours.iter().all(|(offset, record)| theirs.get(offset).is_none_or(|theirs| theirs == record)) {
             return Ok(());
         }
         Err(RemoteError::new(format!(
@@ -129,15 +116,34 @@ impl Bucket {
         )))
     }
 
-    async fn header_at(&self, segment: &Segment, offset: Offset) -> Result<Option<Bytes>, RemoteError> {
+    /// Returns the records of the first batch that reaches an offset.
+    async fn records_at(
+        &self,
+        segment: &Segment,
+        offset: Offset,
+    ) -> Result<BTreeMap<Offset, RecordView>, RemoteError> {
         let lookup = Lookup::new(segment, &self.index_files(segment).await?);
-        let (start, next) =
-            lookup.map_err(|problem| self.damaged_segment(segment, problem))?.position(offset);
-        let end = next.map_or(segment.bytes, |next| segment.bytes.min(next + HEADER_BYTES as u64));
-        if start >= end {
-            return Ok(None);
+        let lookup = lookup.map_err(|problem| self.damaged_segment(segment, problem))?;
+        let damaged = |error: BatchError| self.damaged_segment(segment, error);
+        let ((start, next), mut end) = (lookup.position(offset), segment.bytes);
+        // The batch of the next index entry is the last candidate.
+        if let Some(next) = next {
+            let header = self.read_segment(segment, next..end.min(next + HEADER_BYTES as u64)).await?;
+            let length =
+                stated_length(&header).map_err(damaged)?.ok_or(BatchError::Truncated).map_err(damaged)?;
+            end = end.min(next + length as u64);
         }
-        Ok(find_header(self.read_segment(segment, start..end).await?, offset))
+        if start >= end {
+            return Ok(BTreeMap::new());
+        }
+        for batch in BatchView::all(&self.read_segment(segment, start..end).await?) {
+            let batch = batch.map_err(damaged)?;
+            if batch.last_offset() >= offset {
+                let records = batch.records().map_err(damaged)?;
+                return records.map(|record| record.map(|one| (one.offset, one)).map_err(damaged)).collect();
+            }
+        }
+        Ok(BTreeMap::new())
     }
 
     /// Checks that this object store has the objects of a segment. Another broker may have copied them to a different one.
