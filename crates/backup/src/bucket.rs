@@ -22,8 +22,8 @@ use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
 use klamm_base::process::shell;
 use klamm_base::types::{
-    CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, Offset, coordinator_partition,
-    kafka_id, random_kafka_id,
+    CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, LeaderEpoch, Offset,
+    coordinator_partition, kafka_id, random_kafka_id,
 };
 use klamm_client::failure::Failure;
 use klamm_config::TopicConfig;
@@ -39,8 +39,7 @@ use klamm_quorum::{VersionRange, Voter};
 use klamm_records::metadata_record::Record;
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 use klamm_remote::bucket::{Bucket, Found, Owner};
-use klamm_remote::lineage;
-use klamm_remote::lineage::History;
+use klamm_remote::lineage::{self, History};
 use klamm_remote::segment::Segment;
 use klamm_remote::snapshot::{HEARTBEAT_MS, Snapshot, State, heartbeat};
 use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC};
@@ -61,6 +60,8 @@ struct Tiered {
     lost: Vec<String>,
     /// Largest timestamp of the first segment.
     oldest_ms: Option<i64>,
+    /// False if the last segment may be another cluster's.
+    is_confirmed: bool,
 }
 
 /// Result of a restore, or of its dry run.
@@ -237,7 +238,9 @@ async fn find_log(
     known: (Offset, Offset),
     history: History<'_>,
 ) -> Result<Tiered> {
-    let candidates = segments(&found, |one| one.has_indexes && history.admits(&one.segment));
+    let continued = continuation(bucket, &segments(&found, |one| one.has_indexes), history, known.1).await?;
+    let admits = |one: &Segment| history.admits(one) || one.matches(&continued, Offset::MAX);
+    let candidates = segments(&found, |one| one.has_indexes && admits(&one.segment));
     let newest = lineage::newest(&candidates);
     let is_superseded = newest.is_some_and(|newest| history.is_superseded(newest, known.0));
     let (log_start, known_end) = if is_superseded { (0, 0) } else { known };
@@ -256,7 +259,7 @@ async fn find_log(
     }
     // Such a segment continues the log, but lacks its index files.
     let place = |one: &Segment| (one.last_epoch(), one.end);
-    let is_later = |one: &Segment| history.admits(one) && Some(place(one)) > newest.map(place);
+    let is_later = |one: &Segment| admits(one) && Some(place(one)) > newest.map(place);
     let (found, left_out): (Vec<_>, Vec<_>) = found
         .into_iter()
         .partition(|one| one.segment.matches(&start.epochs, start.log_end) || is_later(&one.segment));
@@ -283,8 +286,26 @@ async fn find_log(
         topic: Arc::clone(topic),
         lost: before.into_iter().chain(missing).chain(after).chain(replaced).collect(),
         oldest_ms: kept.iter().min_by_key(|one| one.end).map(|one| one.max_timestamp),
+        is_confirmed: newest.is_none_or(|newest| history.confirms(newest)),
         start,
     })
+}
+
+/// Returns the epochs of the latest leader that was elected cleanly after the snapshot, and whose clock is behind.
+async fn continuation(
+    bucket: &Bucket,
+    segments: &[Segment],
+    history: History<'_>,
+    high_watermark: Offset,
+) -> Result<Vec<(LeaderEpoch, Offset)>> {
+    for segment in history.backdated(segments) {
+        let epochs = bucket.index_files(segment).await?.epochs();
+        let epochs = epochs.map_err(|problem| bucket.damaged_segment(segment, problem))?;
+        if history.is_continued_by(&epochs, high_watermark) {
+            return Ok(epochs);
+        }
+    }
+    Ok(Vec::new())
 }
 
 fn segments(found: &[Found], is_taken: impl Fn(&Found) -> bool) -> Vec<Segment> {
@@ -391,7 +412,19 @@ impl Outcome {
                 lost,
             ]
         };
-        print_padded(output, &COLUMNS, &logs.into_iter().map(row).collect::<Vec<_>>())?;
+        print_padded(output, &COLUMNS, &logs.iter().copied().map(row).collect::<Vec<_>>())?;
+        let unconfirmed = logs.iter().filter(|(_, log)| !log.is_confirmed);
+        let unconfirmed: Vec<_> =
+            unconfirmed.map(|((_, number), log)| format!("{}-{number}", log.topic)).collect();
+        if !unconfirmed.is_empty() {
+            writeln!(
+                output,
+                "Warning: the snapshot lacks the leader epoch of the last segment of these partitions, as their leader was \
+                 offline or its clock was behind. If the lost cluster was itself restored, or had an unclean election, check \
+                 their last records: {}.",
+                join(&unconfirmed, ", ")
+            )?;
+        }
         if !self.empty.is_empty() {
             writeln!(output, "These topics are not tiered, and restart empty: {}.", join(&self.empty, ", "))?;
         }

@@ -29,7 +29,7 @@ use klamm_records::metadata_record::{ConfigRecord, PartitionChangeRecord, Record
 const PRODUCER_IDS_SKIPPED: i64 = 1_000_000;
 /// Number of leader epochs to skip, as other nodes may have begun epochs that this one does not know of. Clients,
 /// committed offsets, transaction markers and tiered segments remember them, and would take a lower one for stale.
-const LEADER_EPOCHS_SKIPPED: LeaderEpoch = 1_000;
+pub const LEADER_EPOCHS_SKIPPED: LeaderEpoch = 1_000;
 /// Most epochs that are skipped at random beyond those, so that two restores of one backup get different epochs.
 /// Otherwise their tiered segments would pass for the same records.
 const RANDOM_EPOCHS_MAX: LeaderEpoch = 1_000_000;

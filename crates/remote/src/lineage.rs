@@ -1,9 +1,11 @@
 //! Chooses the segments from which a lost partition is restored.
 
+use std::cmp::Reverse;
 use std::ops::Range;
 
 use super::segment::{Epochs, Segment};
 use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
+use klamm_metadata::recover::LEADER_EPOCHS_SKIPPED;
 
 /// Returns the segment with which the restored log ends: the last one of the latest leader. After an unclean election
 /// another one may end later, with records that the log no longer had.
@@ -31,6 +33,42 @@ impl History<'_> {
         }
         // Only an election after the snapshot explains a higher epoch.
         epoch <= self.leader_epoch || segment.began_ms >= self.taken_ms
+    }
+
+    /// True if an admitted segment is certainly the lost cluster's. Without an answer of the leader, it may be another's.
+    pub fn confirms(&self, segment: &Segment) -> bool {
+        // A history from before a restore is that of the previous cluster.
+        let is_own = self.epochs.last().is_some_and(|(last, _)| self.is_near(*last));
+        segment.began_ms >= self.taken_ms || (is_own && segment.matches(self.epochs, Offset::MAX))
+    }
+
+    /// True if no restore lies between this epoch and that of the snapshot.
+    fn is_near(&self, epoch: LeaderEpoch) -> bool {
+        epoch.abs_diff(self.leader_epoch) < LEADER_EPOCHS_SKIPPED.unsigned_abs()
+    }
+
+    /// Returns segments that a leader may have copied after the snapshot, though its clock says otherwise: one of each
+    /// epoch, the latest first. [`Self::is_continued_by`] decides.
+    pub fn backdated<'s>(&self, segments: &'s [Segment]) -> Vec<&'s Segment> {
+        let is_next = |epoch| epoch > self.leader_epoch && self.is_near(epoch);
+        let mut found: Vec<_> = segments
+            .iter()
+            .filter(|one| !self.admits(one) && one.last_epoch().is_some_and(is_next))
+            .collect();
+        found.sort_by_key(|one| Reverse((one.last_epoch(), one.end)));
+        found.dedup_by_key(|one| one.last_epoch());
+        found
+    }
+
+    /// True if only clean elections lead from this log to one with these epochs.
+    pub fn is_continued_by(&self, epochs: &Epochs, high_watermark: Offset) -> bool {
+        epochs.iter().all(|(epoch, start)| {
+            match self.epochs.binary_search_by_key(epoch, |(epoch, _)| *epoch) {
+                _ if *epoch > self.leader_epoch => *start >= high_watermark,
+                Ok(_) => true,
+                Err(at) => at == 0 || at == self.epochs.len(),
+            }
+        })
     }
 
     /// True if an unclean election after the snapshot cut the log to below the snapshot's log start, which is then void.

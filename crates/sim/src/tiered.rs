@@ -12,7 +12,7 @@ use super::runner::{Counts, Violation, World};
 use super::trace::Trace;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs, TopicIdPartition};
 use klamm_log::{LocalSegment, Offsets, TierState};
-use klamm_remote::lineage::{self, Extent};
+use klamm_remote::lineage::{self, Extent, History};
 use klamm_remote::plan::{ABANDONED_MS, Limits, Policy, Situation, plan};
 use klamm_remote::segment::{Event, Segment, State, epochs_between};
 use klamm_remote::view::View;
@@ -421,7 +421,11 @@ impl Cluster<'_> {
         self.work_until_idle()?;
         let segments: Vec<Segment> = self.bucket.values().map(|(segment, _)| segment.clone()).collect();
         let leader = &self.replicas[self.leader];
-        let restored = lineage::newest(&segments).map(|newest| {
+        let known = epochs(&leader.records);
+        let leader_epoch = known.last().map_or(0, |(epoch, _)| *epoch);
+        let history = History { epochs: &known, leader_epoch, taken_ms: self.now_ms + 1 };
+        let admitted: Vec<Segment> = segments.iter().filter(|one| history.admits(one)).cloned().collect();
+        let restored = lineage::newest(&admitted).map(|newest| {
             lineage::extent(
                 &segments,
                 newest,

@@ -208,12 +208,10 @@ fn other_brokers_take_over_from_a_leader_of_the_metadata_topic_without_tiered_st
     (layout.roles, layout.voters_at_first) = (vec!["broker,controller", "broker", "broker"], 1);
     let mut cluster = Cluster::start(layout);
     let address = cluster.node(1).address();
-    let create = |line: &str| drop(tool(&address, &format!("topics --create --topic {line}"), "").success());
-    create("__remote_log_metadata --replica-assignment 3,3");
-    let keys = TIERED.map(|(key, value)| format!(" --config {key}={value}")).concat();
-    create(&format!("{TOPIC} --replica-assignment 1{keys}"));
-    let _ = tool(&address, &format!("console-producer --topic {TOPIC}"), "a").success();
-    cluster.until("the copy", |_| is_all_remote(&address, TOPIC).then_some(()));
+    let _ = tool(&address, "topics --create --topic __remote_log_metadata --replica-assignment 3,3", "")
+        .success();
+    create_tiered(&address, " --replica-assignment 1");
+    tier(&address, "a");
     await_snapshot(bucket.path());
     let _ = tool(&address, &format!("topics --delete --topic {TOPIC}"), "").success();
     let entries = || fs::read_dir(bucket.path()).expect("the bucket").count();
@@ -268,6 +266,16 @@ fn a_tiered_partition_moves_between_kafka_and_klamm() {
     assert!(metrics.contains("buildremotelogauxstaterequests_total{topic=\"orders\"}"), "{metrics}");
 }
 
+fn create_tiered(address: &str, options: &str) {
+    let keys = TIERED.map(|(key, value)| format!(" --config {key}={value}")).concat();
+    let _ = tool(address, &format!("topics --create --topic {TOPIC}{options}{keys}"), "").success();
+}
+
+fn tier(address: &str, lines: &str) {
+    let _ = tool(address, &format!("console-producer --topic {TOPIC}"), lines).success();
+    until("the copy", PATIENCE, || is_all_remote(address, TOPIC).then_some(()));
+}
+
 #[test]
 fn a_restore_leaves_out_segments_that_were_given_up_for_a_backup() {
     let scratch = tempfile::tempdir().expect("a directory");
@@ -276,19 +284,14 @@ fn a_restore_leaves_out_segments_that_were_given_up_for_a_backup() {
     let interval = format!("--override={}={}", INTERVAL.0, INTERVAL.1);
     let arguments = ["--remote", &url, &interval, "--override=klamm.remote.snapshot.interval.ms=300"];
     let start = |name: &str| Klamm::spawn_in(&path(name), &arguments).expect("the node starts");
-    let tier = |node: &Klamm, lines: &str| {
-        let _ = tool(node.bootstrap(), &format!("console-producer --topic {TOPIC}"), lines).success();
-        until("the copy", PATIENCE, || is_all_remote(node.bootstrap(), TOPIC).then_some(()));
-    };
     let restore = |from: &str, name: &str| {
         klamm(&format!("restore {from} --data-dir {}", path(name).display()), "", &[]).success()
     };
     let original = start("original");
-    let keys = TIERED.map(|(key, value)| format!(" --config {key}={value}")).concat();
-    let _ = tool(original.bootstrap(), &format!("topics --create --topic {TOPIC}{keys}"), "").success();
-    tier(&original, "a\nb");
+    create_tiered(original.bootstrap(), "");
+    tier(original.bootstrap(), "a\nb");
     let _ = tool(original.bootstrap(), &format!("backup {backup}"), "").success();
-    tier(&original, "c\nd\ne");
+    tier(original.bootstrap(), "c\nd\ne");
     drop(original);
 
     let _ = restore(&backup, "second");
@@ -301,4 +304,34 @@ fn a_restore_leaves_out_segments_that_were_given_up_for_a_backup() {
     let third = start("third");
     let ends = until("the end", PATIENCE, || offsets(third.bootstrap(), TOPIC, "latest").pop());
     assert_eq!(ends, 2);
+}
+
+#[test]
+fn a_restore_keeps_the_segments_of_a_later_leader_whose_clock_is_behind() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let bucket = scratch.path().join("bucket");
+    let (url, snapshot) = (bucket.display().to_string(), bucket.join("klamm/snapshot"));
+    let layout = tiered(Layout::three(Kind::Klamm, Voters::Initial)).with("klamm.remote.url", &url);
+    let mut cluster = Cluster::start(layout.with("klamm.remote.snapshot.interval.ms", "300"));
+    let address = cluster.node(1).address();
+    create_tiered(&address, " --replica-assignment 2:3:1");
+    tier(&address, "a\nb");
+    await_snapshot(&bucket);
+    let (before, earlier) = (fs::read(&snapshot).expect("the snapshot"), manifests(&bucket, TOPIC, 0));
+    cluster.terminate(2);
+    tier(&address, "c");
+    drop(cluster);
+    fs::write(&snapshot, before).expect("the earlier snapshot");
+    for path in manifests(&bucket, TOPIC, 0).iter().filter(|path| !earlier.contains(path)) {
+        let text = fs::read_to_string(path).expect("a manifest");
+        let (start, rest) = text.split_once("\"eventTimestampMs\":").expect("its time");
+        let rest = rest.trim_start_matches(|next: char| next.is_ascii_digit());
+        fs::write(path, format!("{start}\"eventTimestampMs\":1{rest}")).expect("an earlier time");
+    }
+
+    let restore =
+        format!("restore --remote {url} --dry-run --data-dir {}", scratch.path().join("new").display());
+    let printed = klamm(&restore, "", &[]).success();
+    printed.contains("0     3   none known");
+    printed.contains("check their last records: orders-0.");
 }

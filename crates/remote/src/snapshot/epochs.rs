@@ -12,7 +12,7 @@ use klamm_client::cluster::Cluster;
 use klamm_client::text;
 
 /// Epochs with their start offsets, in ascending order.
-type History = Vec<(LeaderEpoch, Offset)>;
+type EpochStarts = Vec<(LeaderEpoch, Offset)>;
 
 /// Walk back through the epochs of a log. OffsetForLeaderEpoch returns one at a time.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub(crate) struct Walk {
     log_start: Offset,
     /// Epoch whose start offset is still unknown; `None` at the end.
     open: Option<LeaderEpoch>,
-    found: History,
+    found: EpochStarts,
 }
 
 impl Walk {
@@ -57,7 +57,7 @@ impl Walk {
     }
 
     /// Returns `None` if a question was not answered.
-    pub fn finish(self) -> Option<History> {
+    pub fn finish(self) -> Option<EpochStarts> {
         self.open.is_none().then_some(self.found)
     }
 }
@@ -67,7 +67,7 @@ pub(super) async fn ask(
     client: &Cluster,
     leader: NodeId,
     mut walks: HashMap<TopicPartition, Walk>,
-) -> HashMap<TopicPartition, History> {
+) -> HashMap<TopicPartition, EpochStarts> {
     let mut histories = HashMap::new();
     loop {
         let finished = walks.extract_if(|_, walk| walk.question().is_none());

@@ -108,6 +108,40 @@ fn a_restored_log_ends_with_a_segment_of_the_snapshots_history() {
 }
 
 #[test]
+fn a_segment_that_the_history_does_not_have_is_unconfirmed() {
+    let confirms = |epochs: &[_], epoch, began_ms| {
+        let history = lineage::History { epochs, leader_epoch: 5_002, taken_ms: 100 };
+        history.confirms(&Segment { epochs: vec![(epoch, 0)], began_ms, ..segment(0, 20) })
+    };
+    assert!(confirms(&[(5_000, 0)], 5_000, 0));
+    assert!(confirms(&[], 5_000, 100), "copied after the snapshot");
+    assert!(!confirms(&[], 5_000, 0), "no history");
+    assert!(!confirms(&[(5_000, 0)], 5_001, 0), "an outdated history");
+    assert!(!confirms(&[(2, 0)], 2, 0), "the history of the cluster before a restore");
+}
+
+#[test]
+fn clean_elections_after_the_snapshot_are_recognized_without_clocks() {
+    let history = lineage::History { epochs: &[(2, 10), (5, 15), (7, 30)], leader_epoch: 7, taken_ms: 100 };
+    let copied = [(7, 40, 0), (8, 50, 0), (8, 60, 0), (9, 70, 0), (10, 80, 100), (1_007, 90, 0)];
+    let copied = copied.map(|(epoch, end, began_ms)| Segment {
+        epochs: vec![(epoch, 0)],
+        began_ms,
+        ..segment(0, end)
+    });
+    assert_eq!(history.backdated(&copied).iter().map(|one| one.end).collect::<Vec<_>>(), [70, 60]);
+    for (epochs, is_continued, what) in [
+        (&[(0, 0), (2, 10), (5, 15), (7, 30), (8, 45)][..], true, "all epochs"),
+        (&[(5, 20), (8, 30)], true, "epoch 7 had no records"),
+        (&[(9, 60)], true, "after retention"),
+        (&[(2, 10), (5, 15), (8, 29)], false, "truncated below the high watermark"),
+        (&[(2, 10), (4, 15), (8, 45)], false, "another log"),
+    ] {
+        assert_eq!(history.is_continued_by(epochs, 30), is_continued, "{what}");
+    }
+}
+
+#[test]
 fn the_epochs_of_a_log_are_found_from_the_last_one_back() {
     let walked = |log: &[(i32, Offset)], log_start| {
         let mut walk = Walk::new(log[log.len() - 1].0, log_start);
@@ -140,7 +174,10 @@ async fn put_segment(world: &World, offsets: std::ops::Range<Offset>, fork: Offs
         let value = vec![u8::from(offset >= fork); 1_500];
         BatchBuilder::new().base_offset(offset).record(NOW_MS, None, Some(&value)).build()
     };
-    let batches: Vec<Bytes> = offsets.clone().map(batch).collect();
+    put_batches(world, offsets.clone(), offsets.map(batch).collect()).await
+}
+
+async fn put_batches(world: &World, offsets: std::ops::Range<Offset>, batches: Vec<Bytes>) -> Segment {
     let bytes = batches.iter().map(|batch| batch.len() as u64).sum();
     let segment = Segment { bytes, ..segment(offsets.start, offsets.end) };
     let mut index = crate::index::IndexBuilder::new(&segment);
@@ -165,6 +202,25 @@ async fn segments_of_one_epoch_are_told_apart_by_their_records() {
         let is_refused =
             compared.map_err(|error| assert!(error.to_string().contains("different records"), "{error}"));
         assert_eq!(is_refused.is_err(), offset >= 17, "offset {offset}");
+    }
+}
+
+#[tokio::test]
+async fn compaction_does_not_make_segments_differ() {
+    let broker = Broker::new();
+    let world = broker.partition();
+    let batch = |base_offset, values: &[u8]| {
+        let empty = BatchBuilder::new().base_offset(base_offset);
+        values.iter().fold(empty, |batch, value| batch.record(NOW_MS, None, Some(&[*value]))).build()
+    };
+    let whole = put_batches(&world, 0..4, vec![batch(0, b"abc"), batch(3, b"d")]).await;
+    for (batches, is_same) in [
+        (vec![batch(1, b"bc"), batch(3, b"d")], true),
+        (vec![batch(3, b"d")], true),
+        (vec![batch(1, b"bx"), batch(3, b"d")], false),
+    ] {
+        let compacted = put_batches(&world, 1..4, batches).await;
+        assert_eq!(world.tier.bucket.compare(&whole, &compacted, 2).await.is_ok(), is_same);
     }
 }
 
