@@ -11,6 +11,7 @@ use super::placement::place;
 use super::{Context, Decision, RECORDS_PER_REQUEST_MAX, Results, Settings};
 use crate::command::{CreatedTopic, NewPartitions, NewTopic, PartitionQuota};
 use crate::image::{ConfigResource, Image, PartitionImage};
+use crate::recover::LEADER_EPOCHS_SKIPPED;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::{NodeId, random_kafka_id};
 use klamm_records::metadata_record::{ConfigRecord, Record, RemoveTopicRecord, TopicRecord};
@@ -357,6 +358,11 @@ fn create_partitions_of(
             .map_err(|why| ApiError::with(ErrorCode::InvalidReplicationFactor, why))?,
     };
     quota.take(additional)?;
-    let record = |(number, replicas)| new_partition(image, replicas).to_record(current.id, number).into();
+    // After a restore, tiered storage may have segments that another cluster wrote for these partitions from epoch 0.
+    let raised = current.partitions().map(|(_, partition)| partition.leader_epoch).max();
+    let leader_epoch = raised.filter(|epoch| *epoch >= LEADER_EPOCHS_SKIPPED).unwrap_or(0);
+    let record = |(number, replicas)| {
+        PartitionImage { leader_epoch, ..new_partition(image, replicas) }.to_record(current.id, number).into()
+    };
     Ok((count..).zip(assignments).map(record).collect())
 }
