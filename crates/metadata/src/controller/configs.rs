@@ -32,9 +32,10 @@ pub fn alter_incrementally(
             dynamic::ConfigResource::Broker(id) => {
                 dynamic::incremental(&target, &before, changes, &config_of(context, *id))?
             }
-            dynamic::ConfigResource::Topic(_)
-            | dynamic::ConfigResource::ClientMetrics(_)
-            | dynamic::ConfigResource::Group(_) => {
+            dynamic::ConfigResource::Topic(_) => {
+                dynamic::incremental(&target, &before, changes, &config_of(context, None))?
+            }
+            dynamic::ConfigResource::ClientMetrics(_) | dynamic::ConfigResource::Group(_) => {
                 dynamic::incremental(&target, &before, changes, &context.settings.config)?
             }
         };
@@ -215,6 +216,10 @@ pub(super) fn check(
         return dynamic::validate(&target, values, &config_of(context, *id));
     }
     check_tierable(resource, values)?;
+    // A topic's keys must agree with the dynamic defaults of its other keys.
+    if resource.kind == ResourceType::Topic && !values.is_empty() {
+        return dynamic::validate(&target, values, &config_of(context, None));
+    }
     dynamic::validate(&target, values, &context.settings.config)
 }
 

@@ -165,6 +165,36 @@ fn the_number_of_partitions_only_increases() {
 }
 
 #[test]
+fn partitions_added_after_a_restore_begin_at_its_leader_epoch() {
+    for (existing, added) in [(999, 0), (5_000, 5_000)] {
+        let mut model = Model::with_brokers(&[1]);
+        let id = model.create(topic("t", 1, 1)).unwrap();
+        let mut record = model.image.topics.by_id(id).unwrap().partition(0).unwrap().to_record(id, 0);
+        record.leader_epoch = existing;
+        model.image.apply(&record.into()).unwrap();
+        let more = [NewPartitions { topic: "t".to_owned(), count: 2, assignments: None }];
+        let results =
+            model.run(|context| topics::create_partitions(context, &more, false, &PartitionQuota::NONE));
+        assert_eq!(results, [Ok(())]);
+        assert_eq!(model.image.topics.by_id(id).unwrap().partition(1).unwrap().leader_epoch, added);
+    }
+}
+
+#[test]
+fn a_topics_keys_are_checked_against_the_dynamic_defaults() {
+    let mut model = Model::with_brokers(&[1]);
+    model.create(topic("t", 1, 1)).unwrap();
+    let mut set = |resource, name: &str, value: &str| {
+        let change =
+            [ConfigChange { resource, changes: vec![(name.to_owned(), ConfigOp::Set(value.to_owned()))] }];
+        code(&model.run(|context| configs::alter_incrementally(context, &change, false))[0])
+    };
+    assert_eq!(set(ConfigResource::cluster(), "log.cleaner.min.compaction.lag.ms", "100"), None);
+    let results = ["99", "100"].map(|value| set(ConfigResource::topic("t"), "max.compaction.lag.ms", value));
+    assert_eq!(results, [Some(ErrorCode::InvalidConfig), None]);
+}
+
+#[test]
 fn valid_configuration_changes_are_applied() {
     use ErrorCode::*;
     let mut model = Model::with_brokers(&[1]);
