@@ -1,6 +1,7 @@
 //! Manifest of a segment, as Aiven's plugin writes it: the sizes of its parts, and its metadata.
 //!
-//! klamm appends a CRC32C to the joined index files. The plugin reads only their ranges, and writes none.
+//! klamm appends a CRC32C to the joined index files, and one to the manifest's metadata. The plugin reads neither, and
+//! writes none.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +17,8 @@ use klamm_base::types::{
 
 /// Unit in which the plugin downloads a segment.
 const CHUNK_BYTES: u64 = 4 << 20;
+/// Start of the last field of the metadata, whose value is the CRC32C of the text before it.
+const CHECKSUM: &str = ",\"crc32c\":";
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -139,8 +142,21 @@ impl Manifest {
         (manifest, joined.into())
     }
 
+    pub fn encode(&self) -> serde_json::Result<String> {
+        let text = serde_json::to_string(self)?;
+        // The metadata is the last field.
+        let (open, ends) = text.split_at(text.len() - "}}".len());
+        Ok(format!("{open}{CHECKSUM}{}{ends}", crc32c::crc32c(open.as_bytes())))
+    }
+
     pub fn parse(text: &[u8]) -> Result<Self, String> {
-        let manifest: Self = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+        let text = str::from_utf8(text).map_err(|error| error.to_string())?;
+        if let Some((covered, rest)) = text.rsplit_once(CHECKSUM)
+            && rest.split('}').next() != Some(&crc32c::crc32c(covered.as_bytes()).to_string())
+        {
+            return Err("its checksum is wrong".to_owned());
+        }
+        let manifest: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;
         if manifest.version != "1" {
             return Err("its version is unknown".to_owned());
         }

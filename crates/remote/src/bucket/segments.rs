@@ -139,6 +139,9 @@ impl Bucket {
         for batch in BatchView::all(&self.read_segment(segment, start..end).await?) {
             let batch = batch.map_err(damaged)?;
             if batch.last_offset() >= offset {
+                if !batch.crc_matches() {
+                    return Err(self.damaged_segment(segment, "the checksum of a batch is wrong"));
+                }
                 let records = batch.records().map_err(damaged)?;
                 return records.map(|record| record.map(|one| (one.offset, one)).map_err(damaged)).collect();
             }
@@ -200,8 +203,7 @@ impl Bucket {
         match self.layout {
             Layout::Manifests => {
                 let (manifest, joined) = Manifest::of(segment, &files);
-                let manifest =
-                    serde_json::to_vec(&manifest).map_err(|error| RemoteError::new(error.to_string()))?;
+                let manifest = manifest.encode().map_err(|error| RemoteError::new(error.to_string()))?;
                 self.put(&self.name_of(segment, INDEXES), joined).await?;
                 self.put(&self.name_of(segment, MANIFEST), manifest).await
             }
@@ -324,7 +326,7 @@ impl Bucket {
             let is_own = self.name_of(&segment, MANIFEST) == name;
             is_own.then_some(segment).ok_or_else(|| "it describes another segment".to_owned())
         });
-        let fix = "Repair it, or move it out of the bucket to continue without that segment";
+        let fix = "Put back an intact copy, or move it out of the bucket to continue without that segment";
         segment.map(Some).map_err(|problem| self.damaged(name, format_args!("{problem}. {fix}")))
     }
 }
