@@ -16,8 +16,9 @@ use crate::error::{BackupError, Result, failed};
 use crate::pace::Pace;
 use crate::repair::{PartitionKey, Repairs, Reset, append, logs_of};
 use crate::restore::{become_new_cluster, security_warning};
+use crate::retention::{self, Oldest};
+use crate::room;
 use crate::target::NewDataDirectory;
-use crate::{retention, room};
 use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
 use klamm_base::process::shell;
@@ -58,8 +59,7 @@ struct Tiered {
     start: RemoteStart,
     /// Offsets, as text, that are known to be lost.
     lost: Vec<String>,
-    /// Largest timestamp of the first segment.
-    oldest_ms: Option<i64>,
+    oldest: Option<Oldest>,
     /// False if the last segment may be another cluster's.
     is_confirmed: bool,
 }
@@ -121,12 +121,7 @@ pub(crate) fn run(
         image.topics.iter().filter(|topic| may_be_tiered(&topic.name) && !image.is_tiered(&topic.name));
     Ok(Outcome {
         taken_ms: snapshot.state.taken_ms,
-        expired: retention::expired_by(
-            &image,
-            1,
-            |key| tiered.get(&key)?.oldest_ms,
-            Clock::system().now_ms(),
-        ),
+        expired: retention::expired_by(&image, 1, |key| tiered.get(&key)?.oldest, Clock::system().now_ms()),
         tiered,
         empty: empty.map(|topic| Arc::clone(&topic.name)).collect(),
         unknown,
@@ -215,14 +210,16 @@ fn find_logs(
             pace.check()?;
             let id = kafka_id(topic.id);
             let known = state.ranges.get(&id).and_then(|ranges| ranges.get(&number));
+            let (log_start, high_watermark) = known.copied().unwrap_or_default();
             let epochs = state.epochs.get(&id).and_then(|epochs| epochs.get(&number));
             let history = History {
                 epochs: epochs.map_or(&[], Vec::as_slice),
                 leader_epoch: partition.leader_epoch,
+                high_watermark,
                 taken_ms: state.taken_ms,
             };
             let found = segments.remove(&(topic.id, number)).unwrap_or_default();
-            let finding = find_log(bucket, &topic.name, found, known.copied().unwrap_or_default(), history);
+            let finding = find_log(bucket, &topic.name, found, log_start, history);
             logs.insert((topic.id, number), runtime.block_on(finding)?);
         }
     }
@@ -235,15 +232,15 @@ async fn find_log(
     bucket: &Bucket,
     topic: &Arc<str>,
     mut found: Vec<Found>,
-    known: (Offset, Offset),
+    known_start: Offset,
     history: History<'_>,
 ) -> Result<Tiered> {
-    let continued = continuation(bucket, &segments(&found, |one| one.has_indexes), history, known.1).await?;
+    let continued = continuation(bucket, &segments(&found, |one| one.has_indexes), history).await?;
     let admits = |one: &Segment| history.admits(one) || one.matches(&continued, Offset::MAX);
     let candidates = segments(&found, |one| one.has_indexes && admits(&one.segment));
     let newest = lineage::newest(&candidates);
-    let is_superseded = newest.is_some_and(|newest| history.is_superseded(newest, known.0));
-    let (log_start, known_end) = if is_superseded { (0, 0) } else { known };
+    let is_superseded = newest.is_some_and(|newest| history.is_superseded(newest, known_start));
+    let (log_start, known_end) = if is_superseded { (0, 0) } else { (known_start, history.high_watermark) };
     let newest = newest.filter(|newest| newest.end > log_start);
     found.retain(|one| one.segment.end > log_start);
     let mut start = RemoteStart { log_start, log_end: log_start, ..RemoteStart::default() };
@@ -285,7 +282,10 @@ async fn find_log(
     Ok(Tiered {
         topic: Arc::clone(topic),
         lost: before.into_iter().chain(missing).chain(after).chain(replaced).collect(),
-        oldest_ms: kept.iter().min_by_key(|one| one.end).map(|one| one.max_timestamp),
+        oldest: kept.iter().min_by_key(|one| one.end).map(|first| Oldest {
+            timestamp_ms: first.max_timestamp,
+            later_bytes: Some(kept.iter().map(|one| one.bytes).sum::<u64>() - first.bytes),
+        }),
         is_confirmed: newest.is_none_or(|newest| history.confirms(newest)),
         start,
     })
@@ -296,12 +296,11 @@ async fn continuation(
     bucket: &Bucket,
     segments: &[Segment],
     history: History<'_>,
-    high_watermark: Offset,
 ) -> Result<Vec<(LeaderEpoch, Offset)>> {
     for segment in history.backdated(segments) {
         let epochs = bucket.index_files(segment).await?.epochs();
         let epochs = epochs.map_err(|problem| bucket.damaged_segment(segment, problem))?;
-        if history.is_continued_by(&epochs, high_watermark) {
+        if history.is_continued_by(&epochs) {
             return Ok(epochs);
         }
     }
@@ -419,8 +418,8 @@ impl Outcome {
         if !unconfirmed.is_empty() {
             writeln!(
                 output,
-                "Warning: the snapshot lacks the leader epoch of the last segment of these partitions, as their leader was \
-                 offline or its clock was behind. If the lost cluster was itself restored, or had an unclean election, check \
+                "Warning: the snapshot does not confirm the last segment of these partitions, as their leader was offline or \
+                 its clock was behind. If the lost cluster was itself restored, or had an unclean election, check \
                  their last records: {}.",
                 join(&unconfirmed, ", ")
             )?;

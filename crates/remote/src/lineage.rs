@@ -21,6 +21,7 @@ pub struct History<'a> {
     pub epochs: &'a Epochs,
     /// Leader epoch in the metadata. It is above the log's if the leader did not answer.
     pub leader_epoch: LeaderEpoch,
+    pub high_watermark: Offset,
     pub taken_ms: TimestampMs,
 }
 
@@ -31,15 +32,17 @@ impl History<'_> {
         if self.epochs.last().is_some_and(|(last, _)| epoch <= *last) {
             return segment.matches(self.epochs, Offset::MAX);
         }
-        // Only an election after the snapshot explains a higher epoch.
-        epoch <= self.leader_epoch || segment.began_ms >= self.taken_ms
+        // Only an election after the snapshot explains a higher epoch. A distant one is another cluster's.
+        epoch <= self.leader_epoch || (self.is_near(epoch) && segment.began_ms >= self.taken_ms)
     }
 
-    /// True if an admitted segment is certainly the lost cluster's. Without an answer of the leader, it may be another's.
+    /// True if an admitted segment is certainly the lost cluster's.
     pub fn confirms(&self, segment: &Segment) -> bool {
+        let is_near = |epoch: Option<LeaderEpoch>| epoch.is_some_and(|epoch| self.is_near(epoch));
         // A history from before a restore is that of the previous cluster.
-        let is_own = self.epochs.last().is_some_and(|(last, _)| self.is_near(*last));
-        segment.began_ms >= self.taken_ms || (is_own && segment.matches(self.epochs, Offset::MAX))
+        let is_own = is_near(self.epochs.last().map(|(epoch, _)| *epoch));
+        (is_own && segment.matches(self.epochs, self.high_watermark))
+            || (is_near(segment.last_epoch()) && segment.began_ms >= self.taken_ms)
     }
 
     /// True if no restore lies between this epoch and that of the snapshot.
@@ -61,10 +64,10 @@ impl History<'_> {
     }
 
     /// True if only clean elections lead from this log to one with these epochs.
-    pub fn is_continued_by(&self, epochs: &Epochs, high_watermark: Offset) -> bool {
+    pub fn is_continued_by(&self, epochs: &Epochs) -> bool {
         epochs.iter().all(|(epoch, start)| {
             match self.epochs.binary_search_by_key(epoch, |(epoch, _)| *epoch) {
-                _ if *epoch > self.leader_epoch => *start >= high_watermark,
+                _ if *epoch > self.leader_epoch => *start >= self.high_watermark,
                 Ok(_) => true,
                 Err(at) => at == 0 || at == self.epochs.len(),
             }

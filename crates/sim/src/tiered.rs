@@ -423,7 +423,8 @@ impl Cluster<'_> {
         let leader = &self.replicas[self.leader];
         let known = epochs(&leader.records);
         let leader_epoch = known.last().map_or(0, |(epoch, _)| *epoch);
-        let history = History { epochs: &known, leader_epoch, taken_ms: self.now_ms + 1 };
+        let history =
+            History { epochs: &known, leader_epoch, high_watermark: end + 1, taken_ms: self.now_ms + 1 };
         let admitted: Vec<Segment> = segments.iter().filter(|one| history.admits(one)).cloned().collect();
         let restored = lineage::newest(&admitted).map(|newest| {
             lineage::extent(

@@ -323,10 +323,12 @@ fn a_restore_keeps_the_segments_of_a_later_leader_whose_clock_is_behind() {
     drop(cluster);
     fs::write(&snapshot, before).expect("the earlier snapshot");
     for path in manifests(&bucket, TOPIC, 0).iter().filter(|path| !earlier.contains(path)) {
-        let text = fs::read_to_string(path).expect("a manifest");
-        let (start, rest) = text.split_once("\"eventTimestampMs\":").expect("its time");
-        let rest = rest.trim_start_matches(|next: char| next.is_ascii_digit());
-        fs::write(path, format!("{start}\"eventTimestampMs\":1{rest}")).expect("an earlier time");
+        let mut manifest: serde_json::Value =
+            serde_json::from_slice(&fs::read(path).expect("a manifest")).expect("JSON");
+        let metadata = manifest["remoteLogSegmentMetadata"].as_object_mut().expect("its metadata");
+        metadata.remove("crc32c");
+        metadata["eventTimestampMs"] = json!(1);
+        fs::write(path, manifest.to_string()).expect("an earlier time");
     }
 
     let restore =

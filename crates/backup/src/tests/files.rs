@@ -62,7 +62,7 @@ fn the_defaults_for_topics_are_restored() {
 #[test]
 fn expired_records_are_reported_and_their_deletion_is_postponed() {
     let report = report_of(&Running::new());
-    assert!(report.contains("older than their retention: orders-0."), "{report}");
+    assert!(report.contains("beyond their retention: orders-0."), "{report}");
     assert!(report.lines().last().unwrap().contains("log.initial.task.delay.ms"), "{report}");
 }
 

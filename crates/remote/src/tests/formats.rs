@@ -23,7 +23,7 @@ fn files() -> IndexFiles {
 
 fn manifest() -> (Vec<u8>, Bytes) {
     let (manifest, joined) = Manifest::of(&segment(5, 9), &files());
-    (serde_json::to_vec(&manifest).unwrap(), joined)
+    (manifest.encode().unwrap().into(), joined)
 }
 
 fn snapshot() -> Snapshot {
@@ -56,6 +56,27 @@ fn what_is_written_is_read() {
 }
 
 #[test]
+fn a_flipped_bit_never_changes_what_a_manifest_says() {
+    let (text, joined) = manifest();
+    let read = |text: &[u8]| {
+        let manifest = Manifest::parse(text)?;
+        Ok::<_, String>((manifest.split(&joined)?, manifest.segment()?))
+    };
+    let intact = read(&text).unwrap();
+    for (at, bit) in (0..text.len()).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+        let found = read(&damaged(&text, &[(at, text[at] ^ (1 << bit))], usize::MAX));
+        assert!(found.ok().is_none_or(|found| found == intact), "bit {bit} of byte {at}");
+    }
+    let json: serde_json::Value = serde_json::from_slice(&text).unwrap();
+    assert!(json["remoteLogSegmentMetadata"]["crc32c"].is_u64(), "where Aiven's plugin ignores it");
+    assert_eq!(
+        read(&serde_json::to_vec(&Manifest::parse(&text).unwrap()).unwrap()),
+        Ok(intact),
+        "without a checksum"
+    );
+}
+
+#[test]
 fn a_topic_name_cannot_lead_out_of_the_prefix() {
     let event = Event::Added(Segment { topic: "../other".into(), ..segment(0, 1) });
     assert!(record::decode(record::encode(&event).unwrap()).is_err());
@@ -82,7 +103,7 @@ fn a_restore_takes_the_latest_leaders_segments_and_reports_gaps() {
 #[test]
 fn a_restored_log_ends_with_a_segment_of_the_snapshots_history() {
     let admits = |epochs, (epoch, end, began_ms)| {
-        let history = lineage::History { epochs, leader_epoch: 5_000, taken_ms: 100 };
+        let history = lineage::History { epochs, leader_epoch: 5_000, high_watermark: 20, taken_ms: 100 };
         history.admits(&Segment { epochs: vec![(epoch, 0)], began_ms, ..segment(0, end) })
     };
     // The cluster was restored at offset 15.
@@ -93,12 +114,14 @@ fn a_restored_log_ends_with_a_segment_of_the_snapshots_history() {
         ((2, 20, 900), false, "of the original cluster, whatever its clock"),
         ((3_000, 20, 0), false, "of an earlier restore with a lower epoch"),
         ((9_000, 20, 99), false, "of an earlier restore with a higher epoch"),
+        ((9_000, 20, 900), false, "of a later restore, or of an earlier one whose clock was ahead"),
         ((5_000, 90, 0), true, "its own, whatever its clock"),
         ((5_001, 12, 100), true, "after an election since the snapshot"),
     ] {
         assert_eq!(admits(restored, copied), is_admitted, "{what}");
     }
-    let history = lineage::History { epochs: restored, leader_epoch: 5_000, taken_ms: 100 };
+    let history =
+        lineage::History { epochs: restored, leader_epoch: 5_000, high_watermark: 20, taken_ms: 100 };
     let is_superseded =
         |epoch| history.is_superseded(&Segment { epochs: vec![(2, 0), (epoch, 5)], ..segment(0, 8) }, 10);
     assert_eq!([5_000, 5_001].map(is_superseded), [false, true]);
@@ -110,19 +133,25 @@ fn a_restored_log_ends_with_a_segment_of_the_snapshots_history() {
 #[test]
 fn a_segment_that_the_history_does_not_have_is_unconfirmed() {
     let confirms = |epochs: &[_], epoch, began_ms| {
-        let history = lineage::History { epochs, leader_epoch: 5_002, taken_ms: 100 };
+        let history = lineage::History { epochs, leader_epoch: 5_002, high_watermark: 20, taken_ms: 100 };
         history.confirms(&Segment { epochs: vec![(epoch, 0)], began_ms, ..segment(0, 20) })
     };
     assert!(confirms(&[(5_000, 0)], 5_000, 0));
     assert!(confirms(&[], 5_000, 100), "copied after the snapshot");
     assert!(!confirms(&[], 5_000, 0), "no history");
+    assert!(!confirms(&[], 3_000, 100), "another cluster's epoch");
     assert!(!confirms(&[(5_000, 0)], 5_001, 0), "an outdated history");
     assert!(!confirms(&[(2, 0)], 2, 0), "the history of the cluster before a restore");
 }
 
 #[test]
 fn clean_elections_after_the_snapshot_are_recognized_without_clocks() {
-    let history = lineage::History { epochs: &[(2, 10), (5, 15), (7, 30)], leader_epoch: 7, taken_ms: 100 };
+    let history = lineage::History {
+        epochs: &[(2, 10), (5, 15), (7, 30)],
+        leader_epoch: 7,
+        high_watermark: 30,
+        taken_ms: 100,
+    };
     let copied = [(7, 40, 0), (8, 50, 0), (8, 60, 0), (9, 70, 0), (10, 80, 100), (1_007, 90, 0)];
     let copied = copied.map(|(epoch, end, began_ms)| Segment {
         epochs: vec![(epoch, 0)],
@@ -137,7 +166,7 @@ fn clean_elections_after_the_snapshot_are_recognized_without_clocks() {
         (&[(2, 10), (5, 15), (8, 29)], false, "truncated below the high watermark"),
         (&[(2, 10), (4, 15), (8, 45)], false, "another log"),
     ] {
-        assert_eq!(history.is_continued_by(epochs, 30), is_continued, "{what}");
+        assert_eq!(history.is_continued_by(epochs), is_continued, "{what}");
     }
 }
 
