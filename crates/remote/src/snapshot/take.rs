@@ -23,7 +23,7 @@ use klamm_client::failure::Failure;
 use klamm_client::groups;
 use klamm_client::offsets::{self, EARLIEST, LATEST};
 use klamm_config::BrokerConfig;
-use klamm_metadata::{Image, ResourceType, snapshot};
+use klamm_metadata::{ConfigResource, Image, ResourceType, snapshot};
 use klamm_protocol::batch::BatchBuilder;
 use klamm_records::metadata_record::{ConfigRecord, Record};
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
@@ -245,10 +245,16 @@ fn metadata(image: &Image, config: &BrokerConfig) -> Result<Vec<Bytes>, RemoteEr
         !is_of_node && !matches!(record, Record::DelegationToken(_))
     };
     let level = image.metadata_version().unwrap_or(0);
-    let defaults = snapshot::static_topic_defaults(config).into_iter().map(|(name, value)| {
-        let resource_type = ResourceType::Broker.id();
-        ConfigRecord { resource_type, name, value: Some(value), ..ConfigRecord::default() }.into()
-    });
+    // With several brokers, the dynamic values of this one must not apply to the partitions of the others.
+    let none = BTreeMap::new();
+    let cluster = image.config(&ConfigResource::cluster()).map_or(&none, |values| &**values);
+    let shared = (image.brokers.len() > 1).then(|| config.with_stored(cluster, &none).0);
+    let defaults = snapshot::static_topic_defaults(shared.as_ref().unwrap_or(config)).into_iter().map(
+        |(name, value)| {
+            let resource_type = ResourceType::Broker.id();
+            ConfigRecord { resource_type, name, value: Some(value), ..ConfigRecord::default() }.into()
+        },
+    );
     let records = snapshot::records(image).filter(is_kept).chain(defaults);
     let values = records.map(|record| record.encode(record.version_at(level)));
     values.collect::<Result<_, _>>().map_err(|error| RemoteError::new(error.to_string()))
