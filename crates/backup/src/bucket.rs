@@ -239,16 +239,20 @@ async fn find_log(
     let admits = |one: &Segment| history.admits(one) || one.matches(&continued, Offset::MAX);
     let candidates = segments(&found, |one| one.has_indexes && admits(&one.segment));
     let newest = lineage::newest(&candidates);
-    let is_superseded = newest.is_some_and(|newest| history.is_superseded(newest, known_start));
+    let (mut epochs, mut producers) = Default::default();
+    if let Some(newest) = newest {
+        let files = bucket.index_files(newest).await?;
+        let invalid = |problem| BackupError::from(bucket.damaged_segment(newest, problem));
+        epochs = history.epochs_until(newest, &files.epochs().map_err(invalid)?);
+        producers = files.producers().map_err(invalid)?;
+    }
+    let is_superseded = history.is_superseded(&epochs, known_start);
     let (log_start, known_end) = if is_superseded { (0, 0) } else { (known_start, history.high_watermark) };
     let newest = newest.filter(|newest| newest.end > log_start);
     found.retain(|one| one.segment.end > log_start);
     let mut start = RemoteStart { log_start, log_end: log_start, ..RemoteStart::default() };
     let mut missing = Vec::new();
     if let Some(newest) = newest {
-        let files = bucket.index_files(newest).await?;
-        let invalid = |problem| BackupError::from(bucket.damaged_segment(newest, problem));
-        let (epochs, producers) = (files.epochs().map_err(invalid)?, files.producers().map_err(invalid)?);
         let extent = lineage::extent(&segments(&found, |_| true), newest, &epochs, log_start);
         start =
             RemoteStart { log_start: extent.offsets.start, log_end: extent.offsets.end, epochs, producers };
@@ -276,7 +280,7 @@ async fn find_log(
     let left_out = segments(&left_out, |one| one.segment.end > start.log_start);
     let replaced = left_out.iter().map(|one| one.start).min().zip(left_out.iter().map(|one| one.end).max());
     let replaced = replaced.map(|(first, end)| {
-        format!("segments from {first} to {} that the lost cluster did not have at its snapshot", end - 1)
+        format!("segments from {first} to {} of another cluster or replaced by an unclean election", end - 1)
     });
     let kept = segments(&found, |one| one.segment.end > start.log_start);
     Ok(Tiered {

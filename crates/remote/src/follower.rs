@@ -8,7 +8,8 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 use kafka_protocol::messages::{BrokerId, OffsetForLeaderEpochRequest, TopicName};
 
 use super::journal::{Journal as _, only};
-use super::segment::Segment;
+use super::segment::{Epochs, Segment, with_earlier};
+use super::snapshot::Walk;
 use super::tier::key_of;
 use super::{RemoteError, RemoteStorage};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
@@ -50,6 +51,7 @@ impl Follower<'_> {
                 let parsed =
                     storage.tier.parse_indexes(segment, |files| Ok((files.epochs()?, files.producers()?)));
                 let (epochs, producers) = parsed.await?;
+                let epochs = self.epochs_from(log_start, &epochs).await?;
                 // An earlier disabling of the topic must not drop the records that are skipped now.
                 storage.journal.await_metadata().await?;
                 return Ok(RemoteStart { log_start, log_end: segment.end, epochs, producers });
@@ -72,6 +74,30 @@ impl Follower<'_> {
     /// True if the leader's log has the records of a segment, which it may not after an unclean election.
     async fn leader_has(&self, segment: &Segment) -> Result<bool, RemoteError> {
         let Some(epoch) = segment.last_epoch() else { return Ok(false) };
+        let (found, end) = self.end_of(epoch).await?;
+        Ok(found == epoch && end >= segment.end)
+    }
+
+    /// Completes a segment's epochs. They begin after the log start if the cluster that copied it had deleted more records
+    /// than this one, which was restored from its backup.
+    async fn epochs_from(
+        &self,
+        log_start: Offset,
+        epochs: &Epochs,
+    ) -> Result<Vec<(LeaderEpoch, Offset)>, RemoteError> {
+        let Some((first, _)) = epochs.first().filter(|(_, start)| *start > log_start) else {
+            return Ok(epochs.to_vec());
+        };
+        let mut walk = Walk::new(*first, log_start);
+        while let Some(asked) = walk.question() {
+            let (epoch @ 0.., end) = self.end_of(asked).await? else { break };
+            walk.answer(epoch, end);
+        }
+        Ok(with_earlier(&walk.finish().unwrap_or_default(), epochs))
+    }
+
+    /// Returns the leader's last epoch up to this one, and its end offset.
+    async fn end_of(&self, epoch: LeaderEpoch) -> Result<(LeaderEpoch, Offset), RemoteError> {
         let partition = OffsetForLeaderPartition::default()
             .with_partition(self.log.index())
             .with_current_leader_epoch(self.leader_epoch)
@@ -83,6 +109,6 @@ impl Follower<'_> {
             OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
         let found = only(only(self.storage.journal.ask(self.leader, request).await?.topics)?.partitions)?;
         check(found.error_code, None)?;
-        Ok(found.leader_epoch == epoch && found.end_offset >= segment.end)
+        Ok((found.leader_epoch, found.end_offset))
     }
 }

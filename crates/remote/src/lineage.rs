@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use super::segment::{Epochs, Segment};
+use super::segment::{Epochs, Segment, with_earlier};
 use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
 use klamm_metadata::recover::LEADER_EPOCHS_SKIPPED;
 
@@ -74,9 +74,20 @@ impl History<'_> {
         })
     }
 
-    /// True if an unclean election after the snapshot cut the log to below the snapshot's log start, which is then void.
-    pub fn is_superseded(&self, newest: &Segment, log_start: Offset) -> bool {
-        newest.epochs.iter().any(|(epoch, start)| *epoch > self.leader_epoch && *start < log_start)
+    /// True if an unclean election after the snapshot cut the log with these epochs to below the snapshot's log start,
+    /// which is then void.
+    pub fn is_superseded(&self, epochs: &Epochs, log_start: Offset) -> bool {
+        epochs.iter().any(|(epoch, start)| *epoch > self.leader_epoch && *start < log_start)
+    }
+
+    /// Returns the epochs of the log that ends with `newest`, from its checkpoint. A previous cluster may have copied it
+    /// after deleting records that the lost one still had.
+    pub fn epochs_until(&self, newest: &Segment, checkpoint: &Epochs) -> Vec<(LeaderEpoch, Offset)> {
+        let is_inherited = newest.last_epoch().is_some_and(|epoch| !self.is_near(epoch));
+        if is_inherited && newest.matches(self.epochs, Offset::MAX) {
+            return with_earlier(self.epochs, checkpoint);
+        }
+        checkpoint.to_vec()
     }
 }
 

@@ -109,6 +109,16 @@ pub fn epoch_at(epochs: &Epochs, offset: Offset) -> Option<LeaderEpoch> {
     epochs.get(after.saturating_sub(1)).map(|(epoch, _)| *epoch)
 }
 
+/// Extends the `later` epochs of a log by those of its `earlier` records.
+pub(crate) fn with_earlier(earlier: &Epochs, later: &Epochs) -> Vec<(LeaderEpoch, Offset)> {
+    let is_before = |(epoch, start): &&(LeaderEpoch, Offset)| {
+        later.first().is_none_or(|(first, offset)| epoch <= first && start < offset)
+    };
+    let mut epochs: Vec<_> = earlier.iter().filter(is_before).chain(later).copied().collect();
+    epochs.dedup_by_key(|(epoch, _)| *epoch);
+    epochs
+}
+
 /// Returns the epochs of the records from `start` to `end`. The first begins at `start`.
 pub fn epochs_between(epochs: &Epochs, start: Offset, end: Offset) -> Vec<(LeaderEpoch, Offset)> {
     let Some(first) = epoch_at(epochs, start) else { return Vec::new() };

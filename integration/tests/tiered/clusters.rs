@@ -212,7 +212,16 @@ fn other_brokers_take_over_from_a_leader_of_the_metadata_topic_without_tiered_st
         .success();
     create_tiered(&address, " --replica-assignment 1");
     tier(&address, "a");
+    for id in [1, 2] {
+        let line = format!("configs --alter --broker {id} --add-config log.retention.ms=123456789");
+        let _ = tool(&address, &line, "").success();
+    }
     await_snapshot(bucket.path());
+    let snapshot = fs::read(bucket.path().join("klamm/snapshot")).expect("the snapshot");
+    assert!(
+        !String::from_utf8_lossy(&snapshot).contains("123456789"),
+        "a broker's own value is the cluster's"
+    );
     let _ = tool(&address, &format!("topics --delete --topic {TOPIC}"), "").success();
     let entries = || fs::read_dir(bucket.path()).expect("the bucket").count();
     cluster.until("the deletion of all but klamm/", |_| (entries() == 1).then_some(()));
@@ -266,6 +275,12 @@ fn a_tiered_partition_moves_between_kafka_and_klamm() {
     assert!(metrics.contains("buildremotelogauxstaterequests_total{topic=\"orders\"}"), "{metrics}");
 }
 
+fn start_on(url: &str, data: &Path, more: &[&str]) -> Klamm {
+    let interval = format!("--override={}={}", INTERVAL.0, INTERVAL.1);
+    let arguments = ["--remote", url, &interval, "--override=klamm.remote.snapshot.interval.ms=300"];
+    Klamm::spawn_in(data, &[&arguments, more].concat()).expect("the node starts")
+}
+
 fn create_tiered(address: &str, options: &str) {
     let keys = TIERED.map(|(key, value)| format!(" --config {key}={value}")).concat();
     let _ = tool(address, &format!("topics --create --topic {TOPIC}{options}{keys}"), "").success();
@@ -281,9 +296,7 @@ fn a_restore_leaves_out_segments_that_were_given_up_for_a_backup() {
     let scratch = tempfile::tempdir().expect("a directory");
     let path = |name: &str| scratch.path().join(name);
     let (url, backup) = (path("bucket").display().to_string(), path("backup").display().to_string());
-    let interval = format!("--override={}={}", INTERVAL.0, INTERVAL.1);
-    let arguments = ["--remote", &url, &interval, "--override=klamm.remote.snapshot.interval.ms=300"];
-    let start = |name: &str| Klamm::spawn_in(&path(name), &arguments).expect("the node starts");
+    let start = |name: &str| start_on(&url, &path(name), &[]);
     let restore = |from: &str, name: &str| {
         klamm(&format!("restore {from} --data-dir {}", path(name).display()), "", &[]).success()
     };
@@ -300,7 +313,7 @@ fn a_restore_leaves_out_segments_that_were_given_up_for_a_backup() {
     await_snapshot(&path("bucket"));
     drop(second);
 
-    restore(&format!("--remote {url}"), "third").contains("segments from 2 to 4 that the lost cluster");
+    restore(&format!("--remote {url}"), "third").contains("segments from 2 to 4 of another cluster");
     let third = start("third");
     let ends = until("the end", PATIENCE, || offsets(third.bootstrap(), TOPIC, "latest").pop());
     assert_eq!(ends, 2);
@@ -336,4 +349,58 @@ fn a_restore_keeps_the_segments_of_a_later_leader_whose_clock_is_behind() {
     let printed = klamm(&restore, "", &[]).success();
     printed.contains("0     3   none known");
     printed.contains("check their last records: orders-0.");
+}
+
+#[test]
+fn records_that_only_the_original_of_a_restored_cluster_deleted_survive_a_restore_and_a_move() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| scratch.path().join(name).display().to_string();
+    let (url, bucket) = (path("bucket"), scratch.path().join("bucket"));
+    let start = |name: &str, more: &[&str]| start_on(&url, &scratch.path().join(name), more);
+    let run = |node: &Klamm, line: &str| drop(tool(node.bootstrap(), line, "").success());
+    let produce = |node: &Klamm, lines| {
+        let _ = tool(node.bootstrap(), &format!("console-producer --topic {TOPIC}"), lines).success();
+    };
+    let restore = |from: &str, name: &str| {
+        let _ = klamm(&format!("restore {from} --data-dir {}", path(name)), "", &[]).success();
+    };
+    let copy_all = |node: &Klamm| {
+        let keys = TIERED.map(|(key, value)| format!("{key}={value}")).join(",");
+        run(node, &format!("configs --alter --topic {TOPIC} --add-config {keys}"));
+        until("the copy", PATIENCE, || is_all_remote(node.bootstrap(), TOPIC).then_some(()));
+    };
+    // The first restore begins another leader epoch at offset 2.
+    let first = start("first", &[]);
+    run(&first, &format!("topics --create --topic {TOPIC}"));
+    produce(&first, "a\nb");
+    run(&first, &format!("backup {}", path("early")));
+    drop(first);
+    restore(&path("early"), "original");
+    let original = start("original", &[]);
+    produce(&original, "c\nd");
+    run(&original, &format!("backup {}", path("late")));
+    let deletion = json!({"version": 1, "partitions": [{"topic": TOPIC, "partition": 0, "offset": 3}]});
+    fs::write(path("plan"), deletion.to_string()).expect("a file");
+    run(&original, &format!("delete-records --offset-json-file {}", path("plan")));
+    copy_all(&original);
+    drop(original);
+    restore(&path("late"), "lost");
+    fs::remove_file(bucket.join("klamm/owner")).expect("the owner");
+    let lost = start("lost", &[]);
+    copy_all(&lost);
+    await_snapshot(&bucket);
+    drop(lost);
+
+    restore(&format!("--remote {url}"), "restored");
+    let restored = start("restored", &[]);
+    let added = start("added", &["--join", restored.bootstrap(), "--override=node.id=2"]);
+    let plan = json!({"version": 1, "partitions": [{"topic": TOPIC, "partition": 0, "replicas": [2]}]});
+    fs::write(path("plan"), plan.to_string()).expect("a file");
+    run(&added, &format!("reassign-partitions --execute --reassignment-json-file {}", path("plan")));
+    until("the move", PATIENCE, || {
+        let described = tool(added.bootstrap(), &format!("topics --describe --topic {TOPIC}"), "").success();
+        described.stdout.contains("Replicas: 2\t").then_some(())
+    });
+    let read = format!("console-consumer --topic {TOPIC} --partition 0 --offset earliest --max-messages 4");
+    tool(added.bootstrap(), &format!("{read} --timeout-ms 30000"), "").success().contains("a\nb\nc\nd");
 }

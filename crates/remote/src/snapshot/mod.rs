@@ -17,9 +17,9 @@ use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
 use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
 use klamm_protocol::compression::Compression;
 
-pub(crate) use take::Status;
 #[cfg(test)]
-pub(crate) use {epochs::Walk, take::Standby};
+pub(crate) use take::Standby;
+pub(crate) use {epochs::Walk, take::Status};
 
 /// Object with the [`State`] as JSON, followed by the metadata records.
 const CLUSTER: &str = "klamm/snapshot";

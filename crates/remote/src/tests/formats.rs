@@ -122,12 +122,23 @@ fn a_restored_log_ends_with_a_segment_of_the_snapshots_history() {
     }
     let history =
         lineage::History { epochs: restored, leader_epoch: 5_000, high_watermark: 20, taken_ms: 100 };
-    let is_superseded =
-        |epoch| history.is_superseded(&Segment { epochs: vec![(2, 0), (epoch, 5)], ..segment(0, 8) }, 10);
+    let is_superseded = |epoch| history.is_superseded(&[(2, 0), (epoch, 5)], 10);
     assert_eq!([5_000, 5_001].map(is_superseded), [false, true]);
     for unanswered in [&restored[..1], &[]] {
         assert!(admits(unanswered, (4_999, 20, 0)) && !admits(unanswered, (5_001, 20, 0)));
     }
+}
+
+#[test]
+fn only_the_lost_clusters_segments_raise_its_log_start() {
+    let known = [(0, 0), (2, 12), (5_000, 20)];
+    let history = lineage::History { epochs: &known, leader_epoch: 5_000, high_watermark: 30, taken_ms: 100 };
+    let epochs = |first: (i32, Offset), end| {
+        history.epochs_until(&Segment { epochs: vec![first], ..segment(first.1, end) }, &[first])
+    };
+    assert_eq!(epochs((2, 15), 20), known[..2]);
+    assert_eq!(epochs((2, 12), 20), known[..2]);
+    assert_eq!(epochs((5_000, 25), 30), [(5_000, 25)]);
 }
 
 #[test]
