@@ -305,7 +305,7 @@ pub struct Writer {
     /// True if brokers store no batch whose predecessor was refused, as klamm promises. A leader of Apache Kafka
     /// accepts any first sequence number from a producer that it does not know.
     in_order: bool,
-    /// True once a batch of this epoch is stored. Until then only one is in flight, unless brokers are `in_order`.
+    /// True once this leader has stored a batch of this epoch. Until then only one is in flight, unless brokers are `in_order`.
     is_known: bool,
     count: i32,
     in_flight: VecDeque<ProducedBatch>,
@@ -393,24 +393,28 @@ impl Writer {
         if self.session.is_none() {
             self.session = Some(init_producer_id(&mut connection)?);
         }
-        for batch in &self.in_flight {
-            batch.send(&mut connection, &self.shape)?;
-        }
+        // A replica of Apache Kafka that starts after a tiered segment discards that segment's producer state.
+        self.is_known = false;
+        let mut sent = 0;
         loop {
             self.begin_epoch_if_due();
             let in_flight_max = if self.in_order || self.is_known { IN_FLIGHT } else { 1 };
+            for batch in self.in_flight.iter().take(in_flight_max).skip(sent) {
+                batch.send(&mut connection, &self.shape)?;
+            }
             while self.in_flight.len() < in_flight_max && !self.is_epoch_over() && !stop() {
                 let first = Identity { producer: self.number, count: self.count };
                 let batch = ProducedBatch::new(first, self.partition, &self.shape, self.session);
                 self.count += self.shape.batch_records;
-                let sent = batch.send(&mut connection, &self.shape);
+                let result = batch.send(&mut connection, &self.shape);
                 self.in_flight.push_back(batch);
-                sent?;
+                result?;
                 thread::sleep(pace);
             }
             if self.in_flight.is_empty() {
                 return Ok(());
             }
+            sent = self.in_flight.len().min(in_flight_max) - 1;
             let (code, base_offset) = ProducedBatch::receive(&mut connection)?;
             let base_offset = match verdict(code, base_offset, self.in_order) {
                 Verdict::Stored(base_offset) => base_offset,
