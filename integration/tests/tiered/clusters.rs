@@ -371,25 +371,30 @@ fn records_that_only_the_original_of_a_restored_cluster_deleted_survive_a_restor
     };
     // The first restore begins another leader epoch at offset 2.
     let first = start("first", &[]);
-    run(&first, &format!("topics --create --topic {TOPIC}"));
+    run(&first, &format!("topics --create --topic {TOPIC} --config segment.ms=1"));
     produce(&first, "a\nb");
     run(&first, &format!("backup {}", path("early")));
     drop(first);
     restore(&path("early"), "original");
     let original = start("original", &[]);
-    produce(&original, "c\nd");
+    produce(&original, "c");
+    produce(&original, "d");
     run(&original, &format!("backup {}", path("late")));
     let deletion = json!({"version": 1, "partitions": [{"topic": TOPIC, "partition": 0, "offset": 3}]});
     fs::write(path("plan"), deletion.to_string()).expect("a file");
     run(&original, &format!("delete-records --offset-json-file {}", path("plan")));
     copy_all(&original);
     drop(original);
+    let of_original = manifests(&bucket, TOPIC, 0);
     restore(&path("late"), "lost");
     fs::remove_file(bucket.join("klamm/owner")).expect("the owner");
     let lost = start("lost", &[]);
     copy_all(&lost);
     await_snapshot(&bucket);
     drop(lost);
+    // Leaves only the original's copy of the last record.
+    let last = manifests(&bucket, TOPIC, 0).into_iter().rfind(|one| !of_original.contains(one));
+    fs::remove_file(last.expect("a segment of the lost cluster")).expect("its manifest");
 
     restore(&format!("--remote {url}"), "restored");
     let restored = start("restored", &[]);
@@ -399,7 +404,7 @@ fn records_that_only_the_original_of_a_restored_cluster_deleted_survive_a_restor
     run(&added, &format!("reassign-partitions --execute --reassignment-json-file {}", path("plan")));
     until("the move", PATIENCE, || {
         let described = tool(added.bootstrap(), &format!("topics --describe --topic {TOPIC}"), "").success();
-        described.stdout.contains("Replicas: 2\t").then_some(())
+        described.stdout.contains("\tReplicas: 2\t").then_some(())
     });
     let read = format!("console-consumer --topic {TOPIC} --partition 0 --offset earliest --max-messages 4");
     tool(added.bootstrap(), &format!("{read} --timeout-ms 30000"), "").success().contains("a\nb\nc\nd");
