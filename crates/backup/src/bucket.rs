@@ -43,7 +43,7 @@ use klamm_remote::bucket::{Bucket, Found, Owner};
 use klamm_remote::lineage::{self, History};
 use klamm_remote::segment::Segment;
 use klamm_remote::snapshot::{HEARTBEAT_MS, Snapshot, State, heartbeat};
-use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC};
+use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC, plan};
 use klamm_storage::{Durability, Ops, Store};
 use klamm_tools::{join, print_padded};
 
@@ -261,14 +261,14 @@ async fn find_log(
     // Such a segment continues the log, but lacks its index files.
     let place = |one: &Segment| (one.last_epoch(), one.end);
     let is_later = |one: &Segment| admits(one) && Some(place(one)) > newest.map(place);
-    let (found, left_out): (Vec<_>, Vec<_>) = found
+    let (mut found, left_out): (Vec<_>, Vec<_>) = found
         .into_iter()
         .partition(|one| one.segment.matches(&start.epochs, start.log_end) || is_later(&one.segment));
-    for (one, other, offset) in lineage::overlaps(&segments(&found, |one| one.has_batches && one.has_indexes))
-    {
+    Found::drop_redundant(&mut found, std::iter::empty());
+    for (one, other, offset) in lineage::overlaps(&segments(&found, Found::is_intact)) {
         bucket.compare(one, other, offset).await?;
     }
-    let damaged = segments(&found, |one| !one.has_batches || !one.has_indexes).into_iter();
+    let damaged = segments(&found, |one| !one.is_intact()).into_iter();
     missing.extend(damaged.map(|one| one.start..one.end));
     missing.sort_unstable_by_key(|range| range.start);
     let before = (log_start < start.log_start)
@@ -282,13 +282,14 @@ async fn find_log(
     let replaced = replaced.map(|(first, end)| {
         format!("segments from {first} to {} of another cluster or replaced by an unclean election", end - 1)
     });
-    let kept = segments(&found, |one| one.segment.end > start.log_start);
+    let mut kept = segments(&found, |one| one.segment.end > start.log_start);
+    kept.sort_by_key(|one| one.end);
     Ok(Tiered {
         topic: Arc::clone(topic),
         lost: before.into_iter().chain(missing).chain(after).chain(replaced).collect(),
-        oldest: kept.iter().min_by_key(|one| one.end).map(|first| Oldest {
-            timestamp_ms: first.max_timestamp,
-            later_bytes: Some(kept.iter().map(|one| one.bytes).sum::<u64>() - first.bytes),
+        oldest: plan::sized(kept.iter()).split_first().map(|(first, later)| Oldest {
+            timestamp_ms: first.largest_timestamp,
+            later_bytes: Some(later.iter().map(|one| one.bytes).sum()),
         }),
         is_confirmed: newest.is_none_or(|newest| history.confirms(newest)),
         start,

@@ -80,11 +80,10 @@ impl History<'_> {
         epochs.iter().any(|(epoch, start)| *epoch > self.leader_epoch && *start < log_start)
     }
 
-    /// Returns the epochs of the log that ends with `newest`, from its checkpoint. A previous cluster may have copied it
-    /// after deleting records that the lost one still had.
+    /// Returns the epochs of the log that ends with `newest`, from its checkpoint. Another cluster or a former leader may
+    /// have copied it after deleting records that the snapshot's log has.
     pub fn epochs_until(&self, newest: &Segment, checkpoint: &Epochs) -> Vec<(LeaderEpoch, Offset)> {
-        let is_inherited = newest.last_epoch().is_some_and(|epoch| !self.is_near(epoch));
-        if is_inherited && newest.matches(self.epochs, Offset::MAX) {
+        if newest.matches(self.epochs, Offset::MAX) {
             return with_earlier(self.epochs, checkpoint);
         }
         checkpoint.to_vec()

@@ -163,18 +163,24 @@ pub fn is_abandoned(segment: &Segment, node: NodeId, now_ms: TimestampMs) -> boo
         || now_ms.saturating_sub(segment.began_ms) >= ABANDONED_MS
 }
 
-/// Returns the end of the segments that exceed the total retention. Uncopied ones stay, unless copying is disabled.
-fn expired_end(situation: &Situation<'_>, chain: &[&Arc<Segment>]) -> Option<Offset> {
-    let Situation { log, policy, now_ms, .. } = *situation;
+/// Sizes segments, in the order of their ends, for retention. Each byte counts once, so an overlap is taken off in
+/// proportion.
+pub fn sized<'a>(segments: impl Iterator<Item = &'a Segment>) -> Vec<LocalSegment> {
     let mut covered = Offset::MIN;
-    let mut sized = |segment: &Segment| {
-        // Each byte counts once, so an overlap is taken off in proportion.
+    let sized = |segment: &Segment| {
         let start = segment.start.max(std::mem::replace(&mut covered, segment.end));
         let (own, all) = (segment.end.abs_diff(start), segment.end.abs_diff(segment.start));
         let bytes = u64::try_from(u128::from(segment.bytes) * u128::from(own) / u128::from(all)).unwrap_or(0);
         LocalSegment { start, end: segment.end, bytes, largest_timestamp: segment.max_timestamp }
     };
-    let mut all: Vec<LocalSegment> = chain.iter().map(|segment| sized(segment)).collect();
+    segments.map(sized).collect()
+}
+
+/// Returns the end of the segments that exceed the total retention. Uncopied ones stay, unless copying is disabled.
+fn expired_end(situation: &Situation<'_>, chain: &[&Arc<Segment>]) -> Option<Offset> {
+    let Situation { log, policy, now_ms, .. } = *situation;
+    let mut all = sized(chain.iter().map(|segment| &***segment));
+    let covered = chain.last().map_or(Offset::MIN, |last| last.end);
     let only_local = log.segments.iter().filter(|segment| segment.end > covered);
     all.extend(only_local.map(|segment| LocalSegment {
         bytes: if segment.start < covered { 0 } else { segment.bytes },

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::task::spawn_blocking;
 
 use super::RemoteError;
+use super::bucket::Found;
 use super::copy::{Attempt, SegmentCopy};
 use super::metrics::Counter;
 use super::orphans::{Cutoff, sweep};
@@ -154,9 +155,13 @@ impl Round<'_> {
         let Self { tier, log, .. } = *self;
         let mut found =
             tier.bucket.find_segments(log.topic(), key_of(log), |id| view.get(id).is_some()).await?;
-        found.retain(|one| {
-            one.end <= state.offsets.log_start || one.matches(&state.epochs, state.offsets.high_watermark)
-        });
+        let is_own = |one: &Segment| one.matches(&state.epochs, state.offsets.high_watermark);
+        let mut expired: Vec<_> =
+            found.extract_if(.., |one| one.segment.end <= state.offsets.log_start).collect();
+        found.retain(|one| is_own(&one.segment));
+        let known = view.copied_after(0).filter(|one| is_own(one)).map(|one| one.start..one.end);
+        Found::drop_redundant(&mut found, known);
+        found.append(&mut expired);
         if found.is_empty() {
             tier.check_before_advice().await?;
             let (start, end) = plan.missing.as_ref().map_or((0, 0), |missing| (missing.start, missing.end));
@@ -169,7 +174,7 @@ impl Round<'_> {
         }
         klamm_base::info!(partition = log.name(), segments = found.len(), "found segments in tiered storage");
         let now_ms = tier.logs.clock().now_ms();
-        let events = found.into_iter().flat_map(|segment| {
+        let events = found.into_iter().flat_map(|Found { segment, .. }| {
             let copied = segment.change(State::Copied, tier.node, now_ms);
             [Event::Added(segment), copied]
         });

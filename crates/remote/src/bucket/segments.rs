@@ -284,9 +284,8 @@ impl Bucket {
         topic: &str,
         partition: TopicIdPartition,
         is_known: impl Fn(Uuid) -> bool,
-    ) -> Result<Vec<Segment>, RemoteError> {
-        let found = self.segments_in(&self.directory_of(topic, partition), is_known).await?;
-        Ok(found.into_iter().map(|found| found.segment).collect())
+    ) -> Result<Vec<Found>, RemoteError> {
+        self.segments_in(&self.directory_of(topic, partition), is_known).await
     }
 
     /// Finds the segments of all partitions.
@@ -337,6 +336,30 @@ pub struct Found {
     pub segment: Segment,
     pub has_batches: bool,
     pub has_indexes: bool,
+}
+
+impl Found {
+    pub fn is_intact(&self) -> bool {
+        self.has_batches && self.has_indexes
+    }
+
+    /// Drops the damaged segments of a log whose offsets are all in intact or `known` ones, as reads could choose them.
+    pub fn drop_redundant(found: &mut Vec<Self>, known: impl Iterator<Item = Range<Offset>>) {
+        let intact = found.iter().filter(|one| one.is_intact()).map(|one| one.segment.start..one.segment.end);
+        let mut covered: Vec<_> = intact.chain(known).collect();
+        covered.sort_unstable_by_key(|range| range.start);
+        covered.dedup_by(|next, merged| {
+            let touches = next.start <= merged.end;
+            if touches {
+                merged.end = merged.end.max(next.end);
+            }
+            touches
+        });
+        found.retain(|one @ Self { segment, .. }| {
+            let before = &covered[..covered.partition_point(|range| range.start <= segment.start)];
+            one.is_intact() || before.last().is_none_or(|range| range.end < segment.end)
+        });
+    }
 }
 
 /// Segment of which a listing has some objects.

@@ -245,19 +245,25 @@ fn metadata(image: &Image, config: &BrokerConfig) -> Result<Vec<Bytes>, RemoteEr
         !is_of_node && !matches!(record, Record::DelegationToken(_))
     };
     let level = image.metadata_version().unwrap_or(0);
-    // With several brokers, the dynamic values of this one must not apply to the partitions of the others.
-    let none = BTreeMap::new();
-    let cluster = image.config(&ConfigResource::cluster()).map_or(&none, |values| &**values);
-    let shared = (image.brokers.len() > 1).then(|| config.with_stored(cluster, &none).0);
-    let defaults = snapshot::static_topic_defaults(shared.as_ref().unwrap_or(config)).into_iter().map(
-        |(name, value)| {
+    let defaults =
+        snapshot::static_topic_defaults(&shared_config(image, config)).into_iter().map(|(name, value)| {
             let resource_type = ResourceType::Broker.id();
             ConfigRecord { resource_type, name, value: Some(value), ..ConfigRecord::default() }.into()
-        },
-    );
+        });
     let records = snapshot::records(image).filter(is_kept).chain(defaults);
     let values = records.map(|record| record.encode(record.version_at(level)));
     values.collect::<Result<_, _>>().map_err(|error| RemoteError::new(error.to_string()))
+}
+
+/// Returns a broker's configuration without its dynamic values that other brokers do not have.
+fn shared_config(image: &Image, config: &BrokerConfig) -> BrokerConfig {
+    let stored = |resource| image.config(&resource).map(|values| BTreeMap::clone(values)).unwrap_or_default();
+    let of_brokers = image.brokers.keys().map(|id| stored(ConfigResource::broker(*id)));
+    let shared = of_brokers.reduce(|mut shared, values| {
+        shared.retain(|name, value| values.get(name) == Some(value));
+        shared
+    });
+    config.with_stored(&stored(ConfigResource::cluster()), &shared.unwrap_or_default()).0
 }
 
 fn coordinators(image: &Image) -> Vec<(NodeId, LeaderEpoch)> {

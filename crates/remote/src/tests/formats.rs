@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::bucket::Manifest;
+use crate::bucket::{Found, Manifest};
 use crate::index::{IndexBuilder, IndexFiles, Lookup};
 use crate::segment::Event;
 use crate::snapshot::{Snapshot, State as SnapshotState, Walk};
@@ -130,7 +130,7 @@ fn a_restored_log_ends_with_a_segment_of_the_snapshots_history() {
 }
 
 #[test]
-fn only_the_lost_clusters_segments_raise_its_log_start() {
+fn only_a_later_leaders_segment_raises_the_snapshots_log_start() {
     let known = [(0, 0), (2, 12), (5_000, 20)];
     let history = lineage::History { epochs: &known, leader_epoch: 5_000, high_watermark: 30, taken_ms: 100 };
     let epochs = |first: (i32, Offset), end| {
@@ -138,7 +138,21 @@ fn only_the_lost_clusters_segments_raise_its_log_start() {
     };
     assert_eq!(epochs((2, 15), 20), known[..2]);
     assert_eq!(epochs((2, 12), 20), known[..2]);
-    assert_eq!(epochs((5_000, 25), 30), [(5_000, 25)]);
+    assert_eq!(epochs((5_000, 25), 30), known);
+    assert_eq!(epochs((5_001, 35), 40), [(5_001, 35)]);
+}
+
+#[test]
+fn a_damaged_segment_is_dropped_if_others_have_all_its_offsets() {
+    let is_kept = |start, end| {
+        let one =
+            |start, end, has_batches| Found { segment: segment(start, end), has_batches, has_indexes: true };
+        let mut found = vec![one(start, end, false), one(10, 20, true), one(12, 14, true), one(40, 50, true)];
+        Found::drop_redundant(&mut found, std::iter::once(20..30));
+        found.len() == 4
+    };
+    assert!(!is_kept(10, 20) && !is_kept(15, 30) && !is_kept(41, 42));
+    assert!(is_kept(9, 20) && is_kept(15, 31) && is_kept(25, 45) && is_kept(0, 5));
 }
 
 #[test]
