@@ -16,22 +16,22 @@ use crate::error::{BackupError, Result, failed};
 use crate::pace::Pace;
 use crate::repair::{PartitionKey, Repairs, Reset, append, logs_of};
 use crate::restore::{become_new_cluster, security_warning};
-use crate::retention::{self, Oldest};
-use crate::room;
 use crate::target::NewDataDirectory;
+use crate::tiered::{Tiered, find_logs};
+use crate::{retention, room};
 use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
 use klamm_base::process::shell;
 use klamm_base::types::{
-    CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, LeaderEpoch, Offset,
-    coordinator_partition, kafka_id, random_kafka_id,
+    CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, coordinator_partition,
+    random_kafka_id,
 };
 use klamm_client::failure::Failure;
 use klamm_config::TopicConfig;
 use klamm_config::meta_properties::StoreOptions;
 use klamm_coordinator::group::group_record;
 use klamm_coordinator::group::offsets::CommittedOffset;
-use klamm_log::{LogManager, LogSettings, RemoteStart};
+use klamm_log::{LogManager, LogSettings};
 use klamm_metadata::image::may_be_tiered;
 use klamm_metadata::{Image, snapshot};
 use klamm_protocol::batch::RecordView;
@@ -39,11 +39,9 @@ use klamm_quorum::offline::OfflineLog;
 use klamm_quorum::{VersionRange, Voter};
 use klamm_records::metadata_record::Record;
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
-use klamm_remote::bucket::{Bucket, Found, Owner};
-use klamm_remote::lineage::{self, History};
-use klamm_remote::segment::Segment;
+use klamm_remote::bucket::{Bucket, Owner};
 use klamm_remote::snapshot::{HEARTBEAT_MS, Snapshot, State, heartbeat};
-use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC, plan};
+use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC};
 use klamm_storage::{Durability, Ops, Store};
 use klamm_tools::{join, print_padded};
 
@@ -51,18 +49,6 @@ const COLUMNS: [(&str, usize); 5] = [("TOPIC", 5), ("PARTITION", 9), ("START", 5
 /// Time beyond two intervals after which a cluster that has written no heartbeat counts as stopped.
 const GRACE_MS: i64 = 2_000;
 const POLL: Duration = Duration::from_millis(250);
-
-/// Restored log of a tiered partition.
-#[derive(Debug)]
-struct Tiered {
-    topic: Arc<str>,
-    start: RemoteStart,
-    /// Offsets, as text, that are known to be lost.
-    lost: Vec<String>,
-    oldest: Option<Oldest>,
-    /// False if the last segment may be another cluster's.
-    is_confirmed: bool,
-}
 
 /// Result of a restore, or of its dry run.
 #[derive(Debug)]
@@ -185,135 +171,6 @@ fn image_of(snapshot: &Snapshot, remote_id: Uuid) -> std::result::Result<Image, 
         image.apply(&record).map_err(|error| error.to_string())?;
     }
     old_id.map(|_| image).ok_or_else(|| format!("it lacks the topic {REMOTE_TOPIC}"))
-}
-
-/// Logs of the tiered partitions, and the topics of the segments that are left over.
-type TieredLogs = (BTreeMap<PartitionKey, Tiered>, BTreeSet<Arc<str>>);
-
-fn find_logs(
-    bucket: &Bucket,
-    image: &Image,
-    state: &State,
-    runtime: &Handle,
-    pace: Pace<'_>,
-) -> Result<TieredLogs> {
-    let mut segments = BTreeMap::<PartitionKey, Vec<Found>>::new();
-    for found in runtime.block_on(bucket.all_segments())? {
-        segments
-            .entry((found.segment.partition.topic_id, found.segment.partition.partition))
-            .or_default()
-            .push(found);
-    }
-    let mut logs = BTreeMap::new();
-    for topic in image.topics.iter().filter(|topic| image.is_tiered(&topic.name)) {
-        for (number, partition) in topic.partitions() {
-            pace.check()?;
-            let id = kafka_id(topic.id);
-            let known = state.ranges.get(&id).and_then(|ranges| ranges.get(&number));
-            let (log_start, high_watermark) = known.copied().unwrap_or_default();
-            let epochs = state.epochs.get(&id).and_then(|epochs| epochs.get(&number));
-            let history = History {
-                epochs: epochs.map_or(&[], Vec::as_slice),
-                leader_epoch: partition.leader_epoch,
-                high_watermark,
-                taken_ms: state.taken_ms,
-            };
-            let found = segments.remove(&(topic.id, number)).unwrap_or_default();
-            let finding = find_log(bucket, &topic.name, found, log_start, history);
-            logs.insert((topic.id, number), runtime.block_on(finding)?);
-        }
-    }
-    Ok((logs, segments.into_values().flatten().map(|found| found.segment.topic).collect()))
-}
-
-/// Chooses the segments of a partition. Damaged ones stay part of its log: reading them fails until their objects are
-/// put back.
-async fn find_log(
-    bucket: &Bucket,
-    topic: &Arc<str>,
-    mut found: Vec<Found>,
-    known_start: Offset,
-    history: History<'_>,
-) -> Result<Tiered> {
-    let continued = continuation(bucket, &segments(&found, |one| one.has_indexes), history).await?;
-    let admits = |one: &Segment| history.admits(one) || one.matches(&continued, Offset::MAX);
-    let candidates = segments(&found, |one| one.has_indexes && admits(&one.segment));
-    let newest = lineage::newest(&candidates);
-    let (mut epochs, mut producers) = Default::default();
-    if let Some(newest) = newest {
-        let files = bucket.index_files(newest).await?;
-        let invalid = |problem| BackupError::from(bucket.damaged_segment(newest, problem));
-        epochs = history.epochs_until(newest, &files.epochs().map_err(invalid)?);
-        producers = files.producers().map_err(invalid)?;
-    }
-    let is_superseded = history.is_superseded(&epochs, known_start);
-    let (log_start, known_end) = if is_superseded { (0, 0) } else { (known_start, history.high_watermark) };
-    let newest = newest.filter(|newest| newest.end > log_start);
-    found.retain(|one| one.segment.end > log_start);
-    let mut start = RemoteStart { log_start, log_end: log_start, ..RemoteStart::default() };
-    let mut missing = Vec::new();
-    if let Some(newest) = newest {
-        let extent = lineage::extent(&segments(&found, |_| true), newest, &epochs, log_start);
-        start =
-            RemoteStart { log_start: extent.offsets.start, log_end: extent.offsets.end, epochs, producers };
-        missing = extent.gaps;
-    }
-    // Such a segment continues the log, but lacks its index files.
-    let place = |one: &Segment| (one.last_epoch(), one.end);
-    let is_later = |one: &Segment| admits(one) && Some(place(one)) > newest.map(place);
-    let (mut found, left_out): (Vec<_>, Vec<_>) = found
-        .into_iter()
-        .partition(|one| one.segment.matches(&start.epochs, start.log_end) || is_later(&one.segment));
-    Found::drop_redundant(&mut found, std::iter::empty());
-    for (one, other, offset) in lineage::overlaps(&segments(&found, Found::is_intact)) {
-        bucket.compare(one, other, offset).await?;
-    }
-    let damaged = segments(&found, |one| !one.is_intact()).into_iter();
-    missing.extend(damaged.map(|one| one.start..one.end));
-    missing.sort_unstable_by_key(|range| range.start);
-    let before = (log_start < start.log_start)
-        .then(|| format!("{log_start} to {} (expired or missing)", start.log_start - 1));
-    let missing =
-        missing.iter().map(|range| format!("{} to {} (OBJECTS ARE MISSING)", range.start, range.end - 1));
-    let after =
-        (start.log_end < known_end).then(|| format!("{} to at least {}", start.log_end, known_end - 1));
-    let left_out = segments(&left_out, |one| one.segment.end > start.log_start);
-    let replaced = left_out.iter().map(|one| one.start).min().zip(left_out.iter().map(|one| one.end).max());
-    let replaced = replaced.map(|(first, end)| {
-        format!("segments from {first} to {} of another cluster or replaced by an unclean election", end - 1)
-    });
-    let mut kept = segments(&found, |one| one.segment.end > start.log_start);
-    kept.sort_by_key(|one| one.end);
-    Ok(Tiered {
-        topic: Arc::clone(topic),
-        lost: before.into_iter().chain(missing).chain(after).chain(replaced).collect(),
-        oldest: plan::sized(kept.iter()).split_first().map(|(first, later)| Oldest {
-            timestamp_ms: first.largest_timestamp,
-            later_bytes: Some(later.iter().map(|one| one.bytes).sum()),
-        }),
-        is_confirmed: newest.is_none_or(|newest| history.confirms(newest)),
-        start,
-    })
-}
-
-/// Returns the epochs of the latest leader that was elected cleanly after the snapshot, and whose clock is behind.
-async fn continuation(
-    bucket: &Bucket,
-    segments: &[Segment],
-    history: History<'_>,
-) -> Result<Vec<(LeaderEpoch, Offset)>> {
-    for segment in history.backdated(segments) {
-        let epochs = bucket.index_files(segment).await?.epochs();
-        let epochs = epochs.map_err(|problem| bucket.damaged_segment(segment, problem))?;
-        if history.is_continued_by(&epochs) {
-            return Ok(epochs);
-        }
-    }
-    Ok(Vec::new())
-}
-
-fn segments(found: &[Found], is_taken: impl Fn(&Found) -> bool) -> Vec<Segment> {
-    found.iter().filter(|one| is_taken(one)).map(|one| one.segment.clone()).collect()
 }
 
 /// Creates the store with the logs that are not empty. Returns their repairs.

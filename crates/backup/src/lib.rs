@@ -8,7 +8,7 @@
 //! - `backup` downloads and verifies them; `manifest` and `layout` describe the files;
 //! - `restore` checks the files and opens them (`source`), and copies partitions between nodes (`merge`);
 //! - `coverage` finds incomplete partitions, `retention` expired records, and `room` a lack of disk space;
-//! - `bucket` restores from tiered storage instead;
+//! - `bucket` restores from tiered storage instead, whose logs `tiered` finds;
 //! - [`repair`] reconciles the coordinators' state with the partitions, also for `klamm recover`;
 //! - [`target`]: directories that become valid with their last file; [`report`]: what came back; [`pace`]: throttle,
 //!   progress and interruption; `command`: the command lines.
@@ -34,6 +34,7 @@ pub mod target;
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests;
+mod tiered;
 pub mod wire;
 
 pub use access::refusal_without_authorizer;

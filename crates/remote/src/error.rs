@@ -11,7 +11,7 @@ pub struct RemoteError {
     /// True if the object store has no such object.
     pub is_not_found: bool,
     /// True if an object's content is invalid.
-    pub(crate) is_damage: bool,
+    pub is_damage: bool,
 }
 
 impl RemoteError {

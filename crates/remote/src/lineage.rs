@@ -104,26 +104,25 @@ pub fn overlaps(segments: &[Segment]) -> Vec<(&Segment, &Segment, Offset)> {
     pairs
 }
 
-/// Offsets of a restored log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Extent {
-    pub offsets: Range<Offset>,
-    /// Offsets among those that no segment has. They stay part of the log, so that the segments before are not deleted.
-    pub gaps: Vec<Range<Offset>>,
-}
-
-/// Returns the log that ends with `newest` and has these epochs. Records below `log_start` were deleted.
-pub fn extent(segments: &[Segment], newest: &Segment, epochs: &Epochs, log_start: Offset) -> Extent {
+/// Returns the offsets of the log that ends with `newest` and has these epochs. Records below `log_start` were deleted.
+/// Gaps stay part of the log, so that the segments before them are not deleted.
+pub fn extent(segments: &[Segment], newest: &Segment, epochs: &Epochs, log_start: Offset) -> Range<Offset> {
     // The epochs begin at the log start of the time of the copy.
     let log_start = log_start.max(epochs.first().map_or(0, |(_, offset)| *offset));
-    let is_own = |segment: &&Segment| segment.end > log_start && segment.matches(epochs, newest.end);
-    let mut own: Vec<Range<Offset>> = segments.iter().filter(is_own).map(|one| one.start..one.end).collect();
-    own.sort_unstable_by_key(|range| range.start);
-    let start = own.first().map_or(log_start, |first| first.start.max(log_start));
-    let mut extent = Extent { offsets: start..start, gaps: Vec::new() };
-    for range in own {
-        extent.gaps.extend(Some(extent.offsets.end..range.start).filter(|gap| !gap.is_empty()));
-        extent.offsets.end = extent.offsets.end.max(range.end);
+    let own = segments.iter().filter(|one| one.end > log_start && one.matches(epochs, newest.end));
+    let start = own.map(|one| one.start).min().map_or(log_start, |first| first.max(log_start));
+    start..newest.end.max(start)
+}
+
+/// Returns the offsets of a log that none of its segments has.
+pub fn gaps(segments: &[Segment], offsets: Range<Offset>) -> Vec<Range<Offset>> {
+    let mut ranges: Vec<_> = segments.iter().map(|one| one.start..one.end).collect();
+    ranges.push(offsets.end..offsets.end);
+    ranges.sort_unstable_by_key(|range| range.start);
+    let (mut covered, mut gaps) = (offsets.start, Vec::new());
+    for range in ranges {
+        gaps.extend(Some(covered..range.start.min(offsets.end)).filter(|gap| !gap.is_empty()));
+        covered = covered.max(range.end);
     }
-    extent
+    gaps
 }

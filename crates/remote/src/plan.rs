@@ -163,7 +163,7 @@ pub fn is_abandoned(segment: &Segment, node: NodeId, now_ms: TimestampMs) -> boo
         || now_ms.saturating_sub(segment.began_ms) >= ABANDONED_MS
 }
 
-/// Sizes segments, in the order of their ends, for retention. Each byte counts once, so an overlap is taken off in
+/// Sizes a chain of segments for retention. Each byte counts once, so an overlap is taken off in
 /// proportion.
 pub fn sized<'a>(segments: impl Iterator<Item = &'a Segment>) -> Vec<LocalSegment> {
     let mut covered = Offset::MIN;

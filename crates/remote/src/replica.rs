@@ -160,7 +160,7 @@ impl Round<'_> {
             found.extract_if(.., |one| one.segment.end <= state.offsets.log_start).collect();
         found.retain(|one| is_own(&one.segment));
         let known = view.copied_after(0).filter(|one| is_own(one)).map(|one| one.start..one.end);
-        Found::drop_redundant(&mut found, known);
+        Found::drop_damaged_duplicates(&mut found, known);
         found.append(&mut expired);
         if found.is_empty() {
             tier.check_before_advice().await?;

@@ -3,6 +3,7 @@
 //! Replicas roll their segments at different offsets, so remote segments may overlap. After an unclean election some hold
 //! records that the log no longer has.
 
+use std::borrow::Borrow;
 use std::sync::Arc;
 
 use imbl::{HashMap, OrdMap};
@@ -75,19 +76,30 @@ impl View {
     /// Iterates over segments that hold the records of a log from `offset` on, up to the first gap.
     pub fn chain<'a>(
         &'a self,
-        mut offset: Offset,
+        offset: Offset,
         epochs: &'a Epochs,
         high_watermark: Offset,
     ) -> impl Iterator<Item = &'a Arc<Segment>> {
-        self.copied_after(offset).filter(move |segment| {
-            let continues = (segment.start..segment.end).contains(&offset);
-            let is_next = continues && segment.matches(epochs, high_watermark);
-            if is_next {
-                offset = segment.end;
-            }
-            is_next
-        })
+        chain(
+            self.copied_after(offset).filter(move |segment| segment.matches(epochs, high_watermark)),
+            offset,
+        )
     }
+}
+
+/// Picks from a log's segments, in the order of their ends, those that continue it from `offset`, up to the first gap.
+pub fn chain<'a, S: Borrow<Segment> + 'a>(
+    segments: impl Iterator<Item = &'a S>,
+    mut offset: Offset,
+) -> impl Iterator<Item = &'a S> {
+    segments.filter(move |segment| {
+        let Segment { start, end, .. } = *S::borrow(segment);
+        let is_next = (start..end).contains(&offset);
+        if is_next {
+            offset = end;
+        }
+        is_next
+    })
 }
 
 /// Returns the copied segment whose copy began last.

@@ -12,7 +12,7 @@ use super::runner::{Counts, Violation, World};
 use super::trace::Trace;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs, TopicIdPartition};
 use klamm_log::{LocalSegment, Offsets, TierState};
-use klamm_remote::lineage::{self, Extent, History};
+use klamm_remote::lineage::{self, History};
 use klamm_remote::plan::{ABANDONED_MS, Limits, Policy, Situation, plan};
 use klamm_remote::segment::{Event, Segment, State, epochs_between};
 use klamm_remote::view::View;
@@ -434,8 +434,8 @@ impl Cluster<'_> {
                 leader.log_start.max(self.expired),
             )
         });
-        if restored != Some(Extent { offsets: leader.log_start.max(self.expired)..end + 1, gaps: Vec::new() })
-        {
+        let offsets = leader.log_start.max(self.expired)..end + 1;
+        if restored != Some(offsets.clone()) || !lineage::gaps(&admitted, offsets).is_empty() {
             return Err(format!("restore: {restored:?} of a log from {} to {}", leader.log_start, end + 1));
         }
         (self.now_ms, self.policy.total.ms) = (self.now_ms + ABANDONED_MS, Some(1));

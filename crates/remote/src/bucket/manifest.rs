@@ -172,7 +172,7 @@ impl Manifest {
     pub fn split(&self, joined: &Bytes) -> Result<IndexFiles, String> {
         let file = |Part { position, size }| match position.checked_add(size) {
             Some(end) if end <= joined.len() => Ok(joined.slice(position..end)),
-            Some(_) | None => Err("the index files are shorter than it says".to_owned()),
+            Some(_) | None => Err("it is shorter than its manifest says".to_owned()),
         };
         let Indexes { offset, timestamp, producer_snapshot, leader_epoch, transaction } =
             self.segment_indexes;

@@ -181,8 +181,9 @@ impl Bucket {
         match self.layout {
             Layout::Manifests => {
                 let (manifest, joined) = tokio::try_join!(get(MANIFEST), get(INDEXES))?;
-                let files = Manifest::parse(&manifest).and_then(|manifest| manifest.split(&joined));
-                files.map_err(|problem| self.damaged(&format!("{stem}{MANIFEST}"), problem))
+                let damaged = |suffix, problem| self.damaged(&format!("{stem}{suffix}"), problem);
+                let manifest = Manifest::parse(&manifest).map_err(|problem| damaged(MANIFEST, problem))?;
+                manifest.split(&joined).map_err(|problem| damaged(INDEXES, problem))
             }
             Layout::Files => Ok(IndexFiles {
                 offsets: get(FILES[0]).await?,
@@ -343,21 +344,16 @@ impl Found {
         self.has_batches && self.has_indexes
     }
 
-    /// Drops the damaged segments of a log whose offsets are all in intact or `known` ones, as reads could choose them.
-    pub fn drop_redundant(found: &mut Vec<Self>, known: impl Iterator<Item = Range<Offset>>) {
-        let intact = found.iter().filter(|one| one.is_intact()).map(|one| one.segment.start..one.segment.end);
-        let mut covered: Vec<_> = intact.chain(known).collect();
-        covered.sort_unstable_by_key(|range| range.start);
-        covered.dedup_by(|next, merged| {
-            let touches = next.start <= merged.end;
-            if touches {
-                merged.end = merged.end.max(next.end);
-            }
-            touches
-        });
+    /// Drops the damaged segments of a log that overlap another or a `known` one. Reads could choose them, though the
+    /// other is intact, or is repaired first.
+    pub(crate) fn drop_damaged_duplicates(found: &mut Vec<Self>, known: impl Iterator<Item = Range<Offset>>) {
+        let all = found.iter().map(|one| one.segment.start..one.segment.end).chain(known);
+        let (mut starts, mut ends): (Vec<_>, Vec<_>) = all.map(|range| (range.start, range.end)).unzip();
+        starts.sort_unstable();
+        ends.sort_unstable();
         found.retain(|one @ Self { segment, .. }| {
-            let before = &covered[..covered.partition_point(|range| range.start <= segment.start)];
-            one.is_intact() || before.last().is_none_or(|range| range.end < segment.end)
+            let begun = starts.partition_point(|start| *start < segment.end);
+            one.is_intact() || begun - ends.partition_point(|end| *end <= segment.start) == 1
         });
     }
 }

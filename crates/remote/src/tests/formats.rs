@@ -96,8 +96,9 @@ fn a_restore_takes_the_latest_leaders_segments_and_reports_gaps() {
     let newest = lineage::newest(&segments).unwrap();
     let extents =
         [0, 12, 50].map(|log_start| lineage::extent(&segments, newest, &[(1, 0), (2, 30)], log_start));
-    assert_eq!(extents.each_ref().map(|extent| extent.gaps.first().cloned()), [Some(5..10), None, None]);
-    assert_eq!(extents.map(|extent| extent.offsets), [0..40, 12..40, 50..50]);
+    assert_eq!(extents, [0..40, 12..40, 50..50]);
+    assert_eq!(lineage::gaps(&segments[..3], 2..35), [5..10, 30..35]);
+    assert_eq!(lineage::gaps(&segments, 12..28), []);
 }
 
 #[test]
@@ -143,16 +144,17 @@ fn only_a_later_leaders_segment_raises_the_snapshots_log_start() {
 }
 
 #[test]
-fn a_damaged_segment_is_dropped_if_others_have_all_its_offsets() {
+fn a_damaged_segment_is_not_adopted_if_it_overlaps_another() {
     let is_kept = |start, end| {
         let one =
             |start, end, has_batches| Found { segment: segment(start, end), has_batches, has_indexes: true };
-        let mut found = vec![one(start, end, false), one(10, 20, true), one(12, 14, true), one(40, 50, true)];
-        Found::drop_redundant(&mut found, std::iter::once(20..30));
-        found.len() == 4
+        let mut found =
+            vec![one(start, end, false), one(10, 20, true), one(12, 14, true), one(40, 50, false)];
+        Found::drop_damaged_duplicates(&mut found, std::iter::once(20..30));
+        found[0].segment.start == start && !found[0].is_intact()
     };
-    assert!(!is_kept(10, 20) && !is_kept(15, 30) && !is_kept(41, 42));
-    assert!(is_kept(9, 20) && is_kept(15, 31) && is_kept(25, 45) && is_kept(0, 5));
+    assert!(!is_kept(10, 20) && !is_kept(0, 11) && !is_kept(29, 35) && !is_kept(35, 41));
+    assert!(is_kept(0, 10) && is_kept(30, 40));
 }
 
 #[test]

@@ -1,0 +1,202 @@
+//! Finds the logs of a lost cluster's tiered partitions in its bucket, and the offsets that are lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use tokio::runtime::Handle;
+
+use crate::error::Result;
+use crate::pace::Pace;
+use crate::repair::PartitionKey;
+use crate::retention::Oldest;
+use klamm_base::types::{LeaderEpoch, Offset, kafka_id};
+use klamm_log::RemoteStart;
+use klamm_metadata::Image;
+use klamm_remote::bucket::{Bucket, Found};
+use klamm_remote::lineage::{self, History};
+use klamm_remote::segment::Segment;
+use klamm_remote::snapshot::State;
+use klamm_remote::{RemoteError, plan, view};
+
+/// Restored log of a tiered partition.
+#[derive(Debug)]
+pub(crate) struct Tiered {
+    pub topic: Arc<str>,
+    pub start: RemoteStart,
+    /// Offsets, as text, that are known to be lost.
+    pub lost: Vec<String>,
+    pub oldest: Option<Oldest>,
+    /// False if the last segment may be another cluster's.
+    pub is_confirmed: bool,
+}
+
+/// Logs of the tiered partitions, and the topics of the segments that are left over.
+type TieredLogs = (BTreeMap<PartitionKey, Tiered>, BTreeSet<Arc<str>>);
+
+pub(crate) fn find_logs(
+    bucket: &Bucket,
+    image: &Image,
+    state: &State,
+    runtime: &Handle,
+    pace: Pace<'_>,
+) -> Result<TieredLogs> {
+    let mut segments = BTreeMap::<PartitionKey, Vec<Found>>::new();
+    for found in runtime.block_on(bucket.all_segments())? {
+        segments
+            .entry((found.segment.partition.topic_id, found.segment.partition.partition))
+            .or_default()
+            .push(found);
+    }
+    let mut logs = BTreeMap::new();
+    for topic in image.topics.iter().filter(|topic| image.is_tiered(&topic.name)) {
+        for (number, partition) in topic.partitions() {
+            pace.check()?;
+            let id = kafka_id(topic.id);
+            let known = state.ranges.get(&id).and_then(|ranges| ranges.get(&number));
+            let (log_start, high_watermark) = known.copied().unwrap_or_default();
+            let epochs = state.epochs.get(&id).and_then(|epochs| epochs.get(&number));
+            let history = History {
+                epochs: epochs.map_or(&[], Vec::as_slice),
+                leader_epoch: partition.leader_epoch,
+                high_watermark,
+                taken_ms: state.taken_ms,
+            };
+            let found = segments.remove(&(topic.id, number)).unwrap_or_default();
+            let finding = find_log(bucket, &topic.name, found, log_start, history);
+            logs.insert((topic.id, number), runtime.block_on(finding).map_err(with_remedy)?);
+        }
+    }
+    Ok((logs, segments.into_values().flatten().map(|found| found.segment.topic).collect()))
+}
+
+fn with_remedy(error: RemoteError) -> RemoteError {
+    if !error.is_damage {
+        return error;
+    }
+    RemoteError::new(format!(
+        "{error}. Put back intact copies of that segment's objects, or move them out of the bucket to continue without it"
+    ))
+}
+
+/// Chooses the segments of a partition. Damaged ones stay part of its log: reading them fails until their objects are
+/// put back.
+async fn find_log(
+    bucket: &Bucket,
+    topic: &Arc<str>,
+    mut found: Vec<Found>,
+    known_start: Offset,
+    history: History<'_>,
+) -> std::result::Result<Tiered, RemoteError> {
+    let continued = continuation(bucket, &segments(&found, |one| one.has_indexes), history).await?;
+    let admits = |one: &Segment| history.admits(one) || one.matches(&continued, Offset::MAX);
+    let candidates = segments(&found, |one| one.has_indexes && admits(&one.segment));
+    let newest = lineage::newest(&candidates);
+    let (mut epochs, mut producers, mut deleted_end) = Default::default();
+    if let Some(newest) = newest {
+        let files = bucket.index_files(newest).await?;
+        let invalid = |problem| bucket.damaged_segment(newest, problem);
+        let checkpoint = files.epochs().map_err(invalid)?;
+        deleted_end = checkpoint.first().map_or(0, |(_, log_start)| *log_start);
+        epochs = history.epochs_until(newest, &checkpoint);
+        producers = files.producers().map_err(invalid)?;
+    }
+    let is_superseded = history.is_superseded(&epochs, known_start);
+    let known = if is_superseded { 0..0 } else { known_start..history.high_watermark };
+    let newest = newest.filter(|newest| newest.end > known.start);
+    let mut start = RemoteStart { log_start: known.start, log_end: known.start, ..RemoteStart::default() };
+    if let Some(newest) = newest {
+        let offsets = lineage::extent(&segments(&found, |_| true), newest, &epochs, known.start);
+        start = RemoteStart { log_start: offsets.start, log_end: offsets.end, epochs, producers };
+    }
+    found.retain(|one| one.segment.end > start.log_start);
+    let (own, others): (Vec<_>, Vec<_>) =
+        found.into_iter().partition(|one| one.segment.matches(&start.epochs, start.log_end));
+    let intact = segments(&own, Found::is_intact);
+    for (one, other, offset) in lineage::overlaps(&intact) {
+        bucket.compare(one, other, offset).await?;
+    }
+    // Such a segment continues the log, but lacks its index files.
+    let place = |one: &Segment| (one.last_epoch(), one.end);
+    let is_later = |one: &Segment| admits(one) && Some(place(one)) > newest.map(place);
+    let (later, left_out): (Vec<_>, Vec<_>) = others.into_iter().map(|one| one.segment).partition(is_later);
+    let mut missing = lineage::gaps(&intact, start.log_start..start.log_end);
+    missing.extend(later.iter().map(|one| one.start..one.end));
+    missing.sort_unstable_by_key(|range| range.start);
+    Ok(Tiered {
+        topic: Arc::clone(topic),
+        lost: describe(&known, &start, &missing, deleted_end, &left_out),
+        oldest: oldest(segments(&own, |_| true), start.log_start),
+        is_confirmed: newest.is_none_or(|newest| history.confirms(newest)),
+        start,
+    })
+}
+
+/// Describes the lost offsets. `deleted_end` is the log start of the broker that copied the last segment.
+fn describe(
+    known: &Range<Offset>,
+    start: &RemoteStart,
+    missing: &[Range<Offset>],
+    deleted_end: Offset,
+    left_out: &[Segment],
+) -> Vec<String> {
+    let before = (known.start < start.log_start)
+        .then(|| format!("{} to {} (expired or missing)", known.start, start.log_start - 1));
+    let missing = missing.iter().map(|Range { start, end }| {
+        if *end > deleted_end {
+            return format!("{start} to {} (OBJECTS ARE MISSING)", end - 1);
+        }
+        format!(
+            "{start} to {} (DELETED OR MISSING: consumers stop there until klamm delete-records up to {end})",
+            end - 1
+        )
+    });
+    let after =
+        (start.log_end < known.end).then(|| format!("{} to at least {}", start.log_end, known.end - 1));
+    let replaced = left_out.iter().map(|one| one.start).min().zip(left_out.iter().map(|one| one.end).max());
+    let replaced = replaced.map(|(first, end)| {
+        format!("segments from {first} to {} of another cluster or replaced by an unclean election", end - 1)
+    });
+    before.into_iter().chain(missing).chain(after).chain(replaced).collect()
+}
+
+fn oldest(mut segments: Vec<Segment>, log_start: Offset) -> Option<Oldest> {
+    segments.sort_by_key(|one| one.end);
+    let sized = plan::sized(view::chain(segments.iter(), log_start));
+    let (first, later) = sized.split_first()?;
+    let later_bytes = Some(later.iter().map(|one| one.bytes).sum());
+    Some(Oldest { timestamp_ms: first.largest_timestamp, later_bytes })
+}
+
+/// Returns the epochs of the latest leader that was elected cleanly after the snapshot, and whose clock is behind.
+async fn continuation(
+    bucket: &Bucket,
+    segments: &[Segment],
+    history: History<'_>,
+) -> std::result::Result<Vec<(LeaderEpoch, Offset)>, RemoteError> {
+    for segment in history.backdated(segments) {
+        let epochs = bucket.index_files(segment).await?.epochs();
+        let epochs = epochs.map_err(|problem| bucket.damaged_segment(segment, problem))?;
+        if history.is_continued_by(&epochs) {
+            return Ok(epochs);
+        }
+    }
+    Ok(Vec::new())
+}
+
+fn segments(found: &[Found], is_taken: impl Fn(&Found) -> bool) -> Vec<Segment> {
+    found.iter().filter(|one| is_taken(one)).map(|one| one.segment.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gap_below_the_last_log_start_was_deleted() {
+        let start = RemoteStart { log_start: 0, log_end: 30, ..RemoteStart::default() };
+        let lost = describe(&(0..30), &start, &[10..15, 20..25], 15, &[]);
+        assert!(lost[0].starts_with("10 to 14 (DELETED") && lost[0].ends_with("up to 15)"), "{lost:?}");
+        assert_eq!(lost[1..], ["20 to 24 (OBJECTS ARE MISSING)"]);
+    }
+}
