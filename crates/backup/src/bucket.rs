@@ -280,9 +280,9 @@ impl Outcome {
         if !unconfirmed.is_empty() {
             writeln!(
                 output,
-                "Warning: the snapshot does not confirm the last segment of these partitions, as their leader was offline or \
-                 its clock was behind. If the lost cluster was itself restored, or had an unclean election, check \
-                 their last records: {}.",
+                "Warning: the snapshot does not confirm the last segment of these partitions: their leader was offline, its \
+                 clock was behind, or a node was started from an older copy of its directory. After the latter, an earlier \
+                 restore or an unclean election, check their last records: {}.",
                 join(&unconfirmed, ", ")
             )?;
         }

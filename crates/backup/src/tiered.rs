@@ -80,7 +80,7 @@ fn with_remedy(error: RemoteError) -> RemoteError {
 }
 
 /// Chooses the segments of a partition. Damaged ones stay part of its log: reading them fails until their objects are
-/// put back.
+/// put back. Fails if the choice depends on one.
 async fn find_log(
     bucket: &Bucket,
     topic: &Arc<str>,
@@ -112,24 +112,35 @@ async fn find_log(
     found.retain(|one| one.segment.end > start.log_start);
     let (own, others): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|one| one.segment.matches(&start.epochs, start.log_end));
-    let intact = segments(&own, Found::is_intact);
-    for (one, other, offset) in lineage::overlaps(&intact) {
-        bucket.compare(one, other, offset).await?;
-    }
-    // Such a segment continues the log, but lacks its index files.
+    let left_out = segments(&others, |_| true);
     let place = |one: &Segment| (one.last_epoch(), one.end);
-    let is_later = |one: &Segment| admits(one) && Some(place(one)) > newest.map(place);
-    let (later, left_out): (Vec<_>, Vec<_>) = others.into_iter().map(|one| one.segment).partition(is_later);
-    let mut missing = lineage::gaps(&intact, start.log_start..start.log_end);
-    missing.extend(later.iter().map(|one| one.start..one.end));
-    missing.sort_unstable_by_key(|range| range.start);
+    if let Some(later) = left_out.iter().find(|one| admits(one) && Some(place(one)) > newest.map(place)) {
+        let problem = "it continues the log, but its .indexes object is missing or incomplete";
+        return Err(bucket.damaged_segment(later, problem));
+    }
+    compare_overlaps(bucket, &own).await?;
+    let missing = lineage::gaps(&segments(&own, Found::is_intact), start.log_start..start.log_end);
     Ok(Tiered {
         topic: Arc::clone(topic),
         lost: describe(&known, &start, &missing, deleted_end, &left_out),
-        oldest: oldest(segments(&own, |_| true), start.log_start),
+        oldest: oldest(segments(&own, |_| true), start.log_start, !missing.is_empty()),
         is_confirmed: newest.is_none_or(|newest| history.confirms(newest)),
         start,
     })
+}
+
+/// Checks that overlapping segments have the same records.
+async fn compare_overlaps(bucket: &Bucket, own: &[Found]) -> std::result::Result<(), RemoteError> {
+    let damaged: BTreeSet<_> = own.iter().filter(|one| !one.is_intact()).map(|one| one.segment.id).collect();
+    for (one, other, offset) in lineage::overlaps(&segments(own, |_| true)) {
+        if let Some(damaged) = [one, other].into_iter().find(|one| damaged.contains(&one.id)) {
+            let problem = "it or its .indexes object is missing or incomplete, so it cannot be compared with the \
+                           segment that it overlaps";
+            return Err(bucket.damaged_segment(damaged, problem));
+        }
+        bucket.compare(one, other, offset).await?;
+    }
+    Ok(())
 }
 
 /// Describes the lost offsets. `deleted_end` is the log start of the broker that copied the last segment.
@@ -160,11 +171,12 @@ fn describe(
     before.into_iter().chain(missing).chain(after).chain(replaced).collect()
 }
 
-fn oldest(mut segments: Vec<Segment>, log_start: Offset) -> Option<Oldest> {
+fn oldest(mut segments: Vec<Segment>, log_start: Offset, has_gaps: bool) -> Option<Oldest> {
     segments.sort_by_key(|one| one.end);
     let sized = plan::sized(view::chain(segments.iter(), log_start));
     let (first, later) = sized.split_first()?;
-    let later_bytes = Some(later.iter().map(|one| one.bytes).sum());
+    // The objects of a gap have an unknown size, and may be put back.
+    let later_bytes = Some(if has_gaps { u64::MAX } else { later.iter().map(|one| one.bytes).sum() });
     Some(Oldest { timestamp_ms: first.largest_timestamp, later_bytes })
 }
 

@@ -179,6 +179,12 @@ fn restore_without_some_objects(bucket: &Path, data: &Path, committed_before: &[
     later.chain(of_orders.split_off(1)).for_each(|path| fs::remove_file(path).expect("a manifest"));
     let url = bucket.display().to_string();
     let line = format!("restore --remote {url} --data-dir {}", data.display());
+    let indexes = manifests(bucket, TOPIC, 1).pop().expect("a segment").with_extension("indexes");
+    let intact = fs::read(&indexes).expect("its indexes");
+    fs::write(&indexes, []).expect("truncated indexes");
+    let refusal = klamm(&format!("{line} --dry-run"), "", &[]);
+    assert_ne!(refusal.contains("is missing or incomplete").contains("Put back intact copies").code, 0);
+    fs::write(&indexes, intact).expect("the indexes");
     klamm(&line, "", &[]).success().contains("OBJECTS ARE MISSING").contains("to at least");
     let node = start_restored(&url, data);
     let mut routes = Routes::new(vec![node.bootstrap().to_owned()]);

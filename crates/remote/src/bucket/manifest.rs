@@ -168,6 +168,14 @@ impl Manifest {
         Ok(manifest)
     }
 
+    /// Size of the joined index files, without their checksum.
+    pub fn index_bytes(&self) -> usize {
+        let Indexes { offset, timestamp, producer_snapshot, leader_epoch, transaction } =
+            self.segment_indexes;
+        let parts = [offset, timestamp, producer_snapshot, leader_epoch].into_iter().chain(transaction);
+        parts.map(|part| part.position.saturating_add(part.size)).max().unwrap_or(0)
+    }
+
     /// Splits the joined index files.
     pub fn split(&self, joined: &Bytes) -> Result<IndexFiles, String> {
         let file = |Part { position, size }| match position.checked_add(size) {
@@ -176,9 +184,7 @@ impl Manifest {
         };
         let Indexes { offset, timestamp, producer_snapshot, leader_epoch, transaction } =
             self.segment_indexes;
-        let parts = [offset, timestamp, producer_snapshot, leader_epoch].into_iter().chain(transaction);
-        let end = parts.map(|part| part.position.saturating_add(part.size)).max().unwrap_or(0);
-        if let Some((files, checksum)) = joined.split_at_checked(end)
+        if let Some((files, checksum)) = joined.split_at_checked(self.index_bytes())
             && !checksum.is_empty()
             && *checksum != crc32c::crc32c(files).to_be_bytes()
         {

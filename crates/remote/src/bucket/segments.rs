@@ -269,7 +269,7 @@ impl Bucket {
             if suffix == MANIFEST {
                 one.end = match self.read_manifest(&name).await {
                     Err(error) if error.is_damage => None,
-                    segment => segment?.map(|segment| segment.end),
+                    segment => segment?.map(|(segment, _)| segment.end),
                 };
             }
         }
@@ -311,20 +311,23 @@ impl Bucket {
         let downloads: Vec<_> =
             objects.keys().filter(is_wanted).map(|name| self.read_manifest(name)).collect();
         let segments: Vec<_> = stream::iter(downloads).buffered(DOWNLOADS).try_collect().await?;
-        let found = |segment: Segment| Found {
+        let found = |(segment, index_bytes): (Segment, usize)| Found {
             has_batches: objects.get(&self.name_of(&segment, LOG)) == Some(&segment.bytes),
-            has_indexes: objects.contains_key(&self.name_of(&segment, INDEXES)),
+            has_indexes: objects
+                .get(&self.name_of(&segment, INDEXES))
+                .is_some_and(|bytes| *bytes >= index_bytes as u64),
             segment,
         };
         Ok(segments.into_iter().flatten().map(found).collect())
     }
 
-    /// Returns `None` for a segment that was deleted since the listing.
-    async fn read_manifest(&self, name: &str) -> Result<Option<Segment>, RemoteError> {
+    /// Returns a segment and the size of its index files; `None` if it was deleted since the listing.
+    async fn read_manifest(&self, name: &str) -> Result<Option<(Segment, usize)>, RemoteError> {
         let Some(text) = RemoteError::optional(self.get(name).await)? else { return Ok(None) };
-        let segment = Manifest::parse(&text).and_then(Manifest::segment).and_then(|segment| {
+        let segment = Manifest::parse(&text).and_then(|manifest| {
+            let (index_bytes, segment) = (manifest.index_bytes(), manifest.segment()?);
             let is_own = self.name_of(&segment, MANIFEST) == name;
-            is_own.then_some(segment).ok_or_else(|| "it describes another segment".to_owned())
+            is_own.then_some((segment, index_bytes)).ok_or_else(|| "it describes another segment".to_owned())
         });
         let fix = "Put back an intact copy, or move it out of the bucket to continue without that segment";
         segment.map(Some).map_err(|problem| self.damaged(name, format_args!("{problem}. {fix}")))
