@@ -220,7 +220,9 @@ pub fn recovery(options: &RecoveryOptions) -> io::Result<String> {
          Written by `make bench-recovery`: three nodes on one machine, each broker and controller, a topic with three replicas and\n\
          `min.insync.replicas=2`, and a client that produces one record at a time with `acks=all`. It refreshes its metadata\n\
          after a {} ms timeout. {rounds}.\n\n\
-         With the defaults of each, {}:\n",
+         The brokers run one after the other, without a check for other load. Apache Kafka has a 400 MB heap and no warm-up. A failed leader may\n\
+         also be the active controller, which widens the ranges.\n\n\
+         With the default timeouts, {}:\n",
         ANSWER.as_millis(),
         "`broker.session.timeout.ms=9000` and `controller.quorum.fetch.timeout.ms=2000`"
     );

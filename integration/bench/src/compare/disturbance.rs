@@ -74,7 +74,7 @@ pub(super) fn summary(outcomes: &[Outcome]) -> String {
     let induced = outcomes.iter().filter_map(|outcome| {
         let (kind, cores) = self_induced(&outcome.rounds)?;
         Some(format!(
-            "- `{}` itself causes steal time on {}, in every attempt: up to {} cores, which may lower that broker's figures\n",
+            "- `{}` exceeds that in every attempt, but only on {}, so it counts as the workload's own steal time: up to {} cores in the kept attempts, which may worsen that broker's figures\n",
             outcome.workload.name,
             kind.name(),
             number(cores)

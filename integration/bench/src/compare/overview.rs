@@ -41,6 +41,7 @@ const SERIES: [(&str, &str, &str, &[Figure]); 3] = [
             Figure::CatchUp,
             Figure::SpawnToMetadata,
             Figure::Join,
+            Figure::Login,
         ],
     ),
     (

@@ -253,7 +253,7 @@ impl Report<'_> {
         let _ = writeln!(text, "- peak RSS over all workloads: klamm {ours} MB, Apache Kafka {theirs} MB\n");
         text.push_str(&overview::behind(self.outcomes));
         if !self.floors.is_empty() {
-            let _ = writeln!(text, "{}", Floors::METHOD);
+            let _ = writeln!(text, "## Baseline\n\n{}", Floors::METHOD);
         }
         text.push_str(&growth::section(self.outcomes));
         for section in Section::ALL {
