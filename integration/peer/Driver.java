@@ -115,9 +115,12 @@ public final class Driver {
             int code = run(words, hooks);
             System.out.flush();
             System.err.flush();
-            out.println(code + " " + output.size() + " " + errors.size());
-            output.writeTo(out);
-            errors.writeTo(out);
+            // Threads of a tool may still be writing, so the lengths are those of a copy.
+            byte[] printed = output.toByteArray();
+            byte[] reported = errors.toByteArray();
+            out.println(code + " " + printed.length + " " + reported.length);
+            out.write(printed);
+            out.write(reported);
             out.flush();
         }
         Runtime.getRuntime().halt(0);
