@@ -66,6 +66,7 @@ pub struct Klamm {
     environment: Vec<(String, String)>,
     bootstrap: String,
     admin_url: String,
+    registry_url: Option<String>,
     data_dir: PathBuf,
     stderr: PathBuf,
     _scratch: TempDir,
@@ -122,6 +123,7 @@ impl Klamm {
             environment,
             bootstrap: ready.bootstrap,
             admin_url: ready.admin_url,
+            registry_url: ready.registry_url,
             data_dir,
             stderr,
             _scratch: scratch,
@@ -138,6 +140,15 @@ impl Klamm {
     #[must_use]
     pub fn admin_url(&self) -> &str {
         &self.admin_url
+    }
+
+    /// URL of the schema registry at the first start.
+    ///
+    /// # Panics
+    /// If klamm was started without it.
+    #[must_use]
+    pub fn registry_url(&self) -> &str {
+        self.registry_url.as_deref().expect("the ready line names the schema registry")
     }
 
     /// Data directory.
@@ -256,15 +267,17 @@ impl Target {
 struct Ready {
     bootstrap: String,
     admin_url: String,
+    registry_url: Option<String>,
 }
 
 impl Ready {
-    /// Parses `klamm ready: kafka=HOST:PORT admin=URL data=DIR in N ms`.
+    /// Parses `klamm ready: kafka=HOST:PORT admin=URL [schema-registry=URL] data=DIR in N ms`.
     fn parse(line: &str) -> Option<Self> {
         let mut words = line.strip_prefix("klamm ready: ")?.split(' ');
         let bootstrap = words.next()?.strip_prefix("kafka=")?.to_owned();
         let admin_url = words.next()?.strip_prefix("admin=")?.to_owned();
-        Some(Self { bootstrap, admin_url })
+        let registry_url = words.next()?.strip_prefix("schema-registry=").map(str::to_owned);
+        Some(Self { bootstrap, admin_url, registry_url })
     }
 }
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use integration::{Client, Klamm, binary, http, until};
+use integration::{Client, Klamm, binary, http};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -81,11 +81,7 @@ struct Fixture {
 impl Fixture {
     fn start(format: Format) -> Self {
         let broker = Klamm::spawn(&["--schema-registry=127.0.0.1:0"]);
-        let url = until("the address of the registry", PATIENCE, || {
-            let log = broker.stderr();
-            let (address, _) = log.split_once("serving the schema registry address=")?.1.split_once(' ')?;
-            Some(format!("http://{address}"))
-        });
+        let url = broker.registry_url().to_owned();
         let directory = TempDir::new().expect("a temporary directory");
         for file in folder().join("schemas").read_dir().expect("the folder of the schemas").flatten() {
             fs::copy(file.path(), directory.path().join(file.file_name())).expect("a copy of a schema");

@@ -96,11 +96,7 @@ fn results_match_duckdb() {
     let duckdb = Framework::new("duckdb");
     let broker = Klamm::spawn(&["--schema-registry=127.0.0.1:0", "--override", "log.cleaner.backoff.ms=50"]);
     let bootstrap = broker.bootstrap();
-    let registry = until("the address of the registry", PATIENCE, || {
-        let log = broker.stderr();
-        let (address, _) = log.split_once("serving the schema registry address=")?.1.split_once(' ')?;
-        Some(format!("http://{address}"))
-    });
+    let registry = broker.registry_url();
     let _ = duckdb.complete("fill", &format!("fill {bootstrap} {registry}"), PATIENCE);
     let same = QUERIES.iter().map(|query| (&[][..], *query, *query));
     let cases: Vec<_> = same.chain(PAIRS.iter().copied()).collect();

@@ -19,10 +19,7 @@ schemas:
 /// A broker with its registry, and the option with the URL of that.
 fn start(arguments: &[&str]) -> (Klamm, String) {
     let klamm = Klamm::spawn(&[&["--schema-registry=127.0.0.1:0"], arguments].concat());
-    let log = klamm.stderr();
-    let address =
-        log.split_once("serving the schema registry address=").and_then(|(_, rest)| rest.split(' ').next());
-    let option = format!("--property schema.registry.url=http://{}", address.expect("the address is logged"));
+    let option = format!("--property schema.registry.url={}", klamm.registry_url());
     (klamm, option)
 }
 

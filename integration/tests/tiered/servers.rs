@@ -118,8 +118,8 @@ fn life_cycle(test: &str, server: Server, name: &str, url: &str) {
         .success();
     await_metric(&broker, "klamm_remote_failing_partitions", |count| count == 1);
     assert!(values(&broker) == written && offsets(broker.bootstrap(), "t", "earliest-local") == [0]);
-    assert!(broker.stderr().contains("tiered storage fails") && !broker.stderr().contains("d3Jvbmc"));
     broker.terminate();
+    assert!(broker.stderr().contains("tiered storage fails") && !broker.stderr().contains("d3Jvbmc"));
 
     let mut broker = start(url, data.path(), variables.clone());
     let address = broker.bootstrap().to_owned();
