@@ -88,7 +88,7 @@ async fn find_log(
     known_start: Offset,
     history: History<'_>,
 ) -> std::result::Result<Tiered, RemoteError> {
-    let continued = continuation(bucket, &segments(&found, |one| one.has_indexes), history).await?;
+    let continued = continuation(bucket, &found, history).await?;
     let admits = |one: &Segment| history.admits(one) || one.matches(&continued, Offset::MAX);
     let candidates = segments(&found, |one| one.has_indexes && admits(&one.segment));
     let newest = lineage::newest(&candidates);
@@ -123,7 +123,7 @@ async fn find_log(
     Ok(Tiered {
         topic: Arc::clone(topic),
         lost: describe(&known, &start, &missing, deleted_end, &left_out),
-        oldest: oldest(segments(&own, |_| true), start.log_start, !missing.is_empty()),
+        oldest: oldest(segments(&own, |_| true), start.log_start..start.log_end),
         is_confirmed: newest.is_none_or(|newest| history.confirms(newest)),
         start,
     })
@@ -171,9 +171,10 @@ fn describe(
     before.into_iter().chain(missing).chain(after).chain(replaced).collect()
 }
 
-fn oldest(mut segments: Vec<Segment>, log_start: Offset, has_gaps: bool) -> Option<Oldest> {
+fn oldest(mut segments: Vec<Segment>, offsets: Range<Offset>) -> Option<Oldest> {
     segments.sort_by_key(|one| one.end);
-    let sized = plan::sized(view::chain(segments.iter(), log_start));
+    let sized = plan::sized(view::chain(segments.iter(), offsets.start));
+    let has_gaps = !lineage::gaps(&segments, offsets).is_empty();
     let (first, later) = sized.split_first()?;
     // The objects of a gap have an unknown size, and may be put back.
     let later_bytes = Some(if has_gaps { u64::MAX } else { later.iter().map(|one| one.bytes).sum() });
@@ -183,10 +184,16 @@ fn oldest(mut segments: Vec<Segment>, log_start: Offset, has_gaps: bool) -> Opti
 /// Returns the epochs of the latest leader that was elected cleanly after the snapshot, and whose clock is behind.
 async fn continuation(
     bucket: &Bucket,
-    segments: &[Segment],
+    found: &[Found],
     history: History<'_>,
 ) -> std::result::Result<Vec<(LeaderEpoch, Offset)>, RemoteError> {
-    for segment in history.backdated(segments) {
+    let indexed: BTreeSet<_> = found.iter().filter(|one| one.has_indexes).map(|one| one.segment.id).collect();
+    let has_indexes = |one: &Segment| indexed.contains(&one.id);
+    for segment in history.backdated(&segments(found, |_| true), has_indexes) {
+        if !has_indexes(segment) {
+            let problem = "it may continue the log, but its .indexes object is missing or incomplete";
+            return Err(bucket.damaged_segment(segment, problem));
+        }
         let epochs = bucket.index_files(segment).await?.epochs();
         let epochs = epochs.map_err(|problem| bucket.damaged_segment(segment, problem))?;
         if history.is_continued_by(&epochs) {

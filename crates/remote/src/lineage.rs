@@ -51,14 +51,18 @@ impl History<'_> {
     }
 
     /// Returns segments that a leader may have copied after the snapshot, though its clock says otherwise: one of each
-    /// epoch, the latest first. [`Self::is_continued_by`] decides.
-    pub fn backdated<'s>(&self, segments: &'s [Segment]) -> Vec<&'s Segment> {
+    /// epoch, the latest first, and one that `has_indexes` if possible. [`Self::is_continued_by`] decides.
+    pub fn backdated<'s>(
+        &self,
+        segments: &'s [Segment],
+        has_indexes: impl Fn(&Segment) -> bool,
+    ) -> Vec<&'s Segment> {
         let is_next = |epoch| epoch > self.leader_epoch && self.is_near(epoch);
         let mut found: Vec<_> = segments
             .iter()
             .filter(|one| !self.admits(one) && one.last_epoch().is_some_and(is_next))
             .collect();
-        found.sort_by_key(|one| Reverse((one.last_epoch(), one.end)));
+        found.sort_by_key(|one| Reverse((one.last_epoch(), has_indexes(one), one.end)));
         found.dedup_by_key(|one| one.last_epoch());
         found
     }

@@ -151,9 +151,7 @@ fn a_cluster_survives_the_loss_of_one_disk_and_is_restored_after_the_loss_of_all
 }
 
 fn start_restored(url: &str, data: &Path) -> Klamm {
-    let partitions = format!("--override={}={}", METADATA_PARTITIONS.0, METADATA_PARTITIONS.1);
-    let arguments = ["--remote", url, &partitions, "--override=klamm.remote.snapshot.interval.ms=300"];
-    Klamm::spawn_in(data, &arguments).expect("the node starts")
+    start_on(url, data, &[&format!("--override={}={}", METADATA_PARTITIONS.0, METADATA_PARTITIONS.1)])
 }
 
 /// Returns the manifests of a partition, in the order of their offsets.
@@ -181,9 +179,11 @@ fn restore_without_some_objects(bucket: &Path, data: &Path, committed_before: &[
     let line = format!("restore --remote {url} --data-dir {}", data.display());
     let indexes = manifests(bucket, TOPIC, 1).pop().expect("a segment").with_extension("indexes");
     let intact = fs::read(&indexes).expect("its indexes");
-    fs::write(&indexes, []).expect("truncated indexes");
-    let refusal = klamm(&format!("{line} --dry-run"), "", &[]);
-    assert_ne!(refusal.contains("is missing or incomplete").contains("Put back intact copies").code, 0);
+    for length in [0, intact.len() - 1] {
+        fs::write(&indexes, &intact[..length]).expect("truncated indexes");
+        let refusal = klamm(&format!("{line} --dry-run"), "", &[]);
+        assert_ne!(refusal.contains("is missing or incomplete").contains("Put back intact copies").code, 0);
+    }
     fs::write(&indexes, intact).expect("the indexes");
     klamm(&line, "", &[]).success().contains("OBJECTS ARE MISSING").contains("to at least");
     let node = start_restored(&url, data);
@@ -341,7 +341,9 @@ fn a_restore_keeps_the_segments_of_a_later_leader_whose_clock_is_behind() {
     tier(&address, "c");
     drop(cluster);
     fs::write(&snapshot, before).expect("the earlier snapshot");
-    for path in manifests(&bucket, TOPIC, 0).iter().filter(|path| !earlier.contains(path)) {
+    let later: Vec<_> =
+        manifests(&bucket, TOPIC, 0).into_iter().filter(|path| !earlier.contains(path)).collect();
+    for path in &later {
         let mut manifest: serde_json::Value =
             serde_json::from_slice(&fs::read(path).expect("a manifest")).expect("JSON");
         let metadata = manifest["remoteLogSegmentMetadata"].as_object_mut().expect("its metadata");
@@ -355,6 +357,11 @@ fn a_restore_keeps_the_segments_of_a_later_leader_whose_clock_is_behind() {
     let printed = klamm(&restore, "", &[]).success();
     printed.contains("0     3   none known");
     printed.contains("check their last records: orders-0.");
+
+    for path in &later {
+        fs::remove_file(path.with_extension("indexes")).expect("its indexes");
+    }
+    assert_ne!(klamm(&restore, "", &[]).contains("it may continue the log").code, 0);
 }
 
 #[test]

@@ -313,9 +313,11 @@ impl Bucket {
         let segments: Vec<_> = stream::iter(downloads).buffered(DOWNLOADS).try_collect().await?;
         let found = |(segment, index_bytes): (Segment, usize)| Found {
             has_batches: objects.get(&self.name_of(&segment, LOG)) == Some(&segment.bytes),
+            // Only klamm appends a checksum.
             has_indexes: objects
                 .get(&self.name_of(&segment, INDEXES))
-                .is_some_and(|bytes| *bytes >= index_bytes as u64),
+                .and_then(|bytes| bytes.checked_sub(index_bytes as u64))
+                .is_some_and(|rest| rest == 0 || rest == size_of::<u32>() as u64),
             segment,
         };
         Ok(segments.into_iter().flatten().map(found).collect())

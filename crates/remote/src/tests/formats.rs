@@ -185,7 +185,10 @@ fn clean_elections_after_the_snapshot_are_recognized_without_clocks() {
         began_ms,
         ..segment(0, end)
     });
-    assert_eq!(history.backdated(&copied).iter().map(|one| one.end).collect::<Vec<_>>(), [70, 60]);
+    for (last_with_indexes, ends) in [(90, [70, 60]), (50, [70, 50]), (0, [70, 60])] {
+        let found = history.backdated(&copied, |one| one.end <= last_with_indexes);
+        assert_eq!(found.iter().map(|one| one.end).collect::<Vec<_>>(), ends);
+    }
     for (epochs, is_continued, what) in [
         (&[(0, 0), (2, 10), (5, 15), (7, 30), (8, 45)][..], true, "all epochs"),
         (&[(5, 20), (8, 30)], true, "epoch 7 had no records"),
