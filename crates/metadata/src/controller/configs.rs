@@ -1,5 +1,6 @@
 //! Configurations of topics, brokers, groups and metrics subscriptions.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::topics::{check_name, config_record};
@@ -28,17 +29,7 @@ pub fn alter_incrementally(
     let one = |ConfigChange { resource, changes }: &ConfigChange| {
         let before = values_of(context, resource);
         let target = target(resource)?;
-        let after = match &target {
-            dynamic::ConfigResource::Broker(id) => {
-                dynamic::incremental(&target, &before, changes, &config_of(context, *id))?
-            }
-            dynamic::ConfigResource::Topic(_) => {
-                dynamic::incremental(&target, &before, changes, &config_of(context, None))?
-            }
-            dynamic::ConfigResource::ClientMetrics(_) | dynamic::ConfigResource::Group(_) => {
-                dynamic::incremental(&target, &before, changes, &context.settings.config)?
-            }
-        };
+        let after = dynamic::incremental(&target, &before, changes, &config_for(context, &target))?;
         check_exists(context, resource)?;
         let records = records(resource, &before, &after, changes.iter().map(|(name, _)| name));
         check_min_isr(context, resource, &records)?;
@@ -212,24 +203,31 @@ pub(super) fn check(
         check_name(&resource.name)?;
     }
     let target = target(resource)?;
-    if let dynamic::ConfigResource::Broker(id) = &target {
-        return dynamic::validate(&target, values, &config_of(context, *id));
-    }
     check_tierable(resource, values)?;
-    // A topic's keys must agree with the dynamic defaults of its other keys.
-    if resource.kind == ResourceType::Topic && !values.is_empty() {
-        return dynamic::validate(&target, values, &config_of(context, None));
+    // Most new topics have no keys, and need no dynamic defaults.
+    if resource.kind == ResourceType::Topic && values.is_empty() {
+        return dynamic::validate(&target, values, &context.settings.config);
     }
-    dynamic::validate(&target, values, &context.settings.config)
+    dynamic::validate(&target, values, &config_for(context, &target))
 }
 
-/// Configuration for the validation of a broker's keys: the file of this node, as only the broker knows its own, and
-/// the broker's dynamic values.
-fn config_of(context: &Context<'_>, id: Option<i32>) -> BrokerConfig {
+/// Configuration that a resource's keys must agree with: the file of this node, as only a broker knows its own, and
+/// the dynamic values of that broker, or of this one for a topic.
+fn config_for<'a>(context: &'a Context<'_>, target: &dynamic::ConfigResource) -> Cow<'a, BrokerConfig> {
+    let id = match target {
+        dynamic::ConfigResource::Broker(id) => *id,
+        dynamic::ConfigResource::Topic(_) => None,
+        dynamic::ConfigResource::ClientMetrics(_) | dynamic::ConfigResource::Group(_) => {
+            return Cow::Borrowed(&context.settings.config);
+        }
+    };
     let node_id = context.settings.node_id;
     // An unknown broker is treated as this one, and refused later as another broker.
     let meant = id.filter(|id| context.image.brokers.contains_key(id)).unwrap_or(node_id);
-    BrokerConfig { node_id: meant, ..broker_config(context.image, &context.settings.config, meant) }
+    Cow::Owned(BrokerConfig {
+        node_id: meant,
+        ..broker_config(context.image, &context.settings.config, meant)
+    })
 }
 
 fn values_of(context: &Context<'_>, resource: &ConfigResource) -> ConfigValues {
