@@ -95,7 +95,7 @@ async fn find_log(
     let (mut epochs, mut producers, mut deleted_end) = Default::default();
     if let Some(newest) = newest {
         let files = bucket.index_files(newest).await?;
-        let invalid = |problem| bucket.damaged_segment(newest, problem);
+        let invalid = |problem| bucket.damaged_indexes(newest, problem);
         let checkpoint = files.epochs().map_err(invalid)?;
         deleted_end = checkpoint.first().map_or(0, |(_, log_start)| *log_start);
         epochs = history.epochs_until(newest, &checkpoint);
@@ -115,8 +115,8 @@ async fn find_log(
     let left_out = segments(&others, |_| true);
     let place = |one: &Segment| (one.last_epoch(), one.end);
     if let Some(later) = left_out.iter().find(|one| admits(one) && Some(place(one)) > newest.map(place)) {
-        let problem = "it continues the log, but its .indexes object is missing or incomplete";
-        return Err(bucket.damaged_segment(later, problem));
+        let problem = "it is missing or incomplete, and its segment continues the log";
+        return Err(bucket.damaged_indexes(later, problem));
     }
     compare_overlaps(bucket, &own).await?;
     let missing = lineage::gaps(&segments(&own, Found::is_intact), start.log_start..start.log_end);
@@ -191,11 +191,11 @@ async fn continuation(
     let has_indexes = |one: &Segment| indexed.contains(&one.id);
     for segment in history.backdated(&segments(found, |_| true), has_indexes) {
         if !has_indexes(segment) {
-            let problem = "it may continue the log, but its .indexes object is missing or incomplete";
-            return Err(bucket.damaged_segment(segment, problem));
+            let problem = "it is missing or incomplete, and its segment may continue the log";
+            return Err(bucket.damaged_indexes(segment, problem));
         }
         let epochs = bucket.index_files(segment).await?.epochs();
-        let epochs = epochs.map_err(|problem| bucket.damaged_segment(segment, problem))?;
+        let epochs = epochs.map_err(|problem| bucket.damaged_indexes(segment, problem))?;
         if history.is_continued_by(&epochs) {
             return Ok(epochs);
         }

@@ -57,7 +57,10 @@ impl History<'_> {
         segments: &'s [Segment],
         has_indexes: impl Fn(&Segment) -> bool,
     ) -> Vec<&'s Segment> {
-        let is_next = |epoch| epoch > self.leader_epoch && self.is_near(epoch);
+        // An admitted segment of a later epoch decides without them.
+        let admitted = segments.iter().filter(|one| has_indexes(one) && self.admits(one));
+        let decided = admitted.filter_map(Segment::last_epoch).max();
+        let is_next = |epoch| epoch > self.leader_epoch && self.is_near(epoch) && Some(epoch) >= decided;
         let mut found: Vec<_> = segments
             .iter()
             .filter(|one| !self.admits(one) && one.last_epoch().is_some_and(is_next))

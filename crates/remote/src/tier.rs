@@ -113,7 +113,7 @@ impl Tier {
         parse: impl FnOnce(&IndexFiles) -> Result<T, String>,
     ) -> Result<T, RemoteError> {
         let files = self.bucket.index_files(segment).await?;
-        parse(&files).map_err(|problem| self.bucket.damaged_segment(segment, problem))
+        parse(&files).map_err(|problem| self.bucket.damaged_indexes(segment, problem))
     }
 
     pub async fn lookup(&self, segment: &Segment) -> Result<Arc<Lookup>, RemoteError> {

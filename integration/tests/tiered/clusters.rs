@@ -361,7 +361,7 @@ fn a_restore_keeps_the_segments_of_a_later_leader_whose_clock_is_behind() {
     for path in &later {
         fs::remove_file(path.with_extension("indexes")).expect("its indexes");
     }
-    assert_ne!(klamm(&restore, "", &[]).contains("it may continue the log").code, 0);
+    assert_ne!(klamm(&restore, "", &[]).contains(".indexes: it is missing or incomplete").code, 0);
 }
 
 #[test]

@@ -88,6 +88,11 @@ impl Bucket {
         self.damaged(&self.name_of(segment, LOG), problem)
     }
 
+    /// Returns an error about the indexes of a segment.
+    pub fn damaged_indexes(&self, segment: &Segment, problem: impl std::fmt::Display) -> RemoteError {
+        self.damaged(&self.name_of(segment, INDEXES), problem)
+    }
+
     /// Reads a part of a segment's batches.
     ///
     /// # Errors
@@ -123,7 +128,7 @@ impl Bucket {
         offset: Offset,
     ) -> Result<BTreeMap<Offset, RecordView>, RemoteError> {
         let lookup = Lookup::new(segment, &self.index_files(segment).await?);
-        let lookup = lookup.map_err(|problem| self.damaged_segment(segment, problem))?;
+        let lookup = lookup.map_err(|problem| self.damaged_indexes(segment, problem))?;
         let damaged = |error: BatchError| self.damaged_segment(segment, error);
         let ((start, next), mut end) = (lookup.position(offset), segment.bytes);
         // The batch of the next index entry is the last candidate.

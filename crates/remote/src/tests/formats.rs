@@ -185,7 +185,7 @@ fn clean_elections_after_the_snapshot_are_recognized_without_clocks() {
         began_ms,
         ..segment(0, end)
     });
-    for (last_with_indexes, ends) in [(90, [70, 60]), (50, [70, 50]), (0, [70, 60])] {
+    for (last_with_indexes, ends) in [(90, &[][..]), (70, &[70, 60]), (50, &[70, 50]), (0, &[70, 60])] {
         let found = history.backdated(&copied, |one| one.end <= last_with_indexes);
         assert_eq!(found.iter().map(|one| one.end).collect::<Vec<_>>(), ends);
     }
