@@ -134,12 +134,29 @@ pub fn children() -> Vec<u32> {
     stats().into_iter().filter(|(_, stat)| number_of_stat(stat, PARENT) == own).map(|(pid, _)| pid).collect()
 }
 
-/// Counter of the CPU time that is not the benchmark's, in seconds: that of other programs, and steal time. Kernel threads
-/// do not count, as they write back the brokers' data.
+/// Counter of the CPU time of other programs, in seconds. Kernel threads do not count, as they write back the brokers' data.
 #[must_use]
 pub fn foreign_cpu_s() -> f64 {
-    let machine = fs::read_to_string("/proc/stat").unwrap_or_default();
-    foreign_of_stats(&stats(), std::process::id()) + steal_of_stat(&machine).unwrap_or(0.0)
+    foreign_of_stats(&stats(), std::process::id())
+}
+
+/// Counter of the machine's steal time, in seconds.
+#[must_use]
+pub fn steal_s() -> f64 {
+    steal_of_stat(&fs::read_to_string("/proc/stat").unwrap_or_default()).unwrap_or(0.0)
+}
+
+/// CPU time of the running JIT compiler threads of these JVMs, in seconds; 0 for other programs.
+#[must_use]
+pub fn jit_cpu_s(pids: &[u32]) -> f64 {
+    let threads = pids.iter().flat_map(|pid| fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten());
+    let stats = threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("stat")).ok());
+    stats.filter_map(|stat| jit_of_stat(&stat)).sum()
+}
+
+/// The kernel truncates thread names to 15 bytes.
+fn jit_of_stat(stat: &str) -> Option<f64> {
+    stat.contains(" CompilerThre) ").then(|| cpu_of_stat(stat, OWN_TIME))?
 }
 
 /// The time of a process that ends moves to its parent, so the sum includes processes that start and end between readings.
@@ -293,6 +310,14 @@ mod tests {
         assert_eq!(cpu_of_stat(stat, OWN_TIME), Some(2.0));
         assert_eq!(cpu_of_stat(stat, WAITED_FOR_TIME), Some(0.14));
         assert_eq!(cpu_of_stat("42 (short) S 1", OWN_TIME), None);
+    }
+
+    #[test]
+    fn only_compiler_threads_count_as_jit() {
+        let stat = |name| format!("42 ({name}) S 1 42 42 0 -1 4194560 100 0 0 0 150 50 7 7 20 0");
+        let times =
+            ["C1 CompilerThre", "C2 CompilerThre", "GC Thread#0"].map(|name| jit_of_stat(&stat(name)));
+        assert_eq!(times, [Some(2.0), Some(2.0), None]);
     }
 
     #[test]

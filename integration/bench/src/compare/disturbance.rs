@@ -5,27 +5,32 @@ use std::time::Instant;
 
 use super::figure::{Figure, Sample};
 use super::report::number;
-use super::run::{Outcome, Round};
-use crate::process::foreign_cpu_s;
-use crate::server::Kind;
+use super::run::Outcome;
+use crate::process::{foreign_cpu_s, steal_s};
 
-/// CPU cores that other programs and the hypervisor may take during a broker's turn.
-const CORES_MAX: f64 = 0.1;
-/// Rounds that are needed to tell a workload's own steal time from other load.
-const ROUNDS_MIN: usize = 3;
+/// CPU cores that other programs may take during a broker's turn.
+const PROGRAMS_MAX: f64 = 0.1;
+/// Limit for steal time. It is higher, as file writes alone cause up to 0.15 cores on some virtual machines.
+const STEAL_MAX: f64 = 0.2;
 
 /// Runs a broker's turn, and adds the other load during it to its figures.
 pub(super) fn watched(turn: impl FnOnce() -> io::Result<Sample>) -> io::Result<Sample> {
-    let (before, start) = (foreign_cpu_s(), Instant::now());
+    let (programs, steal, start) = (foreign_cpu_s(), steal_s(), Instant::now());
     let mut sample = turn()?;
     // At least a second, as CPU time is counted in ticks.
-    let cores = (foreign_cpu_s() - before).max(0.0) / start.elapsed().as_secs_f64().max(1.0);
-    sample.insert(Figure::ForeignCores, cores);
+    let seconds = start.elapsed().as_secs_f64().max(1.0);
+    sample.insert(Figure::ForeignCores, (foreign_cpu_s() - programs).max(0.0) / seconds);
+    sample.insert(Figure::StealCores, (steal_s() - steal).max(0.0) / seconds);
     Ok(sample)
 }
 
-fn highest(round: &Round, figure: Figure) -> f64 {
-    round.iter().flatten().filter_map(|sample| sample.get(&figure).copied()).fold(0.0, f64::max)
+fn value(sample: &Sample, figure: Figure) -> f64 {
+    sample.get(&figure).copied().unwrap_or(0.0)
+}
+
+/// Other load during a turn, as a multiple of its limit.
+fn load(sample: &Sample) -> f64 {
+    (value(sample, Figure::ForeignCores) / PROGRAMS_MAX).max(value(sample, Figure::StealCores) / STEAL_MAX)
 }
 
 /// Repeats a broker's turn while it is disturbed, at most `repeats_max` times, and returns the calmest attempt. An error
@@ -34,11 +39,10 @@ pub(super) fn calmest(
     repeats_max: u32,
     mut attempt: impl FnMut() -> io::Result<Sample>,
 ) -> io::Result<Sample> {
-    let load = |sample: &Sample| sample.get(&Figure::ForeignCores).copied().unwrap_or(0.0);
     let mut best = attempt()?;
     let mut repeats = 0;
-    while load(&best) > CORES_MAX && repeats < repeats_max {
-        eprintln!("    other load took {} cores: repeating the turn", number(load(&best)));
+    while load(&best) > 1.0 && repeats < repeats_max {
+        eprintln!("    other load was {} × its limit: repeating the turn", number(load(&best)));
         repeats += 1;
         let sample = attempt()?;
         if load(&sample) < load(&best) {
@@ -49,40 +53,16 @@ pub(super) fn calmest(
     Ok(best)
 }
 
-/// Returns the broker whose own load the hypervisor charges as steal time, with its highest figure. Other load would not
-/// hit all of its attempts in three rounds, and spare the turns of the other broker between them.
-fn self_induced(rounds: &[Round]) -> Option<(Kind, f64)> {
-    let has = |round: &Round, at: usize, test: fn(f64, f64) -> bool| {
-        let figure = |figure| round[at].as_ref()?.get(&figure).copied();
-        figure(Figure::ForeignCores)
-            .zip(figure(Figure::Repeats))
-            .is_some_and(|(cores, repeats)| test(cores, repeats))
-    };
-    let always = |at, test| rounds.len() >= ROUNDS_MIN && rounds.iter().all(|round| has(round, at, test));
-    let mut places = 0..Kind::ALL.len();
-    let at = places.clone().find(|at| always(*at, |cores, repeats| cores > CORES_MAX && repeats > 0.0))?;
-    let cores = rounds.iter().map(|round| highest(round, Figure::ForeignCores)).fold(0.0, f64::max);
-    places
-        .any(|other| always(other, |cores, repeats| cores <= CORES_MAX && repeats == 0.0))
-        .then_some((Kind::ALL[at], cores))
-}
-
-/// Items for the report's list of circumstances.
+/// Item for the report's list of circumstances.
 pub(super) fn summary(outcomes: &[Outcome]) -> String {
-    let rounds = outcomes.iter().flat_map(|outcome| &outcome.rounds);
-    let repeated = rounds.clone().filter(|round| highest(round, Figure::Repeats) > 0.0).count();
-    let induced = outcomes.iter().filter_map(|outcome| {
-        let (kind, cores) = self_induced(&outcome.rounds)?;
-        Some(format!(
-            "- `{}` exceeds that in every attempt, but only on {}, so it counts as the workload's own steal time: up to {} cores in the kept attempts, which may worsen that broker's figures\n",
-            outcome.workload.name,
-            kind.name(),
-            number(cores)
-        ))
-    });
-    let disturbed = outcomes.iter().filter(|one| self_induced(&one.rounds).is_none()).filter_map(|outcome| {
-        let count =
-            outcome.rounds.iter().filter(|round| highest(round, Figure::ForeignCores) > CORES_MAX).count();
+    let count = |outcome: &Outcome, test: fn(&Sample) -> bool| {
+        outcome.rounds.iter().filter(|round| round.iter().flatten().any(test)).count()
+    };
+    let rounds: usize = outcomes.iter().map(|outcome| outcome.rounds.len()).sum();
+    let repeated: usize =
+        outcomes.iter().map(|outcome| count(outcome, |turn| value(turn, Figure::Repeats) > 0.0)).sum();
+    let disturbed = outcomes.iter().filter_map(|outcome| {
+        let count = count(outcome, |turn| load(turn) > 1.0);
         (count > 0).then(|| format!("{count} of `{}`", outcome.workload.name))
     });
     let left = match disturbed.collect::<Vec<_>>().join(", ") {
@@ -90,9 +70,7 @@ pub(super) fn summary(outcomes: &[Outcome]) -> String {
         list => format!("**disturbed rounds in the figures**: {list}"),
     };
     format!(
-        "- rounds with a turn repeated because other programs and steal time took more than {CORES_MAX} cores: {repeated} of {}; {left}\n{}",
-        rounds.count(),
-        induced.collect::<String>()
+        "- rounds with a turn repeated because other programs took more than {PROGRAMS_MAX} cores, or steal time more than {STEAL_MAX}: {repeated} of {rounds}; {left}\n"
     )
 }
 
@@ -111,23 +89,13 @@ mod tests {
     }
 
     #[test]
-    fn load_is_a_brokers_own_only_if_it_has_it_in_every_attempt_and_another_never() {
-        let own = |turns: &[[(f64, f64); 2]]| {
-            let round = |turns: &[(f64, f64); 2]| {
-                let mut round = Round::default();
-                for (place, (cores, repeats)) in round.iter_mut().zip(turns) {
-                    *place = Some([(Figure::ForeignCores, *cores), (Figure::Repeats, *repeats)].into());
-                }
-                round
-            };
-            self_induced(&turns.iter().map(round).collect::<Vec<_>>())
+    fn steal_time_has_a_limit_of_its_own() {
+        let is_disturbed = |programs, steal| {
+            load(&[(Figure::ForeignCores, programs), (Figure::StealCores, steal)].into()) > 1.0
         };
-        let (calm, loaded) = ((0.01, 0.0), (0.12, 4.0));
-        assert_eq!(own(&[[calm, loaded]; 3]), Some((Kind::ALL[1], 0.12)));
-        assert_eq!(own(&[[calm, loaded]; 2]), None);
-        for other in [[calm, calm], [loaded, loaded], [(0.01, 1.0), loaded], [calm, (0.12, 0.0)]] {
-            assert_eq!(own(&[[calm, loaded], [calm, loaded], other]), None, "{other:?}");
-        }
+        assert!(!is_disturbed(0.09, 0.19));
+        assert!(is_disturbed(0.11, 0.0));
+        assert!(is_disturbed(0.0, 0.21));
     }
 
     #[test]

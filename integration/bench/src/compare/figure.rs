@@ -109,8 +109,12 @@ figures! {
     OtherCpuPerGb "others through sync" "s/GB";
     /// Delay of the load generator's own wake-ups.
     LagP99 "generator lag p99" "ms";
-    /// CPU used by other programs, and steal time.
-    ForeignCores "other programs and steal time" "cores";
+    /// Share of the JIT compiler in the broker's CPU time during a turn, including its preparation.
+    JitShare "JIT compiler" "%";
+    /// CPU used by other programs.
+    ForeignCores "other programs" "cores";
+    /// CPU taken by the hypervisor.
+    StealCores "steal time" "cores";
     /// Number of times that the round was repeated because of that load.
     Repeats "repeats" "rounds";
 }
@@ -154,7 +158,9 @@ impl Figure {
                 | Self::OtherCores
                 | Self::OtherCpuPerGb
                 | Self::LagP99
+                | Self::JitShare
                 | Self::ForeignCores
+                | Self::StealCores
                 | Self::Repeats
         )
     }

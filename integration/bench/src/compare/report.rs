@@ -12,7 +12,7 @@ use super::figure::Figure;
 use super::floor::Floors;
 use super::run::Outcome;
 use super::workloads::{Bound, Goal, PEAK_GOAL_MB, Section};
-use super::{disturbance, growth, overview};
+use super::{disturbance, growth, overview, warm};
 use crate::server::{Kind, Setup};
 use crate::stats::{Spread, ratios};
 
@@ -81,7 +81,7 @@ impl Circumstances {
                 ),
                 (
                     "Apache Kafka",
-                    "4.4.0, stock server.properties, -Xmx1G -Xms1G, G1 as kafka-run-class.sh sets it"
+                    "4.4.0, stock server.properties except as the method says, -Xmx1G -Xms1G, G1 as kafka-run-class.sh sets it"
                         .to_owned(),
                 ),
                 ("Java", said("java", &["-version"])),
@@ -249,6 +249,7 @@ impl Report<'_> {
         let rounds = self.outcomes.iter().map(|outcome| outcome.rounds.len()).max().unwrap_or_default();
         let _ = writeln!(text, "- measured rounds per workload: {rounds}");
         text.push_str(&disturbance::summary(self.outcomes));
+        text.push_str(&warm::summary(self.outcomes));
         let [ours, theirs] = self.highest_peaks().map(|peak| peak.map_or_else(|| "–".to_owned(), number));
         let _ = writeln!(text, "- peak RSS over all workloads: klamm {ours} MB, Apache Kafka {theirs} MB\n");
         text.push_str(&overview::behind(self.outcomes));

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::figure::{Sample, sample};
+use super::figure::{Figure, Sample, sample};
 use super::journal::Journal;
 use super::replicated::{self, Nodes};
 use super::workloads::{Life, Work, Workload};
@@ -22,6 +22,12 @@ pub(super) const LOAD_SECONDS: f64 = 60.0;
 /// Size of a broker's directory without records, and time limit for it to shrink to that after a workload.
 const EMPTY_BYTES: u64 = 1 << 30;
 const SHRINK_PATIENCE: Duration = Duration::from_secs(60);
+/// With the default of a minute, Apache Kafka would delete a turn's files during later turns.
+const PROMPT_DELETION: &str = "log.segment.delete.delay.ms=200";
+/// Pause in which Apache Kafka deletes the files of a warm-up.
+const DELETION_TIME: Duration = Duration::from_secs(2);
+/// Time after which no further warm-up run of a workload begins.
+const COMPILE_TIME_MAX: Duration = Duration::from_secs(30);
 /// Names of the journal's facts.
 pub(super) const DISK_SPEED: &str = "sequential writes to the disk, MB/s";
 pub(super) const DROPPED_BY: &str = "page cache dropped by";
@@ -36,7 +42,7 @@ pub struct Scale {
     pub size: f64,
     /// Factor for those of gigabytes and minutes.
     pub long: f64,
-    /// Maximum number of warm-up cycles. The warm-up ends earlier if the CPU time per cycle no longer falls.
+    /// Maximum number of warm-up cycles of a broker, and of warm-up runs of each workload.
     pub warm_up_cycles: usize,
     /// Maximum number of repeats of a disturbed turn.
     pub repeats: u32,
@@ -98,7 +104,9 @@ impl Warm {
         let mut server = match work {
             Work::Replicated(_) => return Nodes::start(kind, &setup.registry).map(Self::Cluster),
             Work::Sustained(_) => Server::new(kind, setup)?.with_properties(&sustained::PROPERTIES),
-            Work::Load(_) if kind != Kind::Kfake => Server::new(kind, setup)?.with_secured_listener()?,
+            Work::Load(_) if kind != Kind::Kfake => {
+                Server::new(kind, setup)?.with_properties(&[PROMPT_DELETION]).with_secured_listener()?
+            }
             Work::Load(_) | Work::Life(_) | Work::Cluster { .. } => Server::new(kind, setup)?,
         };
         server.start()?;
@@ -182,8 +190,10 @@ impl Runner {
         match workload.work {
             work @ (Work::Load(_) | Work::Sustained(_) | Work::Replicated(_)) => {
                 for kind in self.kinds(workload).into_iter().rev() {
-                    // The JIT compiler needs a run of each workload. Without peers, it replaces the warm-up cycles.
-                    let warmed = if kind == Kind::Kafka || self.scale.klamm_only {
+                    let warmed = if kind == Kind::Kafka {
+                        self.keep_warm(kind, work).map(|()| self.compile(work))
+                    } else if self.scale.klamm_only {
+                        // Replaces the warm-up cycles.
                         self.on_warm_broker(kind, work, self.scale.warm_up(), 0).map(drop)
                     } else {
                         self.keep_warm(kind, work)
@@ -266,6 +276,24 @@ impl Runner {
         Ok(())
     }
 
+    /// Repeats a workload on Apache Kafka until the JIT compiler is done with it, at least twice. A failure is only
+    /// printed: a cold JVM may be too slow for the load, and any other failure recurs in the rounds.
+    fn compile(&mut self, work: Work) {
+        let (scale, start) = (Scale { size: self.scale.size, ..self.scale.warm_up() }, Instant::now());
+        for run in 0..scale.warm_up_cycles {
+            match self.on_warm_broker(Kind::Kafka, work, scale, 0).map(|sample| sample[&Figure::JitShare]) {
+                Ok(share) => {
+                    eprintln!("    warm-up: the JIT compiler took {share:.1} % of Apache Kafka's CPU time");
+                    if run > 0 && (share <= warm::JIT_SHARE_MAX || start.elapsed() > COMPILE_TIME_MAX) {
+                        break;
+                    }
+                }
+                Err(error) => eprintln!("    warm-up: {}", failed(Kind::Kafka, &error)),
+            }
+        }
+        thread::sleep(DELETION_TIME);
+    }
+
     /// Runs a workload once on a warmed-up broker.
     fn on_warm_broker(
         &mut self,
@@ -281,10 +309,8 @@ impl Runner {
         self.topics += 1;
         let name = &format!("bench-{}", self.topics);
         settle(&self.setup.scratch, settled_bytes)?;
-        let sample = match (work, warm) {
-            (Work::Load(load), Warm::Node(server)) => {
-                return warm::on_broker(server, broker, load, scale, name);
-            }
+        let sample = warm::with_jit_share(&broker.pids, || match (work, warm) {
+            (Work::Load(load), Warm::Node(server)) => warm::on_broker(server, broker, load, scale, name),
             (Work::Sustained(load), Warm::Node(server)) => {
                 sustained::on_broker((server, broker), load, scale, name, || {
                     if let Some(speed) = self.journal.fact(DISK_SPEED).and_then(|speed| speed.parse().ok()) {
@@ -296,8 +322,10 @@ impl Runner {
             }
             (Work::Replicated(load), Warm::Cluster(_)) => replicated::on_cluster(broker, load, scale, name),
             _ => Err(io::Error::other("the running broker is for another type of workload")),
-        };
-        warm.shrink();
+        });
+        if !matches!(work, Work::Load(_)) {
+            warm.shrink();
+        }
         sample
     }
 

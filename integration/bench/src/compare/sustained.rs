@@ -78,7 +78,7 @@ pub(super) fn on_broker(
             let rate_mb_s = disk_mb_s()? / 2.0 * scale.size;
             // A shortened load still lasts for several checks of retention, which leave the consumer some seconds.
             let seconds = (seconds * scale.long).max(6.0);
-            let retained = retained.max(whole(3.0 * rate_mb_s * 1e6));
+            let retained = retained.max(whole(9.0 * rate_mb_s * 1e6));
             let lag = Duration::from_secs_f64(approximate(retained) / 3.0 / (rate_mb_s * 1e6));
             let produce = Produce { rate_mb_s: Some(rate_mb_s), ..Produce::USUAL };
             retaining((server, broker), name, (whole(rate_mb_s * 1e6 * seconds), retained), |topic, limit| {

@@ -3,7 +3,7 @@
 use std::io;
 
 use super::figure::{Figure, Sample, sample};
-use super::run::{LOAD_SECONDS, Scale, limit};
+use super::run::{LOAD_SECONDS, Outcome, Scale, limit};
 use super::workloads::Load;
 use crate::batch::Compression;
 use crate::load::consume::{drain, tail};
@@ -14,11 +14,14 @@ use crate::load::produce::{self, Produce};
 use crate::load::requests::Requests;
 use crate::load::{Broker, Limit, approximate, group};
 use crate::process::{self, Meter};
-use crate::server::{Server, sync};
+use crate::server::{Kind, Server, sync};
 use crate::topic::Topic;
 
 /// Heartbeats of groups, and commits after them.
 const GROUP_REQUESTS: u64 = 20_000;
+
+/// Highest percentage of its CPU time that a warmed-up JVM spends in the JIT compiler.
+pub(super) const JIT_SHARE_MAX: f64 = 10.0;
 
 /// Loads of a warm-up, which get the number of their cycle.
 pub(super) type Cycle = fn(&Broker, Scale, usize) -> io::Result<()>;
@@ -38,6 +41,32 @@ pub(super) fn warm_up(broker: &Broker, scale: Scale, cycle: Cycle) -> io::Result
         }
     }
     Ok(cycles)
+}
+
+/// Runs a broker's turn, and adds the share of the JIT compiler to its figures.
+pub(super) fn with_jit_share(pids: &[u32], turn: impl FnOnce() -> io::Result<Sample>) -> io::Result<Sample> {
+    let (all, jit) = (process::usage_of_all(pids)?.cpu_s, process::jit_cpu_s(pids));
+    let mut sample = turn()?;
+    let (all, jit) = (process::usage_of_all(pids)?.cpu_s - all, process::jit_cpu_s(pids) - jit);
+    sample.insert(Figure::JitShare, 100.0 * jit.max(0.0) / all.max(0.01));
+    Ok(sample)
+}
+
+/// Item for the report's list of circumstances, with the workloads whose JVM was not warmed up in the median round.
+pub(super) fn summary(outcomes: &[Outcome]) -> String {
+    let cold = outcomes.iter().filter_map(|outcome| {
+        let samples = outcome.rounds.iter().filter_map(|round| round[Kind::Kafka as usize].as_ref());
+        let mut shares: Vec<_> = samples.filter_map(|one| one.get(&Figure::JitShare).copied()).collect();
+        shares.sort_by(f64::total_cmp);
+        let share = shares.get(shares.len() / 2).filter(|share| **share > JIT_SHARE_MAX)?;
+        Some(format!("`{}` {share:.0} %", outcome.workload.name))
+    });
+    match cold.collect::<Vec<_>>().join(", ") {
+        list if list.is_empty() => list,
+        list => format!(
+            "- after the warm-up, the JIT compiler still took more than {JIT_SHARE_MAX} % of Apache Kafka's CPU time, which favours klamm, in: {list}\n"
+        ),
+    }
 }
 
 /// Batches, small requests and reads on one node.

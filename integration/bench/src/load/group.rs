@@ -26,7 +26,7 @@ const REBALANCE_IN_PROGRESS: i16 = 27;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Joins a new group with this many members at once. Returns the time until all have an assignment in a generation that
-/// includes all of them.
+/// includes all of them. The members then leave, so that their sessions do not expire during another load.
 ///
 /// # Errors
 /// If the broker refuses a request, or the limit is reached.
@@ -36,13 +36,15 @@ pub fn join_all(bootstrap: &str, group: &str, members: usize, limit: &Limit) -> 
     let complete = AtomicUsize::new(0);
     let ends = thread::scope(|scope| {
         let member = || {
-            Member::new(bootstrap, group)?
-                .until_complete(members, &complete, limit)
-                .inspect_err(|_| limit.stop())
+            let mut member = Member::new(bootstrap, group)?;
+            let end = member.until_complete(members, &complete, limit).inspect_err(|_| limit.stop())?;
+            Ok((end - start, member))
         };
         join((0..members).map(|_| scope.spawn(member)).collect())
     })?;
-    Ok(ends.into_iter().max().map_or(Duration::ZERO, |end| end - start))
+    let (times, mut joined): (Vec<_>, Vec<_>) = ends.into_iter().unzip();
+    joined.iter_mut().try_for_each(Member::leave)?;
+    Ok(times.into_iter().max().unwrap_or_default())
 }
 
 /// Waits until the group has a coordinator, as the broker may have to create `__consumer_offsets` first.

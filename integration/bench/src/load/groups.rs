@@ -117,7 +117,7 @@ impl Member {
         accept("OffsetCommit", partition.map_or(-1, |partition| partition.error_code))
     }
 
-    fn leave(&mut self) -> io::Result<()> {
+    pub(super) fn leave(&mut self) -> io::Result<()> {
         let member = MemberIdentity::default().with_member_id(self.id.clone());
         let request =
             LeaveGroupRequest::default().with_group_id(self.group.clone()).with_members(vec![member]);
