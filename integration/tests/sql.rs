@@ -107,14 +107,14 @@ fn results_match_duckdb() {
     let answers: Vec<Value> = serde_json::from_slice(&answers).expect("JSON");
     assert_eq!(answers.len(), cases.len());
     for ((options, query, _), expected) in cases.into_iter().zip(answers) {
-        let common = ["--format", "jsonl", "--schema-registry", &registry, "--allow-undecoded"];
+        let common = ["--format", "jsonl", "--schema-registry", registry, "--allow-undecoded"];
         let (lines, _) = sql(bootstrap, &[&common, options].concat(), query, 0);
         let rows: Value =
             lines.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON")).collect();
         assert_ne!(expected, json!([]), "{query} tests nothing");
         assert_eq!(rows, with_integers(expected), "{query}");
     }
-    incomplete_input_is_reported(bootstrap, &registry);
+    incomplete_input_is_reported(bootstrap, registry);
     names_are_exact(bootstrap);
 }
 
