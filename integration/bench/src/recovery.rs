@@ -13,7 +13,6 @@ use integration::cluster::client::Routes;
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::load::{Identity, Shape, produce};
 
-const TOPIC: &str = "recovery";
 /// Response timeout of the measured client, after which it looks up the leader again.
 const ANSWER: Duration = Duration::from_millis(200);
 /// Pause between two requests.
@@ -40,18 +39,27 @@ pub struct RecoveryOptions {
 enum Fault {
     LeaderKilled,
     LeaderFrozen,
+    BothKilled,
     ControllerKilled,
     RollingRestart,
 }
 
-const FAULTS: [Fault; 4] =
-    [Fault::LeaderKilled, Fault::LeaderFrozen, Fault::ControllerKilled, Fault::RollingRestart];
+const FAULTS: [Fault; 5] = [
+    Fault::LeaderKilled,
+    Fault::LeaderFrozen,
+    Fault::BothKilled,
+    Fault::ControllerKilled,
+    Fault::RollingRestart,
+];
 
 impl Fault {
     fn name(self) -> &'static str {
         match self {
             Self::LeaderKilled => "leader killed (`kill -9`), to the next acknowledgement",
             Self::LeaderFrozen => "leader paused (SIGSTOP), to the next acknowledgement",
+            Self::BothKilled => {
+                "leader killed that is also the active controller, to the next acknowledgement"
+            }
             Self::ControllerKilled => "active controller killed, to the next topic created",
             Self::RollingRestart => "rolling restart, longest write unavailability",
         }
@@ -61,6 +69,8 @@ impl Fault {
 /// Client that produces one record after the other, and records when each was sent and acknowledged.
 struct Probe<'a> {
     routes: Routes,
+    topic: &'a str,
+    partition: i32,
     /// Node with the fault, which is not asked for metadata; 0 for none.
     harmed: &'a AtomicI32,
     stop: &'a AtomicBool,
@@ -69,7 +79,7 @@ struct Probe<'a> {
 
 impl Probe<'_> {
     fn run(&self) {
-        let shape = Shape { topic: TOPIC.into(), partitions: 1, batch_records: 1, value_bytes: 100 };
+        let shape = Shape { topic: self.topic.into(), partitions: 3, batch_records: 1, value_bytes: 100 };
         let all = self.routes.each_broker();
         let mut connection = None;
         while !self.stop.load(Ordering::SeqCst) {
@@ -77,10 +87,13 @@ impl Probe<'_> {
             let mut others = all.iter().enumerate().filter(|(index, _)| index + 1 != harmed);
             let sent = Instant::now();
             let mut open = connection.take().or_else(|| {
-                others.find_map(|(_, node)| node.clone().with_answer_timeout(ANSWER).leader(TOPIC, 0).ok())
+                others.find_map(|(_, node)| {
+                    node.clone().with_answer_timeout(ANSWER).leader(self.topic, self.partition).ok()
+                })
             });
-            let answer =
-                open.as_mut().map(|open| produce(open, &shape, 0, Identity { producer: 0, count: 0 }));
+            let answer = open
+                .as_mut()
+                .map(|open| produce(open, &shape, self.partition, Identity { producer: 0, count: 0 }));
             if let Some(Ok((0, _))) = answer {
                 let mut list = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
                 list.push((sent, Instant::now()));
@@ -91,21 +104,43 @@ impl Probe<'_> {
     }
 }
 
+/// Stops the probe when dropped. A panic would otherwise wait forever for its thread.
+struct StopOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::SeqCst);
+    }
+}
+
 /// Recovery time of each round.
 type Times = Vec<Duration>;
 
-fn leader(cluster: &mut Cluster) -> i32 {
-    cluster.until("a leader", |cluster| {
-        let partitions = cluster.routes().partitions(TOPIC)?;
-        partitions.first().map(|one| one.leader).filter(|id| *id >= 0)
+/// Creates a topic with a leader on each node. Returns the partition to write to, and its leader.
+fn prepare(cluster: &mut Cluster, topic: &str, fault: Fault) -> (i32, i32) {
+    cluster.routes().create_topic(topic, 3, 3, &[]);
+    cluster.await_in_sync(topic);
+    cluster.until("a leader that suits the fault", |cluster| {
+        let (controller, partitions) = (cluster.controller(), cluster.routes().partitions(topic)?);
+        let found =
+            partitions.iter().find(|one| (one.leader == controller) == (fault == Fault::BothKilled))?;
+        Some((found.index, found.leader))
     })
 }
 
-fn measure(cluster: &mut Cluster, fault: Fault) -> Duration {
+fn measure(cluster: &mut Cluster, topic: &str, fault: Fault) -> Duration {
+    let (partition, id) = prepare(cluster, topic, fault);
     let (harmed, stop, acknowledged) = (AtomicI32::new(0), AtomicBool::new(false), Mutex::default());
     thread::scope(|scope| {
-        let probe =
-            Probe { routes: cluster.routes(), harmed: &harmed, stop: &stop, acknowledged: &acknowledged };
+        let probe = Probe {
+            routes: cluster.routes(),
+            topic,
+            partition,
+            harmed: &harmed,
+            stop: &stop,
+            acknowledged: &acknowledged,
+        };
+        let probing = StopOnDrop(&stop);
         scope.spawn(move || probe.run());
         thread::sleep(REST);
         let recovered = |cluster: &mut Cluster| {
@@ -117,10 +152,14 @@ fn measure(cluster: &mut Cluster, fault: Fault) -> Duration {
             })
         };
         let took = match fault {
-            Fault::LeaderKilled | Fault::LeaderFrozen => {
-                let id = leader(cluster);
+            Fault::LeaderKilled | Fault::LeaderFrozen | Fault::BothKilled => {
+                assert_eq!(
+                    cluster.controller() == id,
+                    fault == Fault::BothKilled,
+                    "an election without a fault"
+                );
                 harmed.store(id, Ordering::SeqCst);
-                let kill = fault == Fault::LeaderKilled;
+                let kill = fault != Fault::LeaderFrozen;
                 if kill {
                     cluster.kill9(id)
                 } else {
@@ -138,12 +177,9 @@ fn measure(cluster: &mut Cluster, fault: Fault) -> Duration {
                 let id = cluster.controller();
                 let others = cluster.nodes.iter().filter(|node| node.id != id).map(|node| node.address());
                 let routes = Routes::new(others.collect()).with_answer_timeout(ANSWER);
-                // A new topic per round.
-                let topic =
-                    format!("after-{}", cluster.routes().quorum_epoch().map_or(0, |(epoch, _)| epoch));
                 let began = Instant::now();
                 cluster.kill9(id);
-                routes.create_topic(&topic, 1, 2, &[]);
+                routes.create_topic(&format!("after-{topic}"), 1, 2, &[]);
                 let took = began.elapsed();
                 cluster.launch(id);
                 took
@@ -154,14 +190,16 @@ fn measure(cluster: &mut Cluster, fault: Fault) -> Duration {
                     cluster.terminate(id);
                     cluster.launch(id);
                     cluster.await_brokers();
-                    cluster.await_in_sync(TOPIC);
+                    cluster.await_in_sync(topic);
                 }
                 thread::sleep(REST / 2);
                 let list = acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
                 list.windows(2).map(|pair| pair[1].1 - pair[0].1).max().unwrap_or_default()
             }
         };
-        stop.store(true, Ordering::SeqCst);
+        drop(probing);
+        cluster.await_brokers();
+        cluster.await_in_sync(topic);
         took
     })
 }
@@ -169,13 +207,11 @@ fn measure(cluster: &mut Cluster, fault: Fault) -> Duration {
 fn rounds(kind: Kind, quick: bool, count: usize) -> Vec<Times> {
     let layout = Layout::three(kind, Voters::Fixed);
     let mut cluster = Cluster::start(if quick { layout.quick() } else { layout });
-    cluster.routes().create_topic(TOPIC, 1, 3, &[]);
+    cluster.await_brokers();
     let mut times: Vec<Times> = FAULTS.iter().map(|_| Vec::new()).collect();
-    for _ in 0..count {
+    for round in 0..count {
         for (fault, times) in FAULTS.iter().zip(&mut times) {
-            cluster.await_brokers();
-            cluster.await_in_sync(TOPIC);
-            times.push(measure(&mut cluster, *fault));
+            times.push(measure(&mut cluster, &format!("{fault:?}-{round}"), *fault));
         }
     }
     times
@@ -220,8 +256,8 @@ pub fn recovery(options: &RecoveryOptions) -> io::Result<String> {
          Written by `make bench-recovery`: three nodes on one machine, each broker and controller, a topic with three replicas and\n\
          `min.insync.replicas=2`, and a client that produces one record at a time with `acks=all`. It refreshes its metadata\n\
          after a {} ms timeout. {rounds}.\n\n\
-         The brokers run one after the other, without a check for other load. Apache Kafka has a 400 MB heap and no warm-up. A failed leader may\n\
-         also be the active controller, which widens the ranges.\n\n\
+         The brokers run one after the other, without a check for other load. Apache Kafka has a 400 MB heap and no warm-up. In the first two\n\
+         rows, the leader is not the active controller.\n\n\
          With the default timeouts, {}:\n",
         ANSWER.as_millis(),
         "`broker.session.timeout.ms=9000` and `controller.quorum.fetch.timeout.ms=2000`"
