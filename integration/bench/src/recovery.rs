@@ -254,10 +254,12 @@ pub fn recovery(options: &RecoveryOptions) -> io::Result<String> {
     let mut text = format!(
         "# Failover time\n\n\
          Written by `make bench-recovery`: three nodes on one machine, each broker and controller, a topic with three replicas and\n\
-         `min.insync.replicas=2`, and a client that produces one record at a time with `acks=all`. It refreshes its metadata\n\
-         after a {} ms timeout. {rounds}.\n\n\
-         The brokers run one after the other, without a check for other load. Apache Kafka has a 400 MB heap and no warm-up. In the first two\n\
-         rows, the leader is not the active controller.\n\n\
+         `min.insync.replicas=2`, and a client that produces one record at a time with `acks=all`. After an error or a {} ms timeout, it\n\
+         refreshes its metadata from a node that has not failed. The topic of the fourth row has two replicas, and its creation a 15 s timeout.\n\
+         {rounds}.\n\n\
+         The brokers run one after the other, without a check for other load. Apache Kafka has a 400 MB heap, the serial garbage collector and no\n\
+         warm-up. In the first two rows, the leader is not the active controller. klamm detects a killed process early only while its host is up and\n\
+         refuses connections; the loss of a machine is like the SIGSTOP row.\n\n\
          With the default timeouts, {}:\n",
         ANSWER.as_millis(),
         "`broker.session.timeout.ms=9000` and `controller.quorum.fetch.timeout.ms=2000`"

@@ -75,10 +75,11 @@ impl Spread {
     }
 }
 
-/// Ratios of two series, round by round, without divisions by zero.
+/// Ratios of two series, round by round. Empty if a divisor is not positive, as the other rounds alone would be biased.
 #[must_use]
 pub fn ratios(ours: &[f64], theirs: &[f64]) -> Vec<f64> {
-    ours.iter().zip(theirs).filter(|(_, theirs)| **theirs > 0.0).map(|(ours, theirs)| ours / theirs).collect()
+    let ratios = ours.iter().zip(theirs).map(|(ours, theirs)| (*theirs > 0.0).then(|| ours / theirs));
+    ratios.collect::<Option<_>>().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -122,7 +123,8 @@ mod tests {
     #[test]
     fn ratios_are_computed_by_round() {
         assert_eq!(ratios(&[1.0, 3.0], &[2.0, 4.0]), vec![0.5, 0.75]);
-        assert_eq!(ratios(&[1.0, 3.0], &[0.0, 4.0]), vec![0.75]);
+        assert!(ratios(&[1.0, 3.0], &[0.0, 4.0]).is_empty());
+        assert!(ratios(&[1.0, 3.0], &[2.0, -0.4]).is_empty());
         assert_eq!(ratios(&[1.0], &[]), Vec::<f64>::new());
     }
 }

@@ -6,12 +6,11 @@ use std::fmt::Write as _;
 use super::figure::Figure;
 use super::report::{Compared, cell, number};
 use super::run::Outcome;
+use super::workloads::Workload;
 use crate::server::Kind;
 
 /// Factor by which klamm must be worse to be behind. Less is within the noise.
 const BEHIND: f64 = 1.25;
-/// Workloads that the list names per figure.
-const NAMED_MAX: usize = 3;
 
 /// Series of the chart: legend, color, shape, and figures, of which a workload shows the first that its table has.
 const SERIES: [(&str, &str, &str, &[Figure]); 3] = [
@@ -134,12 +133,12 @@ pub(super) fn chart(outcomes: &[Outcome]) -> Option<String> {
 
 /// Section with the figures of the tables in which klamm is worse than Apache Kafka, the worst first. Empty without ratios.
 pub(super) fn behind(outcomes: &[Outcome]) -> String {
-    let mut by_figure: BTreeMap<Figure, Vec<(f64, f64, &str)>> = BTreeMap::new();
+    let mut by_figure: BTreeMap<Figure, Vec<(f64, f64, &Workload)>> = BTreeMap::new();
     for outcome in outcomes {
         for figure in outcome.workload.section.figures() {
             if let Some((ratio, advantage)) = ratio(outcome, *figure) {
                 let rows = by_figure.entry(*figure).or_default();
-                rows.extend((advantage * BEHIND < 1.0).then_some((advantage, ratio, outcome.workload.name)));
+                rows.extend((advantage * BEHIND < 1.0).then_some((advantage, ratio, outcome.workload)));
             }
         }
     }
@@ -153,13 +152,16 @@ pub(super) fn behind(outcomes: &[Outcome]) -> String {
     if figures.is_empty() {
         return format!("{text}klamm is not more than {BEHIND} × worse in any figure of the tables.\n\n");
     }
-    let _ =
-        writeln!(text, "Figures in which klamm is more than {BEHIND} × worse, as `klamm / Apache Kafka`:\n");
+    let _ = writeln!(
+        text,
+        "Figures in which klamm is more than {BEHIND} × worse, as `klamm / Apache Kafka`, with the worst row of each table:\n"
+    );
     for (figure, rows) in figures {
         let named: Vec<_> = rows
             .iter()
-            .take(NAMED_MAX)
-            .map(|(_, ratio, name)| format!("`{name}` {}", number(*ratio)))
+            .enumerate()
+            .filter(|(at, row)| rows[..*at].iter().all(|worse| worse.2.section != row.2.section))
+            .map(|(_, (_, ratio, workload))| format!("`{}` {}", workload.name, number(*ratio)))
             .collect();
         let more = match rows.len() - named.len() {
             0 => String::new(),
@@ -221,6 +223,13 @@ mod tests {
         );
         assert!(behind(&[outcome("produce-1", 0.5, 2.0)]).contains("not more than"));
         assert_eq!(behind(&[]), "");
+    }
+
+    #[test]
+    fn the_worst_row_of_each_table_is_named() {
+        let rows = [("produce-1", 3.0), ("produce-12", 4.0), ("replicated-1mb", 2.0)];
+        let text = behind(&rows.map(|(name, cpu)| outcome(name, cpu, 1.0)));
+        assert!(text.contains(": `produce-12` 4.00, `replicated-1mb` 2.00, and 1 more\n"), "{text}");
     }
 
     #[test]

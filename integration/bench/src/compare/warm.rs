@@ -208,6 +208,10 @@ fn at_the_tail(
     let both = tail(broker, topic, &produce, consumers, || limit(4.0))?;
     let writing = f64::midpoint(before, alone()?) / approximate(consumers as u64);
     let mut sample = sample(&both);
+    // The rate is fixed, and the duration may include the consumer's last, empty fetch.
+    for rate in [Figure::MbPerS, Figure::RecordsPerS, Figure::RequestsPerS] {
+        sample.remove(&rate);
+    }
     sample.insert(Figure::ReadCpuPerGb, both.cpu_per_gb() - writing);
     Ok(sample)
 }

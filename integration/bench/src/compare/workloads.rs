@@ -548,7 +548,8 @@ workloads! {
     "latency-100k-busy" Latency full "100,000 records/s with 20 MB/s of background load"
         latency(4, 100_000, Some(20.0)), [];
     "group-50" Life full "50 members join a new group of the classic protocol" Work::Load(Load::Group { members: 50 }), [];
-    "group-500" Life whole "500 members join a new group of the classic protocol, and leave" Work::Load(Load::Group { members: 500 }), [];
+    "group-500" Life whole "500 members join a new group of the classic protocol, and leave; \"startup CPU\" is the CPU of both"
+        Work::Load(Load::Group { members: 500 }), [];
     "groups-10" Life whole "10 groups with a member each: heartbeats, then commits of one offset, 10 in flight"
         Work::Load(Load::Groups { count: 10 }), [];
     "groups-100" Life whole "the same with 100 groups" Work::Load(Load::Groups { count: 100 }), [];
