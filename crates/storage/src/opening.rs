@@ -13,6 +13,7 @@ use super::rocks::blob_files;
 use super::{Memory, blob_file, internal_key, options, quarantine};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::{file_error, unusable};
+use klamm_base::process::output;
 use klamm_config::meta_properties::{RESTORE, store_path};
 
 /// Database that is ready for writes.
@@ -66,6 +67,8 @@ pub(crate) fn on_disk(directory: &Path, change: impl FnOnce(&mut Options)) -> Re
         klamm_base::warn!(file = %file.display(), "file is missing or corrupt, assuming an unclean shutdown");
     }
     if loss.is_some() || is_unknown {
+        // The log is buffered: a kill after the evidence is overwritten would lose the report for good.
+        output::flush();
         mark_unclean(&db, loss == Some(Loss::Synced))?;
     }
     // Only now may the evidence of a loss be overwritten.

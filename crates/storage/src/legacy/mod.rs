@@ -257,6 +257,8 @@ fn replay(directory: &Path, folder: &Path, rocks: &Rocks) -> Result<(), StorageE
             "acknowledged writes are missing because of corruption or a power loss: continuing from the last \
              consistent state as after an unclean shutdown"
         );
+        // The log is buffered, and a finished upgrade does not report again.
+        klamm_base::process::output::flush();
     }
     // These formats do not record the last acknowledged write, so a corrupt one at the very end would go unnoticed.
     rocks.mark_unclean(is_same_boot && end != End::Reached)
