@@ -11,6 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use integration::cluster::client::{Routes, Writer};
+use integration::cluster::work::Finish;
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::load::{Acknowledged, Shape};
 use integration::report;
@@ -271,15 +272,6 @@ fn more(cluster: &mut Cluster, seen: &Mutex<Seen>, count: usize) {
         cluster.until(&format!("accepted records of partition {partition}"), |_| {
             (by_partition(partition) >= goal).then_some(())
         });
-    }
-}
-
-/// Stops the threads when dropped, also if the test fails.
-struct Finish<'a>(&'a AtomicBool);
-
-impl Drop for Finish<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::SeqCst);
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use integration::cluster::client::Routes;
+use integration::cluster::work::Finish;
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::load::{Identity, Shape, produce};
 
@@ -104,15 +105,6 @@ impl Probe<'_> {
     }
 }
 
-/// Stops the probe when dropped. A panic would otherwise wait forever for its thread.
-struct StopOnDrop<'a>(&'a AtomicBool);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::SeqCst);
-    }
-}
-
 /// Recovery time of each round.
 type Times = Vec<Duration>;
 
@@ -140,7 +132,7 @@ fn measure(cluster: &mut Cluster, topic: &str, fault: Fault) -> Duration {
             stop: &stop,
             acknowledged: &acknowledged,
         };
-        let probing = StopOnDrop(&stop);
+        let probing = Finish(&stop);
         scope.spawn(move || probe.run());
         thread::sleep(REST);
         let recovered = |cluster: &mut Cluster| {

@@ -81,7 +81,8 @@ impl Progress<'_> {
 }
 
 /// Ends the threads, also when the test or one of them fails.
-struct Finish<'a>(&'a AtomicBool);
+#[derive(Debug)]
+pub struct Finish<'a>(pub &'a AtomicBool);
 
 impl Drop for Finish<'_> {
     fn drop(&mut self) {
