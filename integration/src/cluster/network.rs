@@ -19,11 +19,14 @@ const INSIDE: &str = "KLAMM_TEST_ISOLATED";
 /// # Panics
 /// If the second run fails, or finds no test of that name.
 #[must_use]
-pub fn run_isolated(test: &str) -> bool {
+pub fn run_isolated() -> bool {
     if let Some(marker) = std::env::var_os(INSIDE) {
         std::fs::write(marker, "").expect("the marker can be written");
         return true;
     }
+    // The test harness names the thread after the test.
+    let thread = std::thread::current();
+    let test = thread.name().expect("the thread of a test");
     let directory = tempfile::tempdir().expect("a temporary directory");
     let marker = directory.path().join("started");
     let itself = std::env::current_exe().expect("the test executable");

@@ -74,7 +74,7 @@ fn kcat(mut command: Command, arguments: &str) -> Option<String> {
 
 #[test]
 fn host_and_neighbour_are_each_told_an_address_that_they_reach() {
-    if !run_isolated("host_and_neighbour_are_each_told_an_address_that_they_reach") {
+    if !run_isolated() {
         return;
     }
     serves_host_and_neighbour(&["--listen", &format!("0.0.0.0:{PORT}")]);
@@ -82,7 +82,7 @@ fn host_and_neighbour_are_each_told_an_address_that_they_reach() {
 
 #[test]
 fn the_image_serves_host_and_neighbour_without_any_variable() {
-    if !run_isolated("the_image_serves_host_and_neighbour_without_any_variable") {
+    if !run_isolated() {
         return;
     }
     serves_host_and_neighbour(&["container", "entrypoint"]);
@@ -122,7 +122,7 @@ fn in_image(line: &str, input: &Path) -> (Option<i32>, String) {
 
 #[test]
 fn health_checks_and_init_containers_work_with_redpandas_start_command() {
-    if !run_isolated("health_checks_and_init_containers_work_with_redpandas_start_command") {
+    if !run_isolated() {
         return;
     }
     let _network = Network::create();

@@ -9,9 +9,9 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use crate::node::{self, LOSS, Node, files};
-use crate::points::{Point, Sweep, poll};
-use crate::regions::{self, Flip, is_disposable};
+use super::node::{self, LOSS, Node, files};
+use super::points::{Point, Sweep, poll};
+use super::regions::{self, Flip, is_disposable};
 
 type Contents = BTreeMap<String, Vec<u8>>;
 

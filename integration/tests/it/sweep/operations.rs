@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use integration::faults::{Errno, Fault, Faults};
 use tempfile::TempDir;
 
-use crate::node::{Node, files};
-use crate::points::{Point, Sweep, poll, wait_for};
+use super::node::{Node, files};
+use super::points::{Point, Sweep, poll, wait_for};
 
 const CHANGES: &str = "create,write,sync,range,allocate,truncate,close,rename,link,unlink,mkdir";
 /// A kill at one of these leaves the same files as a kill at the next change, and they need no space.

@@ -6,11 +6,11 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::model::{GROUP, Model};
-use crate::node::{self, Node, SIZES, current_wal, fill, first, store_files};
-use crate::operations::{Phase, Run, is_change};
-use crate::points::poll;
-use crate::regions;
+use super::model::{GROUP, Model};
+use super::node::{self, Node, SIZES, current_wal, fill, first, store_files};
+use super::operations::{Phase, Run, is_change};
+use super::points::poll;
+use super::regions;
 
 /// Points per core of phases that wait a second or more for a timer.
 const WAITING: usize = 8;

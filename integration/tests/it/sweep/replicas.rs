@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 
-use crate::client::Client;
-use crate::model::Model;
-use crate::node::{CONFIG, copy_directory, create_topics, current_wal, fill};
-use crate::points::{Point, Sweep, poll, wait_for};
-use crate::regions::{self, Flip};
+use super::client::Client;
+use super::model::Model;
+use super::node::{CONFIG, copy_directory, create_topics, current_wal, fill};
+use super::points::{Point, Sweep, poll, wait_for};
+use super::regions::{self, Flip};
 
 const NODES: [i32; 3] = [1, 2, 3];
 /// Each node leads a partition of each topic.

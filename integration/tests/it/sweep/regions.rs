@@ -6,7 +6,7 @@ use std::fs;
 use std::ops::Range;
 use std::path::Path;
 
-use crate::node::files;
+use super::node::files;
 
 /// Name of a flip in the middle of what the WAL holds.
 pub const WAL_VALUE: &str = "WAL, middle record, value, bit 0";

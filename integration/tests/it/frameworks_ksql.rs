@@ -9,7 +9,7 @@ use integration::frameworks::{Framework, node};
 
 const PATIENCE: Duration = Duration::from_secs(300);
 /// Recorded from Apache Kafka 4.4.0.
-const EXPECTED: &str = include_str!("../frameworks/streams/ksql-calls.txt");
+const EXPECTED: &str = include_str!("../../frameworks/streams/ksql-calls.txt");
 
 #[test]
 fn the_calls_of_ksqldb_get_kafkas_answers() {

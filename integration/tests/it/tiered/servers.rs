@@ -98,7 +98,7 @@ fn await_metric(broker: &Klamm, name: &str, is_reached: impl Fn(i64) -> bool) {
 
 fn life_cycle(test: &str, server: Server, name: &str, url: &str) {
     let stores = Framework::new("object-stores");
-    if !network::run_isolated(test) {
+    if !network::run_isolated() {
         return;
     }
     let _loopback = Network::create();

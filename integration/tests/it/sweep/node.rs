@@ -7,9 +7,9 @@ use std::process::ExitStatus;
 
 use integration::{Exit, Klamm};
 
-use crate::client::{Client, Partition};
-use crate::model::Model;
-use crate::points::poll;
+use super::client::{Client, Partition};
+use super::model::Model;
+use super::points::poll;
 
 /// Part of the error that klamm logs when it has lost acknowledged writes.
 pub const LOSS: &str = "acknowledged writes are missing";

@@ -11,8 +11,8 @@ use integration::chance::Random;
 use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
 use klamm::log::batch::{BatchView, MAGIC_AT};
 
-use crate::client::{Answer, Client, Partition, Refusal};
-use crate::points::poll;
+use super::client::{Answer, Client, Partition, Refusal};
+use super::points::poll;
 
 pub const GROUP: &str = "sweep";
 const FIRST_TIMESTAMP: i64 = 1_700_000_000_000;

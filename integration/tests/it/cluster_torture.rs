@@ -366,7 +366,7 @@ fn start(bucket: &Path) -> Cluster {
 fn acknowledged_records_survive_all_faults() {
     // Clients are downloaded before the test enters a namespace without network.
     let clients = clients();
-    if !network::run_isolated("acknowledged_records_survive_all_faults") {
+    if !network::run_isolated() {
         return;
     }
     let seed = chance::seed("KLAMM_TORTURE_MINUTES");
