@@ -31,7 +31,7 @@ pub(super) async fn index(State(admin): State<Arc<Admin>>, request: Request) -> 
     }
 }
 
-/// What the list of routes says about the console (the path of its login, or why it is refused), or the refusal to send
+/// The route list's entry for the console (the path of its login, or why it is refused), or the refusal to send
 /// instead. The arguments are the refusals of the console and of the list.
 fn hint<'a>(
     parts: &Parts,

@@ -42,7 +42,7 @@ const SMALL_BYTES: usize = 64 << 10;
 const REQUESTS_BYTES: usize = 64 << 20;
 const RESPONSES_BYTES: usize = 256 << 20;
 
-/// What the port gets from its node.
+/// The services that a node provides to the port.
 pub(crate) struct Port {
     pub(crate) broker: Arc<BrokerHandles>,
     pub(crate) server: Arc<Server>,

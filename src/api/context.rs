@@ -1,4 +1,4 @@
-//! What a request handler gets, and how it closes the connection.
+//! The context of a request handler, and how it closes the connection.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a request costs its client: the bytes and the processing time that count for quotas.
+//! The cost of a request to its client: the bytes and the processing time that count for quotas.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

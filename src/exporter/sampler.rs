@@ -40,7 +40,7 @@ async fn run(broker: Arc<BrokerHandles>) {
     }
 }
 
-/// What one sample keeps for the next. Its times are on the monotonic clock.
+/// State carried from one sample to the next. Its times are on the monotonic clock.
 pub(crate) struct Sampler {
     totals: [u64; 3],
     sampled_ms: i64,

@@ -1,4 +1,4 @@
-//! What a node has seen lately, for the console: the state behind [`klamm_activity::Report`].
+//! A node's recent activity, for the console: the state behind [`klamm_activity::Report`].
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -35,7 +35,7 @@ impl Visitor {
     }
 }
 
-/// What a client needs this broker for.
+/// The role in which a client needs this broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
     /// It named no topic or group of this broker.

@@ -1,4 +1,4 @@
-//! What a node has seen lately: its clients, the requests that it refused, events of its groups, throughput and lag.
+//! A node's recent activity: its clients, the requests that it refused, events of its groups, throughput and lag.
 //!
 //! Each node keeps its own history in memory. A client asks a node for a [`Report`] by sending a [`Query`] as JSON in
 //! the tagged field [`TAG`] of DescribeCluster, and gets it in the same field of the response. So the node that has the

@@ -107,7 +107,7 @@ impl Entry {
     }
 }
 
-/// What the viewer may see of these entries, the latest first.
+/// The parts of these entries that the viewer may see, the latest first.
 pub fn shown(entries: Vec<Entry>, viewer: &Viewer<'_>) -> Vec<Refusal> {
     let mut shown: Vec<Refusal> = entries.into_iter().filter_map(|entry| entry.shown(viewer)).collect();
     shown.sort_by_key(|refusal| Reverse(refusal.last_ms));

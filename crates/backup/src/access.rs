@@ -8,7 +8,7 @@ const ALLOW_ANONYMOUS: &str = "klamm.backup.allow.anonymous";
 
 /// Returns the fix if `user` at `host` is refused. `None` is the anonymous user, also as the user of the nodes.
 ///
-/// What the cluster stores now does not matter: a backup also has deleted records and passwords.
+/// The cluster's current contents do not matter: a backup also has deleted records and passwords.
 pub fn refusal_without_authorizer(
     user: Option<&str>,
     host: IpAddr,

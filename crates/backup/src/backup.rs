@@ -25,7 +25,7 @@ use klamm_metadata::recover::Recovery;
 /// Sends a request to a node, and waits for the response.
 pub(crate) type Ask<'a> = &'a (dyn Fn(NodeId, Request) -> Result<Bytes> + Sync);
 
-/// What a backup may lack.
+/// The completeness required of a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Terms {
     Complete,

@@ -1,4 +1,4 @@
-//! What a restore brings back of each partition.
+//! The per-partition report of a restore.
 
 use std::io::{self, Write};
 use std::ops::Range;

@@ -9,7 +9,7 @@ const CONTEXT: &str = "confluent.schema.validation.context.name";
 const STRATEGY_PACKAGE: &str = "io.confluent.kafka.serializers.subject.";
 pub(crate) const STRATEGIES: &str = "TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy";
 
-/// What the broker checks in the keys and values that are produced to a topic.
+/// The broker's checks on the keys and values that are produced to a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchemaValidation {
     /// Context of the topic's subjects: `.` for the default one, else `.name`.
@@ -18,7 +18,7 @@ pub struct SchemaValidation {
     pub value: Option<PartValidation>,
 }
 
-/// What the broker checks in a key or in a value.
+/// The broker's checks on a key or a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartValidation {
     /// Class name of the subject name strategy, without Confluent's package.

@@ -1,4 +1,4 @@
-//! What the console needs from the node that serves it.
+//! The console's interface to the node that serves it.
 
 use std::sync::Arc;
 

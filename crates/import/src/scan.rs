@@ -13,7 +13,7 @@ use klamm_protocol::batch::BatchView;
 pub(crate) const RESTORE: &str =
     "restore the file from a backup or another replica; kafka-dump-log.sh shows what is left of it";
 
-/// What is known of a log without reading it.
+/// The properties of a log that are known without reading it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Expected {
     /// First offset of interest.

@@ -276,7 +276,7 @@ impl Partition {
         }
     }
 
-    /// What the caller has to check in the records of clients before it appends them.
+    /// The checks that the caller must apply to the records of clients before it appends them.
     pub fn schema_validation(&self) -> Option<Arc<SchemaValidation>> {
         self.config.load().1.schema_validation.clone()
     }

@@ -3,7 +3,7 @@
 use klamm_registry::{Access, Code, Response};
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 
-/// What the caller of a request may do.
+/// The permissions of a request's caller.
 pub trait Permissions: Send + Sync {
     /// The caller, for messages.
     fn principal(&self) -> &str;

@@ -16,7 +16,7 @@ pub const TAG: u16 = u16::from_be_bytes(*b"ks");
 /// Time after which the turn of a slow or dead writer passes to the next.
 pub(crate) const TURN: Duration = Duration::from_secs(2);
 
-/// What a writer asks for.
+/// A writer's request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     /// The response's base offset is the end of the log.

@@ -125,7 +125,7 @@ impl State {
     }
 }
 
-/// What the loader has published.
+/// The status that the loader has published.
 #[derive(Default)]
 pub struct Status {
     /// `None` during a load, and after a failure that is not temporary.

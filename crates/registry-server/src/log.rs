@@ -1,4 +1,4 @@
-//! What the registry needs from the topic `_schemas`.
+//! The registry's interface to the topic `_schemas`.
 
 use std::time::Duration;
 

@@ -32,7 +32,7 @@ const REACH: Duration = Duration::from_millis(500);
 /// Pause between checks for repairs.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What the registry gets from its node.
+/// The services that a node provides to its registry.
 #[derive(Clone)]
 pub struct Host {
     pub cluster_id: String,

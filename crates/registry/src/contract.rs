@@ -25,7 +25,7 @@ pub struct Metadata {
     sensitive: BTreeSet<Text>,
 }
 
-/// What a configuration gives defaults and overrides for.
+/// A value for which a configuration has defaults and overrides.
 pub trait Merge: Clone {
     /// Adds the entries of `over`, in place of those with the same names.
     fn merge(&mut self, over: &Self);

@@ -1,4 +1,4 @@
-//! What an id stands for: a schema's text, references, metadata and rules.
+//! The definition behind an id: a schema's text, references, metadata and rules.
 
 use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};

@@ -19,7 +19,7 @@ use crate::limits::{CACHED_BYTES, CACHED_PATTERN_BYTES, REFERENCE_DEPTH};
 use crate::state::{Registry, Version};
 use crate::subject;
 
-/// What the cache charges for a schema beyond its text.
+/// The cache's overhead for a schema beyond its text.
 const ENTRY_BYTES: usize = 512;
 
 /// A parsed schema of any format.

@@ -38,7 +38,7 @@ pub fn check_key(key: Option<&[u8]>) -> Result<(), Unreadable> {
     Key::decode(key.unwrap_or_default()).map(drop)
 }
 
-/// What a key means. Many byte strings can mean the same. Subjects and scopes are normalized.
+/// A parsed key. Many byte strings parse to the same key. Subjects and scopes are normalized.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Key {
     Schema(String, i32),

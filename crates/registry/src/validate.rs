@@ -65,7 +65,7 @@ impl FromStr for Strategy {
     }
 }
 
-/// What to check in the records of a topic.
+/// The checks on the records of a topic.
 #[derive(Clone, Copy, Debug)]
 pub struct Validation<'a> {
     pub topic: &'a str,

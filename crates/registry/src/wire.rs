@@ -12,7 +12,7 @@ use crate::validate::Part;
 const ID: u8 = 0;
 const GUID: u8 = 1;
 
-/// What a record names its schema by.
+/// The identifier of a record's schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SchemaId {
     Id(i32),

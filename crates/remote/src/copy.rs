@@ -24,7 +24,7 @@ const READ_BYTES: usize = 1 << 20;
 /// Memory that a small upload counts with, which limits their number.
 const UPLOAD_BYTES_MIN: usize = 2 << 20;
 
-/// What a leader remembers of its last attempt.
+/// The state of a leader's last attempt.
 #[derive(Debug, Default)]
 pub(crate) struct Attempt {
     /// Announced segment with its [`TierState::generation`]. A retry reuses it, so that an outage of the bucket does not fill

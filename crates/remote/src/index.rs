@@ -144,7 +144,7 @@ impl IndexBuilder {
     }
 }
 
-/// What reads need from the index files.
+/// The parts of the index files that reads need.
 #[derive(Debug, Default)]
 pub(crate) struct Lookup {
     /// Last offsets of batches, with their positions.

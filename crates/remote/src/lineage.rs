@@ -13,7 +13,7 @@ pub fn newest(segments: &[Segment]) -> Option<&Segment> {
     segments.iter().max_by_key(|segment| (segment.last_epoch(), segment.end))
 }
 
-/// What the snapshot knows of a partition. The bucket may also have segments of logs that a restore or an unclean election
+/// The snapshot's view of a partition. The bucket may also have segments of logs that a restore or an unclean election
 /// replaced, with any epochs.
 #[derive(Clone, Copy, Debug)]
 pub struct History<'a> {

@@ -51,7 +51,7 @@ impl Tracked {
     }
 }
 
-/// What this process knows about the orphans of the partitions that it has led.
+/// This process's record of the orphans of the partitions that it has led.
 pub(crate) struct Orphans {
     partitions: Mutex<HashMap<TopicIdPartition, Tracked>>,
     turns: Semaphore,

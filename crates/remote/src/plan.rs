@@ -66,7 +66,7 @@ impl From<&TopicConfig> for Policy {
     }
 }
 
-/// What a replica knows.
+/// A replica's view of its partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Situation<'a> {
     pub log: &'a TierState,

@@ -49,7 +49,7 @@ pub struct Segment {
     pub began_ms: TimestampMs,
     /// False if it is known to have no marker that aborts a transaction.
     pub may_have_aborts: bool,
-    /// What a plugin of Kafka has attached. Every change repeats it.
+    /// Custom metadata from a Kafka plugin. Every change repeats it.
     pub custom: Option<Bytes>,
     pub state: State,
 }

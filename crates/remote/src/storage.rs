@@ -30,7 +30,7 @@ const STALLED_MS: i64 = 30_000;
 /// Searches by timestamp that download at the same time.
 const SEARCHES: usize = 8;
 
-/// What tiered storage uses of its broker.
+/// The broker services that tiered storage uses.
 pub struct Host {
     pub metadata: Arc<Metadata>,
     pub logs: Arc<LogManager>,

@@ -1,4 +1,4 @@
-//! What copies, deletions and reads of all partitions share.
+//! State shared by the copies, deletions and reads of all partitions.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

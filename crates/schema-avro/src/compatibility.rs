@@ -12,7 +12,7 @@ use crate::model::{Body, Field, Id, Kind, Named, Primitive, Record, Types};
 
 /// Findings in one answer.
 const REPORTED: usize = 100;
-/// What a pair or a field costs in steps, as it takes memory. Ruling out a branch of a union costs one.
+/// The cost in steps of a pair or a field, as it takes memory. Ruling out a branch of a union costs one.
 const STEPS_PER_ENTRY: usize = 8;
 const NAME_BYTES_PER_STEP: usize = 64;
 
@@ -61,7 +61,7 @@ enum Failure<'a> {
 /// A pair whose parts are being compared.
 struct Frame<'a> {
     pair: Pair,
-    /// What remains to compare, last first, each with the failure that it would cause.
+    /// The pairs left to compare, last first, each with the failure that it would cause.
     parts: Vec<(Pair, Failure<'a>)>,
     /// Whether one compatible part is enough.
     any: bool,

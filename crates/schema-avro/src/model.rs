@@ -204,7 +204,7 @@ impl Types {
         if let Kind::Primitive(primitive) = self.kind(id) { Some(*primitive) } else { None }
     }
 
-    /// What identifies a branch of a union.
+    /// The label that identifies a branch of a union.
     pub fn label(&self, id: Id) -> &str {
         match self.kind(id) {
             Kind::Primitive(primitive) => primitive.name(),

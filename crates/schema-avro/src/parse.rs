@@ -23,7 +23,7 @@ pub struct Parser {
     strict: bool,
     /// Bytes of all full names so far. A long namespace would otherwise multiply the size of the input.
     name_bytes: usize,
-    /// What is left for checking defaults.
+    /// The remaining step budget for checking defaults.
     steps: usize,
 }
 

@@ -14,7 +14,7 @@ pub enum Form {
     Canonical,
     /// Otherwise canonical.
     SortedAliases,
-    /// What Confluent's normalization passes to the parser: full names, and sorted aliases and properties.
+    /// The form that Confluent's normalization passes to the parser: full names, and sorted aliases and properties.
     Normal,
 }
 

@@ -79,7 +79,7 @@ impl Compiler {
     }
 }
 
-/// What an escape sequence stands for.
+/// The meaning of an escape sequence.
 enum Escape {
     Character(u32),
     /// Already translated.

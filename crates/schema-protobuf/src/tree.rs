@@ -46,7 +46,7 @@ impl Syntax {
     }
 }
 
-/// What both a file and a message can declare.
+/// The declarations allowed in both files and messages.
 #[derive(Debug, Default)]
 pub struct Members {
     pub messages: Vec<Message>,

@@ -1,4 +1,4 @@
-//! What the schema formats have in common: their interface, limits and an order-preserving JSON tree.
+//! Code shared by the schema formats: their interface, limits and an order-preserving JSON tree.
 
 pub mod json;
 pub mod limits;

@@ -37,7 +37,7 @@ use read::Range;
 use table::Collector;
 pub use table::{Cell, Cut, Input, Table};
 
-/// What a query reads and returns at most.
+/// Limits on a query's input and output.
 #[derive(Clone, Debug)]
 pub struct Bounds {
     /// Only records with this timestamp or a later one are read.

@@ -34,7 +34,7 @@ pub(crate) struct Source {
     pub has_latest: bool,
 }
 
-/// What the authorizer has seen.
+/// An access reported to the authorizer.
 enum Access {
     Column { table: String, column: String },
     Denied(String),

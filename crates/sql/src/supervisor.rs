@@ -34,7 +34,7 @@ impl Limits {
     }
 }
 
-/// What the thread of a query gets.
+/// The context of a query's thread.
 pub(crate) struct Context {
     pub limits: Limits,
     activity: watch::Sender<String>,

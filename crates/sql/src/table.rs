@@ -34,7 +34,7 @@ pub enum Cell {
     Blob(Vec<u8>),
 }
 
-/// What a query has read of a topic.
+/// The part of a topic that a query has read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Input {
     pub topic: String,

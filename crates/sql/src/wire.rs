@@ -1,4 +1,4 @@
-//! What a query and its [worker](crate::worker) send each other.
+//! The protocol between a query and its [worker](crate::worker).
 //!
 //! A frame is its length as a `u32` and its body. The query sends a [`Request`], and then for each source a frame for
 //! each record and an empty one. The worker sends [`GREETING`], and then frames with a row or a [`Reply`].

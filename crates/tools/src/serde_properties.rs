@@ -1,4 +1,4 @@
-//! What the console producer and consumer have in common when they use schemas: the names of Confluent's tools and
+//! Schema support shared by the console producer and consumer: the names of Confluent's tools and
 //! classes, and the properties of its serializers.
 
 use std::io::{self, Write as _};

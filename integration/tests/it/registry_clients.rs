@@ -29,7 +29,7 @@ struct Format {
     tools: &'static str,
     /// Name under which an order refers to the customer's schema.
     reference: &'static str,
-    /// What a reader with version 2 sees as the note of a record of version 1.
+    /// The note that a reader with version 2 sees in a record of version 1.
     default_note: Option<&'static str>,
 }
 

@@ -19,7 +19,7 @@ use klamm_activity::{CONSOLE_CLIENT_ID, Client, Throttle, text};
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 use klamm_security::authorizer::Requester;
 
-/// What the console shows of a connection.
+/// The details of a connection that the console shows.
 #[derive(Debug, Default)]
 pub(in crate::api) struct Observed {
     /// Truncated client id of the first request, and the time of that request on the monotonic clock.

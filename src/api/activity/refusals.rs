@@ -21,7 +21,7 @@ use klamm_security::denials::Action;
 /// Number of errors, and of denials, that are noted of one request.
 const NOTED_MAX: u8 = 16;
 
-/// What a request is about, where its response does not say so.
+/// The subject of a request whose response does not name it.
 #[derive(Debug, Default)]
 pub(in crate::api) struct Subject {
     pub(in crate::api) group: Option<String>,

@@ -109,7 +109,7 @@ pub struct Plan {
     pub skipped: BTreeMap<Skip, Vec<TopicPartition>>,
 }
 
-/// What a broker holds.
+/// The load on a broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Load {
     pub replicas: usize,

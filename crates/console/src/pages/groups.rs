@@ -47,7 +47,7 @@ impl Row {
     }
 }
 
-/// What the coordinator, and the nodes that were it earlier, have recorded of a group.
+/// A group's history, merged from its current and former coordinators.
 pub(super) fn history(reports: &[Report], id: &str) -> GroupHistory {
     let mut merged = GroupHistory::default();
     for history in reports.iter().flat_map(|report| &report.groups).filter(|history| history.group == id) {

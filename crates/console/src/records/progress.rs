@@ -31,7 +31,7 @@ struct Lane {
     reached: TimestampMs,
 }
 
-/// What one window held.
+/// The result of scanning one window.
 #[derive(Debug, Default)]
 pub(crate) struct Scanned {
     /// Matching records by offset. If there are more than the limit, at least one more than the limit from the end at

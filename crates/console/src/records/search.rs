@@ -26,7 +26,7 @@ const ROW_BYTES: usize = 100;
 /// Parameters of a search besides those of its [`Filter`].
 const PARAMETERS: [&str; 4] = ["partition", "offset", "order", "ranges"];
 
-/// What a request asks for.
+/// The parameters of a search request.
 #[derive(Clone, Debug)]
 pub(crate) struct Wanted {
     pub(crate) filter: Filter,
@@ -34,7 +34,7 @@ pub(crate) struct Wanted {
     partition: Option<i32>,
     /// First offset in the order of the search.
     offset: Option<Offset>,
-    /// What an earlier search has left.
+    /// The ranges that an earlier search left unread.
     ranges: Option<Ranges>,
 }
 
@@ -127,9 +127,9 @@ pub(crate) struct Scanner {
     reader: Reader,
     codec: Codec,
     filter: Filter,
-    /// What the last step has left of its fetch.
+    /// The unread remainder of the last step's fetch.
     rest: Option<Rest>,
-    /// What [`Self::advance`] has read of a window that it did not finish.
+    /// The partial result of a window that [`Self::advance`] did not finish.
     pub(crate) window: Option<Window>,
     /// Time to wait for a quota before the next step. The caller waits, as it must not hold a thread meanwhile.
     pub(crate) throttle: Duration,

@@ -1,4 +1,4 @@
-//! What edited copies of cp-kafka's `configure` need from `ub` and `dub`.
+//! The subset of `ub` and `dub` that edited copies of cp-kafka's `configure` need.
 
 use super::files::{CONFLUENT_FILE, report_unread};
 use super::setup::{Setup, items};

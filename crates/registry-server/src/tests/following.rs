@@ -1,4 +1,4 @@
-//! What reads see while the log lags, fails or changes under a node.
+//! Reads while the log lags, fails or changes under a node.
 
 use std::pin::pin;
 

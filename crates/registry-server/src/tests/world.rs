@@ -19,7 +19,7 @@ use klamm_base::types::{LeaderEpoch, Offset};
 use klamm_protocol::batch::{BatchBuilder, BatchView};
 use klamm_registry::{Level, Record, Registry, Request, Settings};
 
-/// What happens to one request.
+/// The fault injected into one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// It fails without an effect.

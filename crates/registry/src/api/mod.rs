@@ -33,7 +33,7 @@ pub struct Operation {
     media_type: &'static str,
 }
 
-/// What an operation reads or changes. A scope is a subject, a context as `:.name:`, or `""` for the default context.
+/// The resource that an operation reads or changes. A scope is a subject, a context as `:.name:`, or `""` for the default context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access<'a> {
     /// Facts about the server.
@@ -228,7 +228,7 @@ impl Page {
 }
 
 impl Operation {
-    /// What the caller must be allowed before the operation is decided.
+    /// The permission that the caller needs before the operation is decided.
     pub fn access(&self) -> Access<'_> {
         match &self.action {
             Action::Server(_) => Access::Public,

@@ -9,7 +9,7 @@ use super::{Ids, Registry, Version, Versions};
 use crate::record::{self, DeleteSubjectValue, IdValue, Key, ModeValue, SchemaValue, Unreadable};
 use crate::subject::{self, DEFAULT_CONTEXT};
 
-/// What a record was.
+/// The outcome of applying a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Applied {
     Change,

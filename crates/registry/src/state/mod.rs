@@ -19,7 +19,7 @@ use crate::parsed::Cache;
 use crate::record::Key;
 use crate::subject::{self, ALL_SUBJECTS, ANY_CONTEXT, DEFAULT_CONTEXT, GLOBAL_CONTEXT, GLOBAL_SCOPE};
 
-/// What a registry needs to know beyond its log.
+/// The registry settings that are not stored in its log.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// For `/v1/metadata/id`.

@@ -1,4 +1,4 @@
-//! What the recorded calls do not show: limits, permissions, and where klamm differs from Confluent's registry.
+//! Behaviour that the recorded calls do not cover: limits, permissions, and where klamm differs from Confluent's registry.
 
 use klamm_schema::limits::DEPENDENCIES;
 use serde_json::{Value, json};

@@ -38,7 +38,7 @@ pub type ByPartition<T> = BTreeMap<String, BTreeMap<i32, T>>;
 /// Committed offset with its metadata.
 pub type Commit = (Offset, String);
 
-/// What the brokers have outside the metadata log.
+/// Broker state outside the metadata log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct State {
     pub taken_ms: TimestampMs,

@@ -16,7 +16,7 @@ use crate::model::{Body, Id, Kind, Primitive, Record, Types};
 
 /// Doubles hold all integers below this magnitude.
 const EXACT_INTEGERS: f64 = (1_u64 << 53) as f64;
-/// What it costs in steps to try a branch of a top-level union.
+/// The cost in steps of trying a branch of a top-level union.
 const STEPS_PER_ATTEMPT: usize = 16;
 
 type Scalar = LazyLock<GenericDatumWriter<'static>>;
@@ -47,7 +47,7 @@ pub fn write(types: &Types, root: Id, value: &Json, text_bytes: usize) -> Result
 struct Writer<'a> {
     types: &'a Types,
     out: Vec<u8>,
-    /// What is left for values, and for searches among branches and aliases.
+    /// The remaining step budget for values, and for searches among branches and aliases.
     steps: usize,
 }
 

@@ -9,7 +9,7 @@ use super::{Findings, Pair};
 use crate::excerpt;
 use crate::model::{Draft, Form, Id, Model, Node, Shape};
 
-/// What may be beside the listed members.
+/// The constraint on unlisted members.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rest {
     Open,
@@ -148,7 +148,7 @@ impl<'a> Solver<'a> {
         self.compare_rests(pair, &PROPERTIES, (rest(writers, writer), rest(readers, reader)), out)
     }
 
-    /// What `node` says about the property `name`, which it does not list. Where a pattern cannot be evaluated, there is
+    /// The constraints of `node` on the property `name`, which it does not list. Where a pattern cannot be evaluated, there is
     /// more than one possibility, and all must be compatible.
     fn rests(&mut self, model: &Model, node: &'a Node, name: &str) -> Result<Vec<Rest>, SchemaError> {
         let patterns = node.named_schemas("patternProperties");

@@ -25,7 +25,7 @@ const PATH_BYTES: usize = 1_000;
 /// Levels of branches that are searched for the reason why a combination does not match.
 const CAUSE_DEPTH: usize = 16;
 
-/// What the policy `LENIENT` allows in addition, though not within the branch of a combination.
+/// The additional changes that the policy `LENIENT` allows, though not within the branch of a combination.
 const LENIENT: [&str; 5] = [
     "ADDITIONAL_PROPERTIES_NARROWED",
     "ADDITIONAL_PROPERTIES_REMOVED",

@@ -97,7 +97,7 @@ impl Type {
     }
 }
 
-/// What a keyword takes.
+/// The syntax of a keyword's value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Syntax {
     Flag,

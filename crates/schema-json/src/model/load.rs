@@ -190,7 +190,7 @@ impl<'a> Loader<'a> {
         Ok(node)
     }
 
-    /// What `keyword` adds to its node.
+    /// The contribution of `keyword` to its node.
     fn keyword(
         &mut self,
         place: Place<'a>,

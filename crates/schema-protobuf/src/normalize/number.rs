@@ -5,7 +5,7 @@
 const EXPONENT_MAX: i32 = 400;
 const PLACES: usize = 3;
 
-/// What is not a number, such as `-inf`, stays.
+/// Text that is not a number, such as `-inf`, is unchanged.
 pub fn normalized(text: &str) -> String {
     let (sign, magnitude) = text.strip_prefix('-').map_or(("", text), |magnitude| ("-", magnitude));
     if let Some(integer) = integer(magnitude) {

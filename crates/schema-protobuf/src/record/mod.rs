@@ -67,7 +67,7 @@ impl Fault {
     }
 }
 
-/// What a schema needs for records. A message is given by its full name, and its bytes are without indexes.
+/// A schema's record codec. A message is given by its full name, and its bytes are without indexes.
 #[derive(Debug)]
 pub struct Records {
     pool: DescriptorPool,

@@ -4,7 +4,7 @@ use super::reader::Reader;
 use crate::Result;
 use crate::tree::{Entries, Setting, Value};
 
-/// What follows the keyword `option`.
+/// The statement after the keyword `option`.
 pub fn statement(reader: &mut Reader<'_>) -> Result<Setting> {
     let option = assignment(reader, b'=')?;
     reader.require(b';')?;

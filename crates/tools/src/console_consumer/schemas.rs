@@ -39,7 +39,7 @@ pub(super) struct Schemas {
     /// `None` if keys have a `key.deserializer`.
     key: Option<Side>,
     value: Side,
-    /// What precedes a schema's id, if that is printed.
+    /// The separator before a schema's id, if that is printed.
     id_separator: Option<String>,
     /// False without a `headers.deserializer`, as in Confluent's formatters.
     pub(super) prints_header_values: bool,

@@ -41,7 +41,7 @@ pub(super) struct Schemas {
     values: Encoder,
 }
 
-/// What keys and values have in common.
+/// Settings shared by keys and values.
 struct Common<'a> {
     client: Arc<Client>,
     topic: &'a str,

@@ -19,7 +19,7 @@ pub enum Choice {
     Latest { is_strict: bool },
 }
 
-/// What an encoder writes.
+/// The target schema of an encoder.
 #[derive(Clone, Debug)]
 pub struct Target {
     pub topic: String,

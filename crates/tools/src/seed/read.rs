@@ -243,7 +243,7 @@ impl Scan {
         }
     }
 
-    /// What is left to read, if the start was deleted before any record was read.
+    /// The extent left to read, if the start was deleted before any record was read.
     async fn shortened(&mut self) -> Option<Extent> {
         let Reader { cluster, extent, position, .. } = &self.reader;
         if self.extensions > 0 || *position > extent.start {

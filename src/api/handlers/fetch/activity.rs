@@ -1,4 +1,4 @@
-//! What the console shows of a consumer's fetch: its bytes and its errors.
+//! The console's view of a consumer's fetch: its bytes and its errors.
 
 use super::Reads;
 use crate::api::activity::refusals::{Errors, Place, Subject};

@@ -1,4 +1,4 @@
-//! What each user sees, on a cluster with an authorizer.
+//! The activity visible to each user, on a cluster with an authorizer.
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;

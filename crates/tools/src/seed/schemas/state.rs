@@ -12,7 +12,7 @@ use klamm_registry::{Applied, Level, Record, Registry, Request, Settings};
 /// The schemas by context and id.
 pub(super) type Ids = BTreeMap<(String, i64), Identity>;
 
-/// What an id stands for.
+/// The definition behind an id.
 #[derive(Debug)]
 pub(super) struct Identity {
     /// The type and the GUID, which covers text, references, metadata and rules.
