@@ -73,7 +73,8 @@ impl Disk {
     /// # Panics
     /// If no file can be created.
     pub fn fill(&self) {
-        let mut file = fs::File::create(self.ballast()).expect("a file on the disk");
+        let file = fs::File::options().create(true).append(true).open(self.ballast());
+        let mut file = file.expect("a file on the disk");
         let (block, reserve) = (vec![1; 1 << 20], self.bytes / RESERVE_PART);
         while self.free_bytes() > reserve + (4 << 20) && file.write_all(&block).is_ok() {}
         while file.write_all(&block).is_ok() {}

@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(90);
 /// Lines of a program's output that are shown when a test fails.
 const LAST_LINES: usize = 60;
 
-/// Returns `short` in `make test` and `long` in `make frameworks`.
+/// Returns `short` in `make test-all` and `long` in `make frameworks`.
 #[must_use]
 pub fn setting<T>(short: T, long: T) -> T {
     if std::env::var("KLAMM_FRAMEWORKS").is_ok_and(|value| value == "long") { long } else { short }

@@ -32,7 +32,7 @@ fn packages() -> PathBuf {
 fn libraries() -> PathBuf {
     let library = packages().join("usr/lib");
     let folders = fs::read_dir(&library).unwrap_or_else(|error| {
-        panic!("{}: {error}: run scripts/setup-test.sh", library.display());
+        panic!("{}: {error}: run `make setup-test`", library.display());
     });
     let found = folders.flatten().map(|entry| entry.path()).find(|folder| folder.join("krb5").exists());
     found.expect("a folder with the libraries of this architecture")

@@ -16,6 +16,15 @@ static HELD: Mutex<(Vec<File>, u16)> = Mutex::new((Vec::new(), 0));
 /// If there is no free port.
 #[must_use]
 pub fn free_port() -> u16 {
+    free_ports(1)
+}
+
+/// Reserves `length` consecutive ports as [`free_port`] does, and returns the first.
+///
+/// # Panics
+/// If there are no such ports.
+#[must_use]
+pub fn free_ports(length: u16) -> u16 {
     let directory = std::env::temp_dir().join("klamm-test-ports");
     fs::create_dir_all(&directory).expect("cannot create the directory for port locks");
     let mut held = HELD.lock().unwrap_or_else(PoisonError::into_inner);
@@ -25,13 +34,17 @@ pub fn free_port() -> u16 {
         // Processes that start at the same time begin at different ports.
         *next = u16::try_from(std::process::id() * 40 % u32::from(count)).unwrap_or(0);
     }
+    let mut run = 0..0;
     for _ in 0..count {
         let port = PORTS.start + *next;
         *next = (*next + 1) % count;
         let lock = File::create(directory.join(port.to_string())).expect("cannot create a port lock");
         if lock.try_lock().is_ok() && TcpListener::bind(("127.0.0.1", port)).is_ok() {
             locks.push(lock);
-            return port;
+            run = if run.end == port { run.start } else { port }..port + 1;
+            if run.end - run.start == length {
+                return run.start;
+            }
         }
     }
     panic!("there is no free port in {PORTS:?}");

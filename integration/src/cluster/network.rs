@@ -17,7 +17,7 @@ const INSIDE: &str = "KLAMM_TEST_ISOLATED";
 /// body is to be executed. Interfaces and mounts vanish with the namespaces.
 ///
 /// # Panics
-/// If the second run fails, or finds no test of that name.
+/// If the second run fails, or if this is not the thread of a test.
 #[must_use]
 pub fn run_isolated() -> bool {
     if let Some(marker) = std::env::var_os(INSIDE) {

@@ -3,7 +3,9 @@
  * DISK_FAULTS is the path of a control file with one line: a number that changes with each fault, the calls, the error
  * (0 kills the process, -1 only lists the call), how many calls succeed first, how many fail (-1: all),
  * a pattern for paths, and the number again. Failed calls are listed in a file of the same name with the suffix
- * ".hits". */
+ * ".hits".
+ *
+ * STALLED_THREAD is the name of a thread that never runs. */
 #define _GNU_SOURCE
 #include <dirent.h>
 #include <dlfcn.h>
@@ -57,6 +59,15 @@ __attribute__((constructor)) static void begin(void) {
     snprintf(hits, sizeof hits, "%s.hits", path);
     control = mapped;
     trap_renames();
+}
+
+/* A Rust thread names itself before it runs its function, so it holds no lock here. */
+int pthread_setname_np(pthread_t thread, const char *name) {
+    const char *stalled = getenv("STALLED_THREAD");
+    int (*real)(pthread_t, const char *) = dlsym(RTLD_NEXT, "pthread_setname_np");
+    if (stalled && strcmp(stalled, name) == 0)
+        for (;;) pause();
+    return real(thread, name);
 }
 
 /* Reads the control file. It may be written at the same time, so the number must be the same at both ends. */

@@ -96,6 +96,14 @@ impl Faults {
         vec![("LD_PRELOAD".to_owned(), text("disk.so")), ("DISK_FAULTS".to_owned(), text("control"))]
     }
 
+    /// Environment variables with which klamm keeps its writes in the WAL, however old they are. It must be ended with
+    /// SIGKILL, as a shutdown waits for the stalled thread.
+    #[must_use]
+    pub fn without_timed_flushes(&self) -> Vec<(&'static str, String)> {
+        let library = self.path("disk.so").display().to_string();
+        vec![("LD_PRELOAD", library), ("STALLED_THREAD", "klamm-flusher".to_owned())]
+    }
+
     /// Injects this fault in place of the previous one.
     ///
     /// # Panics

@@ -2,15 +2,16 @@
 //!
 //! `KLAMM_TEST_BOOTSTRAP=HOST:PORT` runs the tests against a running broker, such as an Apache Kafka for comparison.
 //! `KLAMM_RESTART_CMD` is the command that restarts it. Without one, leave out those tests with `--skip broker_`.
-//!
-//! The scenario `cluster-reset` needs the lab: `lab_reset.rs` runs it.
+//! `cluster_reset` always uses klamm, as it needs the lab.
 
 use std::io::Write as _;
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
 
-use integration::{Client, Klamm, SCENARIOS};
+use integration::{Client, Klamm, SCENARIOS, binary, http};
+use serde_json::json;
+use tempfile::TempDir;
 
 /// Way in which the broker is stopped.
 #[derive(Clone, Copy)]
@@ -63,6 +64,26 @@ fn play(folder: &str, scenario: &str, stop: Stop) {
     outcome.unwrap_or_else(|problem| panic!("{problem}"));
 }
 
+/// The client stays connected while the lab resets its cluster to a snapshot.
+fn play_reset(name: &str) {
+    let client = Client::new(name);
+    client.set_up().unwrap_or_else(|problem| panic!("{problem}"));
+    let klamm = Klamm::spawn(&["--lab"]);
+    let scratch = TempDir::new().expect("a temporary directory");
+    let cluster = json!({"name": name, "keep": true});
+    let created = http::call("POST", &format!("{}/lab/clusters", klamm.admin_url()), Some(&cluster));
+    let cluster = created.expect("an answer of the lab").success().json();
+    let bootstrap = cluster["bootstrap_servers"].as_str().expect("an address");
+    // The directory exists from the second time on.
+    let command = format!(
+        "mkdir '{}' && event=snapshot || event=reset; exec '{}' lab $event {name} --at {}",
+        scratch.path().join(name).display(),
+        binary().display(),
+        klamm.admin_url().trim_start_matches("http://"),
+    );
+    client.run("cluster-reset", bootstrap, Some(&command)).unwrap_or_else(|problem| panic!("{problem}"));
+}
+
 /// Declares a test, which is ignored if the first argument is `false`.
 macro_rules! test_if {
     (true, $test:item) => {
@@ -83,7 +104,7 @@ macro_rules! clients {
     ($($module:ident: $folder:literal [$idempotent:tt, $consumer:tt, $share:tt, $transactions:tt, $admin:tt],)*) => {
         const CLIENTS: &[(&str, [bool; 5])] = &[$(($folder, [$idempotent, $consumer, $share, $transactions, $admin])),*];
         $(mod $module {
-            use super::{Stop, play};
+            use super::{Stop, play, play_reset};
 
             #[test]
             fn produce_consume() { play($folder, "produce-consume", Stop::Terminate); }
@@ -106,6 +127,8 @@ macro_rules! clients {
             fn broker_restart() { play($folder, "broker-restart", Stop::Terminate); }
             #[test]
             fn broker_kill() { play($folder, "broker-restart", Stop::Kill); }
+            #[test]
+            fn cluster_reset() { play_reset($folder); }
         })*
     };
 }

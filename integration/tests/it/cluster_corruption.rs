@@ -5,6 +5,7 @@ use std::process::Command;
 
 use integration::cluster::client::{Reader, commit, committed};
 use integration::cluster::{Cluster, Kind, Layout, Voters};
+use integration::faults::Faults;
 use integration::load::{Identity, Shape, produce};
 use integration::{binary, report};
 
@@ -13,7 +14,7 @@ const PARTITIONS: i32 = 3;
 const BATCHES: i32 = 10;
 const BATCH_RECORDS: i32 = 2;
 const GROUP: &str = "readers";
-/// Limit of rounds for one case. A round damages nothing if the store has just flushed its WAL.
+/// Limit of rounds for one case. A round damages nothing if the header of a WAL block splits its marker.
 const ATTEMPTS: usize = 5;
 
 const UNCLEAN: &str = "unclean shutdown, the latest writes may be missing";
@@ -42,13 +43,19 @@ enum Start {
 struct Test {
     cluster: Cluster,
     topics: Vec<String>,
+    /// Owns the library that the nodes preload.
+    _faults: Faults,
 }
 
 impl Test {
     fn start(layout: Layout) -> Self {
+        // On a slow machine, a timed flush would empty the WAL before every kill.
+        let faults = Faults::new();
+        let layout = Layout { environment: faults.without_timed_flushes(), ..layout };
         Self {
             cluster: Cluster::start(layout.quick().with("replica.fetch.backoff.ms", "100")),
             topics: Vec::new(),
+            _faults: faults,
         }
     }
 

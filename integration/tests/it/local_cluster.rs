@@ -1,15 +1,14 @@
 //! `klamm cluster` and `klamm --join`: clusters without configuration.
 
 use std::io::{BufRead as _, BufReader};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::Mutex;
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use integration::cluster::client::Routes;
+use integration::ports::free_ports;
 use integration::{Klamm, binary, until};
 use tempfile::TempDir;
 
@@ -104,21 +103,6 @@ impl Drop for LocalCluster {
 fn signal(name: &str, pid: u32) {
     // The shell's built-in `kill`, as small systems have no such program.
     let _ = Command::new("sh").arg("-c").arg(format!("kill -{name} {pid}")).status();
-}
-
-/// First of `count` consecutive free ports.
-fn free_ports(count: u16) -> u16 {
-    let free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let candidates =
-        (12_000..15_000).step_by(10).skip(usize::try_from(std::process::id() % 200).unwrap_or(0));
-    // Tests run in parallel, and their nodes bind the ports later.
-    static TAKEN: Mutex<Vec<u16>> = Mutex::new(Vec::new());
-    let mut taken = TAKEN.lock().expect("no test has panicked here");
-    let mut candidates =
-        candidates.filter(|first| !taken.contains(first) && (*first..first + count).all(free));
-    let first = candidates.next().expect("free ports");
-    taken.push(first);
-    first
 }
 
 #[test]

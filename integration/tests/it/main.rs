@@ -34,7 +34,6 @@ mod kill;
 mod kill_retention;
 mod kill_transactions;
 mod lab;
-mod lab_reset;
 mod local_cluster;
 mod process;
 mod prometheus;

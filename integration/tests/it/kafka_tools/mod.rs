@@ -1,7 +1,7 @@
 //! klamm's versions of Kafka's command-line tools: they print what those of Apache Kafka print.
 //!
 //! `data/kafka_tools.txt` has commands with the output of Apache Kafka 4.4.0. It is written anew from the commands in it by
-//! `KLAMM_TEST_BOOTSTRAP=HOST:PORT KLAMM_RECORD=1 cargo test --test kafka_tools`, with an empty Apache Kafka at that address.
+//! `KLAMM_TEST_BOOTSTRAP=HOST:PORT KLAMM_RECORD=1 make test-only TESTS="it::kafka_tools::tools_print*"`, with an empty Apache Kafka at that address.
 
 mod behaviour;
 mod decoders;

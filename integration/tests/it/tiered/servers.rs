@@ -96,7 +96,7 @@ fn await_metric(broker: &Klamm, name: &str, is_reached: impl Fn(i64) -> bool) {
     });
 }
 
-fn life_cycle(test: &str, server: Server, name: &str, url: &str) {
+fn life_cycle(server: Server, name: &str, url: &str) {
     let stores = Framework::new("object-stores");
     if !network::run_isolated() {
         return;
@@ -150,12 +150,12 @@ fn life_cycle(test: &str, server: Server, name: &str, url: &str) {
 
 #[test]
 fn seaweedfs_stores_a_topic_through_s3() {
-    life_cycle("servers::seaweedfs_stores_a_topic_through_s3", Server::S3, "s3", "s3://tier/prefix");
+    life_cycle(Server::S3, "s3", "s3://tier/prefix");
 }
 
 #[test]
 fn azurite_stores_a_topic() {
-    life_cycle("servers::azurite_stores_a_topic", Server::Azure, "azure", "az://tier/prefix");
+    life_cycle(Server::Azure, "azure", "az://tier/prefix");
 }
 
 #[test]
