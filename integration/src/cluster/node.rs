@@ -36,6 +36,8 @@ pub struct Node {
     pub(super) roles: &'static str,
     /// Release of Apache Kafka that the node runs; `None` for the one that tests compare with.
     pub release: Option<&'static str>,
+    /// klamm binary that the node runs; `None` for the one under test.
+    pub binary: Option<PathBuf>,
     host: String,
     port: u16,
     controller_port: u16,
@@ -68,6 +70,7 @@ impl Node {
             kind,
             roles,
             release: None,
+            binary: None,
             host: namespace.as_ref().map_or(layout.host, |inside| &inside.address).to_owned(),
             port: free_port(),
             controller_port: free_port(),
@@ -228,7 +231,8 @@ impl Node {
         self.reader = None;
         let mut command = match self.kind {
             Kind::Klamm => {
-                let mut command = command_in(self.namespace.as_ref(), &binary());
+                let program = self.binary.clone().unwrap_or_else(binary);
+                let mut command = command_in(self.namespace.as_ref(), &program);
                 command.arg("--config").arg(self.properties());
                 command.args(["--admin-listen", &format!("{}:{}", self.host, self.admin_port)]);
                 command.args(self.join.iter().flat_map(|address| ["--join", address]));

@@ -40,6 +40,7 @@ mod prometheus;
 mod published_port;
 mod quotas;
 mod registry_clients;
+mod release_upgrade;
 mod schema_registry;
 mod secured;
 mod sql;
