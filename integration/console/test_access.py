@@ -171,6 +171,7 @@ def test_other_origins_change_nothing(node):
         {"Origin": "http://other.test"},
         {"Origin": "http://127.0.0.1:1"},
         {"Origin": "null"},
+        {"Origin": "http://other.test", "Sec_Fetch_Site": "same-origin"},
         {"Sec_Fetch_Site": "cross-site", "Sec_Fetch_Dest": "document"},
     ):
         response = node.request("/topics", "name=forged", **FORM, **headers)

@@ -1,10 +1,11 @@
-//! Access to the HTTP server. Clients on the broker's machine need no login. Others authenticate as users of the broker,
+//! Access to the HTTP server. [Local](Trust::Local) clients need no login. Others authenticate as users of the broker,
 //! by password, bearer token or client certificate, and need the permission of the route.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -13,7 +14,7 @@ use base64::prelude::BASE64_STANDARD;
 use parking_lot::Mutex;
 
 use super::Admin;
-use super::origin::Sender;
+use super::origin::{Refused, Route, Trust};
 use crate::net::login::certificate_user;
 use crate::node::BrokerHandles;
 use crate::node::security::authenticator::{Attempt, Entrance, LoginFailure, Progress};
@@ -95,30 +96,19 @@ impl Session {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {
     None,
-    /// A page of another site may have sent it.
-    Reject,
     /// ACLs of `User:ANONYMOUS`, as on a broker where nobody logs in.
     Anonymous(Operation),
     Login(Operation),
 }
 
 impl HttpUsers {
-    fn check(&self, permission: Permission, is_local: bool, sender: Sender) -> Check {
-        let remote = match permission {
-            Permission::Open => return Check::None,
+    /// The check of a remote client.
+    fn check(&self, permission: Permission) -> Check {
+        match permission {
             Permission::Monitor if self.passwords.is_some() => Check::Login(Operation::Describe),
-            Permission::Monitor => Check::None,
+            Permission::Open | Permission::Monitor => Check::None,
             Permission::Cluster(operation) if self.is_secured => Check::Login(operation),
             Permission::Cluster(operation) => Check::Anonymous(operation),
-        };
-        match sender {
-            _ if !is_local => remote,
-            Sender::Direct => Check::None,
-            // Sidecars forward scrapes with the name of the service.
-            Sender::Named if permission == Permission::Monitor => Check::None,
-            Sender::Named => remote,
-            Sender::NamedBrowser if matches!(remote, Check::Login(_)) => remote,
-            Sender::NamedBrowser | Sender::CrossSite => Check::Reject,
         }
     }
 
@@ -148,10 +138,10 @@ impl HttpUsers {
         if address.ip().to_canonical().is_loopback() {
             return;
         }
-        let is_open = |permission| match self.check(permission, false, Sender::Direct) {
+        let is_open = |permission| match self.check(permission) {
             Check::None => true,
             Check::Anonymous(_) => !has_authorizer,
-            Check::Reject | Check::Login(_) => false,
+            Check::Login(_) => false,
         };
         let paths = |open: bool| {
             let paths = routes.iter().filter(|(_, permission)| is_open(*permission) == open);
@@ -289,24 +279,25 @@ pub(super) struct Guard {
 
 impl Guard {
     /// Returns the identity with which the route may send requests to the cluster.
-    pub(super) async fn admit(
-        &self,
-        client: Option<&Client>,
-        headers: &HeaderMap,
-    ) -> Result<Caller, (StatusCode, String)> {
-        let (broker, users) = (&self.admin.broker, &self.admin.users);
+    pub(super) async fn admit(&self, parts: &Parts) -> Result<Caller, Refused> {
+        let Admin { broker, users, hosts, .. } = &*self.admin;
+        let client = parts.extensions.get::<Client>();
         let client = client.ok_or_else(|| (StatusCode::FORBIDDEN, "unknown client".to_owned()))?;
-        let (sender, host) = (Sender::of(headers), client.address.ip());
-        let (principal, operation) = match users.check(self.permission, client.is_local, sender) {
-            Check::None if client.is_local && sender == Sender::Direct => return Ok(Caller::Node),
-            Check::None => return Ok(Caller::User { principal: Principal::anonymous(), host }),
-            Check::Reject => {
-                let message = "cross-origin requests are not allowed on this port: open it as localhost, or let the \
-                               reverse proxy send a Via header";
-                return Err((StatusCode::FORBIDDEN, message.to_owned()));
-            }
+        let (check, host) = (users.check(self.permission), client.address.ip());
+        let anonymous = || Ok(Caller::User { principal: Principal::anonymous(), host });
+        let route = match self.permission {
+            Permission::Open => return anonymous(),
+            Permission::Monitor => Route::Metrics,
+            Permission::Cluster(_) if self.path == super::LAB.0 => Route::Lab,
+            Permission::Cluster(_) => Route::Denied,
+        };
+        if hosts.admit(route, matches!(check, Check::Login(_)), client, parts)? == Trust::Local {
+            return if route == Route::Metrics { anonymous() } else { Ok(Caller::Node) };
+        }
+        let (principal, operation) = match check {
+            Check::None => return anonymous(),
             Check::Anonymous(operation) => (Principal::anonymous(), operation),
-            Check::Login(operation) => (users.authenticate(broker, client, headers).await?, operation),
+            Check::Login(operation) => (users.authenticate(broker, client, &parts.headers).await?, operation),
         };
         if !broker.can_authorize(&principal) {
             return Err((
@@ -335,7 +326,7 @@ impl Guard {
 /// Lets a request through if its client has the permission of the route, and attaches its [`Caller`].
 pub(super) async fn guard(State(guard): State<Guard>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
-    match guard.admit(parts.extensions.get::<Client>(), &parts.headers).await {
+    match guard.admit(&parts).await {
         Ok(caller) => {
             parts.extensions.insert(caller);
             next.run(Request::from_parts(parts, body)).await
@@ -367,30 +358,20 @@ mod tests {
     }
 
     #[test]
-    fn checks_depend_on_the_route_the_broker_and_the_client() {
+    fn checks_depend_on_the_route_and_the_broker() {
         let open = HttpUsers::default();
         let passwords = HttpUsers { passwords: listener(), is_secured: true, ..HttpUsers::default() };
         let kerberos = HttpUsers { is_secured: true, ..HttpUsers::default() };
-        let (none, reject) = (Check::None, Check::Reject);
+        let none = Check::None;
         let (describe, all) = (Check::Login(Operation::Describe), Check::Login(Operation::All));
         let anonymous = Check::Anonymous(Operation::All);
-        for (users, is_local, sender, expected) in [
-            (&open, false, Sender::NamedBrowser, [none, anonymous]),
-            (&open, true, Sender::Direct, [none, none]),
-            (&open, true, Sender::Named, [none, anonymous]),
-            (&open, true, Sender::NamedBrowser, [reject, reject]),
-            (&passwords, false, Sender::Direct, [describe, all]),
-            (&passwords, true, Sender::Direct, [none, none]),
-            (&passwords, true, Sender::Named, [none, all]),
-            (&passwords, true, Sender::NamedBrowser, [describe, all]),
-            (&passwords, true, Sender::CrossSite, [reject, reject]),
-            (&kerberos, false, Sender::Direct, [none, all]),
-            (&kerberos, true, Sender::NamedBrowser, [reject, all]),
-        ] {
-            let check = |permission| users.check(permission, is_local, sender);
+        for (users, expected) in
+            [(&open, [none, anonymous]), (&passwords, [describe, all]), (&kerberos, [none, all])]
+        {
+            let check = |permission| users.check(permission);
             assert_eq!(check(Permission::Open), none);
             let checks = [Permission::Monitor, Permission::Cluster(Operation::All)].map(check);
-            assert_eq!(checks, expected, "{users:?} {is_local} {sender:?}");
+            assert_eq!(checks, expected, "{users:?}");
         }
     }
 

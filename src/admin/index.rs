@@ -9,7 +9,8 @@ use axum::response::Response;
 
 use super::Admin;
 use super::access::{Guard, Permission};
-use super::console::{LOGIN, Refused};
+use super::console::LOGIN;
+use super::origin::Refused;
 
 pub(super) async fn index(State(admin): State<Arc<Admin>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
@@ -24,7 +25,7 @@ pub(super) async fn index(State(admin): State<Arc<Admin>>, request: Request) -> 
         }
     }
     let guard = Guard { admin, path: "/", permission: Permission::Monitor };
-    let list = guard.admit(parts.extensions.get(), &parts.headers).await.err();
+    let list = guard.admit(&parts).await.err();
     match hint(&parts, console.as_ref(), list.as_ref()) {
         Ok(hint) => klamm_console::landing(hint),
         Err((status, message)) => guard.refusal(*status, message),

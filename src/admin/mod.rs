@@ -5,7 +5,7 @@ pub(crate) mod console;
 mod denied;
 mod index;
 pub mod lease;
-pub(crate) mod origin;
+mod origin;
 pub(crate) mod registry;
 mod server;
 
@@ -32,6 +32,7 @@ use klamm_security::acl::Operation;
 use server::Limits;
 
 pub(crate) use access::HttpUsers;
+pub(crate) use origin::Hosts;
 
 /// Content type of Prometheus' text format.
 const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -41,6 +42,7 @@ pub(crate) struct Admin {
     pub(crate) broker: Arc<BrokerHandles>,
     /// Listeners whose users may connect from other machines.
     pub(crate) users: Arc<HttpUsers>,
+    pub(crate) hosts: Arc<Hosts>,
     /// Routes of the lab, with their own state.
     pub(crate) routes: Option<Router>,
     /// Certificates for HTTPS.

@@ -15,7 +15,7 @@ use futures_util::StreamExt as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::access::{Client, HttpUsers};
-use super::origin::Sender;
+use super::origin::{Hosts, Route};
 use super::server::{self, Limits};
 use crate::net::admission::ConnectionQuota;
 use crate::net::sockets::Sockets;
@@ -47,6 +47,7 @@ pub(crate) struct Port {
     pub(crate) broker: Arc<BrokerHandles>,
     pub(crate) server: Arc<Server>,
     pub(crate) users: Arc<HttpUsers>,
+    pub(crate) hosts: Arc<Hosts>,
     pub(crate) tls: Option<Arc<ListenerTls>>,
     pub(crate) quota: Arc<ConnectionQuota>,
 }
@@ -141,17 +142,6 @@ fn header_text(headers: &HeaderMap, name: HeaderName) -> Option<String> {
     (!values.is_empty()).then(|| values.join(","))
 }
 
-/// True if a web page may have made a browser send the request. The registry has no pages, so none may write, not even
-/// one on another port of the same host. Browsers send `Origin` with every method but `GET` and `HEAD`.
-fn is_of_page(method: &Method, headers: &HeaderMap, needs_login: bool) -> bool {
-    match Sender::of(headers) {
-        _ if headers.contains_key(header::ORIGIN) && ![Method::GET, Method::HEAD].contains(method) => true,
-        Sender::Direct | Sender::Named => false,
-        Sender::NamedBrowser => !needs_login,
-        Sender::CrossSite => true,
-    }
-}
-
 impl Service {
     async fn answer(&self, parts: &Parts, body: Body) -> Result<Answer, Answer> {
         let user = self.admit(parts).await?;
@@ -173,18 +163,16 @@ impl Service {
     }
 
     async fn admit(&self, parts: &Parts) -> Result<RegistryUser, Answer> {
-        let Port { broker, users, tls, .. } = &self.port;
-        let forbidden = |message| Err(Answer::error(Code::Forbidden, message));
+        let Port { broker, users, hosts, tls, .. } = &self.port;
+        let forbidden = |message: &str| Err(Answer::error(Code::Forbidden, message));
         let Some(client) = parts.extensions.get::<Client>() else {
             return forbidden("The client is unknown.");
         };
         // Liveness probes have no user.
         let is_probe = parts.uri.path() == "/" && [Method::GET, Method::HEAD].contains(&parts.method);
-        if !is_probe && is_of_page(&parts.method, &parts.headers, users.is_secured) {
-            return forbidden(
-                "Web pages may not call this port. In a browser open it as localhost. Let a reverse proxy remove the \
-                 Origin header and send a Via header.",
-            );
+        if !is_probe && let Err((_, message)) = hosts.admit(Route::Registry, users.is_secured, client, parts)
+        {
+            return forbidden(&message);
         }
         if !is_probe && tls.is_some() && !client.is_encrypted && !client.is_local {
             return forbidden("The broker has TLS, so other machines must use https:// on this port.");
@@ -240,33 +228,6 @@ impl Service {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn no_page_may_write_and_no_foreign_page_may_read() {
-        const BROWSER: (&str, &str) = ("user-agent", "Mozilla/5.0");
-        const LOCAL: (&str, &str) = ("host", "localhost:8081");
-        const NAME: (&str, &str) = ("host", "kafka:8081");
-        type Headers = &'static [(&'static str, &'static str)];
-        // Refused: GET, GET where a login is needed, POST.
-        let cases: &[(Headers, [bool; 3])] = &[
-            (&[LOCAL, BROWSER], [false, false, false]),
-            (&[NAME, ("user-agent", "Java/21")], [false, false, false]),
-            (&[NAME, BROWSER], [true, false, true]),
-            (&[NAME, BROWSER, ("via", "1.1 proxy")], [false, false, false]),
-            (&[LOCAL, ("origin", "http://localhost:3000")], [false, false, true]),
-            (&[LOCAL, ("origin", "null")], [true, true, true]),
-            (&[NAME, ("origin", "http://kafka:8081")], [true, false, true]),
-        ];
-        for (pairs, expected) in cases {
-            let mut headers = HeaderMap::new();
-            for (name, value) in *pairs {
-                headers.insert(*name, value.parse().expect("a header"));
-            }
-            let found = [(Method::GET, false), (Method::GET, true), (Method::POST, false)]
-                .map(|(method, needs_login)| is_of_page(&method, &headers, needs_login));
-            assert_eq!(found, *expected, "{pairs:?}");
-        }
-    }
 
     #[test]
     fn large_bodies_share_a_budget_until_they_are_dropped() {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::Node;
+use crate::admin::Hosts;
 use crate::admin::console::{Policy, Served};
 use crate::node::StartError;
 use klamm_client::cluster::Cluster;
@@ -13,6 +14,14 @@ use klamm_tools::registry_client::Client;
 
 /// The console's settings, with a client of the external registry.
 pub(super) struct Prepared(Settings, Option<Arc<Client>>);
+
+/// Names under which browsers may open the node's HTTP ports.
+pub(super) fn hosts(console: Option<&Prepared>, info: &NodeInfo) -> Arc<Hosts> {
+    let mut hosts = console.map(|console| console.0.hosts.clone()).unwrap_or_default();
+    hosts.extend(info.listeners.iter().filter_map(|Listener { host, .. }| host.clone()));
+    hosts.extend(klamm_base::platform::host_name());
+    Arc::new(Hosts(hosts))
+}
 
 impl Prepared {
     pub(super) async fn new(mut settings: Settings) -> Result<Self, StartError> {
@@ -25,8 +34,8 @@ impl Prepared {
 
     /// False for a dedicated controller, which has no listener that the console could be a client of.
     pub(super) fn is_served(&self, info: &NodeInfo) -> bool {
-        let Self(Settings { mode, hosts, .. }, registry) = self;
-        let is_configured = mode.is_some() || !hosts.is_empty() || registry.is_some();
+        let Self(Settings { mode, .. }, registry) = self;
+        let is_configured = mode.is_some() || registry.is_some();
         if info.listeners.is_empty() && is_configured {
             klamm_base::warn!(
                 "a dedicated controller has no console, so the --console options have no effect: open it on a broker"
@@ -37,9 +46,7 @@ impl Prepared {
 
     /// The console of a broker whose HTTP port has this address.
     pub(super) fn serve(self, node: &Node, info: NodeInfo, address: SocketAddr) -> Served {
-        let Self(Settings { mode, mut hosts, .. }, registry) = self;
-        hosts.extend(info.listeners.iter().filter_map(|Listener { host, .. }| host.clone()));
-        hosts.extend(klamm_base::platform::host_name());
+        let Self(Settings { mode, .. }, registry) = self;
         // The console shows what applications see, so it has their listener's logins, as the registry does.
         let (applications, entry) = (&node.registry, node.clone());
         Served {
@@ -49,7 +56,6 @@ impl Prepared {
                 needs_encryption: node.admin.tls.is_some(),
                 is_explicit: mode.is_some(),
                 is_on_loopback: address.ip().to_canonical().is_loopback(),
-                hosts,
             },
             users: Arc::clone(&applications.users),
             trusts_certificates: node

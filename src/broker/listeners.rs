@@ -11,7 +11,7 @@ use tokio_util::task::TaskTracker;
 use super::node::{HttpSecurity, Node};
 use super::registry;
 use super::settings::AdminListen;
-use crate::admin::HttpUsers;
+use crate::admin::{Hosts, HttpUsers};
 use crate::api::{ContainerNetwork, Listener};
 use crate::net::admission::{ConnectionQuota, RequestMemory};
 use crate::net::listener::{self, NetOptions};
@@ -279,6 +279,7 @@ fn registry_security(bound: &[Bound], inter_broker: &str) -> HttpSecurity {
 fn node(
     all: &[Bound],
     address: Address,
+    hosts: Arc<Hosts>,
     handles: &Arc<BrokerHandles>,
     config: &BrokerConfig,
     options: NetOptions,
@@ -299,7 +300,14 @@ fn node(
         options,
     };
     let (admin, registry) = (admin_security(all), registry_security(all, &bound.config.name));
-    Node { local: Arc::new(local), address, security: Arc::clone(&handles.broker_security), admin, registry }
+    Node {
+        local: Arc::new(local),
+        address,
+        security: Arc::clone(&handles.broker_security),
+        admin,
+        registry,
+        hosts,
+    }
 }
 
 /// Starts accepting connections. Returns the local addresses, the first one that of a broker listener, and the entry
@@ -307,6 +315,7 @@ fn node(
 pub(super) fn serve(
     bound: Vec<Bound>,
     address: Address,
+    hosts: Arc<Hosts>,
     handles: &Arc<BrokerHandles>,
     config: &BrokerConfig,
     tasks: &TaskTracker,
@@ -335,7 +344,7 @@ pub(super) fn serve(
     };
     let quota = connection_quota(handles, config, None, controller_connections);
     let controller = NetOptions { quota, ..options.clone() };
-    let node = node(&bound, address, handles, config, options.clone());
+    let node = node(&bound, address, hosts, handles, config, options.clone());
     registry::prepare(handles, &node, tasks);
     let mut addresses = Vec::with_capacity(bound.len());
     let mut found_broker = false;

@@ -258,7 +258,9 @@ impl Broker {
         tasks::run_isr_changes(&handles, &own_controller, &tasks);
         reload::run(&handles, &tasks).await;
         let info = NodeInfo { id: config.node_id, listeners: listeners::for_clients(&listeners) };
-        let (kafka, node) = listeners::serve(listeners, address, &handles, &config, &tasks);
+        let hosts = console::hosts(console.as_ref(), &info);
+        let (kafka, node) =
+            listeners::serve(listeners, address, Arc::clone(&hosts), &handles, &config, &tasks);
         let progress = Arc::new(Progress::default());
         handles.activity.watch(&progress);
         let admin = admin.map(|sockets| {
@@ -272,7 +274,7 @@ impl Broker {
             });
             tasks.spawn(admin::run(
                 sockets,
-                Admin { broker, users, routes, tls, progress, exporter, console },
+                Admin { broker, users, hosts, routes, tls, progress, exporter, console },
             ));
             local
         });

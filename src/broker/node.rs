@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use crate::admin::HttpUsers;
+use crate::admin::{Hosts, HttpUsers};
 use crate::net::local::LocalListener;
 use crate::net::tls::ListenerTls;
 use klamm_client::client_config::ClientConfig;
@@ -33,6 +33,7 @@ pub(crate) struct Node {
     pub(super) security: Arc<PeerSecurity>,
     pub(super) admin: HttpSecurity,
     pub(super) registry: HttpSecurity,
+    pub(super) hosts: Arc<Hosts>,
 }
 
 /// Logins and certificates of an HTTP port.

@@ -141,6 +141,7 @@ impl Node {
         let url = broker.schemas.url.get_or_init(|| {
             let (RegistryListener(mut sockets), options) = (listener, &self.local.options);
             let HttpSecurity { users, tls } = self.registry.clone();
+            let hosts = Arc::clone(&self.hosts);
             let url = format!("{}://{}", if tls.is_some() { "https" } else { "http" }, sockets.local());
             let (broker, quota) = (Arc::clone(broker), Arc::clone(&options.quota));
             options.tasks.spawn(async move {
@@ -154,7 +155,7 @@ impl Node {
                     started(Arc::clone(&server));
                 }
                 server.keep_repaired();
-                Box::pin(registry::run(sockets, Port { broker, server, users, tls, quota })).await;
+                Box::pin(registry::run(sockets, Port { broker, server, users, hosts, tls, quota })).await;
             });
             url
         });

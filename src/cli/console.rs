@@ -21,7 +21,7 @@ pub(super) fn arguments() -> [Arg; 3] {
             "Web console on the HTTP port (variable: KLAMM_CONSOLE) [default: on if the broker has users or the port is on loopback]",
         ),
         option(HOSTS, "console-host").value_name("NAMES").help(
-            "Further host names under which a console without logins is opened, separated by commas (variable: KLAMM_CONSOLE_HOST)",
+            "Further host names under which browsers open the HTTP ports without a login, separated by commas (variable: KLAMM_CONSOLE_HOST)",
         ),
         option(REGISTRY, "console-schema-registry").value_name("URL").help(
             "External schema registry with which the console decodes records (variable: KLAMM_CONSOLE_SCHEMA_REGISTRY) \

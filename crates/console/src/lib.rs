@@ -25,7 +25,7 @@ use klamm_tools::registry_client::{self, Client};
 use records::saved::SavedRanges;
 use unsent::Unsent;
 
-pub use browser::protect;
+pub use browser::{has_json_body, protect};
 pub use routes::{asset, has_path, landing, refusal, wants_json};
 pub use session::{LabApi, Listener, NodeInfo, Session};
 

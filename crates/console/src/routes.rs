@@ -96,7 +96,7 @@ pub fn landing(hint: Option<std::result::Result<&str, &str>>) -> Response {
 }
 
 impl Console {
-    /// Serves a request for one of [its paths](has_path).
+    /// Serves a request for one of [its paths](has_path). The node has admitted it, and checked its origin.
     pub async fn respond(self: &Arc<Self>, parts: &Parts, body: Body, session: Arc<dyn Session>) -> Response {
         let served = self.serve(parts, body, Arc::clone(&session)).await;
         browser::protect(served.unwrap_or_else(|error| {
@@ -132,7 +132,6 @@ impl Console {
         body: Body,
         session: Arc<dyn Session>,
     ) -> Result<Response> {
-        browser::check_origin(&parts.method, &parts.headers)?;
         let is_action = parts.method == Method::POST;
         if !is_action && ![Method::GET, Method::HEAD].contains(&parts.method) {
             return Err(Error::new(

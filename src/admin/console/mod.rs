@@ -16,6 +16,7 @@ use futures_util::future::BoxFuture;
 use super::Admin;
 use super::access::{Client, HttpUsers};
 use super::lease::Lease;
+use super::origin::{Refused, Route};
 use crate::node::schemas::RegistryUser;
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
@@ -48,14 +49,13 @@ pub(crate) struct Served {
     pub(crate) connect: Connect,
 }
 
-pub(super) type Refused = (StatusCode, String);
-
 impl Served {
     pub(super) async fn admit(self: &Arc<Self>, admin: &Arc<Admin>, parts: &Parts) -> Result<User, Refused> {
         let broker = &admin.broker;
         let client = parts.extensions.get::<Client>();
         let client = client.ok_or_else(|| (StatusCode::FORBIDDEN, "The client is unknown.".to_owned()))?;
-        self.policy.check(client, parts)?;
+        let trust = admin.hosts.admit(Route::Console, self.policy.needs_login, client, parts)?;
+        self.policy.check(client, trust)?;
         if !broker.caught_up.initialized() {
             let reason = admin.progress.why_not_ready(broker).unwrap_or_default();
             return Err((StatusCode::SERVICE_UNAVAILABLE, format!("The node is not ready: {reason}")));

@@ -1,6 +1,6 @@
 //! The lab's HTTP API: JSON under `/lab`, described by `/lab/openapi.json`.
 //!
-//! The HTTP server handles authorization. Cross-origin browser requests are also rejected, even from other machines.
+//! The HTTP server handles authorization, and rejects cross-origin requests.
 
 mod body;
 mod records;
@@ -25,7 +25,6 @@ use super::cluster::{Plan, VirtualCluster};
 use super::condition::Condition;
 use super::{Lab, LabError};
 use crate::admin::lease::Lease;
-use crate::admin::origin::Sender;
 use crate::cli::topic;
 use crate::faults::rule::{Action, Event, Rule, duration};
 use body::{Body, Parameters};
@@ -98,7 +97,6 @@ pub(super) fn routes(lab: Arc<Lab>) -> Router {
         .route("/lab/snapshots/{name}/file", get(snapshots::save).put(snapshots::load))
         .merge(changes)
         .layer(DefaultBodyLimit::max(records::BYTES_MAX))
-        .layer(from_fn(only_own_pages))
         .with_state(lab)
 }
 
@@ -108,14 +106,6 @@ async fn to_the_end(request: Request, next: Next) -> Response {
     let answered = tokio::spawn(next.run(request)).await;
     answered
         .unwrap_or_else(|error| Refusal(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response())
-}
-
-async fn only_own_pages(request: Request, next: Next) -> Response {
-    if !Sender::of(request.headers()).may_be_foreign_page() {
-        return next.run(request).await;
-    }
-    Refusal(StatusCode::FORBIDDEN, "cross-origin requests to the lab are not allowed".to_owned())
-        .into_response()
 }
 
 fn find(lab: &Lab, name: &str) -> Result<Arc<VirtualCluster>, Refusal> {

@@ -23,6 +23,8 @@ use tempfile::TempDir;
 const PATIENCE: Duration = Duration::from_secs(60);
 const FOREIGN_HOST: [&str; 2] = ["-H", "Host: broker.example"];
 const BROWSER: [&str; 2] = ["-A", "Mozilla/5.0"];
+const VIA: [&str; 2] = ["-H", "Via: 1.1 proxy"];
+const SAME_ORIGIN: [&str; 2] = ["-H", "Sec-Fetch-Site: same-origin"];
 const LAB: &str = "/lab/clusters";
 const PATHS: [&str; 4] = ["/healthz", "/metrics", "/denied", LAB];
 
@@ -46,6 +48,12 @@ fn curl(url: &str, options: &[&[&str]]) -> (u16, String) {
 /// Statuses of all [`PATHS`].
 fn statuses(server: &str, options: &[&[&str]]) -> [u16; 4] {
     PATHS.map(|path| curl(&format!("{server}{path}"), options).0)
+}
+
+/// Statuses of a page of the console and of a list of the schema registry.
+fn console_and_registry(broker: &Klamm, options: &[&[&str]]) -> [u16; 2] {
+    [format!("{}/topics", broker.admin_url()), format!("{}/subjects", broker.registry_url())]
+        .map(|url| curl(&url, options).0)
 }
 
 /// Value of one of Kafka's counters for a listener.
@@ -108,7 +116,45 @@ fn pages_of_other_sites_cannot_read_localhost() {
     assert_eq!(with(&[&["-H", "Origin: http://other.example"]]), [200, 403, 403, 403]);
     assert_eq!(with(&[&BROWSER]), [200; 4]);
     assert_eq!(with(&[&FOREIGN_HOST, &["-A", "Prometheus/3.0"]]), [200; 4]);
-    assert_eq!(with(&[&FOREIGN_HOST, &BROWSER, &["-H", "Via: 1.1 proxy"]]), [200; 4]);
+    assert_eq!(with(&[&FOREIGN_HOST, &BROWSER, &VIA]), [200, 403, 403, 403]);
+    assert_eq!(with(&[&BROWSER, &VIA]), [200; 4]);
+}
+
+#[test]
+fn a_page_on_another_port_is_refused_on_every_route() {
+    let broker = with_users(&["--schema-registry=127.0.0.1:0"]);
+    let page = ["-H", "Origin: http://127.0.0.1:1", "-u", "admin:secret"];
+    for claim in [&[][..], &VIA, &SAME_ORIGIN] {
+        assert_eq!(statuses(broker.admin_url(), &[&page, claim]), [200, 403, 403, 403], "{claim:?}");
+        assert_eq!(console_and_registry(&broker, &[&page, claim]), [403; 2], "{claim:?}");
+    }
+}
+
+#[test]
+fn clients_of_a_local_proxy_log_in_whatever_they_send() {
+    let broker = with_users(&[]);
+    let with = |options: &[&[&str]]| statuses(broker.admin_url(), options);
+    assert_eq!(with(&[]), [200; 4]);
+    for proxy in [&["--http1.0"][..], &VIA, &["-H", "X-Forwarded-For: 127.0.0.1"]] {
+        for claim in [&[][..], &FOREIGN_HOST, &SAME_ORIGIN] {
+            assert_eq!(with(&[proxy, claim]), [200, 401, 401, 401], "{proxy:?} {claim:?}");
+        }
+        assert_eq!(with(&[proxy, &FOREIGN_HOST, &BROWSER, &["-u", "admin:secret"]]), [200; 4], "{proxy:?}");
+    }
+    assert_eq!(with(&[&FOREIGN_HOST, &SAME_ORIGIN]), [200, 200, 401, 401]);
+}
+
+#[test]
+fn a_declared_host_name_admits_browsers_on_every_route() {
+    let broker = Klamm::spawn(&[
+        "--lab",
+        "--schema-registry=127.0.0.1:0",
+        "--console=on",
+        "--console-host=broker.example",
+    ]);
+    assert_eq!(statuses(broker.admin_url(), &[&FOREIGN_HOST, &BROWSER]), [200; 4]);
+    assert_eq!(console_and_registry(&broker, &[&FOREIGN_HOST, &BROWSER, &VIA]), [200; 2]);
+    assert_eq!(console_and_registry(&broker, &[&["-H", "Host: other.example"], &BROWSER, &VIA]), [421, 403]);
 }
 
 /// Starts a broker with the lab and these properties.
