@@ -39,13 +39,19 @@ export BENCH_ARGS ?=
 # Part of the names of the micro-benchmarks to run.
 FILTER ?=
 
-# Every cargo call of `make test` selects the whole workspace and filters by target. Another selection would enable other features of the
-# dependencies, and so compile them a second time.
+# Patterns of `make test-only`, and the slots that running tests share: see .ci/tests.txt.
+TESTS ?=
+SLOTS ?=
+
+# Incremental compilation makes the first build slower, and takes gigabytes. CARGO_INCREMENTAL=1 pays off in an edit loop.
+export CARGO_INCREMENTAL ?= 0
+# Tests always select the whole workspace. Another selection would enable other features of the dependencies, and so compile them again.
 CARGO_TEST := cargo test --workspace --locked
-names_of_tests = $(basename $(notdir $(wildcard $(1)/tests/*.rs))) $(notdir $(patsubst %/main.rs,%,$(wildcard $(1)/tests/*/main.rs)))
-tests_of = $(or $(patsubst %,--test %,$(strip $(call names_of_tests,$(1)))),$(error there are no tests in $(1)/tests))
-# Test targets of all other packages, which count as unit tests.
-OTHER_TESTS := $(patsubst %,--test %,$(foreach package,. integration/bench $(wildcard crates/*),$(call names_of_tests,$(package))))
+RUNNER := python3 -B scripts/runner $(if $(SLOTS),--slots $(SLOTS))
+# One test at a time, with its reports and without a timeout.
+LONG_RUNNER := python3 -B scripts/runner --live --slots $(or $(SLOTS),1)
+restore_dependencies = @scripts/dependencies.sh restore $(TARGET_DIR) $(1) || echo "Cannot copy the compiled dependencies, see above. They are compiled instead." >&2
+save_dependencies = @scripts/dependencies.sh save $(TARGET_DIR) $(1) || echo "Cannot save the compiled dependencies, see above. Other clones compile them again." >&2
 
 .PHONY: help
 help: ## This list
@@ -57,33 +63,55 @@ run: build ## Build and serve Kafka on 127.0.0.1:9092; installs what the build n
 
 .PHONY: build
 build: setup rocksdb ## An optimized binary that compiles quickly: target/release/klamm
-	@scripts/dependencies.sh restore $(TARGET_DIR) || echo "Cannot copy the compiled dependencies, see above. They are compiled instead." >&2
+	$(call restore_dependencies,release)
 	cargo build --release --locked
-	@scripts/dependencies.sh save $(TARGET_DIR) || echo "Cannot save the compiled dependencies, see above. Other clones compile them again." >&2
+	$(call save_dependencies,release)
 
 .PHONY: test
-test: setup-test test-ignored test-unit test-protocol test-integration test-console test-manual ## All tests: installs the test clients, then runs unit, protocol, integration and browser tests and the examples
+test: setup-core test-build ## Unit, protocol, simulation, storage and cluster tests, with kcat and confluent-kafka-python; installs what they need
+	@$(RUNNER) core
+
+.PHONY: test-all
+test-all: setup-system setup-core ## `make test`, and the other clients, Apache Kafka, frameworks, object stores, browser, manual and packages
+	@scripts/beside.sh "scripts/setup-test.sh ecosystem" $(MAKE) --no-print-directory test-build
+	@$(RUNNER) core ecosystem
+
+.PHONY: test-ecosystem
+test-ecosystem: setup-test test-build ## Only what `make test-all` adds to `make test`
+	@$(RUNNER) ecosystem
+
+.PHONY: test-long
+test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster restarts, the upgrade from the last release, the static packages
+	KLAMM_FRAMEWORKS=long KLAMM_RESTARTS=200 $(LONG_RUNNER) long 'it::frameworks_*' 'it::cluster_restarts::*'
+
+.PHONY: test-only
+test-only: setup-core test-build ## Tests by name: TESTS="it::backup::* klamm_log::*". Those outside `make test` need `make setup-test` first
+	@$(RUNNER) $(patsubst %,'%',$(or $(TESTS),$(error name the tests, as in TESTS="it::backup::*")))
+
+.PHONY: test-list
+test-list: setup-core test-build ## Print every test with its tier
+	@$(RUNNER) --list
 
 .PHONY: quick
-quick: setup rocksdb ## Unit and protocol tests, without test clients or integration tests
-	$(CARGO_TEST) --lib --bins $(OTHER_TESTS) $(call tests_of,protocol-tests)
+quick: test-build ## Unit and protocol tests with cargo alone, also on macOS
+	$(CARGO_TEST) --lib --bins --examples --test conformance --test mutation
 
 .PHONY: test-ignored
-test-ignored: test-build ## Check that only the tests in .ci/ignored-tests.txt are ignored
-	@scripts/ignored-tests.sh
+test-ignored: setup-core test-build ## Check that the tiers and .ci/ignored-tests.txt add up to all tests
+	@$(RUNNER)
 
 .PHONY: test-unit
 test-unit: test-build ## Unit tests and documentation examples
-	$(CARGO_TEST) --lib --bins $(OTHER_TESTS)
+	$(CARGO_TEST) --lib --bins --examples
 	$(CARGO_TEST) --doc
 
 .PHONY: test-protocol
 test-protocol: test-build ## Protocol tests, compared with recorded data of Apache Kafka
-	$(CARGO_TEST) $(call tests_of,protocol-tests)
+	$(CARGO_TEST) --test conformance --test mutation
 
 .PHONY: test-integration
 test-integration: setup-test test-build ## Real clients, clusters, kills and Prometheus against the klamm binary
-	KLAMM_BIN=$(TARGET_DIR)/debug/klamm $(CARGO_TEST) $(call tests_of,integration)
+	@$(RUNNER) 'core/it::*' 'ecosystem/it::*'
 
 .PHONY: test-console
 test-console: setup-console $(if $(KLAMM_BIN),,test-build) ## The web console in Chromium. KLAMM_BIN=… tests that binary without a build
@@ -103,12 +131,14 @@ test-manual: setup-test test-build ## The examples of README.md and docs/, as th
 
 .PHONY: lint
 lint: setup rocksdb ## Check formatting, clippy, documentation and links; warnings are errors
+	$(call restore_dependencies,debug)
 	@scripts/links.sh
 	cargo fmt --all -- --check
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 	@# --all-targets turns on the crates' test-util features. This is the code that a release build compiles.
 	cargo check --workspace --locked
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --document-private-items --locked
+	$(call save_dependencies,debug)
 
 .PHONY: lint-scripts
 lint-scripts: ## Linters and type checkers for the other languages, except in the packages that lint-packages checks
@@ -175,33 +205,32 @@ properties: setup rocksdb ## Property tests with a new seed and TIMES=100 times 
 	KLAMM_PROPERTY_TIMES=$(TIMES) $(if $(SEED),KLAMM_SEED=$(SEED)) cargo test --profile dist --locked --workspace --exclude klamm-sim --lib
 
 .PHONY: torture-kill
-torture-kill: test-build ## Kill a broker under load KILLS=2000 times and check every acknowledged record
-	KLAMM_BIN=$(TARGET_DIR)/debug/klamm KLAMM_KILLS=$(KILLS) $(CARGO_TEST) --test kill -- --nocapture
+torture-kill: setup-core test-build ## Kill a broker under load KILLS=2000 times and check every acknowledged record
+	KLAMM_KILLS=$(KILLS) $(LONG_RUNNER) 'it::kill::*'
 
 .PHONY: torture
-torture: test-build ## Inject faults into a cluster under load for MINUTES=10 and check every acknowledged record. KLAMM_SEED=7 repeats the faults of a run
-	KLAMM_BIN=$(TARGET_DIR)/debug/klamm KLAMM_TORTURE_MINUTES=$(MINUTES) $(CARGO_TEST) --test cluster_torture -- --nocapture
+torture: setup-core test-build ## Inject faults into a cluster under load for MINUTES=10 and check every acknowledged record. KLAMM_SEED=7 repeats the faults of a run
+	KLAMM_TORTURE_MINUTES=$(MINUTES) $(LONG_RUNNER) 'it::cluster_torture::*'
 
 # Part of the names of the points to sweep, and of the names of the tests.
 POINTS ?= all
 PHASE ?=
 .PHONY: sweep
-sweep: test-build ## Inject a kill, EIO and ENOSPC at every file operation, and flip a bit in every region of the files. PHASE=flushes POINTS="sync 1"
-	KLAMM_BIN=$(TARGET_DIR)/debug/klamm KLAMM_SWEEP="$(POINTS)" $(CARGO_TEST) --test sweep -- $(PHASE)
+sweep: setup-core test-build ## Inject a kill, EIO and ENOSPC at every file operation, and flip a bit in every region of the files. PHASE=flushes POINTS="sync 1"
+	KLAMM_SWEEP="$(POINTS)" $(LONG_RUNNER) $(patsubst %,'it::sweep::*%*',$(or $(PHASE),*))
 
 .PHONY: interop
-interop: test-build ## Test clusters with nodes of both klamm and Apache Kafka
-	KLAMM_BIN=$(TARGET_DIR)/debug/klamm $(CARGO_TEST) --test interop --test upgrade -- --nocapture --test-threads 1
+interop: setup-core test-build ## Test clusters with nodes of both klamm and Apache Kafka
+	$(LONG_RUNNER) 'it::interop::*' 'it::upgrade::*'
 
 .PHONY: migration
-migration: test-build ## Migrate a cluster of Apache Kafka to klamm under load; writes target/migration-transcript.md
-	KLAMM_BIN=$(TARGET_DIR)/debug/klamm KLAMM_TRANSCRIPT=$(TARGET_DIR)/migration-transcript.md $(CARGO_TEST) --test interop -- --nocapture a_cluster_of_kafka
+migration: setup-core test-build ## Migrate a cluster of Apache Kafka to klamm under load; writes target/migration-transcript.md
+	KLAMM_TRANSCRIPT=$(TARGET_DIR)/migration-transcript.md $(LONG_RUNNER) 'it::interop::a_cluster_of_kafka*'
 
 .PHONY: frameworks
 frameworks: export KLAMM_FRAMEWORKS := long
-frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Connect, …) for longer than `make test`, with more kills
-	KLAMM_BIN=$(TARGET_DIR)/debug/klamm \
-	  $(CARGO_TEST) $(patsubst %,--test %,$(filter frameworks_%,$(call names_of_tests,integration))) -- --include-ignored --nocapture --test-threads 1
+frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Connect, …) for longer than `make test-all`, with more kills
+	$(LONG_RUNNER) 'it::frameworks_*'
 
 # Partial runs, and those of another binary, replace neither the committed report nor the rounds of a full run.
 BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)
@@ -281,7 +310,7 @@ lint-packages: ## Linters and type checkers of the packages' languages
 test-packages: packages ## Install each package outside the clone and run its main job
 	$(call package,test)
 
-# The Go module carries no program, and integration/tests/lab.rs tests it. Without its symbols the program packs much faster.
+# The Go module carries no program, and integration/tests/it/lab.rs tests it. Without its symbols the program packs much faster.
 .PHONY: test-packages-debug
 test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python, Node.js and Java with the debug binary, which dist/ has afterwards
 	strip -o $(TARGET_DIR)/klamm-stripped $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)
@@ -320,8 +349,16 @@ setup: ## Install missing build tools with apt, or say what to install
 	@scripts/setup.sh
 
 .PHONY: setup-test
-setup-test: setup ## Install the clients and tools for the integration tests
-	@scripts/setup-test.sh
+setup-test: setup-system setup-core ## Install all clients and tools of `make test-all`
+	@scripts/setup-test.sh ecosystem
+
+.PHONY: setup-system
+setup-system:
+	@scripts/setup-test.sh system
+
+.PHONY: setup-core
+setup-core: setup
+	@scripts/setup-test.sh core
 
 .PHONY: clean
 clean: ## Remove the build output of this clone; the cache is kept
@@ -330,7 +367,9 @@ clean: ## Remove the build output of this clone; the cache is kept
 # Compiles all tests together with the binary that the integration tests start.
 .PHONY: test-build
 test-build: setup rocksdb
-	cargo build --workspace --all-targets --locked
+	$(call restore_dependencies,debug)
+	cargo build --workspace --bins --tests --locked
+	$(call save_dependencies,debug)
 
 # Builds RocksDB as a static library in the cache, and writes .cargo/rocksdb.toml, with which cargo finds it.
 .PHONY: rocksdb

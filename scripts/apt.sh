@@ -5,14 +5,15 @@ fail() {
   exit 1
 }
 
-# Prints the command prefix for installing packages: nothing for root, `sudo -n` if sudo asks for no password. Fails otherwise,
-# and with KLAMM_APT=never.
+# Prints the command prefix for installing packages: nothing for root, else sudo, which may ask for a password only on a terminal.
+# Fails if neither works, and with KLAMM_APT=never.
 apt_prefix() {
   [ "${KLAMM_APT-}" != never ] || return 1
   command -v apt-get >/dev/null || return 1
   if [ "$(id -u)" -eq 0 ]; then
     echo "env"
-  elif sudo -n true 2>/dev/null; then
+  elif sudo -n true 2>/dev/null ||
+    { [ -t 0 ] && command -v sudo >/dev/null && sudo -v -p "Password of %p, to install packages with apt: "; }; then
     echo "sudo -n"
   else
     return 1
@@ -25,7 +26,7 @@ install_packages() { # DEBIAN PACKAGE...
     echo "Installing with apt: $*"
     # An unreachable repository is no error yet, as the installation may succeed without it.
     $prefix apt-get update -qq || echo "apt-get update reported an error; continuing." >&2
-    $prefix env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" </dev/null >/dev/null ||
+    $prefix env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=600 install -y -qq --no-install-recommends "$@" </dev/null >/dev/null ||
       fail "apt could not install: $*. See above; install them yourself, then make again."
   elif command -v apt-get >/dev/null; then
     fail "some packages are missing: run 'sudo apt-get install $*', then make again."

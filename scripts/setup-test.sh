@@ -1,52 +1,88 @@
 #!/usr/bin/env bash
-# setup-test.sh   Installs what the integration tests need: kcat, Prometheus and programming languages from Debian, and pinned versions of
-# clients and frameworks, each with the `setup` script of its folder.
+# setup-test.sh [STEP…]   The installer of the tests. Without arguments it runs all steps:
+#   core        checks the machine, and installs all that `make test` needs
+#   system      checks the prerequisites of `make test-all`, and installs its packages with apt
+#   ecosystem   after `system`: installs pinned clients and frameworks into the cache, each with the `setup` script of its folder
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/apt.sh
+. scripts/conda.sh
+export KLAMM_CACHE="${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}" PATH="$PATH:/usr/sbin:/sbin"
+# Maven's runs are too short to gain from the optimizing JIT compiler.
+export MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1"
 
 [ "$(uname -s)" = Linux ] ||
   fail "the integration tests need Linux (/proc, namespaces, preloaded libraries, Debian's packages). Run 'make quick' for the unit and protocol tests, or 'make test' in a Linux container: see docs/platforms.md."
 
-missing=""
-command -v kcat >/dev/null || missing="$missing kcat"
-command -v javac >/dev/null || missing="$missing default-jdk-headless"
-command -v mvn >/dev/null || missing="$missing maven"
-command -v go >/dev/null || missing="$missing golang-go"
-command -v node >/dev/null || missing="$missing nodejs"
-command -v npm >/dev/null || missing="$missing npm"
-python3 -c 'import ensurepip' 2>/dev/null || missing="$missing python3-venv"
-command -v curl >/dev/null || missing="$missing curl"
-command -v openssl >/dev/null || missing="$missing openssl"
-command -v ip >/dev/null || missing="$missing iproute2"
-# For the schema registry's clients.
-command -v protoc >/dev/null || missing="$missing protobuf-compiler"
-[ -f /usr/include/google/protobuf/timestamp.proto ] || missing="$missing libprotobuf-dev"
-# For compiling clients that wrap librdkafka.
-command -v pkg-config >/dev/null || missing="$missing pkg-config"
-[ -f /usr/include/zlib.h ] || missing="$missing zlib1g-dev"
-[ -f /usr/include/zstd.h ] || missing="$missing libzstd-dev"
-# shellcheck disable=SC2086 # words
-[ -z "$missing" ] || install_packages $missing
+# install_missing PACKAGE[:COMMAND or /FILE]…: the command defaults to the name of the package
+install_missing() {
+  local entry missing=()
+  for entry in "$@"; do
+    case "${entry#*:}" in
+      /*) [ -e "${entry#*:}" ] ;;
+      python3-venv) python3 -c 'import ensurepip' 2>/dev/null ;;
+      *) command -v "${entry#*:}" >/dev/null ;;
+    esac || missing+=("${entry%%:*}")
+  done
+  [ "${#missing[@]}" = 0 ] || install_packages "${missing[@]}"
+}
 
-PATH="$KLAMM_CACHE/prometheus/usr/bin:$PATH" command -v prometheus >/dev/null || unpack_packages prometheus prometheus
-# A KDC with its tools, and Kerberos for kcat.
-unpack_packages kerberos krb5-kdc krb5-admin-server krb5-user libkadm5srv-mit12 libkadm5clnt-mit12 libkdb5-10 libverto1 libverto-libev1 libev4 \
-  libgssrpc4 libsasl2-modules-gssapi-mit
+check_namespaces() {
+  local probe=(--net --mount sh -c 'ip link set lo up && mount -t tmpfs none /mnt') fix
+  ! unshare "${probe[@]}" 2>/dev/null || return 0
+  ! unshare --user --map-root-user "${probe[@]}" 2>/dev/null || return 0
+  fix="start this container with --privileged, or enable unprivileged user namespaces"
+  if [ "$(id -u)" != 0 ] && grep -qsx 1 /proc/sys/kernel/apparmor_restrict_unprivileged_userns; then
+    fix="allow them until the next boot with 'sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0'"
+  fi
+  fail "some tests need mount and network namespaces, which this user cannot create: $fix. 'make quick' needs none."
+}
 
-# Apache Kafka with its console tools, from Maven Central.
-integration/peer/fetch </dev/null || fail "integration/peer/fetch failed; see above."
-# The release before, for clusters that are being upgraded.
-KAFKA_VERSION=4.3.1 integration/peer/fetch </dev/null || fail "integration/peer/fetch failed; see above."
+set_up() { "$1" </dev/null || fail "$1 failed; see above."; }
 
-# Frameworks on top of Kafka.
-for setup in integration/frameworks/*/setup; do
-  "$setup" </dev/null || fail "$setup failed; see above."
+core() {
+  install_missing kcat python3-venv curl openssl iproute2:ip procps:pgrep mount
+  check_namespaces
+  set_up integration/clients/confluent-kafka-python/setup
+}
+
+# Debian 13 and Ubuntu 24.04 renamed libraries for their 64-bit time_t.
+library_package() { if apt-cache show "$1t64" 2>/dev/null | grep '^Package:' >/dev/null; then echo "$1t64"; else echo "$1"; fi; }
+
+system() {
+  local problems="" libraries=() library
+  node -e 'const [major, minor] = process.versions.node.split("."); process.exit(major * 1000 + +minor < 20011 ? 1 : 0)' 2>/dev/null &&
+    command -v npm >/dev/null || problems+=$'\n  Node.js 20.11 or later, with npm: https://nodejs.org'
+  (conda_programs weed seaweedfs=4.18) || problems+=$'\n  micromamba, which installs SeaweedFS: https://mamba.readthedocs.io'
+  command -v chromium-headless-shell >/dev/null || grep -qsx ID=debian /etc/os-release ||
+    problems+=$'\n  chromium-headless-shell, which only Debian packages'
+  [ -z "$problems" ] || fail "'make test-all' needs these on the PATH; 'make test' does not:$problems"
+
+  install_missing default-jdk-headless:javac maven:mvn golang-go:go shellcheck \
+    protobuf-compiler:protoc libprotobuf-dev:/usr/include/google/protobuf/timestamp.proto \
+    pkg-config zlib1g-dev:/usr/include/zlib.h libzstd-dev:/usr/include/zstd.h libssl-dev:/usr/include/openssl/ssl.h \
+    chromium-headless-shell fonts-dejavu-core:/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf
+  command -v prometheus >/dev/null || unpack_packages prometheus prometheus
+  # A KDC with its tools, and Kerberos for kcat.
+  [ ! -d "$KLAMM_CACHE/kerberos" ] || return 0
+  for library in libkdb5-10 libverto1 libverto-libev1 libev4 libgssrpc4; do libraries+=("$(library_package "$library")"); done
+  unpack_packages kerberos krb5-kdc krb5-admin-server krb5-user libkadm5srv-mit12 libkadm5clnt-mit12 libsasl2-modules-gssapi-mit "${libraries[@]}"
+}
+
+ecosystem() {
+  local setup
+  # Apache Kafka with its console tools, and the release before, for clusters that are being upgraded.
+  set_up integration/peer/fetch
+  KAFKA_VERSION=4.3.1 set_up integration/peer/fetch
+  for setup in integration/{frameworks,clients}/*/setup integration/{console,manual,lab,release}/setup; do set_up "$setup"; done
+}
+
+[ "$#" != 0 ] || set -- system core ecosystem
+for step in "$@"; do
+  case "$step" in
+    core) core ;;
+    system) system ;;
+    ecosystem) ecosystem ;;
+    *) fail "unknown step $step: say core, system or ecosystem." ;;
+  esac
 done
-
-for setup in integration/clients/*/setup; do
-  "$setup" </dev/null || fail "$setup failed; see above."
-done
-
-integration/console/setup </dev/null || fail "integration/console/setup failed; see above."
-integration/manual/setup </dev/null || fail "integration/manual/setup failed; see above."

@@ -31,19 +31,13 @@ jobs:
           persist-credentials: false
           # A test installs the Python package from a clone of this checkout.
           fetch-depth: 0
-      - run: git config --global --add safe.directory '*'
-      # Those of Debian 12 are too old.
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.26"
-          cache: false
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
+      - uses: ./.github/actions/prepare
       - run: .ci/run
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: test-logs
+          path: target/test-logs
 
   platforms:
     if: github.event_name != 'schedule'

@@ -12,11 +12,9 @@ say() { echo "$CLIENT: $*" >&2; }
 die() { say "$*"; exit 1; }
 need() { command -v "$1" >/dev/null || die "$1 is missing: $2"; }
 
-# Installs a Debian package where apt-get may be used, otherwise says what is missing.
-apt_install() {
-  [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || die "please install the Debian package $1"
-  { apt-get install -y -q "$1" || { apt-get update -q && apt-get install -y -q "$1"; }; } >&2 </dev/null
-}
+# In a subshell, as apt.sh has another `need`.
+APT_SCRIPT="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)/scripts/apt.sh"
+apt_install() (source "$APT_SCRIPT" && install_packages "$@" >&2)
 
 # once FUNCTION: runs it unless an earlier run on this machine has finished; two at a time wait for each other.
 once() {

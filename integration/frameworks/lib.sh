@@ -44,5 +44,5 @@ run_java() {
     -Dpeer.log="${LOG_LEVEL:-error}" -Dlog4j2.configurationFile="$HERE/../../peer/log4j2.xml" -cp "$CLASSES:$JARS/*" "$@"
 }
 
-# For what is large to download: its `setup` does nothing for `make test`, whose scenarios leave it out.
+# For what is large to download: its `setup` does nothing for `make test-all`, whose scenarios leave it out.
 only_when_long() { [ "${KLAMM_FRAMEWORKS:-}" = long ] || exit 0; }

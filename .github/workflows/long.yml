@@ -1,0 +1,35 @@
+# Runs the tests that take too long for every change.
+name: Long tests
+on:
+  schedule:
+    - cron: "43 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  long:
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test-long, sweep, sim, torture]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    container:
+      image: rust:1.95-bookworm
+      # Tests mount file systems and create network namespaces.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+          # The last release is built from the history.
+          fetch-depth: 0
+      - uses: ./.github/actions/prepare
+      - run: make ${{ matrix.target }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: test-logs-${{ matrix.target }}
+          path: target/test-logs

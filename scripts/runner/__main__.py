@@ -1,0 +1,135 @@
+"""Runs the tests of this repository: see docs/development.md.
+
+cargo runs test binaries in series, without timings or timeouts. cargo-nextest is not in Debian 12, and does not
+schedule the suites in other languages.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shutil
+import signal
+import sys
+import time
+from collections import Counter
+from pathlib import Path
+
+import catalog
+import tiers
+from pool import Outcome, Pool
+from tiers import Job
+
+SLOTS_PER_CORE = 6
+# Tests that take longer are printed as they finish.
+SLOW_SECONDS = 10
+LOG_LINES = 200
+# Hidden from the core tier, so that a test in the wrong tier fails on every machine.
+ECOSYSTEM_PROGRAMS = ["java", "javac", "mvn", "node", "npm", "go", "micromamba", "prometheus", "promtool", "protoc"]
+OTHER_TIERS = {
+    "ecosystem": "`make test-all` adds {}: other clients, Apache Kafka, frameworks, object stores, the browser, "
+    "the manual and the packages.",
+    "long": "`make test-long` adds {}: large frameworks, the upgrade from the last release and the static packages.",
+}
+
+
+def timeout(job: Job) -> float:
+    if job.tier == "long":
+        return 4 * 3600
+    return 1800 if job.test.is_suite else 900
+
+
+def hide_programs(directory: Path) -> None:
+    directory.mkdir()
+    for name in ECOSYSTEM_PROGRAMS:
+        message = f"{name} is not available in the core tier: assign this test to `ecosystem` in .ci/tests.txt"
+        (directory / name).write_text(f"#!/bin/sh\necho '{message}' >&2\nexit 127\n")
+        (directory / name).chmod(0o755)
+
+
+def environment(job: Job, klamm: Path, hidden: Path | None) -> dict[str, str]:
+    path = f"{os.environ['PATH']}:/usr/sbin:/sbin"
+    return {
+        # These JVMs end before the optimizing JIT compiler pays off.
+        "PEER_JVM": "-XX:+UseSerialGC -XX:TieredStopAtLevel=1",
+        "MAVEN_OPTS": "-XX:TieredStopAtLevel=1",
+        **os.environ,
+        "KLAMM_BIN": os.path.abspath(os.environ.get("KLAMM_BIN") or klamm),
+        "PATH": f"{hidden}:{path}" if hidden and job.tier == "core" else path,
+    }
+
+
+def show(outcome: Outcome, progress: str) -> None:
+    verdict = f"FAILED ({outcome.failure})" if outcome.failure else "ok"
+    print(f"[{progress}] {outcome.seconds:6.1f} s  {verdict}  {outcome.job.test.name}", flush=True)
+    if outcome.failure:
+        print(*outcome.log.read_text(errors="replace").splitlines()[-LOG_LINES:], sep="\n", flush=True)
+
+
+def summarize(outcomes: list[Outcome], left_out: Counter[str], seconds: float, logs: Path) -> bool:
+    """Prints the summary, writes the timings, and returns whether all tests passed."""
+    outcomes = sorted(outcomes, key=lambda outcome: -outcome.seconds)
+    rows = ["seconds\tcpu\ttest"] + [f"{o.seconds:.2f}\t{o.cpu_seconds:.2f}\t{o.job.test.name}" for o in outcomes]
+    (logs / "timings.tsv").write_text("\n".join(rows) + "\n")
+    print("\nSlowest tests:", *rows[:6], sep="\n")
+    cpu_seconds = sum(outcome.cpu_seconds for outcome in outcomes)
+    print(f"\nRan for {seconds:.0f} s ({cpu_seconds:.0f} s of CPU). Logs and timings.tsv are in {logs}.")
+    for tier, text in OTHER_TIERS.items():
+        if left_out[tier]:
+            print(text.format(f"{left_out[tier]} tests and suites"))
+    failed = [outcome for outcome in outcomes if outcome.failure]
+    for outcome in failed:
+        print(f"FAILED ({outcome.failure}): make test-only TESTS={outcome.job.test.name}")
+    print(f"{len(outcomes) - len(failed)} passed, {len(failed)} failed")
+    return not failed
+
+
+def run(jobs: list[Job], selectors: list[str], klamm: Path, slots: int, is_live: bool) -> bool:
+    selected = tiers.select(jobs, selectors)
+    is_by_tier = all(selector in tiers.TIERS for selector in selectors)
+    logs = klamm.parents[1] / "test-logs" / ("-".join(selectors) if is_by_tier else "selected")
+    shutil.rmtree(logs, ignore_errors=True)
+    logs.mkdir(parents=True)
+    # A core test that is run by name may be pointed at Apache Kafka.
+    hidden = logs / "hidden" if is_by_tier else None
+    if hidden:
+        hide_programs(hidden)
+    outcomes: list[Outcome] = []
+
+    def finished(outcome: Outcome) -> None:
+        outcomes.append(outcome)
+        if outcome.failure or is_live or outcome.seconds >= SLOW_SECONDS or len(outcomes) % 500 == 0:
+            show(outcome, f"{len(outcomes):4}/{len(selected)}")
+
+    print(f"Running {len(selected)} tests.", flush=True)
+    began = time.monotonic()
+    limit = (lambda _: 0.0) if is_live else timeout
+    Pool(slots, logs, lambda job: environment(job, klamm, hidden), limit, is_live).run(selected, finished)
+    left_out = Counter(job.tier for job in jobs if is_by_tier and job.tier not in selectors)
+    return summarize(outcomes, left_out, time.monotonic() - began, logs)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/runner", description="Checks the tiers, and runs tests.")
+    parser.add_argument("selectors", nargs="*", metavar="TIER|PATTERN")
+    parser.add_argument("--list", action="store_true", help="print all tests with their tiers")
+    parser.add_argument("--live", action="store_true", help="for long runs: show standard error, and set no timeout")
+    parser.add_argument("--slots", type=int, default=SLOTS_PER_CORE * len(os.sched_getaffinity(0)))
+    options = parser.parse_args()
+    # Unwinding kills the running tests.
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda number, _: sys.exit(128 + number))
+
+    klamm, tests = catalog.build()
+    rules, ignored = ((catalog.ROOT / ".ci" / name).read_text() for name in ("tests.txt", "ignored-tests.txt"))
+    jobs = tiers.assign(tests, catalog.unreached_files(tests), rules, ignored)
+    if options.list:
+        print(*sorted(f"{job.tier}\t{job.test.name}" for job in jobs), sep="\n")
+    counts = " + ".join(f"{sum(job.tier == tier for job in jobs)} {tier}" for tier in tiers.TIERS)
+    print(f"{len(tests)} tests = {counts} + {len(tests) - len(jobs)} in .ci/ignored-tests.txt", flush=True)
+    if options.selectors and not run(jobs, options.selectors, klamm, options.slots, options.live):
+        sys.exit(1)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,109 @@
+"""Finds all tests of the repository."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+
+# Another selection of packages would enable other features of the dependencies, and so compile them again.
+BUILD = ["cargo", "build", "--workspace", "--bins", "--tests", "--locked"]
+
+# Tests that have a runner of their own.
+SUITES = {
+    "doc": "cargo test --workspace --locked --doc",
+    "runner": "python3 -B -m unittest discover -s scripts/runner",
+    "console": "integration/console/run --durations=0",
+    "manual": "integration/manual/run -n 2 --durations=0",
+    "release": "integration/release/run --durations=0 test_action.py test_release.py",
+    "packages": "make test-packages-debug",
+    "static_packages": "env -u KLAMM_BIN make test-packages",
+}
+
+TEST_FILES = ["**/test_*.py", "**/*_test.py", "**/*_test.go", "**/*.test.*", "**/src/test/**/*Test.java"]
+# Test files in other languages than Rust, by what runs them.
+RUN_BY = {
+    "suite::runner": ["scripts/runner/test_*.py"],
+    "suite::console": ["integration/console/*.py"],
+    "suite::manual": ["integration/manual/*.py"],
+    "suite::release": ["integration/release/test_action.py", "integration/release/test_release.py"],
+    "suite::packages": ["packages/python/tests/*", "packages/node/test/*", "packages/java/test/*"],
+    "suite::static_packages": [f"integration/release/test_chart{part}.py" for part in ("", "_pods", "_upgrades")],
+    "it::lab::tests_break_their_own_clusters": ["integration/lab/test_*.py"],
+    "it::lab::the_go_module_does_the_same": ["packages/go/*"],
+}
+# Ways to skip a test in pytest and unittest, Go, JUnit and node:test.
+SKIPS = (
+    r"pytest\.(mark\.)?(skip|xfail|importorskip)|unittest\.(skip|SkipTest)|\.skipTest\("
+    r"|\.Skip(f|Now)?\("
+    r"|@(Disabled|Enabled(If|On|For))|(^|[^[:alnum:]_])(assume(True|False|That)\(|Assumption[s]([^[:alnum:]_]|$))"
+    r"|(^|[^[:alnum:]_])(t|it|test|describe|suite)\.(skip|todo)\(|\{ *(skip|todo):"
+)
+
+
+@dataclass(frozen=True)
+class Test:
+    """A Rust test, named `BINARY::PATH`, or `suite::NAME`."""
+
+    name: str
+    command: tuple[str, ...]
+    directory: Path = ROOT
+    is_ignored: bool = False
+
+    @property
+    def is_suite(self) -> bool:
+        return self.name.startswith("suite::")
+
+
+def output_of(*command: str, codes: tuple[int, ...] = (0,)) -> list[str]:
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True)
+    if done.returncode not in codes:
+        raise SystemExit(f"{' '.join(command)} exited with {done.returncode}; see above.")
+    return done.stdout.splitlines()
+
+
+def tests_in(binary: str, executable: str, directory: Path) -> Iterator[Test]:
+    ignored = set(output_of(executable, "--list", "--format=terse", "--ignored"))
+    for line in output_of(executable, "--list", "--format=terse"):
+        path = line.removesuffix(": test")
+        command = (executable, path, "--exact", "--include-ignored", "--nocapture")
+        yield Test(f"{binary}::{path}", command, directory, line in ignored)
+
+
+def build() -> tuple[Path, list[Test]]:
+    """Returns the klamm binary and all tests, compiled if they are out of date."""
+    tests = [Test(f"suite::{name}", tuple(command.split())) for name, command in SUITES.items()]
+    programs = {}
+    for message in map(json.loads, output_of(*BUILD, "--quiet", "--message-format=json-render-diagnostics")):
+        if executable := message.get("executable"):
+            name = message["target"]["name"]
+            if message["profile"]["test"]:
+                tests += tests_in(name, executable, Path(message["manifest_path"]).parent)
+            else:
+                programs[name] = Path(executable)
+    return programs["klamm"], tests
+
+
+def search(pattern: str, *paths: str) -> set[str]:
+    # A source archive has no repository.
+    scope = "--untracked" if os.path.exists(ROOT / ".git") else "--no-index"
+    return set(output_of("git", "grep", scope, "--exclude-standard", "-lE", pattern, "--", *paths, codes=(0, 1)))
+
+
+def unreached_files(tests: list[Test]) -> set[str]:
+    """Files whose tests nothing runs, or that can skip one."""
+    reached = [f":!{pattern}" for test in tests for pattern in RUN_BY.get(test.name, [])]
+    files = search(".", *(f":(glob){pattern}" for pattern in TEST_FILES), *reached)
+    files |= search(SKIPS, "*.py", "*.go", "*.java", "*.js", "*.mjs", "*.cjs", "*.ts")
+    files |= search("//[/!] *```.*ignore", "*.rs")
+    # Cargo does not notice a file that lacks its `mod` line.
+    for path in search(r"#\[(tokio::)?test", "integration/tests/it/*.rs"):
+        module = path.removeprefix("integration/tests/").removesuffix(".rs").removesuffix("/mod").replace("/", "::")
+        if not any(test.name.startswith(f"{module}::") for test in tests):
+            files.add(path)
+    return files
