@@ -438,6 +438,21 @@ impl Cluster {
     pub fn terminate(&mut self, id: i32) -> Duration {
         let began = Instant::now();
         self.node(id).signal("TERM");
+        self.await_exit(id);
+        began.elapsed()
+    }
+
+    /// Stops all running nodes at once with SIGTERM and waits for their exits.
+    ///
+    /// # Panics
+    /// If one does not exit in time.
+    pub fn terminate_all(&mut self) {
+        let running: Vec<i32> = self.nodes.iter().filter(|node| node.is_up()).map(|node| node.id).collect();
+        running.iter().for_each(|id| self.node(*id).signal("TERM"));
+        running.into_iter().for_each(|id| self.await_exit(id));
+    }
+
+    fn await_exit(&mut self, id: i32) {
         let node = self.node_mut(id);
         let words = node.log();
         let child = node.child.as_mut().expect("the node runs");
@@ -445,7 +460,6 @@ impl Cluster {
             child.try_wait().ok().flatten()
         });
         node.child = None;
-        began.elapsed()
     }
 
     /// Starts a stopped node.
