@@ -296,7 +296,9 @@ fn validate_broker(
             "These security configs can be dynamically updated only per-listener using the listener prefix: [{names}]"
         )));
     }
-    if let Some(names) = names_with(&|name| is_new(name) && is_security(name) && !is_dynamic_tls(name)) {
+    // A stored value that is not applied would feign a protection.
+    let is_refused = |name: &str| is_read_at_startup(name) && why_ignored(name).is_none();
+    if let Some(names) = names_with(&|name| is_new(name) && is_refused(name)) {
         return Err(invalid_request(format!(
             "Configs cannot be updated dynamically for existing listeners, set them in the broker's file and restart it: [{names}]"
         )));
@@ -325,11 +327,16 @@ fn in_listener(name: &str) -> &str {
     name.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')).map_or(name, |(_, key)| key)
 }
 
-/// True for a key about TLS, SASL, principals or the authorizer, also with the prefix of a listener and a mechanism.
-pub fn is_security(name: &str) -> bool {
+/// The keys that a name may set: without the prefix of a listener, and also without that of a mechanism.
+fn unprefixed(name: &str) -> impl Iterator<Item = &str> {
     let key = in_listener(name);
     let of_mechanism = key.split_once('.').filter(|_| key != name).map(|(_, key)| key);
-    [key].into_iter().chain(of_mechanism).any(|key| {
+    [key].into_iter().chain(of_mechanism)
+}
+
+/// True for a key about TLS, SASL, principals or the authorizer, also with the prefix of a listener and a mechanism.
+pub fn is_security(name: &str) -> bool {
+    unprefixed(name).any(|key| {
         key.starts_with("ssl.")
             || key.starts_with("sasl.")
             || AUTHORIZER_KEYS.contains(&key)
@@ -340,6 +347,22 @@ pub fn is_security(name: &str) -> bool {
 /// True for the security keys that a running node applies. All others are read at startup.
 pub fn is_dynamic_tls(name: &str) -> bool {
     STORE_KEYS.iter().chain(&TLS_POLICY_KEYS).any(|key| *key == in_listener(name))
+}
+
+/// True for the security keys whose dynamic values are never applied, whatever their update mode in Kafka.
+pub(crate) fn is_read_at_startup(name: &str) -> bool {
+    is_security(name) && !is_dynamic_tls(name)
+}
+
+/// For a security key that protects nothing, the reason why its dynamic value has no effect. Such a value is stored, as
+/// in Kafka.
+pub fn why_ignored(name: &str) -> Option<&'static str> {
+    unprefixed(name).find_map(|key| {
+        if key.starts_with("sasl.login.refresh.") && find(SECURITY_KEYS, key).is_some() {
+            return Some("klamm reads it from the broker's file at startup");
+        }
+        find(unsupported::without_effect(), key).filter(|key| is_security(key.name))?.idle
+    })
 }
 
 /// Update mode of a broker key; `None` for an unknown key.

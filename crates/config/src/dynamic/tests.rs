@@ -179,12 +179,13 @@ fn keys_of_the_authorizer_are_not_stored() {
 }
 
 #[test]
-fn security_keys_are_applied_or_refused() {
+fn security_keys_are_applied_or_refused_unless_they_protect_nothing() {
+    let prefixes = ["", "listener.name.a.", "listener.name.a.plain."];
     let (one, broker) = (ConfigResource::Broker(Some(1)), BrokerConfig::default());
     let tables = SECURITY_KEYS.iter().chain(unsupported::without_effect()).chain(unsupported::refused());
     let mut accepted = BTreeSet::new();
     for key in tables.filter(|key| is_security(key.name)) {
-        for prefix in ["", "listener.name.a.", "listener.name.a.plain."] {
+        for prefix in prefixes {
             let name = format!("{prefix}{}", key.name);
             if validate(&one, &map(&[(&name, key.default.unwrap_or("x"))]), &broker).is_ok() {
                 accepted.insert(name);
@@ -192,7 +193,13 @@ fn security_keys_are_applied_or_refused() {
         }
     }
     let of_listener = STORE_KEYS.iter().chain(&TLS_POLICY_KEYS).map(|key| format!("listener.name.a.{key}"));
-    assert_eq!(accepted, of_listener.chain(TLS_POLICY_KEYS.map(str::to_owned)).collect());
+    let harmless = "sasl.kerberos.kinit.cmd sasl.kerberos.min.time.before.relogin sasl.kerberos.ticket.renew.jitter \
+                    sasl.kerberos.ticket.renew.window.factor sasl.login.refresh.buffer.seconds \
+                    sasl.login.refresh.min.period.seconds sasl.login.refresh.window.factor \
+                    sasl.login.refresh.window.jitter ssl.keymanager.algorithm ssl.protocol ssl.provider \
+                    ssl.secure.random.implementation ssl.trustmanager.algorithm";
+    let harmless = harmless.split(' ').flat_map(|key| prefixes.map(|prefix| format!("{prefix}{key}")));
+    assert_eq!(accepted, of_listener.chain(TLS_POLICY_KEYS.map(str::to_owned)).chain(harmless).collect());
 }
 
 #[test]

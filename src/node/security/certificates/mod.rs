@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use parking_lot::Mutex;
 
 use klamm_base::metrics::{Sheet, table};
-use klamm_config::dynamic::{is_dynamic_tls, is_security};
+use klamm_config::dynamic::{is_dynamic_tls, is_security, why_ignored};
 use klamm_config::listener::SecurityProtocol;
 use klamm_config::{BrokerConfig, ConfigError};
 use klamm_metadata::image::ConfigValues;
@@ -221,10 +221,14 @@ impl Certificates {
         let mut values = stored.map(|values| ConfigValues::clone(values)).unwrap_or_default();
         for key in values.keys().filter(|name| is_security(name) && !is_dynamic_tls(name)) {
             if state.is_news(format!("key {key}"), now_seconds) {
-                klamm_base::warn!(
-                    ?key,
-                    "stored security key has no effect: set it in the file, and delete the stored one"
-                );
+                if let Some(reason) = why_ignored(key) {
+                    klamm_base::warn!(?key, ?reason, "stored key has no effect");
+                } else {
+                    klamm_base::warn!(
+                        ?key,
+                        "stored security key has no effect: set it in the file, and delete the stored one"
+                    );
+                }
             }
         }
         values.retain(|name, _| is_dynamic_tls(name));
