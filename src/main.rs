@@ -116,6 +116,7 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
                 console: environment.console()?,
                 registry,
                 offers_registry,
+                is_registry_implied: offers_registry && !environment.has_schema_registry_on_demand(false),
                 container,
             };
             block_on(run(broker_settings(settings, &factors, levels), extras, stopping))
@@ -272,12 +273,15 @@ struct Extras {
     registry: Option<(String, u16)>,
     /// True if the schema registry starts on demand instead.
     offers_registry: bool,
+    /// True if only `--lab` asks for it.
+    is_registry_implied: bool,
     container: Handover,
 }
 
 /// Serves until shutdown is requested.
 async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) -> Result<(), Box<dyn Error>> {
-    let Extras { clients, seed, has_lab, console, registry, offers_registry, container } = extras;
+    let Extras { clients, seed, has_lab, console, registry, offers_registry, is_registry_implied, container } =
+        extras;
     let registry = match registry {
         Some((host, port)) => {
             let bound =
@@ -314,12 +318,17 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
             }
             // Whoever waits for the ready line then finds the startup's log complete.
             output::flush();
-            output::stdout().say(&broker.ready_line());
+            let ready_line = if is_registry_implied {
+                broker.ready_line_with_implied_registry()
+            } else {
+                broker.ready_line()
+            };
+            output::stdout().say(&ready_line);
             if let Some(clients) = clients {
                 output::stdout()
                     .say(&clients.text(&ClientSettings::address(&listeners, broker.kafka_addr())));
             }
-            if let Err(warning) = container.announce(&broker.ready_line()).await {
+            if let Err(warning) = container.announce(&ready_line).await {
                 tracing::warn!("{warning}");
             }
             service.serves(format!(

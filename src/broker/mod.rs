@@ -394,11 +394,23 @@ impl Broker {
 
     /// Line for standard output that names the addresses and the data directory.
     pub fn ready_line(&self) -> String {
+        self.ready_line_with(&self.registry_field())
+    }
+
+    /// Ready line for a schema registry that only `--lab` implies. Its field comes last, as scripts that did not ask for
+    /// it read the others by position.
+    pub fn ready_line_with_implied_registry(&self) -> String {
+        [self.ready_line_with(""), self.registry_field()].concat()
+    }
+
+    fn registry_field(&self) -> String {
+        self.handles.schemas.url().map(|url| format!(" schema-registry={url}")).unwrap_or_default()
+    }
+
+    fn ready_line_with(&self, registry: &str) -> String {
         let milliseconds = self.started_in.as_millis();
         let (kafka, data) = (self.kafka_addr(), self.data.display());
         let admin = self.admin.map(|address| format!(" admin=http://{address}")).unwrap_or_default();
-        let registry =
-            self.handles.schemas.url().map(|url| format!(" schema-registry={url}")).unwrap_or_default();
         format!("klamm ready: kafka={kafka}{admin}{registry} data={data} in {milliseconds} ms")
     }
 
