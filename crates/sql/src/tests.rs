@@ -1,4 +1,4 @@
-//! Queries on records in memory. `integration/tests/sql.rs` reads them from a broker.
+//! Queries on records in memory. `integration/tests/it/sql.rs` reads them from a broker.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! In-process clients. The nodes are `ANONYMOUS` to each other; `integration/tests/secured/lab.rs` has TLS and SASL.
+//! In-process clients. The nodes are `ANONYMOUS` to each other; `integration/tests/it/secured/lab.rs` has TLS and SASL.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::{BTreeMap, BTreeSet};

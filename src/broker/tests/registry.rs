@@ -1,4 +1,4 @@
-//! The schema registry over HTTP, on real nodes. `integration/tests/schema_registry.rs` kills them.
+//! The schema registry over HTTP, on real nodes. `integration/tests/it/schema_registry.rs` kills them.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::{BTreeMap, BTreeSet};

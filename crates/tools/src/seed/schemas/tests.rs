@@ -1,4 +1,4 @@
-//! Tests of the decisions. `integration/tests/kafka_tools/schemas.rs` seeds a cluster.
+//! Tests of the decisions. `integration/tests/it/kafka_tools/schemas.rs` seeds a cluster.
 
 use std::path::Path;
 
