@@ -16,7 +16,7 @@ use klamm_backup::repair::Repairs;
 use klamm_base::clock::{Clock, StoryClock};
 use klamm_base::metrics::Metrics;
 use klamm_base::process::end::{FAILED, STORE_BROKEN, end, exit_on_panic};
-use klamm_base::process::{descriptors, output, signals};
+use klamm_base::process::{descriptors, local_path, output, signals};
 use klamm_config::meta_properties::{MetaProperties, StoreOptions};
 use klamm_container::Handover;
 use klamm_metadata::command::NewTopic;
@@ -143,6 +143,7 @@ fn block_on<T, E: Into<Box<dyn Error>>>(
 }
 
 fn export_metadata(settings: &cli::Settings, to: &Path) -> Result<(), Box<dyn Error>> {
+    local_path::check("--to", to)?;
     let path = export_directory(&settings.data_dir, to)?;
     output::stdout().say(&path.display().to_string());
     Ok(())

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use clap::{Parser, Subcommand, ValueEnum};
 
+use klamm_base::process::local_path;
 use klamm_config::cluster::Controllers;
 use klamm_config::draft::Draft;
 use klamm_config::dynamic::{self, ConfigResource};
@@ -458,8 +459,15 @@ impl Options {
         if self.ephemeral {
             return Ok(std::env::temp_dir());
         }
+        let local = |name: &str, directory: PathBuf| match local_path::check_unless_present(name, &directory)
+        {
+            Ok(()) => Ok(directory),
+            Err(problem) => {
+                Err(ConfigError(format!("{problem}; for tiered storage in a bucket, add --remote")))
+            }
+        };
         if let Some(directory) = &self.data_dir {
-            return Ok(directory.clone());
+            return local("--data-dir", directory.clone());
         }
         for key in ["log.dirs", "log.dir"] {
             let Some(list) = values.get(key) else { continue };
@@ -468,7 +476,7 @@ impl Options {
             if directories.next().is_some() {
                 warnings.push(format!("{key} names several directories; klamm uses only the first, {first}"));
             }
-            return Ok(PathBuf::from(first));
+            return local(key, PathBuf::from(first));
         }
         environment.data_home().map(|share| share.join("klamm")).ok_or_else(|| {
             ConfigError("no home directory for the data: set --data-dir or --ephemeral".to_owned())

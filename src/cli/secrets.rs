@@ -11,7 +11,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use super::Environment;
 use super::invocation::SECRETS_DIR;
 use klamm_base::platform::{host_name, local_addresses};
-use klamm_base::process::private;
+use klamm_base::process::{local_path, private};
 use klamm_base::types::SECRETS_DIRECTORY;
 use klamm_config::key::ConfigError;
 use klamm_config::listener::host_port;
@@ -38,6 +38,7 @@ pub(super) fn directory(environment: &Environment) -> Result<PathBuf, ConfigErro
     let directory = directory.ok_or_else(|| {
         ConfigError("no home directory for the CA and the node secret: set --secrets-dir".to_owned())
     })?;
+    local_path::check_unless_present("--secrets-dir", &directory).map_err(ConfigError)?;
     Ok(std::path::absolute(&directory).unwrap_or(directory))
 }
 

@@ -19,7 +19,7 @@ use crate::{backup, bucket, restore};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::platform::Interrupts;
-use klamm_base::process::descriptors;
+use klamm_base::process::{descriptors, local_path};
 use klamm_base::types::NodeId;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
@@ -154,6 +154,12 @@ impl Copying {
 impl Restore {
     async fn run(self, output: &mut (dyn io::Write + Send)) -> std::result::Result<(), Failure> {
         let Self { backup, remote, instance_credentials, data_dir, copying } = self;
+        local_path::check("--data-dir", &data_dir).map_err(Failure::Failed)?;
+        if let Some(backup) = &backup {
+            local_path::check_unless_present("the backup", backup).map_err(|problem| {
+                Failure::Failed(format!("{problem}. Download it first, or use --remote for tiered storage."))
+            })?;
+        }
         let (data, is_dry_run) = (data_dir.clone(), copying.dry_run);
         let Some(url) = remote else {
             let work =
@@ -174,6 +180,11 @@ impl Restore {
 impl Backup {
     async fn run(self) -> std::result::Result<String, Failure> {
         let Self { directory, connect, node, allow_incomplete, copying } = self;
+        local_path::check("the backup", &directory).map_err(|problem| {
+            Failure::Failed(format!(
+                "{problem}. klamm does not upload backups: write it to a directory, then copy that."
+            ))
+        })?;
         let cluster = connect.open().await?;
         let is_partial = !node.is_empty();
         let (nodes, runtime, is_dry_run) =

@@ -21,6 +21,7 @@ use super::seed::source::LINE_BYTES_MAX;
 use super::seed::{access, warn};
 use super::{Output, Tool};
 use klamm_base::clock::Clock;
+use klamm_base::process::local_path;
 use klamm_base::types::{Offset, TopicPartition, invalid_topic_name};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
@@ -75,6 +76,7 @@ struct Dumper<'a> {
 
 impl Tool for Dump {
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
+        local_path::check("the dump", &self.directory).map_err(Failure::Failed)?;
         let pattern = self.topic.as_deref().map(TopicPattern::new).transpose()?;
         let directory = self.directory.display();
         if fs::read_dir(&self.directory).is_ok_and(|mut files| files.next().is_some()) {
