@@ -36,6 +36,7 @@ mod kill_retention;
 mod kill_transactions;
 mod lab;
 mod local_cluster;
+mod mistyped_locations;
 mod process;
 mod prometheus;
 mod published_port;

@@ -15,9 +15,12 @@ use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
 
 use super::http::Http;
 use super::location::{Cloud, INSTANCE_CREDENTIALS, Location};
+use super::syntax::Given;
 use klamm_config::java_options::JavaOptions;
 use klamm_http_client::{Options, Proxies, Redirects, TIMEOUT};
 use klamm_security::tls::TlsSettings;
+
+pub(super) const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
 
 /// Environment variables by name.
 pub type Variables = BTreeMap<String, String>;
@@ -42,6 +45,12 @@ pub(super) fn connect(
 ) -> Result<Arc<dyn ObjectStore>, String> {
     let mut variables = variables.clone();
     variables.extend(location.settings.clone());
+    let prefix = match cloud {
+        Cloud::S3 => "AWS_",
+        Cloud::Azure => "AZURE_",
+        Cloud::Google => "GOOGLE_",
+    };
+    let given = Given { location, variables: &variables.clone(), prefix };
     variables.retain(|_, value| !value.trim().is_empty());
     let require = |has_credentials: bool, names: &str| {
         let fix =
@@ -49,21 +58,22 @@ pub(super) fn connect(
         let is_allowed = has_credentials || location.allows_instance_credentials;
         is_allowed.then_some(()).ok_or_else(|| format!("no credentials for {location}: {fix}"))
     };
-    check_client_options(cloud, &variables)?;
+    check_client_options(prefix, &variables)?;
     let http = http(&variables)?;
     let built: object_store::Result<Arc<dyn ObjectStore>> = match cloud {
         Cloud::S3 => {
-            let builder = settings(&variables, "AWS_")
+            let builder = settings(&variables, prefix)
                 .fold(AmazonS3Builder::new(), |all, (key, value)| all.with_config(key, value));
             let has = |keys: &[S3]| keys.iter().all(|key| builder.get_config_value(key).is_some());
             let has_credentials = has(&[S3::AccessKeyId]) || has(&[S3::WebIdentityTokenFile, S3::RoleArn]);
             require(has_credentials, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")?;
+            given.check_s3(&builder)?;
             let builder = builder.with_bucket_name(bucket).with_retry(retries()).with_http_connector(http);
             builder.build().map(|store| Arc::new(store) as _)
         }
         Cloud::Azure => {
             expand_connection_string(&mut variables);
-            let builder = settings(&variables, "AZURE_")
+            let builder = settings(&variables, prefix)
                 .fold(MicrosoftAzureBuilder::new(), |all, (key, value)| all.with_config(key, value));
             let has = |keys: &[Azure]| keys.iter().all(|key| builder.get_config_value(key).is_some());
             let kinds = [
@@ -75,15 +85,17 @@ pub(super) fn connect(
             let kind = kinds.into_iter().find_map(|(kind, is_set)| is_set.then_some(kind));
             require(kind.is_some(), "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY")?;
             let builder = builder.with_credential_type(kind.unwrap_or("managed_identity"));
+            given.check_azure(&builder)?;
             let builder = builder.with_container_name(bucket).with_retry(retries()).with_http_connector(http);
             builder.build().map(|store| Arc::new(store) as _)
         }
         Cloud::Google => {
-            let builder = settings(&variables, "GOOGLE_")
+            let builder = settings(&variables, prefix)
                 .fold(GoogleCloudStorageBuilder::new(), |all, (key, value)| all.with_config(key, value));
             let keys = [Google::ServiceAccount, Google::ServiceAccountKey, Google::ApplicationCredentials];
             let has_credentials = keys.iter().any(|key| builder.get_config_value(key).is_some());
             require(has_credentials, "GOOGLE_APPLICATION_CREDENTIALS")?;
+            given.check_google(&builder)?;
             let builder = builder.with_bucket_name(bucket).with_retry(retries()).with_http_connector(http);
             builder.build().map(|store| Arc::new(store) as _)
         }
@@ -92,12 +104,7 @@ pub(super) fn connect(
 }
 
 /// Refuses options of the object store's own HTTP client, as requests go through klamm's.
-fn check_client_options(cloud: Cloud, variables: &Variables) -> Result<(), String> {
-    let prefix = match cloud {
-        Cloud::S3 => "AWS_",
-        Cloud::Azure => "AZURE_",
-        Cloud::Google => "GOOGLE_",
-    };
+fn check_client_options(prefix: &str, variables: &Variables) -> Result<(), String> {
     let own =
         || variables.iter().filter_map(|(name, value)| Some((name.strip_prefix(prefix)?, value.trim())));
     let is_plain = own().any(|(name, value)| name.contains("ENDPOINT") && value.starts_with("http://"));
@@ -127,7 +134,7 @@ fn settings<'a, K: FromStr>(variables: &'a Variables, prefix: &'a str) -> impl I
 
 /// Sets the variables that the parts of Azure's connection string stand for.
 fn expand_connection_string(variables: &mut Variables) {
-    let text = variables.remove("AZURE_STORAGE_CONNECTION_STRING").unwrap_or_default();
+    let text = variables.remove(CONNECTION_STRING).unwrap_or_default();
     let parts: BTreeMap<&str, &str> =
         text.split(';').filter_map(|part| part.trim().split_once('=')).collect();
     let mut set = |name: &str, value: String| {

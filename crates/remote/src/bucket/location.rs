@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use klamm_base::process::local_path;
 use klamm_config::remote::{AIVEN, PLUGIN, URL};
 use klamm_config::{BrokerConfig, ConfigError};
 
@@ -86,10 +87,7 @@ impl Location {
         let mut location = match (config.text(URL), config.text(PLUGIN)) {
             (Some(url), _) => Self::parse(url)?,
             (None, Some(AIVEN)) => Self::of_aiven(&mut keys)?,
-            (None, _) => {
-                let directory = required(&mut keys, "dir")?;
-                Self { layout: Layout::Files, ..Self::at(Place::Directory(directory.into()), "")? }
-            }
+            (None, _) => Self { layout: Layout::Files, ..Self::at(directory(&mut keys, "dir")?, "")? },
         };
         location.unused = keys.into_keys().map(str::to_owned).collect();
         Ok(Some(location.with_instance_credentials(config.is_enabled(INSTANCE_CREDENTIALS))))
@@ -121,8 +119,7 @@ impl Location {
         };
         let (bucket, prefix) =
             rest.trim_end_matches('/').split_once('/').unwrap_or((rest.trim_end_matches('/'), ""));
-        let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-        if bucket.is_empty() || !bucket.bytes().all(is_name) || prefix.contains(['?', '#']) {
+        if !is_name(bucket) || prefix.contains(['?', '#']) {
             return Err(invalid("credentials, endpoints and options belong in environment variables"));
         }
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
@@ -133,6 +130,13 @@ impl Location {
     #[must_use]
     pub fn with_instance_credentials(self, allows_instance_credentials: bool) -> Self {
         Self { allows_instance_credentials, ..self }
+    }
+
+    /// Names where the user set a variable: in the environment, or by a key of the plugin.
+    pub(super) fn source_of(&self, variable: &str) -> String {
+        let key =
+            AIVEN_SETTINGS.iter().find(|(_, name)| *name == variable && self.settings.contains_key(variable));
+        key.map_or_else(|| variable.to_owned(), |(key, _)| format!("the plugin's key {key}"))
     }
 
     fn at(place: Place, prefix: &str) -> Result<Self, ConfigError> {
@@ -163,12 +167,17 @@ impl Location {
             }
         }
         let class = required(keys, "storage.backend.class")?;
-        let mut bucket = |cloud, key| required(keys, key).map(|name| Place::Bucket(cloud, name.to_owned()));
+        let mut bucket = |cloud, key| match required(keys, key)? {
+            name if is_name(name) => Ok(Place::Bucket(cloud, name.to_owned())),
+            _ => Err(ConfigError(format!(
+                "Set the plugin's key {key} to a name without a scheme, path, quotes or spaces."
+            ))),
+        };
         let place = match class.strip_prefix("io.aiven.kafka.tieredstorage.storage.") {
             Some("s3.S3Storage") => bucket(Cloud::S3, "storage.s3.bucket.name")?,
             Some("azure.AzureBlobStorage") => bucket(Cloud::Azure, "storage.azure.container.name")?,
             Some("gcs.GcsStorage") => bucket(Cloud::Google, "storage.gcs.bucket.name")?,
-            Some("filesystem.FileSystemStorage") => Place::Directory(required(keys, "storage.root")?.into()),
+            Some("filesystem.FileSystemStorage") => directory(keys, "storage.root")?,
             Some(_) | None => return Err(ConfigError(format!("klamm cannot run the Java class {class}."))),
         };
         let mut location = Self::at(place, keys.remove("key.prefix").unwrap_or_default())?;
@@ -192,7 +201,18 @@ impl std::fmt::Display for Location {
     }
 }
 
+/// True if the text can be part of a URL's host or path as it is.
+pub(super) fn is_name(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+}
+
 fn required<'a>(keys: &mut BTreeMap<&str, &'a str>, key: &str) -> Result<&'a str, ConfigError> {
     let value = keys.remove(key).filter(|value| !value.is_empty());
     value.ok_or_else(|| ConfigError(format!("Set the plugin's key {key}.")))
+}
+
+fn directory(keys: &mut BTreeMap<&str, &str>, key: &str) -> Result<Place, ConfigError> {
+    let path = PathBuf::from(required(keys, key)?);
+    local_path::check_unless_present(&format!("the plugin's key {key}"), &path).map_err(ConfigError)?;
+    Ok(Place::Directory(path))
 }

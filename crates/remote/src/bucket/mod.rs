@@ -1,6 +1,6 @@
 //! The object store: objects by name.
 //!
-//! - `location`, `cloud`, `http`: where it is, and the client for it;
+//! - `location`, `cloud`, `syntax`, `http`: where it is, and the client for it;
 //! - `segments`, `manifest`: the objects of a segment.
 
 mod cloud;
@@ -8,6 +8,7 @@ mod http;
 mod location;
 mod manifest;
 mod segments;
+mod syntax;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

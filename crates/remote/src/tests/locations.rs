@@ -84,3 +84,112 @@ fn an_error_does_not_repeat_the_session_token() {
         "<?xml?><Error><Code>ExpiredToken</Code><Message>Expired.</Message><Token-0>secret</Token-0></Error>";
     assert_eq!(crate::error::without_body(&format!("400: {body}")), "400: ExpiredToken: Expired.");
 }
+
+const S3_KEYS: &str = "AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b";
+const AZURE_KEYS: &str = "AZURE_STORAGE_ACCOUNT_NAME=a AZURE_STORAGE_ACCOUNT_KEY=Yg==";
+
+fn check_with(url: &str, others: &str, name: &str, value: &str) -> Result<(), String> {
+    let mut variables = values(others);
+    variables.insert(name.to_owned(), value.to_owned());
+    Location::parse(url).unwrap().with_instance_credentials(true).check(&variables).map_err(|error| error.0)
+}
+
+#[test]
+fn values_that_make_no_request_are_refused_by_name_without_repeating_them() {
+    let urls = &[
+        "secret:9000",
+        "secret",
+        "\"http://secret\"",
+        "http://secret\"",
+        "http://secret:99999",
+        "http://se cret",
+        "http:/secret",
+        "s3://secret",
+        "http://",
+    ][..];
+    let (lines, names) = (&["secret\nsecret"][..], &["\"secret\"", "secret 1", "secret\n1"][..]);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let key = "{\"gcs_base_url\": \"secret:4443\"}\n";
+    std::fs::write(file.path(), key).unwrap();
+    let path = file.path().to_str().unwrap();
+    let web = "AWS_WEB_IDENTITY_TOKEN_FILE=f AWS_ROLE_ARN=r AWS_ENDPOINT_URL=http://store.test";
+    let pod = "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://agent.test AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=f";
+    let application =
+        "AZURE_STORAGE_ACCOUNT_NAME=a AZURE_CLIENT_ID=c AZURE_CLIENT_SECRET=s AZURE_TENANT_ID=t";
+    let cases: &[(&str, &str, &str, &[&str])] = &[
+        ("s3://b", S3_KEYS, "AWS_ENDPOINT_URL", urls),
+        ("s3://b", S3_KEYS, "AWS_ENDPOINT_URL_S3", urls),
+        ("s3://b", S3_KEYS, "AWS_ENDPOINT", &["http://store.test?secret", "http://store.test#secret"]),
+        ("s3://b", S3_KEYS, "AWS_REGION", names),
+        ("s3://b", S3_KEYS, "AWS_DEFAULT_REGION", names),
+        ("s3://b", S3_KEYS, "AWS_ACCESS_KEY_ID", lines),
+        ("s3://b", S3_KEYS, "AWS_SESSION_TOKEN", lines),
+        ("s3://b", web, "AWS_ENDPOINT_URL_STS", urls),
+        ("s3://b", web, "AWS_REGION", names),
+        ("s3://b", pod, "AWS_CONTAINER_CREDENTIALS_FULL_URI", urls),
+        ("s3://b", pod, "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", &[path]),
+        ("s3://b", "", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", names),
+        ("s3://b", "", "AWS_METADATA_ENDPOINT", urls),
+        ("az://b", AZURE_KEYS, "AZURE_STORAGE_ENDPOINT", urls),
+        ("az://b", AZURE_KEYS, "AZURE_STORAGE_ACCOUNT_NAME", names),
+        (
+            "az://b",
+            AZURE_KEYS,
+            "AZURE_STORAGE_CONNECTION_STRING",
+            &["BlobEndpoint=secret:1", "AccountName=a;EndpointSuffix=secret\""],
+        ),
+        ("az://b", application, "AZURE_AUTHORITY_HOST", urls),
+        ("az://b", application, "AZURE_TENANT_ID", names),
+        ("az://b", "", "AZURE_MSI_ENDPOINT", urls),
+        ("az://b", "", "IDENTITY_HEADER", lines),
+        ("az://b", "AZURE_STORAGE_USE_EMULATOR=true", "AZURITE_BLOB_STORAGE_URL", urls),
+        ("gs://b", "", "GOOGLE_BASE_URL", urls),
+        ("gs://b", "", "GOOGLE_BEARER_TOKEN", lines),
+        ("gs://b", "", "GOOGLE_SERVICE_ACCOUNT_KEY", &[key, "\"secret\""]),
+        ("gs://b", "", "GOOGLE_SERVICE_ACCOUNT", &[path]),
+        ("gs://b", "", "GOOGLE_APPLICATION_CREDENTIALS", &[key]),
+        ("gs://b", "", "GCE_METADATA_HOST", names),
+    ];
+    for (url, others, name, wrong) in cases {
+        for value in *wrong {
+            let error = check_with(url, others, name, value).err().unwrap_or_default();
+            assert!(
+                error.contains(&format!("{name}: expected")) && !error.contains("secret"),
+                "{name}={value}: {error}"
+            );
+        }
+    }
+}
+
+#[test]
+fn valid_and_unused_values_are_accepted() {
+    for endpoint in
+        ["http://my_store:9000", "HTTPS://store.test/path/", "http://[::1]:9000", " http://store.test\n", ""]
+    {
+        assert_eq!(check_with("s3://b", S3_KEYS, "AWS_ENDPOINT_URL", endpoint), Ok(()), "{endpoint}");
+        assert_eq!(
+            check_with("az://b", AZURE_KEYS, "AZURE_STORAGE_ENDPOINT", endpoint),
+            Ok(()),
+            "{endpoint}"
+        );
+    }
+    let own_store = format!("{S3_KEYS} AWS_ENDPOINT_URL_S3=http://store.test");
+    for name in ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS", "AWS_REGION", "AZURE_STORAGE_ENDPOINT"] {
+        assert_eq!(check_with("s3://b", &own_store, name, "no url"), Ok(()), "{name}");
+    }
+}
+
+#[test]
+fn a_mistyped_key_of_the_plugin_is_named() {
+    let files =
+        "rsm.config.storage.backend.class=io.aiven.kafka.tieredstorage.storage.filesystem.FileSystemStorage";
+    for (others, key, value) in [
+        ("rsm.config.storage.s3.bucket.name=b", "storage.s3.endpoint.url", "store.test:9000"),
+        ("", "storage.s3.bucket.name", "<bucket>"),
+        (files, "storage.root", "s3://bucket"),
+    ] {
+        let location = aiven(&format!("{others} rsm.config.{key}={value}"));
+        let checked = location.and_then(|location| location.check(&values(S3_KEYS)).map_err(|error| error.0));
+        assert!(checked.is_err_and(|error| error.contains(key)), "{key}");
+    }
+}
