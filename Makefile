@@ -47,9 +47,11 @@ SLOTS ?=
 export CARGO_INCREMENTAL ?= 0
 # Tests always select the whole workspace. Another selection would enable other features of the dependencies, and so compile them again.
 CARGO_TEST := cargo test --workspace --locked
-RUNNER := python3 -B scripts/runner $(if $(SLOTS),--slots $(SLOTS))
+PROTOCOL_TESTS := $(patsubst %,--test %,$(basename $(notdir $(wildcard protocol-tests/tests/*))))
+# Only from the command line: an exported KLAMM_BIN would silently replace the code under test.
+RUNNER := python3 -B scripts/runner $(if $(filter command,$(origin KLAMM_BIN)),--klamm $(KLAMM_BIN)) $(if $(SLOTS),--slots $(SLOTS))
 # One test at a time, with its reports and without a timeout.
-LONG_RUNNER := python3 -B scripts/runner --live --slots $(or $(SLOTS),1)
+LONG_RUNNER := $(RUNNER) --live --slots $(or $(SLOTS),1)
 restore_dependencies = @scripts/dependencies.sh restore $(TARGET_DIR) $(1) || echo "Cannot copy the compiled dependencies, see above. They are compiled instead." >&2
 save_dependencies = @scripts/dependencies.sh save $(TARGET_DIR) $(1) || echo "Cannot save the compiled dependencies, see above. Other clones compile them again." >&2
 
@@ -94,7 +96,7 @@ test-list: setup-core test-build ## Print every test with its tier
 
 .PHONY: quick
 quick: test-build ## Unit and protocol tests with cargo alone, also on macOS
-	$(CARGO_TEST) --lib --bins --examples --test conformance --test mutation
+	$(CARGO_TEST) --lib --bins --examples $(PROTOCOL_TESTS)
 
 .PHONY: test-ignored
 test-ignored: setup-core test-build ## Check that the tiers and .ci/ignored-tests.txt add up to all tests
@@ -107,7 +109,7 @@ test-unit: test-build ## Unit tests and documentation examples
 
 .PHONY: test-protocol
 test-protocol: test-build ## Protocol tests, compared with recorded data of Apache Kafka
-	$(CARGO_TEST) --test conformance --test mutation
+	$(CARGO_TEST) $(PROTOCOL_TESTS)
 
 .PHONY: test-integration
 test-integration: setup-test test-build ## Real clients, clusters, kills and Prometheus against the klamm binary

@@ -54,7 +54,7 @@ def environment(job: Job, klamm: Path, hidden: Path | None) -> dict[str, str]:
         "PEER_JVM": "-XX:+UseSerialGC -XX:TieredStopAtLevel=1",
         "MAVEN_OPTS": "-XX:TieredStopAtLevel=1",
         **os.environ,
-        "KLAMM_BIN": os.path.abspath(os.environ.get("KLAMM_BIN") or klamm),
+        "KLAMM_BIN": str(klamm),
         "PATH": f"{hidden}:{path}" if hidden and job.tier == "core" else path,
     }
 
@@ -84,10 +84,11 @@ def summarize(outcomes: list[Outcome], left_out: Counter[str], seconds: float, l
     return not failed
 
 
-def run(jobs: list[Job], selectors: list[str], klamm: Path, slots: int, is_live: bool) -> bool:
+def run(jobs: list[Job], built: Path, options: argparse.Namespace) -> bool:
+    selectors, is_live, klamm = options.selectors, options.live, (options.klamm or built).absolute()
     selected = tiers.select(jobs, selectors)
     is_by_tier = all(selector in tiers.TIERS for selector in selectors)
-    logs = klamm.parents[1] / "test-logs" / ("-".join(selectors) if is_by_tier else "selected")
+    logs = built.parents[1] / "test-logs" / ("-".join(selectors) if is_by_tier else "selected")
     shutil.rmtree(logs, ignore_errors=True)
     logs.mkdir(parents=True)
     # A core test that is run by name may be pointed at Apache Kafka.
@@ -101,10 +102,10 @@ def run(jobs: list[Job], selectors: list[str], klamm: Path, slots: int, is_live:
         if outcome.failure or is_live or outcome.seconds >= SLOW_SECONDS or len(outcomes) % 500 == 0:
             show(outcome, f"{len(outcomes):4}/{len(selected)}")
 
-    print(f"Running {len(selected)} tests.", flush=True)
+    print(f"Running {len(selected)} tests with {klamm}.", flush=True)
     began = time.monotonic()
     limit = (lambda _: 0.0) if is_live else timeout
-    Pool(slots, logs, lambda job: environment(job, klamm, hidden), limit, is_live).run(selected, finished)
+    Pool(options.slots, logs, lambda job: environment(job, klamm, hidden), limit, is_live).run(selected, finished)
     left_out = Counter(job.tier for job in jobs if is_by_tier and job.tier not in selectors)
     return summarize(outcomes, left_out, time.monotonic() - began, logs)
 
@@ -114,6 +115,7 @@ def main() -> None:
     parser.add_argument("selectors", nargs="*", metavar="TIER|PATTERN")
     parser.add_argument("--list", action="store_true", help="print all tests with their tiers")
     parser.add_argument("--live", action="store_true", help="for long runs: show standard error, and set no timeout")
+    parser.add_argument("--klamm", type=Path, help="binary for the integration tests, in place of the built one")
     parser.add_argument("--slots", type=int, default=SLOTS_PER_CORE * len(os.sched_getaffinity(0)))
     options = parser.parse_args()
     # Unwinding kills the running tests.
@@ -127,7 +129,7 @@ def main() -> None:
         print(*sorted(f"{job.tier}\t{job.test.name}" for job in jobs), sep="\n")
     counts = " + ".join(f"{sum(job.tier == tier for job in jobs)} {tier}" for tier in tiers.TIERS)
     print(f"{len(tests)} tests = {counts} + {len(tests) - len(jobs)} in .ci/ignored-tests.txt", flush=True)
-    if options.selectors and not run(jobs, options.selectors, klamm, options.slots, options.live):
+    if options.selectors and not run(jobs, klamm, options):
         sys.exit(1)
 
 

@@ -60,15 +60,18 @@ class Pool:
                 seconds, cpu_seconds = time.monotonic() - began, usage.ru_utime + usage.ru_stime
                 finished(Outcome(job, seconds, cpu_seconds, self.log(job), self.failure(job, process.returncode)))
         finally:
-            for pid in running:
+            for _, process, _ in running.values():
+                process.send_signal(signal.SIGINT)
+            for pid, (_, process, _) in running.items():
+                process.wait()
                 kill_group(pid)
 
     def log(self, job: Job) -> Path:
         return self.logs / f"{job.test.name.replace('::', '.')}.log"
 
     def start(self, job: Job) -> subprocess.Popen[bytes]:
-        # timeout(1) also creates the process group.
-        command = ["timeout", "--kill-after=10", str(self.timeout(job)), *job.test.command]
+        # timeout(1) also creates the process group. SIGINT lets pytest stop the servers of its fixtures.
+        command = ["timeout", "--signal=INT", "--kill-after=10", str(self.timeout(job)), *job.test.command]
         with self.log(job).open("wb") as log:
             return subprocess.Popen(
                 command,

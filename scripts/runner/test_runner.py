@@ -45,7 +45,9 @@ class Running(unittest.TestCase):
         outcomes: list[Outcome] = []
         with tempfile.TemporaryDirectory() as name:
             os.mkfifo(Path(name, "fifo"))
-            jobs = [Job(Test(f"it::{at}", ("sh", "-c", text), Path(name)), "core", 2) for at, text in enumerate(scripts)]
+            jobs = [
+                Job(Test(f"it::{at}", ("sh", "-c", text), Path(name)), "core", 2) for at, text in enumerate(scripts)
+            ]
             Pool(slots, Path(name), lambda _: dict(os.environ), lambda _: timeout).run(jobs, outcomes.append)
         return [outcome.failure for outcome in outcomes]
 
