@@ -46,23 +46,29 @@ pub(super) fn run_isr_changes(
     tasks.spawn(Arc::clone(&handles.replicas).run_isr_changes(channel));
 }
 
+/// Spawns a task that deletes data. It waits for the metadata, without which every log has the default configuration:
+/// no compaction, no tiering, and a retention of seven days.
+fn spawn_cleanup(
+    handles: &BrokerHandles,
+    tasks: &TaskTracker,
+    cleanup: impl Future<Output = ()> + Send + 'static,
+) {
+    let metadata = Arc::clone(&handles.metadata);
+    tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(async move {
+        metadata.caught_up().await;
+        cleanup.await;
+    }));
+}
+
 pub(super) fn run_retention(handles: &Arc<BrokerHandles>, config: &BrokerConfig, tasks: &TaskTracker) {
-    let (logs, stopping) = (Arc::clone(&handles.logs), handles.stopping.clone());
-    let (delay_ms, interval_ms) = (config.log_initial_task_delay_ms, config.log_retention_check_interval_ms);
-    let (syncs, syncing) = (Arc::clone(&logs), stopping.clone());
-    let (producers, expiring) = (Arc::clone(&logs), stopping.clone());
-    let checkpoints = Arc::clone(&logs).run_checkpoints(config.high_watermark_checkpoint_interval_ms());
-    tasks.spawn(stopping.clone().run_until_cancelled_owned(checkpoints));
+    let logs = || Arc::clone(&handles.logs);
+    let checkpoints = logs().run_checkpoints(config.high_watermark_checkpoint_interval_ms());
+    tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(checkpoints));
+    tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(logs().run_syncs()));
     let check_ms = config.producer_id_expiration_check_interval_ms.into();
-    tasks.spawn(async move {
-        expiring.run_until_cancelled(producers.run_producer_id_expiration(check_ms)).await;
-    });
-    tasks.spawn(async move {
-        stopping.run_until_cancelled(logs.run_retention(delay_ms, interval_ms)).await;
-    });
-    tasks.spawn(async move {
-        syncing.run_until_cancelled(syncs.run_syncs()).await;
-    });
+    spawn_cleanup(handles, tasks, logs().run_producer_id_expiration(check_ms));
+    let (delay_ms, interval_ms) = (config.log_initial_task_delay_ms, config.log_retention_check_interval_ms);
+    spawn_cleanup(handles, tasks, logs().run_retention(delay_ms, interval_ms));
 }
 
 /// Checks whether registered brokers are still running, when this node becomes the active controller.
@@ -74,8 +80,5 @@ pub(super) fn run_broker_checks(handles: &Arc<BrokerHandles>, tasks: &TaskTracke
 }
 
 pub(super) fn run_cleaner(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) {
-    let (logs, stopping) = (Arc::clone(&handles.logs), handles.stopping.clone());
-    tasks.spawn(async move {
-        stopping.run_until_cancelled(logs.run_cleaner()).await;
-    });
+    spawn_cleanup(handles, tasks, Arc::clone(&handles.logs).run_cleaner());
 }

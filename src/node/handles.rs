@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use tokio::sync::{Semaphore, SetOnce};
@@ -110,20 +109,6 @@ impl BrokerHandles {
     /// producer adds partitions implicitly.
     pub(crate) fn verifies_transactions(&self) -> bool {
         self.metadata.broker_config().transaction_partition_verification_enable
-    }
-
-    /// True once this node has loaded the metadata up to a high watermark. Before, a missing credential or ACL proves
-    /// nothing.
-    pub(crate) fn has_loaded_metadata(&self) -> bool {
-        let is_current = || {
-            let high_watermark = self.metadata.quorum().status().and_then(|status| status.high_watermark);
-            high_watermark.is_some_and(|offset| self.metadata.image().offset + 1 >= offset)
-        };
-        let loaded = &self.logins.has_loaded_metadata;
-        if !loaded.load(Ordering::Acquire) && (self.caught_up.initialized() || is_current()) {
-            loaded.store(true, Ordering::Release);
-        }
-        loaded.load(Ordering::Acquire)
     }
 
     /// Brings the TLS material up to date with the published metadata and the files.

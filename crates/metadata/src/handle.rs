@@ -9,7 +9,7 @@ use klamm_records::features::{FeatureRange, KRAFT_VERSION, supported};
 use parking_lot::Mutex;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{SetOnce, mpsc, oneshot, watch};
 use uuid::Uuid;
 
 use super::active::{Answer, Command, ControllerTask, Job};
@@ -89,10 +89,29 @@ pub struct Shared {
     listeners: Mutex<Vec<Arc<dyn ImageListener>>>,
     /// Receiver of the first image's result.
     started: Mutex<Option<oneshot::Sender<Result<(), StorageError>>>>,
+    /// Set once the first image is applied and published.
+    pub(crate) caught_up: SetOnce<()>,
     pub(crate) counters: Counters,
 }
 
 impl Shared {
+    /// Starts with an empty image.
+    pub(crate) fn new(config: &Arc<BrokerConfig>) -> (Arc<Self>, Loading) {
+        let (started, first) = oneshot::channel();
+        let shared = Arc::new(Self {
+            image: ArcSwap::from_pointee(Image::empty()),
+            broker_config: ArcSwap::new(Arc::clone(config)),
+            published: watch::Sender::new(-1),
+            applied: watch::Sender::new(Applied { offset: -1, failure: None }),
+            controller: watch::Sender::new(ActiveController::Unknown),
+            listeners: Mutex::new(Vec::new()),
+            started: Mutex::new(Some(started)),
+            caught_up: SetOnce::new(),
+            counters: Counters::default(),
+        });
+        (shared, first)
+    }
+
     pub fn image(&self) -> Arc<Image> {
         self.image.load_full()
     }
@@ -131,6 +150,10 @@ impl Shared {
     /// Reports the result of the start. Only the first one counts.
     pub(crate) fn set_started(&self, outcome: Result<(), StorageError>) {
         if let Some(started) = self.started.lock().take() {
+            if outcome.is_ok() {
+                // Cannot fail, as the sender is taken once.
+                let _ = self.caught_up.set(());
+            }
             // The receiver may be gone.
             let _ = started.send(outcome);
         }
@@ -171,7 +194,7 @@ pub struct Metadata {
 }
 
 /// Receiver of the first image's result.
-type Loading = oneshot::Receiver<Result<(), StorageError>>;
+pub(crate) type Loading = oneshot::Receiver<Result<(), StorageError>>;
 
 impl Metadata {
     /// Reads the metadata log and starts its tasks. If this node is the only voter, it becomes the active controller
@@ -188,17 +211,7 @@ impl Metadata {
             features: supported(),
             config: Arc::clone(&options.config),
         };
-        let (started, first) = oneshot::channel();
-        let shared = Arc::new(Shared {
-            image: ArcSwap::from_pointee(Image::empty()),
-            broker_config: ArcSwap::new(Arc::clone(&options.config)),
-            published: watch::Sender::new(-1),
-            applied: watch::Sender::new(Applied { offset: -1, failure: None }),
-            controller: watch::Sender::new(ActiveController::Unknown),
-            listeners: Mutex::new(Vec::new()),
-            started: Mutex::new(Some(started)),
-            counters: Counters::default(),
-        });
+        let (shared, first) = Shared::new(&options.config);
         let boot = BootState::open(&options.store).await?;
         let is_replica = |log: &Arc<Partition>| log.topic_id() != CLUSTER_METADATA_TOPIC_ID;
         if !boot.kept_everything() && options.logs.all().iter().any(is_replica) {
@@ -232,6 +245,7 @@ impl Metadata {
         let follow = Follow {
             events,
             leadership: quorum.leadership(),
+            startup_offset: quorum.startup_offset(),
             loader: Loader::new(),
             progress,
             publisher: Publisher {
@@ -297,6 +311,18 @@ impl Metadata {
             "metadata loaded"
         );
         Ok(())
+    }
+
+    /// True once this node has applied the metadata log up to a high watermark of the quorum's leader. Before that,
+    /// the image is empty, so a missing topic, credential or ACL proves nothing, and all logs have the default
+    /// configuration. Has to be called before [`Self::image`] to hold for that image.
+    pub fn has_caught_up(&self) -> bool {
+        self.shared.caught_up.initialized()
+    }
+
+    /// Waits until [`Self::has_caught_up`]. Never returns if the start fails.
+    pub async fn caught_up(&self) {
+        self.shared.caught_up.wait().await;
     }
 
     /// Current image.

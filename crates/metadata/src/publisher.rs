@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::image::{ConfigResource, Delta, Image, PartitionImage, ResourceType, TopicImage, may_be_tiered};
 use klamm_base::error::StorageError;
-use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId, kafka_id};
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log::{CleanerSettings, FollowerAssignment, LeaderAssignment, LogManager, Partition};
 
@@ -53,7 +53,7 @@ impl Publisher {
             self.logs.set_config(topic.id, configs.of(&topic.name));
         }
         self.delete_unassigned(image, &known)?;
-        held.difference(&known).try_for_each(|id| self.logs.delete_topic(*id))
+        held.difference(&known).try_for_each(|id| self.delete_topic(*id))
     }
 
     fn configure_logs(&self, config: &BrokerConfig) {
@@ -110,9 +110,29 @@ impl Publisher {
         for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
             let mut gone = self.logs.partitions_of(topic.id);
             gone.retain(|number| !assigned(topic, *number));
+            self.log_deletions(topic.id, &gone, "the partition is not assigned to this broker");
             self.logs.delete_partitions(topic.id, &gone)?;
         }
         Ok(())
+    }
+
+    fn delete_topic(&self, id: Uuid) -> Result<(), StorageError> {
+        self.log_deletions(id, &self.logs.partitions_of(id), "the topic is not in the metadata");
+        self.logs.delete_topic(id)
+    }
+
+    fn log_deletions(&self, id: Uuid, partitions: &[i32], reason: &str) {
+        for log in partitions.iter().filter_map(|number| self.logs.get(id, *number)) {
+            let offsets = log.offsets();
+            klamm_base::info!(
+                partition = log.name(),
+                topic_id = %kafka_id(id),
+                log_start = offsets.log_start,
+                log_end = offsets.log_end,
+                reason,
+                "deleting log"
+            );
+        }
     }
 
     /// Applies changes that follow the publication: configurations, and the deletion of logs.
@@ -137,7 +157,7 @@ impl Publisher {
             }
         }
         self.delete_unassigned(new, delta.topics())?;
-        delta.deleted(old, new).try_for_each(|topic| self.logs.delete_topic(topic.id))
+        delta.deleted(old, new).try_for_each(|topic| self.delete_topic(topic.id))
     }
 
     fn create_missing(&self, topic: &TopicImage, configs: &TopicConfigs<'_>) -> Result<(), StorageError> {

@@ -113,8 +113,10 @@ impl Feed {
             self.delivered = 0;
             return Ok(None);
         };
+        // Opened first: after a failure, the next attempt must not continue behind the snapshot.
+        let snapshot = self.disk.files.open(id)?;
         self.delivered = id.end_offset;
-        Ok(Some(QuorumEvent::Snapshot(self.disk.files.open(id)?)))
+        Ok(Some(QuorumEvent::Snapshot(snapshot)))
     }
 
     async fn committed(&mut self, committed: Offset) -> Result<Option<QuorumEvent>, StorageError> {
@@ -162,4 +164,42 @@ fn take(event: &mut Committed, batch: &BatchView, from: Offset) -> Result<(), St
     event.timestamp_ms = batch.max_timestamp();
     event.bytes += batch.len();
     Ok(())
+}
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "a test")]
+
+    use super::*;
+    use crate::message::SnapshotContents;
+    use crate::{SnapshotFiles, SnapshotId};
+    use klamm_base::clock::Clock;
+    use klamm_base::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID};
+    use klamm_config::meta_properties::StoreOptions;
+    use klamm_log::{LogManager, LogSettings};
+    use klamm_storage::Store;
+
+    #[tokio::test]
+    async fn a_snapshot_that_cannot_be_opened_is_not_skipped() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store::open(directory.path(), &StoreOptions { node_id: 1, cluster_id: None }).unwrap();
+        let (clock, files) = (Clock::virtual_at(0), SnapshotFiles::of(directory.path()));
+        let logs = LogManager::open(store.clone(), clock.clone(), LogSettings::default()).unwrap();
+        let log = logs.create(CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, 0, Arc::default()).unwrap();
+        let id = SnapshotId { end_offset: 5, epoch: 1 };
+        files.write(id, &SnapshotContents { voters: None, kraft_version: 0 }, 0, std::iter::empty()).unwrap();
+        let (events, mut received) = mpsc::channel(1);
+        let mut feed =
+            Feed { disk: Disk { store, log, files, clock }, events, delivered: -1, announced: None };
+
+        let path = directory.path().join("__cluster_metadata-0/00000000000000000005-0000000001.checkpoint");
+        let aside = directory.path().join("aside");
+        std::fs::rename(&path, &aside).unwrap();
+        std::os::unix::fs::symlink("missing", &path).unwrap();
+        assert!(feed.catch_up(5).await.is_err());
+        std::fs::rename(&aside, &path).unwrap();
+        assert!(feed.catch_up(5).await.unwrap());
+        assert!(matches!(received.try_recv(), Ok(QuorumEvent::Snapshot(snapshot)) if snapshot.id() == id));
+    }
 }

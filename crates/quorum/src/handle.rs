@@ -161,6 +161,7 @@ pub struct Shared {
     work: mpsc::UnboundedSender<Work>,
     pub leadership: watch::Sender<Leadership>,
     pub progress: watch::Sender<Progress>,
+    startup_offset: watch::Sender<Option<Offset>>,
     pub(crate) meters: Mutex<Meters>,
     pub(crate) contact: Mutex<Contact>,
     /// True once [`Quorum::join`] was called.
@@ -186,6 +187,9 @@ impl Shared {
     fn step_with(&self, state: &mut State, event: Event) {
         let Some(core) = &mut state.core else { return };
         let actions = core.step(self.clock.steady_ms(), event);
+        if core.startup_offset().is_some() && self.startup_offset.borrow().is_none() {
+            self.startup_offset.send_replace(core.startup_offset());
+        }
         self.queue(state.generation, actions);
     }
 
@@ -274,6 +278,7 @@ impl Quorum {
             work,
             leadership: watch::Sender::new(Leadership::unknown()),
             progress: watch::Sender::new(Progress::default()),
+            startup_offset: watch::Sender::new(None),
             meters: Mutex::default(),
             traffic: Arc::default(),
         });
@@ -299,6 +304,12 @@ impl Quorum {
         let mut leadership = self.shared.leadership.subscribe();
         leadership.mark_changed();
         leadership
+    }
+
+    /// Subscribes to the offset up to which the listener has to read before its state is current: the first high
+    /// watermark of a leader that this node has reached. It is set once.
+    pub fn startup_offset(&self) -> watch::Receiver<Option<Offset>> {
+        self.shared.startup_offset.subscribe()
     }
 
     /// Returns the id of the cluster.

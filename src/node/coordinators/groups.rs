@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
 use super::coordinator_topic;
 use klamm_assignor::Assignor;
 use klamm_base::types::CONSUMER_OFFSETS_TOPIC;
@@ -17,10 +19,16 @@ use klamm_metadata::{Image, ImageListener, Metadata};
 
 /// Keeps the coordinator up to date with the metadata.
 pub(crate) fn follow(metadata: &Metadata, groups: &Arc<GroupCoordinator>, config: &Arc<BrokerConfig>) {
-    let followed = Arc::new(GroupMetadataListener { groups: Arc::clone(groups), config: Arc::clone(config) });
+    let followed = Arc::new(GroupMetadataListener {
+        groups: Arc::clone(groups),
+        config: Arc::clone(config),
+        updating: Mutex::new(()),
+    });
+    let _updating = followed.updating.lock();
+    // The listener is registered first, so that no change is missed.
+    metadata.listen(Arc::clone(&followed) as Arc<dyn ImageListener>);
     let image = metadata.image();
     groups.set_cluster(Arc::new(followed.cluster_view(&image)));
-    metadata.listen(Arc::clone(&followed) as Arc<dyn ImageListener>);
     followed.update_leaders(&image);
 }
 
@@ -54,6 +62,8 @@ pub(crate) fn settings(config: &BrokerConfig) -> GroupSettings {
 struct GroupMetadataListener {
     groups: Arc<GroupCoordinator>,
     config: Arc<BrokerConfig>,
+    /// Keeps the initial view from replacing a newer one.
+    updating: Mutex<()>,
 }
 
 impl GroupMetadataListener {
@@ -197,6 +207,7 @@ fn topic_of(image: &Image, topic: &TopicImage) -> Topic {
 
 impl ImageListener for GroupMetadataListener {
     fn on_image(&self, old: &Image, new: &Arc<Image>, delta: &Delta) {
+        let _updating = self.updating.lock();
         if delta.changed(new).any(|topic| &*topic.name == CONSUMER_OFFSETS_TOPIC) {
             self.update_leaders(new);
         }

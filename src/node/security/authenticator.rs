@@ -167,7 +167,7 @@ impl Attempt {
         broker: &BrokerHandles,
         token: Bytes,
     ) -> Result<Result<Step, Refusal>, LoginFailure> {
-        let is_loaded = broker.has_loaded_metadata();
+        let is_loaded = broker.metadata.has_caught_up();
         let input = StepInput {
             listener: Arc::clone(&self.listener),
             image: broker.metadata.image(),

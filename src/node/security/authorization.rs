@@ -11,10 +11,10 @@ use klamm_security::principal::Principal;
 
 impl Access {
     /// True if the principal's requests can be decided. Until the metadata is loaded up to the high watermark, a missing
-    /// ACL proves nothing and a present one may be deleted (KIP-801). The exception is this node's own principal: nodes
+    /// ACL proves nothing (KIP-801). The exception is this node's own principal: nodes
     /// that share it could not elect a leader otherwise.
     fn can_decide(&self, broker: &BrokerHandles, principal: &Principal) -> bool {
-        broker.has_loaded_metadata()
+        broker.metadata.has_caught_up()
             || self.authorizer.is_super_user(principal)
             || *principal == broker.principal
     }
@@ -50,9 +50,8 @@ impl Access {
         operation: Operation,
         kind: ResourceType,
     ) -> bool {
-        let image = broker.metadata.image();
         self.can_decide(broker, requester.principal)
-            && self.authorizer.allows_any(image.security.acls(), requester, operation, kind)
+            && self.authorizer.allows_any(broker.metadata.image().security.acls(), requester, operation, kind)
     }
 }
 

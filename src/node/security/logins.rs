@@ -1,7 +1,5 @@
 //! State that the logins of a node share.
 
-use std::sync::atomic::AtomicBool;
-
 use super::login_pool::LoginPool;
 use crate::node::failure_log::FailureLog;
 
@@ -10,5 +8,4 @@ use crate::node::failure_log::FailureLog;
 pub(crate) struct Logins {
     pub(super) pool: LoginPool,
     pub(crate) failures: FailureLog,
-    pub(in crate::node) has_loaded_metadata: AtomicBool,
 }

@@ -156,6 +156,9 @@ impl QuorumCore {
                 let taken = self.replicate(batches);
                 if let Some(offset) = fetched.high_watermark {
                     self.commit(offset.min(self.log.end));
+                    if offset <= self.log.end {
+                        self.startup_offset.get_or_insert(offset);
+                    }
                 }
                 taken
             }

@@ -207,6 +207,7 @@ impl QuorumCore {
         if let Some(end) = reached
             && self.commit(end)
         {
+            self.startup_offset.get_or_insert(end);
             self.voters_committed(end);
             self.answer_fetches(true);
         }

@@ -147,6 +147,8 @@ pub struct QuorumCore {
     epoch: LeaderEpoch,
     role: Role,
     high_watermark: Option<Offset>,
+    /// See [`Self::startup_offset`].
+    startup_offset: Option<Offset>,
     connections: Connections,
     waiting: Vec<WaitingFetch>,
     /// True while a snapshot replaces the log on disk. Nothing is fetched meanwhile: the old log end is no longer
@@ -209,6 +211,7 @@ impl QuorumCore {
             epoch: election.epoch,
             role: Role::Unattached(Unattached { leader: None, voted: None, election_at_ms: None }),
             high_watermark: None,
+            startup_offset: None,
             connections,
             waiting: Vec::new(),
             installing: false,
@@ -426,6 +429,15 @@ impl QuorumCore {
     /// High watermark, if known.
     pub fn high_watermark(&self) -> Option<Offset> {
         self.high_watermark
+    }
+
+    /// First high watermark of a leader that this node's log has reached. It covers all that the node knew to be
+    /// committed before its start: a leader has a high watermark only once a record of its own epoch is committed, and
+    /// a node follows no leader of an older epoch than it has stored.
+    ///
+    /// [`Self::high_watermark`] can be lower, as that of a follower is limited to its own log.
+    pub(crate) fn startup_offset(&self) -> Option<Offset> {
+        self.startup_offset
     }
 
     /// Metadata of the log.

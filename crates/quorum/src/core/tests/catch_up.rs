@@ -1,4 +1,4 @@
-//! Voters whose disks have gone back to an earlier state.
+//! Voters that start behind the others, or whose disks have gone back to an earlier state.
 
 #![expect(clippy::unwrap_used, reason = "a test")]
 
@@ -166,4 +166,37 @@ fn the_only_voter_leads_at_once() {
     world.start(1);
     assert_eq!((world.leader(), world.nodes[&1].disk.lost_writes), (Some(1), false));
     assert!(disk(&world, 1).election.epoch > 1_000, "it may have led the next epochs already");
+}
+
+#[test]
+fn the_startup_offset_of_a_follower_is_the_high_watermark_of_its_leader() {
+    let (mut world, leader, others) = settled(3);
+    let late = others[0];
+    world.kill(late);
+    for value in ["a", "b", "c"] {
+        commit(&mut world, leader, value);
+    }
+    let end = world.core(leader).log().end;
+    world.nodes.get_mut(&late).unwrap().config.timing.fetch_bytes_max = 1;
+    world.start(late);
+    assert!(world.run_until(10_000, |world| world.core(late).high_watermark() == Some(end - 1)));
+    assert_eq!(world.core(late).startup_offset(), None);
+    commit(&mut world, leader, "d");
+    assert!(world.run_until(10_000, World::agrees));
+    assert!(world.core(late).startup_offset() >= Some(end));
+}
+
+#[test]
+fn the_startup_offset_needs_a_majority_and_covers_earlier_epochs() {
+    let (mut world, leader, others) = settled(3);
+    commit(&mut world, leader, "a");
+    let end = world.core(leader).log().end;
+    (1..=3).for_each(|id| world.kill(id));
+    world.start(leader);
+    assert!(!world.run_until(30_000, |world| world.core(leader).startup_offset().is_some()));
+    world.start(others[0]);
+    assert!(world.run_until(30_000, World::agrees));
+    for id in [leader, others[0]] {
+        assert!(world.core(id).startup_offset() > Some(end));
+    }
 }

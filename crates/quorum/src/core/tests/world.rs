@@ -340,12 +340,13 @@ impl World {
         let disk = &self.nodes[&id].disk;
         let response = match response {
             Response::Fetch(header, mut fetched) => {
-                if let Progress::Read { from, to, .. } = fetched.progress {
+                if let Progress::Read { from, to, bytes_max } = fetched.progress {
                     let wanted = disk
                         .batches
                         .iter()
                         .filter(|batch| batch.base_offset >= from && batch.last_offset < to);
-                    fetched.progress = Progress::Records(wanted.cloned().collect());
+                    // A batch counts as one byte.
+                    fetched.progress = Progress::Records(wanted.take(bytes_max.max(1)).cloned().collect());
                 }
                 Response::Fetch(header, fetched)
             }

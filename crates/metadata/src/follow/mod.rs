@@ -5,6 +5,12 @@
 //! ```
 //! Records that arrive during a publication are loaded at the same time, and published together afterwards. The
 //! controller learns of new commits at once.
+//!
+//! **Invariant: no image is published before the node has caught up.** The first one contains every record below
+//! [`Quorum::startup_offset`], so it is at least as new as any that an earlier process applied to these logs. An
+//! older one would lack topics, replicas, configurations and ACLs, and records would be deleted on its word. Kafka's
+//! counterpart is `MetadataLoader.stillNeedToCatchUp`. Until then the published image is empty, and work that no image
+//! triggers has to wait for [`Metadata::caught_up`](crate::Metadata::caught_up).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -62,18 +68,21 @@ pub(crate) struct LeadershipStart {
 pub(crate) enum FirstImage {
     /// The image is published.
     Published,
-    /// The image is published as soon as it is loaded.
+    /// The image is published as soon as it is loaded up to the startup offset.
     WhenLoaded,
     /// The image is published once this node, the only voter, leads and has appended its registration.
     WhenActive,
     /// This node leads; its registration is not committed yet.
     WhenRegistered,
+    /// The image lacks records that could not be loaded, and the start has failed.
+    Never,
 }
 
 /// State of the task.
 pub(crate) struct Follow {
     pub events: mpsc::Receiver<QuorumEvent>,
     pub leadership: watch::Receiver<Leadership>,
+    pub(crate) startup_offset: watch::Receiver<Option<Offset>>,
     pub(crate) loader: Loader,
     pub progress: watch::Sender<Progress>,
     pub(crate) publisher: Publisher,
@@ -113,8 +122,9 @@ impl Follow {
                     }
                 }
                 Ok(()) = self.leadership.changed() => self.publish_controller(),
+                Ok(()) = self.startup_offset.changed() => {}
                 () = self.clock.sleep_until(retry_ms), if self.needs_reconcile && publishing.is_none() => {
-                    publishing = self.catch_up();
+                    publishing = self.reconcile();
                 }
             }
         }
@@ -144,6 +154,8 @@ impl Follow {
                 }
             }
             QuorumEvent::Snapshot(snapshot) => self.load_snapshot(snapshot).await,
+            // A controller would write decisions that are based on the incomplete image.
+            QuorumEvent::Leading { .. } if self.first == FirstImage::Never => {}
             QuorumEvent::Leading { epoch, next_offset } => {
                 if self.first == FirstImage::WhenActive {
                     // Without a broker, there may be nothing to append.
@@ -248,18 +260,25 @@ impl Follow {
     fn record_failed(&mut self, error: &dyn std::fmt::Display) {
         error!(%error, "cannot apply committed metadata record");
         count(&self.shared.counters.load_errors);
-        self.shared.set_started(Err(StorageError::Damaged(error.to_string())));
+        if self.first != FirstImage::Published {
+            self.first = FirstImage::Never;
+            self.shared.set_started(Err(StorageError::Damaged(error.to_string())));
+        }
     }
 
     /// Starts the publication of the loaded image if it is newer than the published one.
     fn publish_next(&mut self) -> Option<JoinHandle<Result<(), StorageError>>> {
         let new = self.loader.image();
-        match self.first {
-            FirstImage::WhenActive | FirstImage::WhenRegistered => return None,
-            FirstImage::WhenLoaded | FirstImage::Published if new.offset == self.shared.image().offset => {
-                return None;
+        let has_caught_up = match self.first {
+            FirstImage::WhenActive | FirstImage::WhenRegistered | FirstImage::Never => false,
+            FirstImage::WhenLoaded => {
+                let next_offset = self.loader.offset() + 1;
+                self.startup_offset.borrow().is_some_and(|offset| next_offset >= offset)
             }
-            FirstImage::WhenLoaded | FirstImage::Published => {}
+            FirstImage::Published => true,
+        };
+        if !has_caught_up || new.offset == self.shared.image().offset {
+            return None;
         }
         let (old, new) = (self.shared.image(), Arc::new(new.clone()));
         let was_registered = std::mem::replace(&mut self.registered, self.publisher.is_registered(&new));
@@ -303,7 +322,7 @@ impl Follow {
         self.needs_reconcile = failed;
     }
 
-    fn catch_up(&self) -> Option<JoinHandle<Result<(), StorageError>>> {
+    fn reconcile(&self) -> Option<JoinHandle<Result<(), StorageError>>> {
         if self.publisher.logs.store().failure().is_some() {
             return None;
         }
@@ -436,3 +455,6 @@ pub fn load(mut snapshot: SnapshotReader) -> Result<Image, StorageError> {
     image.epoch = id.epoch;
     Ok(image)
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,221 @@
+//! Restarts in the worst schedule: the task may publish after every single record.
+
+#![expect(clippy::unwrap_used, reason = "a test")]
+
+use bytes::Bytes;
+use tempfile::TempDir;
+use uuid::Uuid;
+
+use super::*;
+use crate::ResourceType;
+use crate::handle::Loading;
+use crate::testing::Node;
+use klamm_log::Partition;
+use klamm_quorum::message::SnapshotContents;
+use klamm_quorum::{Committed, LogRecord, SnapshotFiles};
+use klamm_records::metadata_record::{
+    BeginTransactionRecord, ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
+};
+
+const OLD: Uuid = Uuid::from_u128(1_001);
+const NEW: Uuid = Uuid::from_u128(1_002);
+
+/// Node 1, whose quorum is played by the test.
+struct Restart {
+    follow: Follow,
+    events: mpsc::Sender<QuorumEvent>,
+    startup_offset: watch::Sender<Option<Offset>>,
+    started: Loading,
+    /// Log of the topic `NEW`, which an earlier process has left.
+    log: Arc<Partition>,
+    directory: TempDir,
+}
+
+impl Restart {
+    async fn new(startup_offset: Option<Offset>) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let Node { metadata, logs } = Node::start(directory.path()).await;
+        metadata.shutdown().await;
+        let log = logs.create("t", NEW, 0, Arc::default()).unwrap();
+        let config = Arc::new(BrokerConfig::default());
+        let (shared, started) = Shared::new(&config);
+        let (events, received) = mpsc::channel(1);
+        let startup_offset = watch::Sender::new(startup_offset);
+        let follow = Follow {
+            events: received,
+            leadership: metadata.quorum().leadership(),
+            startup_offset: startup_offset.subscribe(),
+            loader: Loader::new(),
+            progress: watch::Sender::new(Progress::default()),
+            publisher: Publisher { node_id: 1, incarnation_id: Uuid::nil(), logs, replicas: None },
+            settings: Settings { node_id: 1, cluster_id: "c".into(), features: Vec::new(), config },
+            shared,
+            clock: Clock::virtual_at(0),
+            quorum: Arc::clone(metadata.quorum()),
+            due: Due::new(i64::MAX, 0, 0),
+            first: FirstImage::WhenLoaded,
+            needs_reconcile: false,
+            registered: false,
+        };
+        Self { follow, events, startup_offset, started, log, directory }
+    }
+
+    async fn deliver(&mut self, event: QuorumEvent) {
+        self.follow.handle_event(event).await;
+        if let Some(publication) = self.follow.publish_next() {
+            self.follow.published(publication.await.unwrap());
+        }
+    }
+
+    async fn commit(&mut self, records: &[Record]) {
+        for record in records {
+            self.deliver(committed(self.follow.loader.offset() + 1, encode(record))).await;
+        }
+    }
+
+    async fn snapshot(&mut self, values: &[Bytes]) {
+        let id = SnapshotId { end_offset: values.len().try_into().unwrap(), epoch: 1 };
+        let files = SnapshotFiles::of(self.directory.path());
+        files
+            .write(id, &SnapshotContents { voters: None, kraft_version: 0 }, 0, values.iter().cloned())
+            .unwrap();
+        self.deliver(QuorumEvent::Snapshot(files.open(id).unwrap())).await;
+    }
+
+    #[track_caller]
+    fn assert_waits(&self) {
+        assert!(!self.log.is_deleted());
+        assert_eq!(self.follow.shared.image().offset, -1);
+        assert!(!self.follow.shared.caught_up.initialized());
+    }
+
+    #[track_caller]
+    fn assert_serves(&self) {
+        assert!(!self.log.is_deleted() && self.log.is_leader());
+        assert!(self.follow.shared.caught_up.initialized());
+    }
+}
+
+fn encode(record: &Record) -> Bytes {
+    record.encode(0).unwrap()
+}
+
+fn committed(offset: Offset, value: Bytes) -> QuorumEvent {
+    let records = vec![LogRecord { offset, epoch: 1, value }];
+    QuorumEvent::Committed(Committed { records, end_offset: offset + 1, epoch: 1, ..Committed::default() })
+}
+
+fn topic(name: &str, topic_id: Uuid) -> Record {
+    TopicRecord { name: name.into(), topic_id, ..TopicRecord::default() }.into()
+}
+
+fn replica(topic_id: Uuid, leader: NodeId) -> Record {
+    PartitionRecord {
+        topic_id,
+        partition_id: 0,
+        replicas: vec![leader],
+        isr: vec![leader],
+        leader,
+        leader_epoch: 0,
+        partition_epoch: 0,
+        ..PartitionRecord::default()
+    }
+    .into()
+}
+
+fn removal(topic_id: Uuid) -> Record {
+    RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() }.into()
+}
+
+fn retention(ms: &str) -> Record {
+    ConfigRecord {
+        resource_type: ResourceType::Topic.id(),
+        resource_name: "t".to_owned(),
+        name: "retention.ms".to_owned(),
+        value: Some(ms.to_owned()),
+        ..ConfigRecord::default()
+    }
+    .into()
+}
+
+#[tokio::test]
+async fn a_topic_that_is_newer_than_the_snapshot_keeps_its_log() {
+    let mut node = Restart::new(Some(4)).await;
+    node.snapshot(&[encode(&topic("early", OLD)), encode(&replica(OLD, 1))]).await;
+    node.assert_waits();
+    node.commit(&[topic("t", NEW), replica(NEW, 1)]).await;
+    node.assert_serves();
+}
+
+#[tokio::test]
+async fn a_recreated_topic_keeps_its_log_and_its_predecessor_does_not() {
+    let mut node = Restart::new(Some(5)).await;
+    let stale = node.follow.publisher.logs.create("t", OLD, 0, Arc::default()).unwrap();
+    node.commit(&[topic("t", OLD), replica(OLD, 1), removal(OLD), topic("t", NEW), replica(NEW, 1)]).await;
+    node.assert_serves();
+    assert!(stale.is_deleted());
+}
+
+#[tokio::test]
+async fn only_a_current_reassignment_deletes_a_log() {
+    let mut node = Restart::new(Some(4)).await;
+    node.snapshot(&[encode(&topic("t", NEW)), encode(&replica(NEW, 1))]).await;
+    node.commit(&[replica(NEW, 2), replica(NEW, 1)]).await;
+    node.assert_serves();
+    node.commit(&[replica(NEW, 2)]).await;
+    assert!(node.log.is_deleted());
+}
+
+#[tokio::test]
+async fn a_former_retention_is_never_applied() {
+    let mut node = Restart::new(Some(4)).await;
+    node.snapshot(&[topic("t", NEW), replica(NEW, 1), retention("1")].each_ref().map(encode)).await;
+    assert_ne!(node.log.config().retention_ms, 1);
+    node.commit(&[retention("-1")]).await;
+    assert_eq!(node.log.config().retention_ms, -1);
+}
+
+#[tokio::test]
+async fn an_open_transaction_does_not_delay_the_first_image() {
+    let mut node = Restart::new(Some(4)).await;
+    node.commit(&[topic("t", NEW), replica(NEW, 1), BeginTransactionRecord::default().into(), removal(NEW)])
+        .await;
+    node.assert_serves();
+}
+
+#[tokio::test]
+async fn the_first_image_waits_for_the_startup_offset_and_for_no_further_record() {
+    let mut node = Restart::new(None).await;
+    node.commit(&[topic("t", NEW), replica(NEW, 1)]).await;
+    node.assert_waits();
+    let mut running = Box::pin(node.follow.run());
+    // Polls the task once, so that it is idle when the offset arrives.
+    tokio::select! {
+        biased;
+        () = &mut running => panic!("the task has ended"),
+        () = std::future::ready(()) => {}
+    }
+    node.startup_offset.send_replace(Some(2));
+    let running = tokio::spawn(running);
+    tokio::time::timeout(klamm_base::testing::PATIENCE, node.started).await.unwrap().unwrap().unwrap();
+    drop(node.events);
+    running.await.unwrap();
+}
+
+#[tokio::test]
+async fn incomplete_metadata_is_neither_published_nor_given_to_the_controller() {
+    for is_snapshot in [true, false] {
+        let mut node = Restart::new(Some(2)).await;
+        let invalid = Bytes::from_static(b"\x07");
+        if is_snapshot {
+            node.snapshot(&[invalid]).await;
+        } else {
+            node.deliver(committed(0, invalid)).await;
+        }
+        node.deliver(committed(1, encode(&topic("other", OLD)))).await;
+        node.deliver(QuorumEvent::Leading { epoch: 2, next_offset: 2 }).await;
+        node.assert_waits();
+        assert!(node.follow.progress.borrow().lead.is_none());
+        assert!(matches!(node.started.try_recv(), Ok(Err(StorageError::Damaged(_)))));
+    }
+}
