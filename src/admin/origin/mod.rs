@@ -1,8 +1,8 @@
 //! The Origin, Host and proxy guard of all HTTP routes but probes and assets, which are open to everybody.
 //!
 //! The connection sets the highest trust that a request can have. Headers only lower it: they reveal a proxy, a page of
-//! another origin, or DNS rebinding, where a page's own host name leads to the broker. No header cancels another, as the
-//! client of a proxy can add any.
+//! another origin, or DNS rebinding, where a page's own host name leads to the broker. No header cancels a sign of a
+//! proxy or of rebinding, as the client of a proxy can add any.
 
 #[cfg(test)]
 mod tests;
@@ -117,7 +117,23 @@ fn is_proxied(parts: &Parts) -> bool {
     let is_of_proxy =
         |name: &str| matches!(name, "via" | "forwarded" | "x-real-ip") || name.starts_with("x-forwarded-");
     // A bare `proxy_pass` of nginx adds no header, but may use HTTP/1.0.
-    parts.version < Version::HTTP_11 || parts.headers.keys().any(|name| is_of_proxy(name.as_str()))
+    parts.version < Version::HTTP_11
+        || parts.headers.keys().any(|name| is_of_proxy(name.as_str()))
+        || has_replaced_host(parts)
+}
+
+/// True if a browser calls its own HTTPS origin, and `Host` names another, as nginx and Apache make it by default. No page
+/// can set these headers, and a program gets at least as much without them.
+fn has_replaced_host(parts: &Parts) -> bool {
+    values(parts, "sec-fetch-site").eq(["same-origin"])
+        && values(parts, "origin").all(|origin| origin.starts_with("https://"))
+        && has_other_origin(parts)
+}
+
+fn has_other_origin(parts: &Parts) -> bool {
+    values(parts, "origin").any(|origin| {
+        !parts.headers.contains_key("host") || values(parts, "host").any(|host| !is_same_origin(origin, host))
+    })
 }
 
 fn is_browser(parts: &Parts) -> bool {
@@ -148,10 +164,9 @@ fn check_origin(route: Route, parts: &Parts) -> Result<(), &'static str> {
     let has_other = |name, expected: &[&str]| values(parts, name).any(|value| !expected.contains(&value));
     let is_link =
         is_read && !has_other("sec-fetch-mode", &["navigate"]) && !has_other("sec-fetch-dest", &["document"]);
-    let is_own = |origin| {
-        parts.headers.contains_key("host") && values(parts, "host").all(|host| is_same_origin(origin, host))
-    };
-    if !values(parts, "origin").all(is_own)
+    // Only the console has pages that could be behind such a proxy.
+    let is_proxied_page = route == Route::Console && has_replaced_host(parts);
+    if (has_other_origin(parts) && !is_proxied_page)
         || (has_other("sec-fetch-site", &["same-origin", "none"]) && !is_link)
     {
         return Err(CROSS_ORIGIN);

@@ -162,3 +162,15 @@ fn other_origins_may_only_link() {
         }
     }
 }
+
+#[test]
+fn the_consoles_forms_pass_a_proxy_that_replaces_host_but_gain_no_trust() {
+    let page = ("origin", "https://proxy.example");
+    let post = |has_login, headers: &[Header]| outcomes(has_login, &client(true), &request("POST", headers));
+    for has_login in [false, true] {
+        assert_eq!(post(has_login, &[LOCALHOST, page, SAME_ORIGIN]), [NO, NO, NO, REMOTE, NO]);
+        assert_eq!(post(has_login, &[LOCALHOST, page]), [NO; 5]);
+        assert_eq!(post(has_login, &[LOCALHOST, page, SAME_ORIGIN, CROSS_SITE]), [NO; 5]);
+    }
+    assert_eq!(post(false, &[UNKNOWN, page, SAME_ORIGIN]), [NO, NO, NO, MISDIRECTED, NO]);
+}
