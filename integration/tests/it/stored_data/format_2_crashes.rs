@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use integration::{Klamm, until};
 
-use super::format_2::{across_restarts, check_append, check_records, connect, klamm, value};
+use super::generated::{across_restarts, check_append, check_records, connect, klamm, value};
 use super::{COMMITTED, Fixture, PATIENCE, read, topics};
 
 /// Size of the footer of a blob file.

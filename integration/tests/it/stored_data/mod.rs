@@ -5,6 +5,9 @@
 
 mod format_2;
 mod format_2_crashes;
+mod format_3;
+mod generated;
+mod schemas;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -40,12 +43,16 @@ fn data(name: &str) -> PathBuf {
 struct Fixture(TempDir);
 
 impl Fixture {
+    fn empty() -> Self {
+        Self(TempDir::new().expect("a temporary directory"))
+    }
+
     fn unpack(name: &str) -> Self {
-        let directory = TempDir::new().expect("a temporary directory");
+        let directory = Self::empty();
         let archive = data(&format!("{name}.tar.gz"));
         let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(directory.path()).status();
         assert!(unpacked.expect("tar runs").success());
-        Self(directory)
+        directory
     }
 
     fn path(&self) -> &Path {
@@ -59,12 +66,22 @@ impl Fixture {
     }
 }
 
-/// Text form of a key or value. A long run of one byte at its end is written as `x*1000`.
+/// Text form of a key or value. A long run of one byte at its end is written as `x*1000`, and a long repetition
+/// of one word as `(word )*1000`.
 fn text(bytes: Option<&[u8]>) -> String {
     let Some(bytes) = bytes else { return "-".to_owned() };
-    let run = bytes.iter().rev().take_while(|byte| Some(*byte) == bytes.last()).count();
-    if run > 100 {
-        format!("{}*{run}", String::from_utf8_lossy(&bytes[..=bytes.len() - run]))
+    // Compares slices, as a loop over megabytes is slow without optimization.
+    let repeats = |part: &[u8], period: usize| {
+        part.len() > 100 * period
+            && part.len().is_multiple_of(period)
+            && part[period..] == part[..part.len() - period]
+    };
+    if let Some(start) = (0..bytes.len()).find(|start| repeats(&bytes[*start..], 1)) {
+        format!("{}*{}", String::from_utf8_lossy(&bytes[..=start]), bytes.len() - start)
+    } else if let Some(word) = bytes.split_inclusive(|byte| *byte == b' ').next()
+        && repeats(bytes, word.len())
+    {
+        format!("({})*{}", String::from_utf8_lossy(word), bytes.len() / word.len())
     } else {
         String::from_utf8_lossy(bytes).into_owned()
     }
@@ -144,7 +161,7 @@ fn offset_at(connection: &mut Connection, topic: &str, partition: i32, timestamp
     let partition = ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(timestamp);
     let topic = ListOffsetsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);
     let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
-    let response = connection.call(7, &request).expect("the broker serves");
+    let response = connection.call(8, &request).expect("the broker serves");
     let found = &response.topics[0].partitions[0];
     assert_eq!(found.error_code, 0, "ListOffsets");
     found.offset
