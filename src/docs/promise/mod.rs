@@ -1,5 +1,5 @@
 //! Compatibility of the interfaces that programs, scripts, configurations and dashboards depend on: options, tools,
-//! variables, keys, metrics, paths, the lab's routes, Kafka's APIs and the public Rust API.
+//! variables, keys, metrics, HTTP routes, make targets, Kafka's APIs, the packages and the public Rust API.
 //!
 //! `promise.txt` and `promise-rust.txt` list the released interfaces, one per line. Removing or changing one fails
 //! these tests; adding one is free. A release adds its own lines with `KLAMM_UPDATE_PROMISE=1 cargo test --lib promise`,
@@ -8,16 +8,19 @@
 mod lab;
 mod macros;
 mod modules;
+mod packages;
+mod routes;
 mod rust_api;
 mod tests;
+mod variables;
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, Command};
+use regex::Regex;
 
-use crate::cli::{Environment, Options};
 use crate::{admin, api};
 use klamm_base::metrics;
 use klamm_config::broker::BROKER_KEYS;
@@ -32,47 +35,42 @@ use klamm_tools as tools;
 /// Variable that makes the test add the current interfaces to the file.
 const UPDATE: &str = "KLAMM_UPDATE_PROMISE";
 
-/// Environment variables, each with a value that changes the settings.
-const VARIABLES: &[(&str, &str)] = &[
-    ("CLUSTER_ID", "AAAAAAAAAAAAAAAAAAAAAQ"),
-    ("HOME", "/somewhere"),
-    ("KAFKA_CFG_NUM_PARTITIONS", "7"),
-    ("KAFKA_CLUSTER_ID", "AAAAAAAAAAAAAAAAAAAAAQ"),
-    ("KAFKA_CREATE_TOPICS", "a:3:1"),
-    ("KAFKA_KRAFT_CLUSTER_ID", "AAAAAAAAAAAAAAAAAAAAAQ"),
-    ("KAFKA_NUM_PARTITIONS", "7"),
-    ("KLAMM_ADMIN_LISTEN", "127.0.0.1:7"),
-    ("KLAMM_ADVERTISE", "somewhere:7"),
-    ("KLAMM_ALLOW", "alice: all"),
-    ("KLAMM_CONFIG", "/somewhere"),
-    ("KLAMM_DATA_DIR", "/somewhere"),
-    ("KLAMM_EPHEMERAL", "true"),
-    ("KLAMM_JOIN", "127.0.0.1:7"),
-    ("KLAMM_LISTEN", "127.0.0.1:7"),
-    ("KLAMM_LOG_FORMAT", "json"),
-    ("KLAMM_OVERRIDE", "num.partitions=7"),
-    ("KLAMM_SEED_FILE", "/somewhere"),
-    ("KLAMM_TLS", "true"),
-    ("KLAMM_TOPICS", "a:3"),
-    ("KLAMM_USERS", "alice:secret"),
-    ("TOPICS", "a:3"),
-    ("XDG_DATA_HOME", "/somewhere"),
-];
+/// Kinds of lines that are written by hand. `integration/lab/test_promise.py` checks them by running klamm.
+const CHECKED_BY_RUNNING: [&str; 2] = ["ready ", "runs "];
 
-/// Variables that are not part of the settings, with the directories whose code reads them.
-const OTHER_VARIABLES: &[(&str, &[&str])] = &[
-    (SOURCES, &["KLAMM_LAB", "KRB5_CONFIG", "KUBERNETES_SERVICE_HOST", "NOTIFY_SOCKET", "RUST_LOG"]),
-    ("packages/go", FIXTURE_VARIABLES),
-    ("packages/java/src", FIXTURE_VARIABLES),
-    ("packages/node/src", FIXTURE_VARIABLES),
-    ("packages/python/src", FIXTURE_VARIABLES),
+/// Keys that are in no table of the reference, as only a reassignment sets them.
+const THROTTLES: [&str; 3] = [
+    "leader.replication.throttled.rate",
+    "follower.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
 ];
-/// Stands for `src` and `crates`.
-const SOURCES: &str = "src";
-const FIXTURE_VARIABLES: &[&str] = &["KLAMM_BIN", "KLAMM_KEEP", "KLAMM_LAB"];
 
 fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+    std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into()).into()
+}
+
+fn regex(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("a regular expression")
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    let path = root().join(path);
+    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// Source files in a directory and below it, except for tests, the simulator and this module.
+fn sources(path: &Path) -> Vec<PathBuf> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    if ["docs", "sim", "testing.rs"].contains(&&*name) || name.contains("tests") || name.ends_with("_test.go")
+    {
+        return Vec::new();
+    }
+    let is_source = [".rs", ".go", ".java", ".py", ".ts"].iter().any(|ending| name.ends_with(ending));
+    match fs::read_dir(root().join(path)) {
+        Ok(entries) => entries.flatten().flat_map(|entry| sources(&path.join(entry.file_name()))).collect(),
+        Err(_) if is_source => vec![path.to_owned()],
+        Err(_) => Vec::new(),
+    }
 }
 
 /// Adds the commands with their options, as users write them.
@@ -129,53 +127,19 @@ fn add_tools(lines: &mut BTreeSet<String>) {
     }
 }
 
-/// Adds those of [`VARIABLES`] that have an effect.
-fn add_variables(lines: &mut BTreeSet<String>) {
-    let settings = |extra: Option<(&str, &str)>| {
-        let environment: Environment = [("HOME", "/home/of/a/user")].into_iter().chain(extra).collect();
-        match Options::default().with_environment(&environment) {
-            // The settings for TLS would write certificates.
-            Ok(options) if options.tls => "TLS".to_owned(),
-            // A variable whose value is rejected was read.
-            options => format!("{:?}", options.and_then(|options| options.settings(&environment))),
-        }
-    };
-    let without = settings(None);
-    for (name, value) in VARIABLES {
-        if settings(Some((name, value))) != without {
-            lines.insert(format!("variable {name}"));
-        }
+/// Adds the make targets and the commands of the image.
+fn add_scripts(lines: &mut BTreeSet<String>) {
+    let makefile = read("Makefile");
+    // A line that only sets a variable for a target is no rule.
+    for rule in regex(r"(?m)^([a-z][a-z0-9/ -]*):[^=#\n]*(?:#|$)").captures_iter(&makefile) {
+        lines.extend(rule[1].split_whitespace().map(|target| format!("make {target}")));
     }
-}
-
-/// Text of all files in a directory and below it, except for tests and these lists.
-fn code(path: &Path) -> String {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    if name == "docs" || name.contains("tests") || name.ends_with("_test.go") {
-        return String::new();
-    }
-    match fs::read_dir(path) {
-        Ok(entries) => entries.flatten().map(|entry| code(&entry.path())).collect(),
-        Err(_) => fs::read_to_string(path).unwrap_or_default(),
-    }
-}
-
-/// Adds those of [`OTHER_VARIABLES`] that the code names as a string or as a member of Node's `env`.
-fn add_other_variables(lines: &mut BTreeSet<String>) {
-    for (directory, names) in OTHER_VARIABLES {
-        let crates = if *directory == SOURCES { code(&root().join("crates")) } else { String::new() };
-        let code = code(&root().join(directory)) + &crates;
-        for name in *names {
-            let forms = [format!("\"{name}\""), format!("'{name}'"), format!("env.{name}")];
-            if forms.iter().any(|form| code.contains(form)) {
-                lines.insert(format!("variable {name} in {directory}"));
-            }
-        }
-    }
+    let commands = read("packages/image/commands");
+    lines.extend(regex(r"(?m)^/\S+").find_iter(&commands).map(|path| format!("image {}", path.as_str())));
 }
 
 /// Adds the configuration keys and how they can be changed. A key that can be changed for all brokers can be
-/// changed for one.
+/// changed for one. Other rules can override these declarations, so `integration/lab/test_promise.py` alters each key.
 fn add_keys(lines: &mut BTreeSet<String>) {
     let mut add = |of: &str, name: &str, kind: &str, scope: Scope| {
         lines.insert(format!("key {of} {name} {}", kind.to_lowercase()));
@@ -200,8 +164,9 @@ fn add_keys(lines: &mut BTreeSet<String>) {
             add(of, key.name, key.kind.name(), key.scope);
         }
     }
-    for key in unsupported::without_effect() {
-        add("broker", key.name, key.kind.name(), Scope::ReadOnly);
+    for key in unsupported::without_effect().iter().chain(THROTTLES.into_iter().filter_map(unsupported::find))
+    {
+        add("broker", key.name, key.kind.name(), key.scope);
     }
 }
 
@@ -226,8 +191,11 @@ fn surface() -> BTreeSet<String> {
     command.build();
     add_command(&mut lines, "", &command);
     add_tools(&mut lines);
-    add_variables(&mut lines);
-    add_other_variables(&mut lines);
+    add_scripts(&mut lines);
+    variables::add_variables(&mut lines);
+    packages::add_packages(&mut lines);
+    routes::add_registry(&mut lines);
+    routes::add_console(&mut lines);
     lab::add_lab(&mut lines);
     add_keys(&mut lines);
     add_apis(&mut lines);
@@ -251,6 +219,7 @@ fn check(file: &str, now: &BTreeSet<String>, aliases: &BTreeSet<String>) {
         return;
     }
     let gone = released.difference(now).filter(|line| !aliases.contains(*line));
+    let gone = gone.filter(|line| !CHECKED_BY_RUNNING.iter().any(|kind| line.starts_with(kind)));
     let gone: Vec<&str> = gone.map(String::as_str).collect();
     assert!(!released.is_empty());
     assert!(gone.is_empty(), "released, but removed or changed:\n{}", gone.join("\n"));

@@ -1,0 +1,114 @@
+"""The lines of src/docs/promise.txt that declarations cannot prove, checked by running klamm."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from klamm import binary
+
+ROOT = Path(__file__).parents[2]
+PROMISE = (ROOT / "src/docs/promise.txt").read_text()
+# 94646cf stored these without applying them, which feigned a protection.
+REFUSED = {
+    "sasl.enabled.mechanisms",
+    "sasl.jaas.config",
+    "sasl.kerberos.principal.to.local.rules",
+    "sasl.kerberos.service.name",
+    "sasl.mechanism.inter.broker.protocol",
+}
+# As in Kafka, these change only for one listener.
+STORE_KEYS = ("ssl.key.", "ssl.keystore.", "ssl.truststore.")
+PLACEHOLDERS = {"ADDRESS": r"[\w.]+:\d+", "URL": r"http://[\w.]+:\d+", "DIR": r"/\S+", "N": r"\d+"}
+
+
+def promised(pattern: str) -> list[str]:
+    found = re.findall(f"^{pattern}$", PROMISE, re.MULTILINE)
+    assert found
+    return found
+
+
+def run(*arguments: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([binary(), *arguments], capture_output=True, text=True, check=False, timeout=120)
+
+
+@contextmanager
+def started(log: Path, *arguments: str) -> Iterator[str]:
+    """Runs klamm, and yields its ready line."""
+    command = [str(binary()), *arguments, "--ephemeral"]
+    with log.open("w") as errors, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=errors, text=True) as klamm:
+        try:
+            line = next((line for line in klamm.stdout or [] if line.startswith("klamm ")), "")
+            assert line, log.read_text()
+            yield line.rstrip()
+        finally:
+            klamm.terminate()
+
+
+@pytest.mark.parametrize("line", promised("ready klamm(.*)"))
+def test_ready_lines_keep_their_fields(line: str, tmp_path: Path) -> None:
+    options, expected = line.split(" => ")
+    ports = "--nodes 1 --port 0" if "cluster" in options else "--listen 127.0.0.1:0 --admin-listen 127.0.0.1:0"
+    with started(tmp_path / "log", *options.split(), *ports.split()) as ready:
+        assert re.fullmatch(re.sub("[A-Z]+", lambda name: PLACEHOLDERS[name[0]], expected), ready)
+
+
+def test_commands_outside_the_main_parser_are_dispatched() -> None:
+    for tool in promised(r"command tool (\S+)"):
+        # `klamm cluster` is another command.
+        done = run("kafka-cluster" if tool == "cluster" else tool, "--help")
+        assert re.search(f"Usage: .*{tool}", done.stdout + done.stderr), tool
+    for arguments in promised("runs klamm (.*)"):
+        assert run(*arguments.split()).returncode == 0, arguments
+
+
+def valid_values() -> dict[str, str]:
+    """Apache Kafka's defaults, and the manual's for klamm's own keys."""
+    manual = (ROOT / "docs/configuration.md").read_text()
+    kafkas = (ROOT / "crates/config/src/golden/definitions.tsv").read_text()
+    values = dict(re.findall(r"^\| `(\S+)` \| \w+ \| `(\S+)` \|", manual, re.MULTILINE))
+    return values | dict(re.findall(r"^broker\t(\S+)\t\S+\t(?!null)([^\t]*)", kafkas, re.MULTILINE))
+
+
+def test_each_dynamic_key_can_be_altered(tmp_path: Path) -> None:
+    key, certificate, store = tmp_path / "key.pem", tmp_path / "certificate.pem", tmp_path / "store.pem"
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost"
+    subprocess.run([*request.split(), "-keyout", key, "-out", certificate], capture_output=True, check=True)
+    store.write_text(key.read_text() + certificate.read_text())
+    files = {"ssl.keystore.location": str(store), "ssl.truststore.location": str(certificate)}
+    texts = {
+        "ssl.keystore.key": key.read_text(),
+        "ssl.keystore.certificate.chain": certificate.read_text(),
+        "ssl.truststore.certificates": certificate.read_text(),
+    }
+    values = valid_values() | files | texts
+    static = files | {
+        "listeners": "PLAINTEXT://127.0.0.1:0,FILES://127.0.0.1:0,TEXTS://127.0.0.1:0",
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,FILES:SSL,TEXTS:SSL",
+    }
+    options = [f"--override={name}={value}" for name, value in static.items()]
+
+    def setting(name: str) -> str:
+        prefix = f"listener.name.{'texts' if name in texts else 'files'}." if name.startswith(STORE_KEYS) else ""
+        return f"{prefix}{name}={values.get(name, '1000000')}".replace("\n", "\\n")
+
+    with started(tmp_path / "log", "--admin-listen=127.0.0.1:0", *options) as ready:
+        server = ready.split()[2].replace("kafka=", "--bootstrap-server=")
+        # With this feature, Kafka refuses a min.insync.replicas for one broker.
+        run("features", server, "disable", "--feature=eligible.leader.replicas.version").check_returncode()
+
+        def alter(entity: str, names: set[str]) -> subprocess.CompletedProcess[str]:
+            changes = tmp_path / "changes"
+            changes.write_text("\n".join(map(setting, sorted(names))))
+            return run("configs", server, "--entity-type=brokers", entity, "--alter", f"--add-config-file={changes}")
+
+        for scope, entity in [("cluster-wide", "--entity-default"), ("per-broker", "--entity-name=1")]:
+            done = alter(entity, set(promised(rf"key broker (\S+) changed {scope}")) - REFUSED)
+            assert done.returncode == 0, done.stderr
+        for name in REFUSED:
+            assert "set them in the broker's file" in alter("--entity-name=1", {name}).stderr
