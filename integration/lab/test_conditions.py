@@ -179,6 +179,14 @@ def test_delete_records_beyond_the_end_deletes_all(kafka: Kafka) -> None:
     assert kafka.records("orders") == []
 
 
+def test_delete_records_can_be_repeated(kafka: Kafka) -> None:
+    kafka.produce("orders", "a", partition=0)
+    kafka.produce("orders", "b", partition=0)
+    for _ in range(2):
+        kafka.do("delete-records topic=orders before=1")
+        assert values(kafka, "orders") == [b"b"]
+
+
 def test_an_event_that_finds_nothing_to_do_is_an_error(kafka: Kafka) -> None:
     for event, expected in [
         ("compact topic=orders", "cleanup.policy"),

@@ -228,6 +228,8 @@ def test_committed_offsets_are_forgotten(kafka: Kafka) -> None:
         reader.commit(asynchronous=False)
         reader.close()
         kafka.do("forget-offsets group=billing")
+    # A setup step does not know whether offsets are left.
+    kafka.do("forget-offsets group=billing")
 
 
 @pytest.mark.kafka(topics=["orders"], nodes=3)

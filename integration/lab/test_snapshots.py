@@ -310,3 +310,8 @@ def test_a_refused_upload_is_read_to_its_end(kafka_lab: Lab, name: str, reason: 
 def test_a_missing_snapshot_is_named(kafka: Kafka) -> None:
     with pytest.raises(LabError, match=f"unknown snapshot {kafka.name}"):
         kafka.reset()
+
+
+def test_an_unknown_snapshot_is_reported_with_the_available_ones(kafka: Kafka) -> None:
+    with pytest.raises(LabError, match=rf"unknown snapshot missing \(available: .*{kafka.snapshot()}"):
+        kafka.reset("missing")

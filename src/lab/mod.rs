@@ -139,6 +139,7 @@ impl Lab {
             )));
         }
         if clusters.len() >= CLUSTERS_MAX {
+            // The Python package recognizes this message.
             return Err(LabError::Failed(format!(
                 "the limit of {CLUSTERS_MAX} clusters is reached: delete some"
             )));
@@ -187,12 +188,11 @@ impl Lab {
         let found = self.snapshots.lock().get(name).cloned();
         found.ok_or_else(|| {
             let known: Vec<_> = self.snapshots().into_iter().map(|(name, _)| name).collect();
-            let known = if known.is_empty() {
-                "create one first".to_owned()
+            LabError::Missing(if known.is_empty() {
+                format!("unknown snapshot {name}: create one first")
             } else {
-                format!("but {}", known.join(", "))
-            };
-            LabError::Missing(format!("unknown snapshot {name}: {known}"))
+                format!("unknown snapshot {name} (available: {})", known.join(", "))
+            })
         })
     }
 

@@ -212,10 +212,11 @@ impl VirtualCluster {
         let before = event.number::<i64>("before")?.filter(|before| *before >= 0);
         let mut extents = Self::partitions(client, topic, event.number("partition")?).await?;
         let offset = |extent: &Extent| before.map_or(extent.end, |before| before.min(extent.end));
-        extents.retain(|extent| extent.start < offset(extent));
-        if let Some(before) = before.filter(|_| extents.is_empty()) {
+        // Records that are already deleted count, so that the event can be repeated.
+        if let Some(before) = before.filter(|_| extents.iter().all(|extent| offset(extent) == 0)) {
             return Err(format!("topic {topic} has no records before offset {before}"));
         }
+        extents.retain(|extent| extent.start < offset(extent));
         for extent in extents {
             let leader = client.leader(&extent.partition).await.map_err(told)?;
             let partition = DeleteRecordsPartition::default()
@@ -372,7 +373,9 @@ impl VirtualCluster {
     /// Deletes the committed offsets of a group, as if they had expired.
     async fn forget_offsets(&self, client: &Cluster, group: &str) -> Result<(), String> {
         if groups::committed(client, group).await.map_err(told)?.is_empty() {
-            return Err(format!("group {group} has no committed offsets"));
+            // The event can be repeated, but a mistyped name must not pass.
+            let found = Group::find(client, group).await;
+            found.map_err(|failure| format!("group {group} has no committed offsets: {failure}"))?;
         }
         let id: Arc<str> = group.into();
         for broker in self.running().await {
