@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import gc
+import json
 import os
 import subprocess
 import sys
-import weakref
 from pathlib import Path
+from unittest.mock import DEFAULT, patch
+from urllib.request import urlopen
 
 import pytest
 
-from klamm import Lab, LabError
+from klamm import Broker, Kafka, Lab, LabError
 
 
 def run(directory: Path, tests: str, *options: str, **variables: str) -> str:
@@ -27,14 +29,30 @@ def test_a_name_is_free_when_close_returns(kafka_lab: Lab) -> None:
             assert cluster.requests() == []
 
 
-def test_the_garbage_collector_ends_no_cluster(kafka_lab: Lab) -> None:
-    reference = weakref.ref(kafka_lab.kafka())
-    gc.collect()
-    cluster = reference()
-    assert cluster is not None
-    cluster.close()
-    with pytest.raises(LabError, match="unknown cluster"):
-        cluster.requests()
+def names(lab: Lab) -> set[str]:
+    with urlopen(f"{lab.url}/lab/clusters") as response:
+        return {cluster["name"] for cluster in json.load(response)} - {"main"}
+
+
+def test_the_garbage_collector_ends_no_cluster_until_the_lab_is_full() -> None:
+    with Broker(lab=True) as broker:
+        lab = Lab(broker.admin_url)
+        lab.kafka(name="dropped")
+        lab.kafka(name="kept", keep=True)
+        gc.collect()
+        held = lab.kafka(name="held")
+        assert names(lab) == {"dropped", "kept", "held"}
+        # Stands in for a thousand clusters.
+        full = LabError("the limit of 1000 clusters is reached: delete some")
+        with patch.object(Kafka, "_send", wraps=Kafka._send, side_effect=[full, DEFAULT, DEFAULT, full]):
+            with pytest.warns(ResourceWarning, match="1 dropped"):
+                new = lab.kafka(name="new")
+            with pytest.raises(LabError, match="limit"):
+                lab.kafka()
+        assert names(lab) == {"kept", held.name, new.name}
+        held.close()
+        with pytest.raises(LabError, match="unknown cluster"):
+            held.requests()
 
 
 def test_a_string_is_one_topic(kafka_lab: Lab) -> None:

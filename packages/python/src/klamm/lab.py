@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import gc
 import http.client
 import json
 import os
 import subprocess
 import sys
 import warnings
+import weakref
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
+from dataclasses import dataclass
 from datetime import datetime, timezone
 from pathlib import Path
 from types import TracebackType
@@ -25,7 +28,9 @@ GRACE_SECONDS = 30.0
 # Begin of the lines about what KLAMM_KEEP=1 leaves behind.
 KEPT = "klamm keeps "
 # Clusters that were not closed. The garbage collector would end those of which a test keeps only the address.
-_OPEN: set[Kafka] = set()
+_OPEN: set[_Lease] = set()
+# Part of the lab's refusal to create more clusters.
+_FULL = "clusters is reached"
 
 
 class LabError(RuntimeError):
@@ -34,6 +39,41 @@ class LabError(RuntimeError):
 
 def _seconds(timeout: float) -> str:
     return f"{max(1, round(timeout * 1000))}ms"
+
+
+@dataclass(eq=False)
+class _Lease:
+    """The connection that keeps a cluster alive. It outlives the cluster's object."""
+
+    url: str
+    name: str
+    is_kept: bool
+    connection: http.client.HTTPConnection
+    owner: weakref.ref[Kafka]
+
+    def end(self) -> None:
+        if self in _OPEN and not self.is_kept:
+            connection = http.client.HTTPConnection(self.connection.host, self.connection.port, timeout=GRACE_SECONDS)
+            # The cluster or its broker may be gone already.
+            with suppress(LabError, OSError, http.client.HTTPException), closing(connection):
+                Kafka._send(connection, "DELETE", f"/lab/clusters/{quote(self.name)}", None)
+        self.disconnect()
+
+    def disconnect(self) -> None:
+        _OPEN.discard(self)
+        self.connection.close()
+
+
+def _end_dropped(url: str) -> bool:
+    """Ends the clusters of a lab whose objects are gone. Returns False if there are none."""
+    gc.collect()
+    dropped = [lease for lease in _OPEN.copy() if lease.url == url and lease.owner() is None and not lease.is_kept]
+    for lease in dropped:
+        lease.end()
+    if dropped:
+        message = f"the lab is full, so {len(dropped)} dropped clusters were deleted: close them after use"
+        warnings.warn(message, ResourceWarning, stacklevel=3)
+    return bool(dropped)
 
 
 class Fault:
@@ -95,19 +135,18 @@ class Kafka:
 
     def __init__(self, url: str, wishes: Mapping[str, object]) -> None:
         address = urlsplit(url)
-        self._url = url
-        self._is_kept = bool(wishes.get("keep"))
         self._host = address.hostname or "localhost"
         self._port = address.port or 80
         # The cluster ends when this connection closes, however that comes.
-        self._connection = self._connect(GRACE_SECONDS)
+        connection = self._connect(GRACE_SECONDS)
         try:
-            cluster = self._send(self._connection, "POST", "/lab/clusters", dict(wishes))
+            cluster = self._create(url, connection, dict(wishes))
         except BaseException:
-            self._connection.close()
+            connection.close()
             raise
-        _OPEN.add(self)
         self.name: str = cluster["name"]
+        self._lease = _Lease(url, self.name, bool(wishes.get("keep")), connection, weakref.ref(self))
+        _OPEN.add(self._lease)
         self.bootstrap_servers: str = cluster["bootstrap_servers"]
         # The registry starts when its first client connects. The lab of an older klamm has none.
         self.schema_registry_url: str = cluster.get("schema_registry_url", "")
@@ -191,15 +230,7 @@ class Kafka:
 
     def close(self) -> None:
         """Deletes the cluster with its data, unless it is to be kept, and returns when its name is free."""
-        if self in _OPEN and not self._is_kept:
-            # The cluster or its broker may be gone already.
-            with suppress(LabError, OSError, http.client.HTTPException):
-                self._ask("DELETE", "")
-        self._disconnect()
-
-    def _disconnect(self) -> None:
-        _OPEN.discard(self)
-        self._connection.close()
+        self._lease.end()
 
     def __enter__(self) -> Kafka:
         return self
@@ -211,6 +242,16 @@ class Kafka:
         traceback: TracebackType | None,
     ) -> None:
         self.close()
+
+    def _create(self, url: str, connection: http.client.HTTPConnection, wishes: object) -> Any:
+        while True:
+            try:
+                return self._send(connection, "POST", "/lab/clusters", wishes)
+            except LabError as error:
+                # The lab would close it while idle. The next request reopens it.
+                connection.close()
+                if _FULL not in str(error) or not _end_dropped(url):
+                    raise
 
     def _connect(self, timeout: float) -> http.client.HTTPConnection:
         return http.client.HTTPConnection(self._host, self._port, timeout=timeout)
@@ -265,7 +306,10 @@ class Lab:
         keep: bool = False,
         from_snapshot: str | None = None,
     ) -> Kafka:
-        """Makes a cluster with topics such as `orders:3`. It ends when closed or with this process, unless kept."""
+        """Makes a cluster with topics such as `orders:3`. It ends when closed or with this process, unless kept.
+
+        If the returned object is dropped, the cluster also ends when the lab has no room for a new one.
+        """
         wishes: dict[str, object] = {
             "topics": [topics] if isinstance(topics, str) else list(topics),
             "config": dict(config or {}),
@@ -283,8 +327,8 @@ class Lab:
         """Stops the broker if this object has started it."""
         if self._broker is not None and not self._keep:
             self._broker.stop()
-            for cluster in [cluster for cluster in _OPEN.copy() if cluster._url == self._url]:
-                cluster._disconnect()
+            for lease in [lease for lease in _OPEN.copy() if lease.url == self._url]:
+                lease.disconnect()
             self._broker, self._url = None, ""
 
     def __enter__(self) -> Lab:
