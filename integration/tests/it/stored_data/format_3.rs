@@ -5,6 +5,7 @@ use std::fs;
 use std::ops::Range;
 
 use integration::cluster::Cluster;
+use integration::committed::{FETCH_VERSION, request};
 use integration::{Klamm, until};
 
 use super::generated::{
@@ -179,8 +180,13 @@ fn check_tiered(directory: &Fixture, bucket: &Fixture, orders: Range<u16>, plain
         ("segment.ms", CENTURY_MS),
     ];
     across_restarts(&mut broker, |broker| {
-        check_filled(broker, orders.clone(), plain.clone());
         let connection = &mut connect(broker.bootstrap());
+        // A restored node responds with a retriable error until it has listed the bucket.
+        until("the last remote segment", PATIENCE, || {
+            let answer = connection.call(FETCH_VERSION, &request("orders", 0, 19, 1)).expect("an answer");
+            (answer.responses[0].partitions[0].error_code == 0).then_some(())
+        });
+        check_filled(broker, orders.clone(), plain.clone());
         assert_eq!(offset_at(connection, "orders", 0, EARLIEST_LOCAL), 20);
         assert_eq!(
             configured(connection, "orders"),
