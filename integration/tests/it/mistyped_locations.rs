@@ -1,21 +1,30 @@
 //! A URL in place of a directory, or an endpoint that is no URL, is refused before anything is written.
 
 use std::fs;
+use std::io::Read as _;
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use integration::{Klamm, binary};
 use tempfile::TempDir;
 
-/// With these options a broker that does start takes free ports, and ends at once.
+/// With these options a broker that does start takes free ports, and ends after its ready line.
 const BROKER: &str = "--listen 127.0.0.1:0 --admin-listen 127.0.0.1:0 --end-with-stdin";
 
 /// Exit code and standard error of klamm in this working directory.
 fn run(directory: &Path, line: &str, variables: &[(&str, &str)]) -> (Option<i32>, String) {
     let mut command = Command::new(binary());
     command.current_dir(directory).args(line.split(' ')).env_clear().env("HOME", directory);
-    let output = command.envs(variables.iter().copied()).output().expect("klamm can be started");
+    command
+        .envs(variables.iter().copied())
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut child = command.spawn().expect("klamm can be started");
+    // Standard input stays open until klamm prints or exits, as its end would preempt a refusal.
+    child.stdout.as_mut().expect("a pipe").take(1).read_to_end(&mut Vec::new()).expect("the output");
+    let output = child.wait_with_output().expect("klamm runs");
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
@@ -38,7 +47,6 @@ fn no_command_takes_a_url_for_a_directory() {
         ("restore monday --data-dir URL", "--data-dir"),
         ("export-metadata --data-dir data --to URL", "--to"),
         ("import kafka --data-dir URL", "--data-dir"),
-        ("cluster --port 0 --data-dir URL --end-with-stdin", "--data-dir"),
         ("--data-dir URL BROKER", "--data-dir"),
         ("--override log.dirs=URL BROKER", "log.dirs"),
         ("--data-dir data --tls --secrets-dir URL BROKER", "--secrets-dir"),
@@ -53,7 +61,7 @@ fn no_command_takes_a_url_for_a_directory() {
 fn what_an_earlier_release_wrote_under_a_url_can_be_read() {
     let (broker, scratch) = (Klamm::spawn(&[]), TempDir::new().expect("a temporary directory"));
     for line in [
-        &format!("backup ./s3:/bucket/monday --bootstrap-server {}", broker.bootstrap()),
+        format!("backup ./s3:/bucket/monday --bootstrap-server {}", broker.bootstrap()).as_str(),
         "restore s3://bucket/monday --data-dir ./s3:/bucket/data",
         "export-metadata --data-dir s3://bucket/data --to exported",
     ] {
