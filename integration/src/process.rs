@@ -115,7 +115,9 @@ impl Klamm {
     ) -> Result<Self, Exit> {
         let stderr = scratch.path().join("stderr");
         let arguments: Vec<String> = arguments.iter().map(ToString::to_string).collect();
-        let mut command = command(&data_dir, "127.0.0.1:0", "127.0.0.1:0", &arguments, &stderr);
+        // Not port 0: another test could get that port while this broker is down for a restart.
+        let [listen, admin] = [(); 2].map(|()| format!("127.0.0.1:{}", crate::ports::free_port()));
+        let mut command = command(&data_dir, &listen, &admin, &arguments, &stderr);
         let (child, ready) = launch(command.envs(environment.iter().cloned()), &stderr)?;
         Ok(Self {
             child,

@@ -41,7 +41,7 @@ RUN_BY = {
 SKIPS = (
     r"pytest\.(mark\.)?(skip|xfail|importorskip)|unittest\.(skip|SkipTest)|\.skipTest\("
     r"|\.Skip(f|Now)?\("
-    r"|@(Disabled|Enabled(If|On|For))|(^|[^[:alnum:]_])(assume(True|False|That)\(|Assumption[s]([^[:alnum:]_]|$))"
+    r"|@(Disabled|Enabled(If|On|For))|(^|[^[:alnum:]_])(assume(True|False|That)\(|Assumptions([^[:alnum:]_]|$))"
     r"|(^|[^[:alnum:]_])(t|it|test|describe|suite)\.(skip|todo)\(|\{ *(skip|todo):"
 )
 
@@ -99,7 +99,7 @@ def unreached_files(tests: list[Test]) -> set[str]:
     """Files whose tests nothing runs, or that can skip one."""
     reached = [f":!{pattern}" for test in tests for pattern in RUN_BY.get(test.name, [])]
     files = search(".", *(f":(glob){pattern}" for pattern in TEST_FILES), *reached)
-    files |= search(SKIPS, "*.py", "*.go", "*.java", "*.js", "*.mjs", "*.cjs", "*.ts")
+    files |= search(SKIPS, "*.py", "*.go", "*.java", "*.js", "*.mjs", "*.cjs", "*.ts", ":!scripts/runner/catalog.py")
     files |= search("//[/!] *```.*ignore", "*.rs")
     # Cargo does not notice a file that lacks its `mod` line.
     for path in search(r"#\[(tokio::)?test", "integration/tests/it/*.rs"):
