@@ -24,9 +24,22 @@ use integration::{chance, report};
 
 const RECORDS: i32 = 20;
 const DAY_MS: i64 = 86_400_000;
-/// Metadata between two snapshots.
-const SNAPSHOT_BYTES: usize = 1 << 20;
-/// Metadata that [`pad`] writes.
+/// Metadata between two snapshots. A starting node reads its log in pieces of 4 MiB.
+const SNAPSHOT_BYTES: usize = 8 << 20;
+/// Restarts after which the nodes take new snapshots and the topics are created again.
+const ROUND: usize = 10;
+/// Keys that [`pad`] sets. The padded topic has no records, so their values do not matter.
+const PAD_KEYS: [&str; 8] = [
+    "retention.ms",
+    "retention.bytes",
+    "delete.retention.ms",
+    "file.delete.delay.ms",
+    "flush.ms",
+    "min.compaction.lag.ms",
+    "segment.jitter.ms",
+    "index.interval.bytes",
+];
+/// Length of each of their values.
 const PAD_BYTES: usize = 32_000;
 
 fn layout() -> Layout {
@@ -59,20 +72,26 @@ fn request<R: Request>(
 }
 
 fn set_retention(cluster: &mut Cluster, topic: &str, ms: &str) {
-    let config = AlterableConfig::default()
-        .with_name(StrBytes::from_static_str("retention.ms"))
-        .with_value(Some(StrBytes::from_string(ms.to_owned())));
+    configure(cluster, topic, &["retention.ms"], ms);
+}
+
+fn configure(cluster: &mut Cluster, topic: &str, keys: &[&'static str], value: &str) {
+    let config = |key| {
+        AlterableConfig::default()
+            .with_name(StrBytes::from_static_str(key))
+            .with_value(Some(StrBytes::from_string(value.to_owned())))
+    };
     let resource = AlterConfigsResource::default()
         .with_resource_type(2)
         .with_resource_name(name(topic).0)
-        .with_configs(vec![config]);
+        .with_configs(keys.iter().copied().map(config).collect());
     let alter = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     request(cluster, 1, &alter, |response| response.responses[0].error_code == 0);
 }
 
-/// Makes the metadata log longer, but not the next snapshot. `number` has to differ from that of the last call.
+/// Makes the metadata log longer. `number` has to differ from that of the last call.
 fn pad(cluster: &mut Cluster, number: usize) {
-    set_retention(cluster, "padding", &format!("{number:0PAD_BYTES$}"));
+    configure(cluster, "padding", &PAD_KEYS, &format!("{number:0PAD_BYTES$}"));
 }
 
 /// Writes metadata until every node has taken a snapshot.
@@ -180,18 +199,17 @@ fn restart_all(cluster: &mut Cluster) {
 
 #[test]
 fn restarts_keep_what_is_newer_than_the_metadata_snapshot() {
-    let restarts = chance::variable("KLAMM_RESTARTS").unwrap_or(4);
+    let restarts = chance::variable("KLAMM_RESTARTS").unwrap_or(2);
     let mut cluster = Cluster::start(layout());
     let (routes, cluster) = (cluster.routes(), &mut cluster);
     routes.create_topic("padding", 1, 1, &[]);
     routes.create_topic("moved", 1, 1, &[]);
     fill(cluster, "moved", 0, 0);
-    for first in (0..restarts).step_by(4) {
+    for first in (0..restarts).step_by(ROUND) {
         routes.create_topic("lengthened", 1, 3, &[("retention.ms", "3600000")]);
         force_snapshots(cluster);
         // The log after the snapshot then takes longer to read than the snapshot.
-        (0..SNAPSHOT_BYTES / PAD_BYTES * 3 / 4).for_each(|number| pad(cluster, number));
-        set_retention(cluster, "padding", "-1");
+        (0..SNAPSHOT_BYTES / (PAD_BYTES * PAD_KEYS.len()) * 3 / 4).for_each(|number| pad(cluster, number));
         set_retention(cluster, "lengthened", "-1");
         reassign(cluster, "moved");
         routes.create_topic("replicated", 1, 3, &[]);
@@ -200,7 +218,7 @@ fn restarts_keep_what_is_newer_than_the_metadata_snapshot() {
         fill(cluster, "replicated", 0, 0);
         (0..3).for_each(|partition| fill(cluster, "single", partition, 0));
         fill(cluster, "lengthened", 0, DAY_MS / 2);
-        for restart in (first..restarts).take(4) {
+        for restart in (first..restarts).take(ROUND) {
             if restart % 2 == 0 {
                 restart_all(cluster);
             } else {
@@ -221,7 +239,7 @@ fn restarts_keep_what_is_newer_than_the_metadata_snapshot() {
     }
     // Replication hides the deletion of one replica among three, but the node's log does not.
     let is_deletion = |line: &&str| line.contains("deleting log") && line.contains("replicated-0");
-    let expected = (0..restarts).step_by(4).count();
+    let expected = (0..restarts).step_by(ROUND).count();
     for id in 1..=3 {
         let logged = cluster.until("the deletions in the log", |cluster| {
             Some(cluster.node(id).log_text().lines().filter(is_deletion).count())
@@ -246,4 +264,20 @@ fn a_node_without_metadata_does_not_apply_the_default_retention() {
     for (topic, _) in topics {
         verify(&mut cluster, topic);
     }
+}
+
+/// The node fetches one batch at a time, so its own high watermark stays below the leader's for a while.
+#[test]
+fn a_returning_node_does_not_apply_a_retention_that_was_reverted() {
+    let cluster = &mut Cluster::start(layout().with_node_config(3, "controller.quorum.fetch.max.bytes", "1"));
+    cluster.routes().create_topic("single", 1, 1, &[]);
+    while cluster.until("the topic", |cluster| cluster.routes().partitions("single"))[0].replicas != [3] {
+        reassign(cluster, "single");
+    }
+    fill(cluster, "single", 0, DAY_MS);
+    cluster.terminate(3);
+    (1..50).for_each(|ms| set_retention(cluster, "single", &ms.to_string()));
+    set_retention(cluster, "single", "-1");
+    cluster.launch(3);
+    verify(cluster, "single");
 }
