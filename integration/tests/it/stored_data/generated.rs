@@ -216,7 +216,7 @@ pub(super) fn check_lab_snapshots(fixture: &Fixture) {
     for snapshot in ["memory", "main"] {
         let file = fixture.path().join(Path::new(snapshot).with_extension("snapshot"));
         klamm(&format!("{lab} load of-{snapshot} {}", file.display()));
-        let forever = format!("--override {}={}", FOREVER.0, FOREVER.1);
+        let forever = format!("--set {}={}", FOREVER.0, FOREVER.1);
         let created = klamm(&format!("{lab} create --from of-{snapshot} {forever}"));
         check_orders(created.split_whitespace().nth(1).expect("the name and the address"));
     }
