@@ -35,6 +35,7 @@ mod kill;
 mod kill_retention;
 mod kill_transactions;
 mod lab;
+mod lab_reset;
 mod local_cluster;
 mod mistyped_locations;
 mod process;

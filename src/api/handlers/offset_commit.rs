@@ -40,13 +40,15 @@ pub(in crate::api) async fn handle(
     let committed = if topics.is_empty() {
         Ok(Vec::new())
     } else {
+        // After a reset of the lab. Told ILLEGAL_GENERATION, librdkafka would commit its stale position without a generation.
+        let is_rewound = context.broker.logs.is_rewound();
         let commit = CommitOffsets {
             group_id: text::shared(&request.group_id),
             generation_id: request.generation_id_or_member_epoch,
             member_id: text::shared(&request.member_id),
             group_instance_id: request.group_instance_id.as_deref().map(text::shared),
             retention_time_ms: Some(request.retention_time_ms).filter(|retention_ms| *retention_ms != -1),
-            unknown_group: unknown_group(version),
+            unknown_group: if is_rewound { ErrorCode::UnknownMemberId } else { unknown_group(version) },
             topics,
         };
         let (groups, group_id) = (&context.broker.groups, commit.group_id.clone());
