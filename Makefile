@@ -84,6 +84,7 @@ test-ecosystem: setup-test test-build ## Only what `make test-all` adds to `make
 
 .PHONY: test-long
 test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster restarts, the upgrade from the last release, the static packages
+	scripts/released-binary.sh
 	KLAMM_FRAMEWORKS=long KLAMM_RESTARTS=200 $(LONG_RUNNER) long 'it::frameworks_*' 'it::cluster_restarts::*'
 
 .PHONY: test-only
