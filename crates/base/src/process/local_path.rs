@@ -13,17 +13,20 @@ const STORES: [&str; 7] = ["s3", "gs", "gcs", "az", "azure", "b2", "sftp"];
 pub fn check(what: &str, path: &Path) -> Result<(), String> {
     let text = path.to_string_lossy();
     // Files of variables and properties keep the quotes.
-    let Some((scheme, rest)) = text.trim_start_matches(['"', '\'']).split_once(':') else { return Ok(()) };
-    // `user@host:/path`, as for scp.
-    if scheme.contains('@') && !scheme.contains('/') && rest.starts_with(['/', '~']) {
-        return Err(format!("{what} must be the path of a local directory, not of one on another host"));
-    }
+    let text = text.trim_start_matches(['"', '\'', ' ']);
+    let Some((prefix, rest)) = text.split_once(':') else { return Ok(()) };
+    let is_digit = |character: char| character.is_ascii_digit();
+    let is_store = STORES.iter().any(|store| store.eq_ignore_ascii_case(prefix));
+    let is_time = prefix.ends_with(is_digit) && rest.starts_with(is_digit) && !is_store;
     // A single letter is a drive of Windows.
-    let is_scheme = scheme.len() > 1
-        && scheme.starts_with(|first: char| first.is_ascii_alphabetic())
-        && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte));
-    if is_scheme && (rest.starts_with('/') || STORES.contains(&scheme)) {
-        Err(format!("{what} must be the path of a local directory, not a URL ({scheme}://…)"))
+    if prefix.len() < 2 || prefix.contains('/') || is_time {
+        Ok(())
+    } else if is_store || rest.starts_with("//") {
+        Err(format!("{what} must be the path of a local directory, not a URL ({prefix}://…)"))
+    } else if prefix.contains('@') || rest.contains('/') {
+        Err(format!(
+            "{what} must be the path of a local directory, not HOST:PATH (if it is local, begin it with ./)"
+        ))
     } else {
         Ok(())
     }
@@ -45,7 +48,11 @@ mod tests {
     fn urls_are_told_from_paths_with_colons() {
         for url in [
             "s3://secret",
-            "s3:secret/x",
+            "S3:secret",
+            " s3://secret",
+            "127.0.0.1:/secret",
+            "me@host:secret",
+            "host:secret/x",
             "me@host:/secret",
             "S3:/secret",
             "file:///secret",
@@ -54,7 +61,9 @@ mod tests {
         ] {
             assert!(check("it", Path::new(url)).is_err_and(|problem| !problem.contains("secret")), "{url}");
         }
-        for path in ["", "monday", "monday@03:00", "./s3://b", "/mnt/s3:/b", "at-03:00/b", "C:/kafka"] {
+        for path in
+            ["", "monday", "monday@03:00", "kafka:monday", "./s3://b", "/mnt/s3:/b", "at-03:00/b", "C:/kafka"]
+        {
             assert_eq!(check("it", Path::new(path)), Ok(()), "{path}");
         }
     }
