@@ -3,7 +3,7 @@
 set -euo pipefail
 
 output="$(mktemp)" background=""
-trap '[ -z "$background" ] || kill -- "-$background" 2>/dev/null || true; rm -f "$output"' EXIT
+trap '[ -z "$background" ] || kill -- "-$background" 2>/dev/null || true; cat "$output"; rm -f "$output"' EXIT
 
 # A process group, so that all of it ends with this script.
 set -m
@@ -16,5 +16,4 @@ set +m
 status=0
 wait "$background" || status=$?
 background=""
-cat "$output"
 exit "$status"

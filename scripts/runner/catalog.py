@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -90,9 +89,9 @@ def build() -> tuple[Path, list[Test]]:
 
 
 def search(pattern: str, *paths: str) -> set[str]:
-    # A source archive has no repository.
-    scope = "--untracked" if os.path.exists(ROOT / ".git") else "--no-index"
-    return set(output_of("git", "grep", scope, "--exclude-standard", "-lE", pattern, "--", *paths, codes=(0, 1)))
+    # Without the index, this also works in a source archive and in a clone that another user owns.
+    grep = ["git", "grep", "--no-index", "--exclude-standard", "-lE"]
+    return set(output_of(*grep, pattern, "--", *paths, codes=(0, 1)))
 
 
 def unreached_files(tests: list[Test]) -> set[str]:
