@@ -40,15 +40,13 @@ pub(in crate::api) async fn handle(
     let committed = if topics.is_empty() {
         Ok(Vec::new())
     } else {
-        // After a reset of the lab. Told ILLEGAL_GENERATION, librdkafka would commit its stale position without a generation.
-        let is_rewound = context.broker.logs.is_rewound();
         let commit = CommitOffsets {
             group_id: text::shared(&request.group_id),
             generation_id: request.generation_id_or_member_epoch,
             member_id: text::shared(&request.member_id),
             group_instance_id: request.group_instance_id.as_deref().map(text::shared),
             retention_time_ms: Some(request.retention_time_ms).filter(|retention_ms| *retention_ms != -1),
-            unknown_group: if is_rewound { ErrorCode::UnknownMemberId } else { unknown_group(version) },
+            unknown_group: unknown_group(version, context.broker.logs.is_rewound()),
             topics,
         };
         let (groups, group_id) = (&context.broker.groups, commit.group_id.clone());
@@ -58,8 +56,16 @@ pub(in crate::api) async fn handle(
     Ok(OffsetCommitResponse { topics: asked.answer(committed), ..OffsetCommitResponse::default() })
 }
 
-fn unknown_group(version: i16) -> ErrorCode {
-    if version >= GROUP_NOT_FOUND_FROM { ErrorCode::GroupIdNotFound } else { ErrorCode::IllegalGeneration }
+fn unknown_group(version: i16, is_rewound: bool) -> ErrorCode {
+    if version >= GROUP_NOT_FOUND_FROM {
+        // Also after a reset of the lab: the coordinator infers from this code that the request has member epochs.
+        ErrorCode::GroupIdNotFound
+    } else if is_rewound {
+        // Told ILLEGAL_GENERATION, librdkafka would commit its position from before the reset without a generation.
+        ErrorCode::UnknownMemberId
+    } else {
+        ErrorCode::IllegalGeneration
+    }
 }
 
 /// Topics of a request that commits offsets, each with its image or the error that the client gets.
@@ -177,7 +183,8 @@ mod tests {
     #[test]
     fn the_error_of_a_missing_group_depends_on_the_version() {
         for version in 2..=10 {
-            assert_eq!(unknown_group(version).code(), if version >= 9 { 69 } else { 22 });
+            assert_eq!(unknown_group(version, false).code(), if version >= 9 { 69 } else { 22 });
+            assert_eq!(unknown_group(version, true).code(), if version >= 9 { 69 } else { 25 });
         }
     }
 }
