@@ -46,7 +46,7 @@ pub(super) enum Trust {
     Local,
 }
 
-/// What a `Host` header names, from the most to the least trusted.
+/// Kind of name in a `Host` header, from the most to the least trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Host {
     Loopback,
@@ -69,7 +69,8 @@ impl Hosts {
         parts: &Parts,
     ) -> Result<Trust, Refused> {
         check_origin(route, parts).map_err(|message| (StatusCode::FORBIDDEN, message.to_owned()))?;
-        let host = values(parts, "host").map(|value| self.classify(value)).max().unwrap_or(Host::Loopback);
+        let without_host = if route == Route::Console { Host::Unknown } else { Host::Loopback };
+        let host = values(parts, "host").map(|value| self.classify(value)).max().unwrap_or(without_host);
         let is_browser = is_browser(parts);
         // A page that rebinds its name has no credentials for this node, nor would it accept its certificate.
         if host == Host::Unknown && !has_login {

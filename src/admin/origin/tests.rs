@@ -105,7 +105,7 @@ fn no_host_makes_a_remote_or_proxied_client_local() {
 fn host_names_lower_trust_and_unknown_ones_keep_browsers_out() {
     let rebound = [NO, NO, NO, MISDIRECTED, NO];
     let cases: &[(&[Header], [Outcome; 5])] = &[
-        (&[], [LOCAL; 5]),
+        (&[], [LOCAL, LOCAL, LOCAL, MISDIRECTED, LOCAL]),
         (&[LOCALHOST, BROWSER], [LOCAL; 5]),
         (&[("host", "[::1]:9404"), BROWSER], [LOCAL; 5]),
         (&[("host", "0.0.0.0:9404")], [LOCAL; 5]),
