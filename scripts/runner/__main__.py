@@ -53,8 +53,6 @@ def environment(job: Job, klamm: Path, hidden: Path | None) -> dict[str, str]:
         # These JVMs end before the optimizing JIT compiler pays off.
         "PEER_JVM": "-XX:+UseSerialGC -XX:TieredStopAtLevel=1",
         "MAVEN_OPTS": "-XX:TieredStopAtLevel=1",
-        # With RUST_BACKTRACE, every decoding error would capture a backtrace.
-        "RUST_LIB_BACKTRACE": "0",
         **os.environ,
         "KLAMM_BIN": str(klamm),
         "PATH": f"{hidden}:{path}" if hidden and job.tier == "core" else path,

@@ -9,8 +9,7 @@ use std::net::TcpListener;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
 
-use integration::{Client, Klamm, SCENARIOS, binary, http};
-use serde_json::json;
+use integration::{Client, Klamm, SCENARIOS, binary};
 use tempfile::TempDir;
 
 /// Way in which the broker is stopped.
@@ -70,10 +69,7 @@ fn play_reset(name: &str) {
     client.set_up().unwrap_or_else(|problem| panic!("{problem}"));
     let klamm = Klamm::spawn(&["--lab"]);
     let scratch = TempDir::new().expect("a temporary directory");
-    let cluster = json!({"name": name, "keep": true});
-    let created = http::call("POST", &format!("{}/lab/clusters", klamm.admin_url()), Some(&cluster));
-    let cluster = created.expect("an answer of the lab").success().json();
-    let bootstrap = cluster["bootstrap_servers"].as_str().expect("an address");
+    let bootstrap = super::lab_reset::create_cluster(&klamm, name);
     // The directory exists from the second time on.
     let command = format!(
         "mkdir '{}' && event=snapshot || event=reset; exec '{}' lab $event {name} --at {}",
@@ -81,7 +77,7 @@ fn play_reset(name: &str) {
         binary().display(),
         klamm.admin_url().trim_start_matches("http://"),
     );
-    client.run("cluster-reset", bootstrap, Some(&command)).unwrap_or_else(|problem| panic!("{problem}"));
+    client.run("cluster-reset", &bootstrap, Some(&command)).unwrap_or_else(|problem| panic!("{problem}"));
 }
 
 /// Declares a test, which is ignored if the first argument is `false`.

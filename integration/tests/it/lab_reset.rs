@@ -12,14 +12,20 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::{GroupId, OffsetCommitRequest, TopicName};
 use serde_json::json;
 
+/// Creates a cluster in the lab, and returns its bootstrap address.
+pub(super) fn create_cluster(klamm: &Klamm, name: &str) -> String {
+    let cluster = json!({"name": name, "keep": true});
+    let created = http::call("POST", &format!("{}/lab/clusters", klamm.admin_url()), Some(&cluster));
+    let cluster = created.expect("an answer of the lab").success().json();
+    cluster["bootstrap_servers"].as_str().expect("an address").to_owned()
+}
+
 /// After ILLEGAL_GENERATION, librdkafka 2.0 commits its position from before the reset, and then skips records.
 #[test]
 fn a_commit_from_before_a_reset_gets_unknown_member_id_in_every_version() {
     let klamm = Klamm::spawn(&["--lab"]);
-    let cluster = json!({"name": "c", "keep": true});
-    let created = http::call("POST", &format!("{}/lab/clusters", klamm.admin_url()), Some(&cluster));
-    let cluster = created.expect("an answer of the lab").success().json();
-    let routes = || Routes::new(vec![cluster["bootstrap_servers"].as_str().expect("an address").to_owned()]);
+    let bootstrap = create_cluster(&klamm, "c");
+    let routes = || Routes::new(vec![bootstrap.clone()]);
     routes().create_topic("t", 1, 1, &[]);
     for event in ["snapshot", "reset"] {
         let at = klamm.admin_url().trim_start_matches("http://");

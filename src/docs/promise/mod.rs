@@ -46,7 +46,7 @@ const THROTTLES: [&str; 3] = [
 ];
 
 fn root() -> PathBuf {
-    std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into()).into()
+    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
 fn regex(pattern: &str) -> Regex {

@@ -350,7 +350,7 @@ pub fn is_dynamic_tls(name: &str) -> bool {
 }
 
 /// True for the security keys whose dynamic values are never applied, whatever their update mode in Kafka.
-pub(crate) fn is_read_at_startup(name: &str) -> bool {
+pub fn is_read_at_startup(name: &str) -> bool {
     is_security(name) && !is_dynamic_tls(name)
 }
 

@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::cloud::{CONNECTION_STRING, Variables};
 use super::location::{Location, is_name};
 
-/// What a value must be.
+/// Required syntax of a value.
 #[derive(Clone, Copy)]
 enum Kind {
     /// URL to which a path is appended as text.

@@ -162,7 +162,7 @@ fn unpack_tiered() -> (Fixture, Fixture) {
     (directory, bucket)
 }
 
-/// Checks a node whose topics have these offsets, and that it goes on copying to the bucket.
+/// Checks a node whose topics have these offsets, and that it continues to copy to the bucket.
 fn check_tiered(directory: &Fixture, bucket: &Fixture, orders: Range<u16>, plain: Range<u16>) {
     let remote = format!("--remote={}", bucket.path().display());
     let mut broker = directory.serve(&[

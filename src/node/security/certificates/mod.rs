@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use parking_lot::Mutex;
 
 use klamm_base::metrics::{Sheet, table};
-use klamm_config::dynamic::{is_dynamic_tls, is_security, why_ignored};
+use klamm_config::dynamic::{is_dynamic_tls, is_read_at_startup, why_ignored};
 use klamm_config::listener::SecurityProtocol;
 use klamm_config::{BrokerConfig, ConfigError};
 use klamm_metadata::image::ConfigValues;
@@ -219,7 +219,7 @@ impl Certificates {
     fn follow(&self, state: &mut State, image: &Image, now_seconds: i64) {
         let stored = image.config(&ConfigResource::broker(self.fixed.node_id));
         let mut values = stored.map(|values| ConfigValues::clone(values)).unwrap_or_default();
-        for key in values.keys().filter(|name| is_security(name) && !is_dynamic_tls(name)) {
+        for key in values.keys().filter(|name| is_read_at_startup(name)) {
             if state.is_news(format!("key {key}"), now_seconds) {
                 if let Some(reason) = why_ignored(key) {
                     klamm_base::warn!(?key, ?reason, "stored key has no effect");
