@@ -5,6 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::TimerChange;
 use klamm_base::types::TimestampMs;
 
+/// Time since a reading of the wall clock. If the clock was set back before it, any pause counts as over.
+pub(crate) fn age_ms(at_ms: i64, now_ms: i64) -> i64 {
+    if at_ms > now_ms { i64::MAX } else { now_ms.saturating_sub(at_ms) }
+}
+
 /// Timers by deadline. Each timer has at most one deadline.
 #[derive(Clone, Debug)]
 pub(crate) struct Timers<T> {
@@ -97,5 +102,10 @@ mod tests {
         assert_eq!(timers.pop_due(40), Some("a"));
         assert_eq!(timers.pop_due(40), None);
         assert_eq!(timers.next_deadline(), None);
+    }
+
+    #[test]
+    fn a_pause_is_over_after_the_clock_was_set_back() {
+        assert_eq!([1_500, 1_000, 999].map(|now_ms| super::age_ms(1_000, now_ms)), [500, 0, i64::MAX]);
     }
 }

@@ -317,6 +317,12 @@ impl TransactionCore {
             if transaction.is_timed_out(now_ms) {
                 let producer = Producer { id: transaction.producer_id, epoch: transaction.producer_epoch };
                 decision.extend(self.abort_timed_out(now_ms, transactional_id, producer, None));
+            } else if transaction.state == TransactionState::Ongoing && transaction.started_ms > now_ms {
+                // The clock was set back. The timeout starts again instead of waiting for the clock.
+                decision.extend(write(
+                    transactional_id,
+                    Transaction { started_ms: now_ms, ..transaction.clone() },
+                ));
             }
         }
         decision.timers.push(arm(Timer::TimedOut, now_ms, self.settings.timed_out_interval_ms));

@@ -11,6 +11,7 @@ use super::heartbeat::SubscriptionChange;
 use super::update::ConsumerUpdate;
 use crate::group::core::Timer;
 use crate::group::epoch_group::update::refused;
+use crate::timers::age_ms;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_protocol::pattern::{Alphabet, Pattern};
 
@@ -84,7 +85,7 @@ impl ConsumerUpdate<'_> {
         }
         let last = self.group.expressions.values().next().map(|last| (last.resolved_at_ms, last.version));
         let is_due = last.is_none_or(|(at_ms, version)| {
-            let age_ms = self.now_ms - at_ms;
+            let age_ms = age_ms(at_ms, self.now_ms);
             age_ms > RESOLUTION_INTERVAL_MS
                 && (is_new
                     || version < self.cluster.new_topics_version

@@ -11,6 +11,7 @@ use crate::group::cluster::ClusterView;
 use crate::group::core::{Event, GroupCore, Timer};
 use crate::group::settings::GroupSettings;
 use crate::group::timeline::{self, Note};
+use crate::timers::age_ms;
 use crate::{Decision, TimerChange};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::TimestampMs;
@@ -113,8 +114,7 @@ impl<G: EpochGroup> GroupUpdate<'_, G> {
     /// Returns true if the last target assignment is more recent than `interval_ms` (KIP-1263).
     pub(in crate::group) fn is_target_recent(&self, interval_ms: i32) -> bool {
         let assigned_at_ms = self.group.target().assigned_at_ms;
-        let due_ms = assigned_at_ms.saturating_add(interval_ms.into());
-        assigned_at_ms != 0 && interval_ms != 0 && self.now_ms < due_ms
+        assigned_at_ms != 0 && age_ms(assigned_at_ms, self.now_ms) < interval_ms.into()
     }
 
     /// Writes the target assignment of the group epoch. Returns the number of members whose assignment changed.

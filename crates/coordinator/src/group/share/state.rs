@@ -16,6 +16,7 @@ use crate::Decision;
 use crate::group::any_group::Group;
 use crate::group::core::{Event, GroupCore};
 use crate::group::offsets::DeletedTopic;
+use crate::timers::age_ms;
 use klamm_assignor::Partitions;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::{Offset, TimestampMs};
@@ -212,7 +213,7 @@ impl ShareUpdate<'_> {
     pub(super) fn uninitialized(&self) -> NamedTopics {
         let state = &self.group.state_partitions;
         let mut known = state.initialized.clone();
-        let age_ms = self.now_ms - self.group.initializing_since_ms;
+        let age_ms = age_ms(self.group.initializing_since_ms, self.now_ms);
         if age_ms < self.settings.share_initialize_retry_interval_ms {
             add(&mut known, &state.initializing);
         }

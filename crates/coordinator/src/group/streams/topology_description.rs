@@ -9,6 +9,7 @@ use super::update::StreamsUpdate;
 use crate::Decision;
 use crate::group::core::GroupCore;
 use crate::group::epoch_group::update::{refused, unknown_member};
+use crate::timers::age_ms;
 use klamm_base::error::ApiError;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TimestampMs;
@@ -68,7 +69,7 @@ impl StreamsUpdate<'_> {
     /// Returns true if the member should describe the topology: nobody has, and nobody was asked lately.
     pub(super) fn asks_for_description(&mut self, statuses: &[Status]) -> bool {
         let is_stale = statuses.iter().any(|status| status.code == StatusCode::StaleTopology);
-        let is_asked = self.now_ms < self.group.description_asked_ms.saturating_add(ASK_AGAIN_MS);
+        let is_asked = age_ms(self.group.description_asked_ms, self.now_ms) < ASK_AGAIN_MS;
         if !self.settings.keeps_topologies
             || is_stale
             || is_asked

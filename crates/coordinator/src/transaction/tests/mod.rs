@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::core::{Event, InitProducerId, Producer, ProducerError, TransactionCore, TransactionPartitions};
+use super::core::{
+    Event, InitProducerId, Producer, ProducerError, Timer, TransactionCore, TransactionPartitions,
+};
 use super::end::EndTransaction;
 use super::state::{NO_EPOCH, Transaction};
 use super::transaction_record::{Record, decode_value, value};
@@ -193,4 +195,19 @@ fn epochs_grow_until_the_producer_id_changes() {
         assert!(producer.1 <= LAST);
     }
     assert_eq!(new_id, 2);
+}
+
+#[test]
+fn a_transaction_times_out_after_the_clock_was_set_back() {
+    let mut core = TransactionCore::new(Arc::default(), 2);
+    let open = Transaction { state: TransactionState::Ongoing, ..committing(2) };
+    core.replay(&Event::Record(Record { transactional_id: "p".into(), value: Some(open) }));
+    let states = [1_000, 61_000, 61_001].map(|now_ms| {
+        core.expire(now_ms, &Timer::TimedOut).events.iter().for_each(|event| core.replay(event));
+        core.describe("p").unwrap().state
+    });
+    assert_eq!(
+        states,
+        [TransactionState::Ongoing, TransactionState::Ongoing, TransactionState::PrepareAbort]
+    );
 }
