@@ -11,7 +11,7 @@ use super::follow::LeadershipStart;
 use super::handle::MetadataOptions;
 use super::image::{Endpoint, Image};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
-use klamm_base::platform::boot_id;
+use klamm_base::platform::page_cache_id;
 use klamm_base::types::Offset;
 use klamm_config::cluster::{Controllers, InitialController};
 use klamm_config::dynamic::MIN_ISR_OF_FILES;
@@ -37,10 +37,9 @@ pub struct Node {
 /// Value that replaces the id of the run after a clean shutdown.
 pub(crate) const CLEAN: &[u8] = b"clean";
 
-/// Identifies the run of the operating system in which the store was written last, with the broker epoch of that time.
-/// Within one run, no write is lost, however processes end. After a clean shutdown, none is lost in a restart of the
-/// operating system either. On a system without a boot id each process counts as a run, so only a clean shutdown proves
-/// that nothing was lost.
+/// Decides whether a start is clean (KIP-966). That needs one of two proofs in the store: the marker of a graceful shutdown,
+/// or the id of the present run. A run is one mount of the volume in one boot, within which the page cache keeps every
+/// write, however processes end. The broker epoch of that time is stored with either.
 #[derive(Clone, Debug)]
 pub(crate) struct BootState {
     id: Bytes,
@@ -51,7 +50,7 @@ pub(crate) struct BootState {
 impl BootState {
     /// Reads the state that the last process left.
     pub async fn open(store: &Store) -> Result<Self, StorageError> {
-        let id = Bytes::from(boot_id());
+        let id = Bytes::from(page_cache_id(store.directory()));
         let stored = stored_state(store)?;
         let is_clean = stored.as_ref().is_some_and(|(stored_id, _)| stored_id == CLEAN);
         let is_same_run = stored.as_ref().is_some_and(|(stored_id, _)| *stored_id == id);

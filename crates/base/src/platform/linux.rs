@@ -7,7 +7,9 @@ use std::num::NonZeroU64;
 use std::os::fd::AsFd;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::SocketAddr as UnixAddress;
+use std::path::Path;
 
+use rustix::fs::{AtFlags, CWD, StatxFlags};
 use socket2::Socket;
 
 /// True if [`read_cached`] can tell whether data is in the page cache.
@@ -23,6 +25,19 @@ pub const CAN_RESERVE_PORTS: bool = true;
 pub fn read_cached(file: &File, start: u64, buffer: &mut [u8]) -> io::Result<usize> {
     let buffers = &mut [io::IoSliceMut::new(buffer)];
     Ok(rustix::io::preadv2(file, buffers, start, rustix::io::ReadWriteFlags::NOWAIT)?)
+}
+
+/// Id of the mount that holds a path, which is never reused within a boot (statx(2), Linux 6.8). `None` for network and
+/// FUSE file systems, which can lose writes while they stay mounted.
+pub fn local_mount_id(path: &Path) -> Option<u64> {
+    const MNT_ID_UNIQUE: u32 = 0x4000;
+    /// ext4, XFS, Btrfs, ZFS, F2FS, tmpfs and overlayfs.
+    const LOCAL: [u32; 7] =
+        [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1, 0xf2f5_2010, 0x0102_1994, 0x794c_7630];
+    let kind = u32::try_from(rustix::fs::statfs(path).ok()?.f_type).ok()?;
+    let status =
+        rustix::fs::statx(CWD, path, AtFlags::empty(), StatxFlags::from_bits_retain(MNT_ID_UNIQUE)).ok()?;
+    (LOCAL.contains(&kind) && status.stx_mask & MNT_ID_UNIQUE != 0).then_some(status.stx_mnt_id)
 }
 
 /// Starts loading a range into the page cache. Only a hint.

@@ -2,14 +2,23 @@
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
 use uuid::Uuid;
 
-/// Id that changes whenever the page cache may have been lost: that of this boot of the operating system.
+/// Id that changes whenever the page cache of a directory may have been lost: with a reboot, and with a new mount.
 ///
-/// If the system reports none, it is an id of this process. Another process then has to assume a power loss.
+/// Where mounts have no unique id, it changes with every process.
+pub fn page_cache_id(directory: &Path) -> Vec<u8> {
+    static PROCESS: LazyLock<Uuid> = LazyLock::new(Uuid::new_v4);
+    let mount =
+        super::system::local_mount_id(directory).map_or_else(|| PROCESS.to_string(), |id| id.to_string());
+    [boot_id(), format!("/{mount}").into_bytes()].concat()
+}
+
+/// Id of this boot of the operating system, or of this process if the system reports none.
 pub fn boot_id() -> Vec<u8> {
     static WITHOUT_PROC: LazyLock<Vec<u8>> = LazyLock::new(|| {
         let session = || printed_id(Command::new("/usr/sbin/sysctl").args(["-n", "kern.bootsessionuuid"]));
@@ -85,6 +94,15 @@ mod tests {
         }
         assert_eq!(printed_id(&mut Command::new("/no/such/sysctl")), None);
         assert_eq!(id_in(&boot_id()), Some(boot_id()));
+    }
+
+    #[test]
+    fn a_page_cache_id_is_stable_and_has_the_boot_id() {
+        let directory = std::env::temp_dir();
+        assert_eq!(page_cache_id(&directory), page_cache_id(&directory));
+        assert!(page_cache_id(&directory).starts_with(&boot_id()));
+        assert_eq!(super::super::system::local_mount_id(Path::new("/proc")), None);
+        assert_eq!(super::super::portable::local_mount_id(&directory), None);
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub use files::{
     open_file_bytes, owner, try_record_lock_shared, volume,
 };
 pub(crate) use files::{directory_builder, permissions};
-pub use machine::{boot_id, host_name, local_addresses};
+pub use machine::{boot_id, host_name, local_addresses, page_cache_id};
 pub use mount::{Mount, mount_table};
 pub use process::{IoCounters, command_in_own_group, is_write_denied, replace_process, user_id};
 pub(crate) use process::{OpenFilesLimit, exit, send_datagram};

@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsFd;
 use std::os::unix::net::SocketAddr as UnixAddress;
+use std::path::Path;
 use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
@@ -23,6 +24,11 @@ pub const CAN_RESERVE_PORTS: bool = false;
 /// Always `WouldBlock`.
 pub fn read_cached(_file: &File, _start: u64, _buffer: &mut [u8]) -> io::Result<usize> {
     Err(ErrorKind::WouldBlock.into())
+}
+
+/// `None`: a volume that was mounted again cannot be told from one that stayed mounted.
+pub fn local_mount_id(_path: &Path) -> Option<u64> {
+    None
 }
 
 /// Leaves reading ahead to the operating system.
