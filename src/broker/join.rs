@@ -41,6 +41,12 @@ pub(super) async fn resolve(
     let has_options = !settings.acls.is_empty() || has_node_secret(config);
     let enforces_acls = has_options.then_some(config.security()?.has_authorizer());
     let found = find(servers, Questions { ticket: is_chosen, enforces_acls }, config, clock).await?;
+    if let Some(expected) = settings.cluster_id.as_ref().filter(|expected| **expected != found.id) {
+        return Err(StartError::Join(format!(
+            "its id is {}, not {expected}: correct the address or CLUSTER_ID",
+            found.id
+        )));
+    }
     let config = if is_chosen {
         let free = found.free_id().unwrap_or(settings.config.node_id);
         Arc::unwrap_or_clone(with_node_id(&settings.config, free)?)

@@ -29,10 +29,12 @@ use klamm_base::error::ErrorCode;
 use klamm_base::platform;
 use klamm_base::process::temporary::Temporary;
 use klamm_base::process::{output, private, shell};
+use klamm_base::types::{kafka_id, random_kafka_id};
 use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, Peer, PeerOptions};
 use klamm_config::key::ConfigError;
 use klamm_config::listener::{SecurityProtocol, host_port, parse_host_port};
+use klamm_config::meta_properties;
 
 /// Time that a node gets to stop before it is killed: longer than the drain of its requests.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -127,7 +129,7 @@ fn node_commands(
         let address = host_port(HOST, *port);
         let mut arguments: Vec<String> = Vec::new();
         let mut add = |name: &str, value: String| arguments.extend([name.to_owned(), value]);
-        add("--data-dir", directory.join(format!("node-{id}")).display().to_string());
+        add("--data-dir", node_directory(directory, id).display().to_string());
         add("--listen", host_port(HOST_NAME, *port));
         for (key, value) in keys {
             add("--override", format!("{key}={value}"));
@@ -160,6 +162,42 @@ fn ports(cluster: &ClusterOptions) -> io::Result<Vec<u16>> {
     let held = (0..cluster.nodes).map(|_| std::net::TcpListener::bind((HOST, 0)));
     let held = held.collect::<io::Result<Vec<_>>>()?;
     held.iter().map(|socket| Ok(socket.local_addr()?.port())).collect()
+}
+
+/// Fails if a port is taken. Otherwise some nodes would create directories, and join whatever listens there.
+fn check_ports(ports: &[u16]) -> Result<(), ConfigError> {
+    ports.iter().try_for_each(|port| {
+        std::net::TcpListener::bind((HOST, *port)).map(drop).map_err(|error| {
+            ConfigError(format!("cannot listen on {HOST}:{port}: {error}. Stop what uses it, or set --port"))
+        })
+    })
+}
+
+/// Returns the cluster id of the nodes' directories; `None` if all are new. A new first node joins the others.
+fn resume(node_commands: &mut [NodeCommand], directory: &Path) -> Result<Option<String>, ConfigError> {
+    let mut first: Option<(String, &NodeCommand)> = None;
+    for plan in &*node_commands {
+        let path = node_directory(directory, plan.id);
+        // A node reports an unusable directory itself.
+        let Ok(Some(owner)) = meta_properties::owner(&path) else { continue };
+        let (id, earlier) = first.get_or_insert((owner.cluster_id.clone(), plan));
+        if *id != owner.cluster_id {
+            return Err(ConfigError(format!(
+                "{} belongs to cluster {id}, but {} to cluster {}. Move the directories of the unwanted cluster away",
+                node_directory(directory, earlier.id).display(),
+                path.display(),
+                owner.cluster_id
+            )));
+        }
+    }
+    let Some((id, plan)) = first else { return Ok(None) };
+    let join = (plan.id > 1).then(|| ["--join".to_owned(), plan.address.clone()]);
+    node_commands[0].arguments.extend(join.into_iter().flatten());
+    Ok(Some(id))
+}
+
+fn node_directory(directory: &Path, id: u16) -> PathBuf {
+    directory.join(format!("node-{id}"))
 }
 
 /// Gives each node the next port for its schema registry, or any free one.
@@ -214,7 +252,9 @@ impl Options {
         let topics: Vec<SeedTopic> =
             self.topics.iter().map(|topic| topics::parse(topic)).collect::<Result<_, _>>()?;
         let (security, _users_file) = self.security_arguments(environment)?;
-        let mut node_commands = node_commands(self, cluster, &directory, &ports(cluster)?, &security);
+        let ports = ports(cluster)?;
+        let mut node_commands = node_commands(self, cluster, &directory, &ports, &security);
+        let stored_id = resume(&mut node_commands, &directory)?;
         add_registries(&mut node_commands, environment)?;
         environment.console()?;
         // Invalid settings are reported once, before any node runs.
@@ -223,8 +263,15 @@ impl Options {
         let Some((plan, first)) = node_commands.first().zip(settings.first()) else {
             return Err(ClusterError::AllExited);
         };
+        check_ports(&ports)?;
+        // With the id, a node refuses to join any other cluster that takes the port meanwhile.
+        let cluster_id = first
+            .cluster_id
+            .clone()
+            .or(stored_id)
+            .unwrap_or_else(|| kafka_id(random_kafka_id(&mut rand::rng())));
         private::create_directory(&directory)?;
-        let mut nodes = Nodes::start(&node_commands, environment)?;
+        let mut nodes = Nodes::start(&node_commands, &cluster_id, environment)?;
         let serving = async {
             let urls = nodes.serve(&node_commands).await?;
             let registry =
@@ -336,7 +383,11 @@ struct Nodes {
 }
 
 impl Nodes {
-    fn start(node_commands: &[NodeCommand], environment: &Environment) -> Result<Self, ClusterError> {
+    fn start(
+        node_commands: &[NodeCommand],
+        cluster_id: &str,
+        environment: &Environment,
+    ) -> Result<Self, ClusterError> {
         let program = std::env::current_exe()?;
         let (sender, events) = mpsc::channel(node_commands.len() * 2);
         let mut nodes = Self { events, stopping: CancellationToken::new(), tasks: JoinSet::new() };
@@ -346,6 +397,7 @@ impl Nodes {
                 .args(&plan.arguments)
                 .arg("--end-with-stdin")
                 .env_remove(USERS_VARIABLE)
+                .env("CLUSTER_ID", cluster_id)
                 .envs(environment.console_variables())
                 .envs(environment.path(REMOTE).map(|url| (REMOTE, url)))
                 // Never written to. Stays open as long as this process lives.

@@ -256,3 +256,23 @@ fn a_node_joins_with_an_address_only() {
         partitions.iter().all(|one| one.in_sync.len() == 3).then_some(())
     });
 }
+
+#[test]
+fn a_taken_port_and_mixed_directories_are_refused_before_any_node_starts() {
+    let directory = TempDir::new().expect("a temporary directory");
+    let (data, port) = (directory.path().join("cluster"), free_ports(3));
+    let refusal = || {
+        let mut command = Command::new(binary());
+        command.args(["cluster", "--port", &port.to_string(), "--data-dir"]).arg(&data);
+        String::from_utf8(command.output().expect("klamm can be started").stderr).expect("text")
+    };
+    for taken in port..port + 3 {
+        let _listener = std::net::TcpListener::bind(("127.0.0.1", taken)).expect("a free port");
+        assert!(refusal().contains(&format!("cannot listen on 127.0.0.1:{taken}")));
+        assert!(!data.exists());
+    }
+    for node in ["node-1", "node-2"] {
+        Klamm::spawn_in(&data.join(node), &[]).expect("a start").terminate();
+    }
+    assert!(refusal().contains("node-2 to cluster"));
+}
