@@ -128,6 +128,9 @@ async fn members_share_partitions() {
         tokio::time::sleep(STEP).await;
     }
 
+    // The assignment may be newer than the first member's last heartbeat.
+    assert_eq!(first.beat(&mut client).await.error_code, 0);
+
     // A member that joins again gets its full assignment.
     let mut again = first.clone();
     again.epoch = 0;
