@@ -19,6 +19,15 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions have no leader"
+      - alert: KlammPartitionWithoutLeader
+        expr: max by (job, topic, partition) (kafka_topic_partition_leader) < 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} has no leader: start the brokers with its replicas"
+          description: >-
+            If those are gone for good, elect the longest remaining logs, which may lose acknowledged records:
+            klamm leader-election --bootstrap-server HOST:PORT --election-type unclean --all-topic-partitions
       - alert: KafkaUnderReplicatedPartitions
         expr: kafka_server_replicamanager_underreplicatedpartitions > 0
         for: 5m
@@ -99,6 +108,17 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} lost fsynced writes: check its disk and its log"
+      - alert: KlammCommittedRecordsTruncated
+        expr: kafka_log_committed_truncations > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} truncated committed records: save the folder truncated of its data directory"
+      - alert: KlammStrayLogs
+        expr: kafka_log_stray_partitions > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} will delete {{ $value }} logs that the metadata does not mention: see its log"
       - alert: KlammWriteStalls
         # The gauge covers a single stall that does not end.
         expr: rate(kafka_log_store_write_stall_seconds_total[5m]) > 0.25 or kafka_log_store_write_stalled > 0

@@ -199,6 +199,18 @@ fn a_module_with_a_directory_has_a_mod_rs() {
 }
 
 #[test]
+fn every_departure_from_kafka_names_a_test() {
+    let read = |path| fs::read_to_string(path).expect("the file can be read");
+    let (page, code) =
+        (read(root().join("docs/departures.md")), sources(&root()).into_iter().map(read).collect::<String>());
+    let rows = page.lines().filter(|line| line.starts_with("| ") && !line.ends_with("| test |"));
+    let tests: Vec<&str> =
+        rows.map(|row| row.trim_end_matches("` |").rsplit('`').next().unwrap_or(row)).collect();
+    let missing: Vec<_> = tests.iter().filter(|test| !code.contains(&format!("fn {test}("))).collect();
+    assert!(!tests.is_empty() && missing.is_empty(), "no such tests: {missing:?}");
+}
+
+#[test]
 fn files_are_not_too_long() {
     let mut long = Vec::new();
     for path in sources(&root()) {

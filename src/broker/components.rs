@@ -11,6 +11,7 @@ use super::listeners::Endpoints;
 use crate::faults::Faults;
 use crate::logging::LogLevels;
 use crate::node::activity::Activity;
+use crate::node::cluster::identity::Identity;
 use crate::node::cluster::streams_topics::StreamsTopics;
 use crate::node::fetch_bounds::FetchBounds;
 use crate::node::fetch_session::FetchSessions;
@@ -96,6 +97,7 @@ pub(super) async fn open(
     let handles = Arc::new(BrokerHandles {
         node_id: config.node_id,
         cluster_id: Arc::clone(metadata.cluster_id()),
+        identity: Identity::default(),
         data_dir: std::path::absolute(data).unwrap_or_else(|_| data.to_owned()),
         metadata,
         controller,

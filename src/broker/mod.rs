@@ -286,6 +286,7 @@ impl Broker {
         upkeep::run_token_expiry(&handles, &config, &tasks);
         upkeep::run_metrics_upkeep(&handles, &tasks);
         tasks::run_broker_checks(&handles, &tasks);
+        tasks::run_leaderless_reports(&handles, &tasks);
         let broker = Self {
             handles,
             node,

@@ -6,7 +6,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::api::local::OwnController;
 use crate::node::BrokerHandles;
-use crate::node::cluster::{broker_checks, controllers};
+use crate::node::cluster::{broker_checks, controllers, leaderless};
 use klamm_client::{ControllerChannel, PeerOptions};
 use klamm_config::BrokerConfig;
 
@@ -81,4 +81,9 @@ pub(super) fn run_broker_checks(handles: &Arc<BrokerHandles>, tasks: &TaskTracke
 
 pub(super) fn run_cleaner(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) {
     spawn_cleanup(handles, tasks, Arc::clone(&handles.logs).run_cleaner());
+}
+
+pub(super) fn run_leaderless_reports(handles: &BrokerHandles, tasks: &TaskTracker) {
+    let reports = leaderless::run(Arc::clone(&handles.metadata), handles.clock.clone());
+    tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(reports));
 }

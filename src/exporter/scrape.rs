@@ -16,7 +16,7 @@ use super::{Exporter, count};
 use crate::node::problems;
 use crate::quota::{QuotaKind, Quotas};
 use klamm_base::metrics::{Sheet, table};
-use klamm_log::LogManager;
+use klamm_log::{LogManager, Reason};
 use klamm_metadata::{Image, Metadata, Status};
 use klamm_quorum::RoleName;
 use klamm_replication::manager::FollowerState;
@@ -57,6 +57,7 @@ fn write(exporter: &Exporter, collected: &Collected) -> String {
     put_followers(&sheet, &broker.replicas.followers());
     put_logs(&sheet, &broker.logs.all());
     put_cleaner(&sheet, &broker.logs);
+    put_removals(&sheet, &broker.logs);
     let store = broker.logs.store();
     put_store(&sheet, &store.usage(), store.has_lost_synced_writes());
     put_quotas(&sheet, &broker.quotas, now_ms);
@@ -243,6 +244,16 @@ fn put_followers(sheet: &Sheet, followers: &FollowerState) {
     sheet.put(&table::FETCHER_MAX_LAG, &[], max_lag);
     let failed = i64::try_from(followers.failed).unwrap_or(i64::MAX);
     sheet.put(&table::FETCHER_FAILED_PARTITIONS, &[], failed);
+}
+
+fn put_removals(sheet: &Sheet, logs: &LogManager) {
+    let mut counts = logs.removals().counts();
+    counts.entry(("local", Reason::Retention)).or_default();
+    for ((tier, reason), number) in counts {
+        sheet.put(&table::LOG_REMOVALS_TOTAL, &[tier, reason.name()], number);
+    }
+    sheet.put(&table::LOG_STRAY_PARTITIONS, &[], count(logs.strays().len()));
+    sheet.put(&table::LOG_COMMITTED_TRUNCATIONS, &[], count(logs.committed_truncations()));
 }
 
 fn put_cleaner(sheet: &Sheet, logs: &LogManager) {

@@ -33,7 +33,9 @@ use crate::node::failure_log::FailureKind;
 use klamm_activity::explain::connection::{Stage, too_large};
 use klamm_base::clock::Clock;
 use klamm_base::metrics::{LoginEvent, RequestTimes};
+use klamm_config::listener::ListenerKind;
 use klamm_security::tls::stream::Stream;
+use klamm_storage::{Admitted, Source};
 
 /// Maximum number of concurrent requests of one connection. Clients send five
 /// (`max.in.flight.requests.per.connection`) or, librdkafka with acks=0, as many as fit. More would use memory and
@@ -218,6 +220,8 @@ struct Session {
     memory: Option<TakenMemory>,
     /// Pending wait for that memory; nothing is read until it completes.
     taking: Option<BoxFuture<'static, TakenMemory>>,
+    /// Pending wait until the store admits the request in `waiting`.
+    admitting: Option<BoxFuture<'static, Admitted>>,
     /// Appends that are collected until nothing more can be read.
     gathering: Option<GroupCommit>,
     /// End of the client's throttling: until then nothing is read or started.
@@ -243,6 +247,7 @@ impl Session {
             outbox: Outbox::new(is_buffered),
             memory: None,
             taking: None,
+            admitting: None,
             gathering: None,
             muted_until_ms: None,
             reading_ended: None,
@@ -270,7 +275,7 @@ impl Session {
                     None => return Ok(End::Stopped),
                 }
             }
-            self.start_waiting().await?;
+            self.start_waiting()?;
             // A request that waits while its client is throttled or the broker starts is not started any more.
             let waits =
                 self.waiting.as_ref().is_some_and(|read| !dispatch::is_delayed(&read.request, &self.broker))
@@ -287,13 +292,19 @@ impl Session {
                     self.taking = None;
                     self.memory = Some(memory);
                 }
+                admitted = taken(&mut self.admitting) => {
+                    self.admitting = None;
+                    if let Some(read) = self.waiting.take() {
+                        self.start(read, Some(admitted))?;
+                    }
+                }
                 frame = frames.next(), if may_read => match frame.transpose()? {
                     None => {
                         self.reading_ended = Some(End::Client);
                         ending.cancel();
                     }
                     Some(Inbound::Announced(bytes)) => self.announced(bytes),
-                    Some(Inbound::Frame(frame)) => self.received(frame).await?,
+                    Some(Inbound::Frame(frame)) => self.received(frame)?,
                 },
                 written = self.outbox.write(&mut writer, &metrics), if !self.outbox.is_empty() => written?,
                 () = gathered(&mut self.gathering) => self.gathering = None,
@@ -365,7 +376,7 @@ impl Session {
     }
 
     /// Starts the request in a frame, or keeps it until earlier ones are answered.
-    async fn received(&mut self, frame: Bytes) -> Result<(), Failure> {
+    fn received(&mut self, frame: Bytes) -> Result<(), Failure> {
         self.connection.touch(self.broker.clock.steady_ms());
         let Some(memory) = self.memory.take() else {
             return Err(Failure::Protocol("frame without a length".to_owned()));
@@ -376,9 +387,14 @@ impl Session {
             self.broker.metrics.listener(&self.connection.listener.name).count(LoginEvent::SessionExpired);
             return Err(Failure::Protocol("session has expired".to_owned()));
         }
+        if request.api.listeners == ListenerKind::Broker
+            && let Some(conflict) = self.broker.identity_conflict()
+        {
+            return Err(Failure::Protocol(conflict));
+        }
         let read = PendingRequest { request, memory, received: Instant::now() };
         if self.may_start(&read.request) {
-            self.start(read).await
+            self.admit(read)
         } else {
             self.waiting = Some(read);
             Ok(())
@@ -394,12 +410,15 @@ impl Session {
             && !self.connection.is_reauthentication(request)
     }
 
-    async fn start_waiting(&mut self) -> Result<(), Failure> {
-        if self.outbox.bytes() >= UNWRITTEN_BYTES_MAX || self.muted_until_ms.is_some() {
+    fn start_waiting(&mut self) -> Result<(), Failure> {
+        if self.outbox.bytes() >= UNWRITTEN_BYTES_MAX
+            || self.muted_until_ms.is_some()
+            || self.admitting.is_some()
+        {
             return Ok(());
         }
         match self.waiting.take() {
-            Some(read) if self.may_start(&read.request) => self.start(read).await,
+            Some(read) if self.may_start(&read.request) => self.admit(read),
             read => {
                 self.waiting = read;
                 Ok(())
@@ -407,15 +426,28 @@ impl Session {
         }
     }
 
-    async fn start(&mut self, read: PendingRequest) -> Result<(), Failure> {
+    /// Starts a request. Appends never wait by themselves, so their requests wait here while the store is behind.
+    fn admit(&mut self, read: PendingRequest) -> Result<(), Failure> {
+        if !read.request.api.pipelined {
+            return self.start(read, None);
+        }
+        let (store, bytes) = (self.broker.logs.store(), read.request.frame_bytes);
+        if let Some(admitted) = store.try_admit(bytes) {
+            return self.start(read, Some(admitted));
+        }
+        let store = store.clone();
+        self.admitting = Some(Box::pin(async move { store.admit_records(Source::Producer, bytes).await }));
+        self.waiting = Some(read);
+        Ok(())
+    }
+
+    fn start(&mut self, read: PendingRequest, _admitted: Option<Admitted>) -> Result<(), Failure> {
         let PendingRequest { request, memory, received } = read;
         let metered = Metered::start(&self.broker, &self.connection, &request);
         let context = Context { metered: metered.clone(), ..request.context(&self.broker, &self.connection) };
         let (api, version, frame_bytes) = (request.api, request.header.api_version, request.frame_bytes);
         self.connection.note_request(&self.broker, &request);
         if api.pipelined {
-            // Appends never wait by themselves, so connections wait here while the store is behind.
-            self.broker.logs.admit().await;
             self.gathering.get_or_insert_with(|| self.broker.logs.group_commit());
         }
         let started = Instant::now();
@@ -504,8 +536,8 @@ async fn gathered(gathering: &mut Option<GroupCommit>) {
     std::future::poll_fn(|task| gathering.poll_write(task)).await;
 }
 
-/// Waits for the pending memory; forever if there is none.
-async fn taken(taking: &mut Option<BoxFuture<'static, TakenMemory>>) -> TakenMemory {
+/// Waits for the pending memory or admission; forever if there is none.
+async fn taken<T>(taking: &mut Option<BoxFuture<'static, T>>) -> T {
     match taking {
         Some(taking) => taking.await,
         None => std::future::pending().await,

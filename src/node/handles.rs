@@ -9,6 +9,7 @@ use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use super::activity::Activity;
+use super::cluster::identity::Identity;
 use super::cluster::peers::Peers;
 use super::cluster::streams_topics::StreamsTopics;
 use super::coordinators::producer_ids::ProducerIds;
@@ -45,6 +46,7 @@ use klamm_share_partition::persister::Persister;
 pub(crate) struct BrokerHandles {
     pub(crate) node_id: NodeId,
     pub(crate) cluster_id: Arc<str>,
+    pub(crate) identity: Identity,
     pub(crate) data_dir: PathBuf,
     pub(crate) metadata: Arc<Metadata>,
     /// Channel for forwarding requests to the active controller.

@@ -26,6 +26,7 @@ fn warning(cause: String, fix: &str) -> Problem {
 pub(crate) fn find(broker: &BrokerHandles) -> Vec<Problem> {
     let mut problems = Vec::new();
     of_store(broker, &mut problems);
+    of_logs(broker, &mut problems);
     of_cluster(broker, &mut problems);
     of_security(broker, &mut problems);
     problems.extend(of_tiered_storage(broker));
@@ -64,6 +65,23 @@ fn of_store(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
         let cause = "Writes are slowed down, as the disk does not keep up.".to_owned();
         problems
             .push(warning(cause, "Use a faster disk, compress records in the producers, or add brokers."));
+    }
+}
+
+fn of_logs(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
+    if let count @ 1.. = broker.logs.committed_truncations() {
+        problems.push(critical(
+            format!("The node has truncated committed records that a leader lacked, and keeps {count} file(s) with them."),
+            "Read the files in the folder `truncated` of its data directory with `klamm dump-log`, then move their folders \
+             away. They are deleted after `klamm.log.preserve.ms`.",
+        ));
+    }
+    if let count @ 1.. = broker.logs.strays().len() {
+        problems.push(warning(
+            format!("The node has set aside {count} log(s) that the metadata does not mention."),
+            "That is expected if their topics were deleted while it was down. Otherwise stop it and copy its data \
+             directory, as they are deleted after `klamm.log.preserve.ms`. Its log names them.",
+        ));
     }
 }
 

@@ -47,6 +47,9 @@ impl Progress {
 
     /// Reason why clients are not served; `None` if they are.
     pub(crate) fn why_not_ready(&self, broker: &BrokerHandles) -> Option<String> {
+        if let Some(conflict) = broker.identity_conflict().or_else(|| broker.metadata.quorum().conflict()) {
+            return Some(conflict);
+        }
         let lifecycle = self.lifecycle();
         let is_fenced = |own: &Arc<BrokerImage>| own.fenced;
         let facts = Facts {

@@ -7,7 +7,7 @@ use crate::pace::Pace;
 use crate::repair::{Logs, logs_of};
 use klamm_base::error::StorageError;
 use klamm_base::types::PartitionId;
-use klamm_log::{LogManager, Partition};
+use klamm_log::{LogManager, Partition, Reason};
 use klamm_metadata::Image;
 use klamm_storage::{Durability, Key, KeyPrefix, Ops};
 
@@ -38,7 +38,7 @@ pub(crate) fn gather(chosen: &Logs, manager: &LogManager, pace: Pace<'_>) -> Res
     let others = foreign(chosen, manager);
     let stage = pace.stage("merged", others.iter().map(|log| log.size_bytes()).sum());
     for log in others {
-        manager.delete_partitions(log.topic_id(), &[log.index()])?;
+        manager.delete(log.topic_id(), &[log.index()], Reason::Unused)?;
         let id = manager.create(log.topic(), log.topic_id(), log.index(), log.config())?.id();
         let write = |ops: Ops| {
             stage.advance(ops.bytes as u64)?;

@@ -74,6 +74,12 @@ impl ControllerAnswer for AlterUserScramCredentialsResponse {
     }
 }
 
+impl ControllerAnswer for kafka_protocol::messages::IncrementalAlterConfigsResponse {
+    fn error_code(&self) -> i16 {
+        first_error(self.responses.iter().map(|response| response.error_code))
+    }
+}
+
 impl ControllerAnswer for CreateAclsResponse {
     fn error_code(&self) -> i16 {
         first_error(self.results.iter().map(|result| result.error_code))

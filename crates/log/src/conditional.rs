@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::partition::{Inner, Partition, PendingAppend};
+use super::partition::{Inner, Partition};
+use super::pending::PendingAppend;
 use super::producers::Verdict;
 use super::types::{Acks, AppendError, Origin};
 use super::validate::validate;

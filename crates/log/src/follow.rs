@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::partition::{Inner, Partition, PendingAppend};
+use super::partition::{Inner, Partition};
+use super::pending::PendingAppend;
+use super::removal::Reason;
 use super::role::Role;
 use super::types::{AppendError, Appended};
 use klamm_base::error::ErrorCode;
@@ -91,7 +93,7 @@ impl Partition {
     /// Moves the log start to the leader's, once that offset is committed here.
     fn follow_log_start(&self, inner: &mut Inner, leader_log_start: Offset) {
         if leader_log_start > inner.log_start && leader_log_start <= inner.high_watermark {
-            drop(self.move_log_start(inner, leader_log_start));
+            drop(self.move_log_start(inner, leader_log_start, Reason::LeaderLogStart));
         }
     }
 }

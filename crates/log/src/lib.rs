@@ -17,6 +17,7 @@
 //!   without the knowledge of its coordinator.
 //! - `conditional` appends only at an expected end of the log, for writers that decide on what they have read.
 //! - `tier` lets a [`RemoteLog`] move the oldest records to tiered storage, and serves reads of them from it.
+//! - `removal` is the gate of all deletions. `strays` and `preserve` keep what may be destroyed by mistake.
 //! - [`LogImport`] fills a log from Apache Kafka's files.
 //! - `compaction` keeps the newest record of each key in compacted topics.
 //! - [`batch`](klamm_protocol::batch) encodes and decodes record batches, and [`compression`](klamm_protocol::compression) their records.
@@ -25,6 +26,7 @@ mod checkpoint;
 mod compaction;
 mod conditional;
 mod dating;
+mod deletion;
 mod epochs;
 mod follow;
 mod import;
@@ -32,8 +34,11 @@ mod in_place;
 mod leadership;
 mod manager;
 mod partition;
+mod pending;
+mod preserve;
 mod producers;
 mod read;
+mod removal;
 mod retention;
 mod role;
 mod scan;
@@ -41,6 +46,7 @@ mod settings;
 #[cfg(any(test, feature = "test-util"))]
 mod simulated;
 mod state;
+mod strays;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -63,8 +69,10 @@ pub use leadership::{
     LeaderAssignment, LeaderContext, Leadership,
 };
 pub use manager::{LogManager, LogSettings, RetentionClock};
-pub use partition::{Partition, PendingAppend};
+pub use partition::Partition;
+pub use pending::PendingAppend;
 pub use read::record_at_least;
+pub use removal::{Permit, Reason, Removals, Removed};
 pub use role::{FollowerAssignment, IsrChanges, ReplicaFetch};
 #[cfg(any(test, feature = "test-util"))]
 pub use simulated::{SequencedRecord, SimulatedProducers};

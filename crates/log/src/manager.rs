@@ -1,6 +1,6 @@
 //! All partitions of this broker.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -11,11 +11,15 @@ use uuid::Uuid;
 
 use super::checkpoint::Checkpoints;
 use super::compaction::Cleaner;
+use super::deletion::Deletion;
 use super::epochs::Epochs;
 use super::partition::{Partition, Shared, StoredPartition};
+use super::preserve::Preservation;
 use super::producers::Producers;
+use super::removal::{Reason, Removals, Removed};
 use super::role::IsrCandidates;
-use super::state::{PartitionState, Segment, decode_name, delete_records, encode_name};
+use super::state::{PartitionState, Segment, decode_name, encode_name};
+use super::strays::{Stray, split_name};
 use super::tail::Tails;
 use super::transactions::partitions_with_aborted;
 use klamm_base::clock::StoryClock;
@@ -54,9 +58,10 @@ pub struct LogManager {
     pub cleaner: Cleaner,
     topics: RwLock<HashMap<Uuid, Topic>>,
     /// Next unused partition id. Locked while partitions are created or deleted.
-    next_id: Mutex<u32>,
+    pub(crate) next_id: Mutex<u32>,
+    pub(crate) strays: Mutex<BTreeMap<(Uuid, i32), Stray>>,
     /// Deleted partitions that are still in the store, because a write failed.
-    failed_deletions: Mutex<Vec<Deletion>>,
+    pub(crate) failed_deletions: Mutex<Vec<Deletion>>,
     producer_id_expiration_ms: AtomicI64,
     /// See [`Self::rewind`].
     is_rewound: AtomicBool,
@@ -64,13 +69,6 @@ pub struct LogManager {
     start_queries: Mutex<BTreeMap<(String, String), bool>>,
     /// See [`Self::add_stale_position`].
     stale_positions: Mutex<HashMap<(String, PartitionId), usize>>,
-}
-
-/// Partitions to delete from the store.
-struct Deletion {
-    topic_id: Uuid,
-    /// By their numbers in the topic.
-    partitions: Vec<(i32, PartitionId)>,
 }
 
 struct Topic {
@@ -108,12 +106,20 @@ impl LogManager {
             isr_changes: Mutex::default(),
             checkpoints: Checkpoints::default(),
             remote: OnceLock::new(),
+            removals: Removals::default(),
+            preservation: Preservation::default(),
         });
         let config = Arc::new(TopicConfig::default());
         let mut topics: HashMap<Uuid, Topic> = HashMap::new();
-        for stored in read_partitions(&store)? {
+        let mut strays = BTreeMap::new();
+        for (stored, stray_since_ms) in read_partitions(&store)? {
             let (topic_id, index) = (stored.topic_id, stored.index);
             let partition = Arc::new(Partition::new(stored, Arc::clone(&shared), &config));
+            if let Some(since_ms) = stray_since_ms {
+                partition.offline();
+                strays.insert((topic_id, index), Stray { log: partition, since_ms });
+                continue;
+            }
             let new_topic = || Topic { config: Arc::clone(&config), partitions: BTreeMap::new() };
             topics.entry(topic_id).or_insert_with(new_topic).partitions.insert(index, partition);
         }
@@ -122,6 +128,7 @@ impl LogManager {
             cleaner: Cleaner::default(),
             topics: RwLock::new(topics),
             next_id: Mutex::new(next_id),
+            strays: Mutex::new(strays),
             failed_deletions: Mutex::default(),
             producer_id_expiration_ms: AtomicI64::new(settings.producer_id_expiration_ms),
             is_rewound: AtomicBool::new(false),
@@ -130,6 +137,7 @@ impl LogManager {
         });
         let recovery: Weak<dyn Recovery> = Arc::downgrade(&(Arc::clone(&manager) as Arc<dyn Recovery>));
         store.on_recovery(recovery);
+        manager.expire_copies(TimestampMs::MIN);
         Ok(manager)
     }
 
@@ -153,8 +161,8 @@ impl LogManager {
         created.pop().ok_or_else(|| StorageError::Write("no partition was created".to_owned()))
     }
 
-    /// Creates several partitions of a topic durably in one write. Existing ones are kept. All partitions of
-    /// the topic get this configuration. Blocks for a small write.
+    /// Creates several partitions of a topic durably in one write. Existing ones are kept, and strays return.
+    /// All partitions of the topic get this configuration. Blocks for a small write.
     ///
     /// # Errors
     /// When the store cannot be written.
@@ -175,6 +183,15 @@ impl LogManager {
         for index in partitions {
             if let Some(existing) = self.get(topic_id, *index) {
                 all.push(existing);
+                continue;
+            }
+            if let Some(stray) = self.stored_log(topic_id, *index) {
+                klamm_base::info!(partition = stray.name(), "stray log is assigned again");
+                ops.put(&Key::Partition { topic_id, partition: *index }, encode_name(stray.id(), topic));
+                // Retention must not see it with the default configuration.
+                stray.set_config(&config);
+                created.push(Arc::clone(&stray));
+                all.push(stray);
                 continue;
             }
             let partition = PartitionId(id);
@@ -203,6 +220,9 @@ impl LogManager {
             ops.put(&Key::NextPartitionId, id.to_be_bytes().to_vec());
             self.shared.store.commit_blocking(ops, Durability::Process)?;
             *next_id = id;
+            for log in &created {
+                self.strays.lock().remove(&(topic_id, log.index()));
+            }
         }
         let mut topics = self.topics.write();
         let new_topic = || Topic { config: Arc::clone(&config), partitions: BTreeMap::new() };
@@ -211,21 +231,6 @@ impl LogManager {
         drop(topics);
         self.set_config(topic_id, config);
         Ok(all)
-    }
-
-    /// Deletes a topic with its records. Callers that wait for its partitions are woken with an error. Blocks
-    /// for a small write.
-    ///
-    /// # Errors
-    /// When the store cannot be written.
-    pub fn delete_topic(&self, topic_id: Uuid) -> Result<(), StorageError> {
-        let _creating = self.next_id.lock();
-        let Some(topic) = self.topics.write().remove(&topic_id) else { return Ok(()) };
-        // The partitions refuse appends from now on, so none is queued behind the deletion.
-        topic.partitions.values().for_each(|partition| partition.mark_deleted());
-        let numbered = |partition: &Arc<Partition>| (partition.index(), partition.id());
-        let partitions = topic.partitions.values().map(numbered).collect();
-        self.delete_from_store(Deletion { topic_id, partitions })
     }
 
     /// Returns the numbers of a topic's partitions on this broker.
@@ -237,40 +242,15 @@ impl LogManager {
             .unwrap_or_default()
     }
 
-    /// Deletes some partitions of a topic, which other brokers continue. Blocks for a small write.
-    ///
-    /// # Errors
-    /// When the store cannot be written.
-    pub fn delete_partitions(&self, topic_id: Uuid, partitions: &[i32]) -> Result<(), StorageError> {
-        if partitions.is_empty() {
-            return Ok(());
+    /// Takes partitions out of service, and returns those that were in it.
+    pub(crate) fn take(&self, topic_id: Uuid, partitions: &[i32]) -> Vec<Arc<Partition>> {
+        let mut topics = self.topics.write();
+        let Some(topic) = topics.get_mut(&topic_id) else { return Vec::new() };
+        let taken = partitions.iter().filter_map(|number| topic.partitions.remove(number)).collect();
+        if topic.partitions.is_empty() {
+            topics.remove(&topic_id);
         }
-        let _creating = self.next_id.lock();
-        let removed: Vec<_> = {
-            let mut topics = self.topics.write();
-            let Some(topic) = topics.get_mut(&topic_id) else { return Ok(()) };
-            let removed = partitions.iter().filter_map(|number| topic.partitions.remove(number)).collect();
-            if topic.partitions.is_empty() {
-                topics.remove(&topic_id);
-            }
-            removed
-        };
-        // The partitions refuse appends from now on, so none is queued behind the deletion.
-        removed.iter().for_each(|partition| partition.mark_deleted());
-        let partitions = removed.iter().map(|partition| (partition.index(), partition.id())).collect();
-        self.delete_from_store(Deletion { topic_id, partitions })
-    }
-
-    /// Deletes partitions from the store. The retention task retries a failed deletion.
-    fn delete_from_store(&self, deleted: Deletion) -> Result<(), StorageError> {
-        let erased = self.shared.store.commit_blocking(
-            deleted.ops(|topic_id, number| self.get(topic_id, number).is_some()),
-            Durability::Process,
-        );
-        if erased.is_err() {
-            self.failed_deletions.lock().push(deleted);
-        }
-        erased
+        taken
     }
 
     /// Sets the configuration of a topic's partitions.
@@ -289,6 +269,11 @@ impl LogManager {
 
     pub fn shared(&self) -> &Arc<Shared> {
         &self.shared
+    }
+
+    /// Returns the gate that every deletion passes.
+    pub fn removals(&self) -> &Removals {
+        &self.shared.removals
     }
 
     /// Clock that dates the records.
@@ -415,16 +400,6 @@ impl LogManager {
         }
     }
 
-    /// Retries deletions that failed.
-    fn retry_deletions(&self) {
-        if self.shared.store.failure().is_none() {
-            for deleted in std::mem::take(&mut *self.failed_deletions.lock()) {
-                // A failed deletion is added to the list again.
-                let _ = self.delete_from_store(deleted);
-            }
-        }
-    }
-
     /// Applies retention and expires producers once, for tests.
     #[cfg(test)]
     pub(crate) fn apply_retention(&self) {
@@ -435,6 +410,9 @@ impl LogManager {
     /// Applies retention to all partitions at this time.
     pub fn apply_retention_at(&self, now_ms: TimestampMs) {
         self.all().iter().for_each(|partition| partition.apply_retention(now_ms));
+        let until_ms = now_ms.saturating_sub(self.shared.preservation.keep_ms.load(Ordering::Relaxed));
+        self.expire_strays(until_ms);
+        self.expire_copies(until_ms);
     }
 }
 
@@ -470,33 +448,21 @@ impl Recovery for LogManager {
         // A failed write may have been stored all the same. So used ids are not used again, and partitions
         // whose creation failed are deleted.
         *next_id = read_next_id(&self.shared.store)?.max(*next_id);
-        for stored in read_partitions(&self.shared.store)? {
-            let StoredPartition { topic_id, index, id, .. } = stored;
-            match self.get(topic_id, index) {
+        let pending: HashSet<_> = self.failed_deletions.lock().iter().map(|deletion| deletion.id).collect();
+        for (stored, _) in read_partitions(&self.shared.store)? {
+            let StoredPartition { topic_id, index, id, state, .. } = stored;
+            match self.stored_log(topic_id, index) {
                 Some(partition) if partition.id() == id => partition.restore(stored),
+                Some(_) | None if pending.contains(&id) => {}
                 Some(_) | None => {
-                    self.failed_deletions.lock().push(Deletion { topic_id, partitions: vec![(index, id)] });
+                    let (name, reason) = (format!("{}-{index}", stored.topic), Reason::Unused);
+                    let permit =
+                        self.removals().permit(&name, Removed::Log(state.log_start..state.log_end), reason);
+                    self.failed_deletions.lock().push(Deletion { topic_id, index, id, reason, permit });
                 }
             }
         }
         Ok(())
-    }
-}
-
-impl Deletion {
-    /// Builds the deletion. `exists` tells which partitions were created again in the meantime and keep their
-    /// names.
-    fn ops(&self, exists: impl Fn(Uuid, i32) -> bool) -> Ops {
-        let mut ops = Ops::new();
-        for (number, partition) in self.partitions.iter().copied() {
-            if !exists(self.topic_id, number) {
-                ops.delete(&Key::Partition { topic_id: self.topic_id, partition: number });
-            }
-            ops.delete(&Key::PartitionState { partition });
-            ops.delete(&Key::CoordinatorView { partition });
-            delete_records(&mut ops, partition);
-        }
-        ops
     }
 }
 
@@ -506,8 +472,8 @@ fn read_next_id(store: &Store) -> Result<u32, StorageError> {
     Ok(u32::from_be_bytes(bytes))
 }
 
-/// Reads all partitions from the store.
-fn read_partitions(store: &Store) -> Result<Vec<StoredPartition>, StorageError> {
+/// Reads all partitions from the store, strays with the time at which they were set aside.
+fn read_partitions(store: &Store) -> Result<Vec<(StoredPartition, Option<TimestampMs>)>, StorageError> {
     let mut loaded = Loaded::read(store)?;
     let mut names: HashMap<Uuid, Arc<str>> = HashMap::new();
     let reader = store.reader()?;
@@ -517,8 +483,9 @@ fn read_partitions(store: &Store) -> Result<Vec<StoredPartition>, StorageError> 
             return Err(damaged("name of a partition"));
         };
         let (id, name) = decode_name(&value).ok_or_else(|| damaged("name of a partition"))?;
+        let (name, stray_since_ms) = split_name(name);
         let topic = Arc::clone(names.entry(topic_id).or_insert_with(|| Arc::from(name)));
-        loaded.take(topic, topic_id, index, id)
+        Ok((loaded.take(topic, topic_id, index, id)?, stray_since_ms))
     });
     partitions.collect()
 }

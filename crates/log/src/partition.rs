@@ -1,10 +1,8 @@
 //! Log of one partition: its state and appends.
 
 use std::collections::VecDeque;
-use std::pin::Pin;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use std::task::{Context, Poll, ready};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -15,7 +13,10 @@ use uuid::Uuid;
 use super::checkpoint::Checkpoints;
 use super::epochs::{EpochChanges, Epochs};
 use super::leadership::{Brokers, LeaderContext};
+use super::pending::{PendingAppend, closed};
+use super::preserve::Preservation;
 use super::producers::{Producers, Verdict};
+use super::removal::{Permit, Removals};
 use super::role::{IsrCandidates, IsrChanges, Role};
 use super::settings::LogConfig;
 use super::state::{PartitionState, Segment};
@@ -27,7 +28,7 @@ use super::verification::Verification;
 use super::waiters::Waiters;
 use super::watch::{Change, Watch, Watchers};
 use klamm_base::clock::StoryClock;
-use klamm_base::error::{ApiError, ErrorCode, StorageError};
+use klamm_base::error::{ErrorCode, StorageError};
 use klamm_base::process::end::contain;
 use klamm_base::types::{
     CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, Offset, PartitionId, ProducerId, TimestampMs,
@@ -54,6 +55,8 @@ pub struct Shared {
     pub isr_candidates: IsrCandidates,
     pub isr_changes: Mutex<IsrChanges>,
     pub(crate) checkpoints: Checkpoints,
+    pub(crate) removals: Removals,
+    pub(crate) preservation: Preservation,
     /// Set if this broker has tiered storage.
     pub(crate) remote: OnceLock<Weak<dyn RemoteLog>>,
 }
@@ -109,6 +112,10 @@ pub struct Inner {
     pub truncations: u32,
     /// True during a truncation.
     pub(crate) is_truncating: bool,
+    /// Start and end of the records that were last preserved, and the number of truncations then.
+    pub(crate) preserved: Option<(Offset, Offset, u32)>,
+    /// See [`Partition::set_fully_replicated`].
+    pub(crate) is_fully_replicated: bool,
     /// Size of the stored records at and above the high watermark.
     pub(crate) uncommitted_bytes: u64,
     /// Bytes received from leaders since the start.
@@ -166,6 +173,8 @@ impl From<StoredPartition> for Inner {
             leaderships_ended: 0,
             truncations: 0,
             is_truncating: false,
+            preserved: None,
+            is_fully_replicated: true,
             uncommitted_bytes: 0,
             replicated_bytes: 0,
             commits: Waiters::default(),
@@ -225,6 +234,7 @@ impl Partition {
         restored.role = std::mem::replace(&mut inner.role, Role::Offline);
         restored.high_watermark = inner.high_watermark.min(restored.log_end).max(restored.local_start);
         restored.replicated_bytes = inner.replicated_bytes;
+        restored.is_fully_replicated = inner.is_fully_replicated;
         (restored.leaderships_ended, restored.truncations) = (inner.leaderships_ended, inner.truncations + 1);
         // Kept for the callers that wait for the coordinator, and so that no number is used twice.
         restored.producers.verifications = std::mem::take(&mut inner.producers.verifications);
@@ -522,7 +532,11 @@ impl Partition {
     }
 
     /// Queues a write that replaces extents. The caller holds the lock and has set `rewriting`.
-    pub(crate) fn commit_rewrite(self: &Arc<Self>, ops: Ops) -> oneshot::Receiver<Result<(), StorageError>> {
+    pub(crate) fn commit_rewrite(
+        self: &Arc<Self>,
+        ops: Ops,
+        _: &Permit,
+    ) -> oneshot::Receiver<Result<(), StorageError>> {
         let (sender, receiver) = oneshot::channel();
         let partition = Arc::clone(self);
         self.shared.store.commit_then(ops, Durability::Process, move |result| {
@@ -834,61 +848,4 @@ impl Inner {
         self.watchers.notify(Change::State);
         self.end_watchers.notify(Change::State);
     }
-}
-
-/// Append that is queued for the store. It is stored whether or not this is awaited.
-pub struct PendingAppend {
-    receiver: oneshot::Receiver<Result<bool, StorageError>>,
-    appended: Appended,
-    partition: Arc<Partition>,
-    leaderships_ended: u32,
-}
-
-impl std::fmt::Debug for PendingAppend {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("PendingAppend").field("appended", &self.appended).finish_non_exhaustive()
-    }
-}
-
-impl PendingAppend {
-    /// Returns the result that a successful write will have.
-    pub fn expected(&self) -> Appended {
-        self.appended
-    }
-
-    /// Waits until all in-sync replicas have the batch, for `acks=all`.
-    ///
-    /// # Errors
-    /// When the batch was not stored; `NOT_LEADER_OR_FOLLOWER` when this node stopped leading, so that the
-    /// fate of the records is unknown; `NOT_ENOUGH_REPLICAS_AFTER_APPEND` when fewer replicas have the batch
-    /// than `min.insync.replicas`.
-    pub async fn committed(mut self) -> Result<Appended, ApiError> {
-        let is_committed = match (&mut self.receiver).await {
-            Ok(result) => result?,
-            Err(_) => return Err(closed().into()),
-        };
-        if !is_committed {
-            self.partition
-                .wait_for_high_watermark(self.appended.last_offset + 1, self.leaderships_ended)
-                .await?;
-        }
-        Ok(self.appended)
-    }
-}
-
-impl Future for PendingAppend {
-    type Output = Result<Appended, ApiError>;
-
-    /// Waits until this node has stored the batch.
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let result = match ready!(Pin::new(&mut self.receiver).poll(context)) {
-            Ok(result) => result.map_err(ApiError::from),
-            Err(_) => Err(closed().into()),
-        };
-        Poll::Ready(result.map(|_| self.appended))
-    }
-}
-
-fn closed() -> StorageError {
-    StorageError::Write("it is closed".to_owned())
 }

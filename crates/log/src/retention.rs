@@ -11,6 +11,7 @@
 use std::sync::Arc;
 
 use super::partition::{Inner, Partition, put_epochs};
+use super::removal::{Permit, Reason};
 use super::state::Segment;
 use super::types::Acks;
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
@@ -60,7 +61,7 @@ impl Partition {
         if before <= inner.log_start {
             return Ok((inner.log_start, None));
         }
-        let committed = self.move_log_start(&mut inner, before);
+        let committed = self.move_log_start(&mut inner, before, Reason::DeleteRecords);
         Ok((before, Some(committed)))
     }
 
@@ -86,9 +87,7 @@ impl Partition {
             let old = std::mem::replace(&mut inner.active, Segment::new(before, now_ms));
             inner.closed.push_back(old);
         }
-        let reason = if by_size >= by_time { "size" } else { "time" };
-        klamm_base::info!(partition = self.name(), log_start = before, reason, "retention deleted records");
-        drop(self.move_log_start(&mut inner, before));
+        drop(self.move_log_start(&mut inner, before, Reason::Retention));
     }
 
     /// Removes the state of inactive producers.
@@ -109,11 +108,12 @@ impl Partition {
     }
 
     /// Deletes everything below a stored offset. The caller holds the lock.
-    pub(crate) fn move_log_start(&self, inner: &mut Inner, before: Offset) -> Committed {
+    pub(crate) fn move_log_start(&self, inner: &mut Inner, before: Offset, reason: Reason) -> Committed {
+        let permit = self.permit(inner.log_start..before, reason);
         let partition = self.id();
         let mut ops = Ops::new();
         if before >= inner.local_start {
-            self.move_local_start(inner, before, &mut ops);
+            self.move_local_start(inner, before, &mut ops, &permit);
         }
         inner.log_start = before;
         let changes = inner.epochs.truncate_front(before);
@@ -124,7 +124,7 @@ impl Partition {
     }
 
     /// Deletes the records below a stored offset from the store, but keeps their leader epochs.
-    pub(crate) fn move_local_start(&self, inner: &mut Inner, before: Offset, ops: &mut Ops) {
+    pub(crate) fn move_local_start(&self, inner: &mut Inner, before: Offset, ops: &mut Ops, _: &Permit) {
         let partition = self.id();
         // A read error must not prevent the deletion. The space is freed by the next one.
         if let Err(error) = self.cut(inner, before, ops) {

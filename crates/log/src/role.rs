@@ -392,6 +392,9 @@ impl Partition {
         let &ReplicaFetch { replica, broker_epoch, log_start: replica_start, .. } = fetch;
         let noted =
             FollowerFetch { replica, broker_epoch, offset, log_start: replica_start, leader_end: stored_end };
+        if leadership.is_unverifiable(&noted, log_start) {
+            return Ok(None);
+        }
         let wants_isr = leadership.fetched(&noted, high_watermark, &self.terms(&brokers))?;
         let low_watermark = leadership.low_watermark(log_start, &brokers);
         self.advance_high_watermark(&mut inner);

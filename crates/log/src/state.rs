@@ -3,6 +3,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use super::removal::Permit;
 use klamm_base::types::{LeaderEpoch, Offset, PartitionId, TimestampMs};
 use klamm_storage::{Key, KeyPrefix, Ops};
 
@@ -214,7 +215,7 @@ pub(crate) fn decode_name(mut value: &[u8]) -> Option<(PartitionId, &str)> {
 }
 
 /// Deletes the records of a partition and all state that is derived from them.
-pub(crate) fn delete_records(ops: &mut Ops, partition: PartitionId) {
+pub(crate) fn delete_records(ops: &mut Ops, partition: PartitionId, _: &Permit) {
     ops.delete(&Key::CleanerCheckpoint { partition });
     ops.delete_prefix(&KeyPrefix::SegmentsOf { partition });
     ops.delete_prefix(&KeyPrefix::LeaderEpochsOf { partition });

@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 
 use super::manager::LogManager;
 use super::partition::{Inner, Partition};
+use super::removal::Reason;
 use super::state::Segment;
 use super::types::{FoundOffset, OffsetQuery, Offsets, Read, ReadUpTo};
 use super::watch::Watch;
@@ -168,16 +169,21 @@ impl Partition {
             return;
         }
         let mut ops = Ops::new();
-        self.move_local_start(&mut inner, before, &mut ops);
+        let permit = self.permit(inner.local_start..before, Reason::Tiered);
+        self.move_local_start(&mut inner, before, &mut ops, &permit);
         ops.put(&Key::PartitionState { partition: self.id() }, inner.state().encode());
         drop(self.shared.store.commit(ops, Durability::Process));
     }
 
     /// Moves the log start of both tiers. Does nothing after a truncation. May block on the disk.
     pub fn expire_before(&self, before: Offset, generation: u32) {
+        self.expire(before, generation, Reason::Retention);
+    }
+
+    fn expire(&self, before: Offset, generation: u32, reason: Reason) {
         let mut inner = self.inner.lock();
         if self.can_change(&inner, generation) && before > inner.log_start && before <= inner.high_watermark {
-            drop(self.move_log_start(&mut inner, before));
+            drop(self.move_log_start(&mut inner, before, reason));
         }
     }
 
@@ -185,7 +191,7 @@ impl Partition {
     pub fn drop_remote_records(&self) {
         let (generation, local_start) = (self.generation(), self.local_start());
         self.set_copied_end(None, generation);
-        self.expire_before(local_start, generation);
+        self.expire(local_start, generation, Reason::TieringDisabled);
     }
 
     /// Moves the log start at once, as the topic may be tiered again before the next round. This drops no later records:
@@ -221,7 +227,7 @@ impl Partition {
     /// # Errors
     /// When the store cannot be written.
     pub fn restart_after_remote(self: &Arc<Self>, start: &RemoteStart) -> Result<(), StorageError> {
-        self.restart_with(start.log_end, |inner, ops| {
+        self.restart_with(start.log_end, Reason::Tiered, |inner, ops| {
             inner.log_start = start.log_start.clamp(0, start.log_end);
             for (epoch, offset) in start.epochs.iter().filter(|(_, offset)| *offset < start.log_end) {
                 super::partition::put_epochs(ops, self.id(), inner.epochs.assign(*epoch, *offset));

@@ -13,9 +13,10 @@ use bytes::Bytes;
 use super::epochs::Epochs;
 use super::partition::{Inner, Partition, put_epochs};
 use super::producers::{Producers, Rebuilding};
+use super::removal::{Permit, Reason};
 use super::state::{Segment, delete_records};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
-use klamm_base::types::{Offset, ProducerId, TimestampMs};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, Offset, ProducerId, TimestampMs};
 use klamm_protocol::batch::BatchView;
 use klamm_storage::{Durability, Key, KeyPrefix, Ops};
 
@@ -24,8 +25,6 @@ struct Plan {
     /// New end of the log, at the start of a batch.
     end: Offset,
     ops: Ops,
-    /// Base offsets and sizes of the removed batches.
-    removed: Vec<(Offset, u64)>,
     /// Largest timestamp of the remaining records.
     largest_timestamp: TimestampMs,
     active: Segment,
@@ -46,7 +45,8 @@ impl Partition {
     /// # Errors
     /// When the store cannot be read or written. The log is unchanged then.
     pub fn truncate_to(self: &Arc<Self>, offset: Offset) -> Result<Offset, StorageError> {
-        let (to, producers) = {
+        self.preserve_from(offset)?;
+        let (permit, producers) = {
             let mut inner = self.inner.lock();
             if inner.is_deleted {
                 return Ok(inner.log_end);
@@ -59,21 +59,15 @@ impl Partition {
                 // The state of the producers at an offset in tiered storage is unknown, so the log starts over.
                 let offset = offset.min(inner.log_start);
                 drop(inner);
-                return self.restart_log_at(offset).map(|()| offset);
+                return self.restart_with(offset, Reason::Diverged, |_, _| {}).map(|()| offset);
             }
-            let to = offset;
-            if to < inner.high_watermark {
-                let high_watermark = inner.high_watermark;
-                klamm_base::warn!(
-                    partition = self.name(),
-                    to,
-                    high_watermark,
-                    "truncating committed records"
-                );
-            }
-            (to, self.begin_truncation(&mut inner)?)
+            let producers = self.begin_truncation(&mut inner)?;
+            (self.permit(offset..inner.log_end, Reason::Diverged), producers)
         };
-        let result = self.flush().and_then(|()| self.plan(to, &producers)).and_then(|plan| self.apply(plan));
+        let result = self
+            .flush()
+            .and_then(|()| self.plan(offset, &producers))
+            .and_then(|plan| self.apply(plan, &permit));
         self.inner.lock().is_truncating = false;
         result
     }
@@ -96,17 +90,23 @@ impl Partition {
     /// # Errors
     /// When the store cannot be written.
     pub fn restart_log_at(self: &Arc<Self>, offset: Offset) -> Result<(), StorageError> {
-        self.restart_with(offset, |_, _| {})
+        self.restart_with(offset, self.reason_of_new_start(), |_, _| {})
+    }
+
+    fn reason_of_new_start(&self) -> Reason {
+        if self.topic_id() == CLUSTER_METADATA_TOPIC_ID { Reason::Snapshot } else { Reason::LeaderLogStart }
     }
 
     /// Restarts the log, and applies `fill` to the empty state in the same write.
     pub(crate) fn restart_with(
         self: &Arc<Self>,
         offset: Offset,
+        reason: Reason,
         fill: impl FnOnce(&mut Inner, &mut Ops),
     ) -> Result<(), StorageError> {
+        self.preserve_from(offset)?;
         self.begin_truncation(&mut self.inner.lock())?;
-        let restarted = self.flush().and_then(|()| self.restart(offset, fill));
+        let restarted = self.flush().and_then(|()| self.restart(offset, reason, fill));
         self.inner.lock().is_truncating = false;
         restarted
     }
@@ -122,7 +122,7 @@ impl Partition {
             return Err(ErrorCode::OffsetOutOfRange.into());
         }
         if before > inner.log_start && !inner.is_deleted && !inner.is_truncating {
-            drop(self.move_log_start(&mut inner, before));
+            drop(self.move_log_start(&mut inner, before, self.reason_of_new_start()));
         }
         Ok(inner.log_start)
     }
@@ -140,7 +140,7 @@ impl Partition {
     }
 
     /// Waits for queued writes, because joined extents are unknown before.
-    fn flush(&self) -> Result<(), StorageError> {
+    pub(crate) fn flush(&self) -> Result<(), StorageError> {
         self.shared.store.commit_blocking(Ops::new(), Durability::Process)
     }
 
@@ -187,7 +187,7 @@ impl Partition {
         }
         let active = self.segment_after(end, &removed, kept.as_ref(), last_entry)?;
         let producers = self.rebuild(end, producers, affected)?;
-        Ok(Plan { end, ops, removed, largest_timestamp, active, producers })
+        Ok(Plan { end, ops, largest_timestamp, active, producers })
     }
 
     fn cut_extents(&self, cut_at: Offset, kept: Option<&RemainingExtent>, ops: &mut Ops) {
@@ -329,8 +329,8 @@ impl Partition {
     }
 
     /// Applies the changes in memory and in the store.
-    fn apply(self: &Arc<Self>, plan: Plan) -> Result<Offset, StorageError> {
-        let Plan { end, mut ops, removed, largest_timestamp, active, producers } = plan;
+    fn apply(self: &Arc<Self>, plan: Plan, _: &Permit) -> Result<Offset, StorageError> {
+        let Plan { end, mut ops, largest_timestamp, active, producers } = plan;
         let partition = self.id();
         let mut inner = self.inner.lock();
         if inner.is_deleted {
@@ -357,7 +357,6 @@ impl Partition {
         inner.high_watermark = inner.high_watermark.min(end);
         inner.uncommitted_bytes = 0;
         self.tail.truncate(end);
-        klamm_base::info!(partition = self.name(), end, batches = removed.len(), "log truncated");
         self.write_truncation(inner, ops, end)?;
         Ok(end)
     }
@@ -365,6 +364,7 @@ impl Partition {
     fn restart(
         self: &Arc<Self>,
         offset: Offset,
+        reason: Reason,
         fill: impl FnOnce(&mut Inner, &mut Ops),
     ) -> Result<(), StorageError> {
         let partition = self.id();
@@ -374,7 +374,7 @@ impl Partition {
             return Ok(());
         }
         let mut ops = Ops::new();
-        delete_records(&mut ops, partition);
+        delete_records(&mut ops, partition, &self.permit(inner.local_start..inner.log_end, reason));
         inner.epochs = Epochs::default();
         inner.producers.clear();
         inner.closed.clear();

@@ -377,7 +377,7 @@ impl Metadata {
     }
 
     /// Stores the broker epoch of the registration. It proves to the next process that no record was lost, as long
-    /// as the operating system was not restarted.
+    /// as the volume stays mounted.
     ///
     /// # Errors
     /// Returns an error if the store cannot be written.

@@ -68,6 +68,9 @@ impl Loader {
         } else {
             let open = self.open.as_mut().map(|open| (&mut open.image, &mut open.delta));
             let (image, delta) = open.unwrap_or((&mut self.image, &mut self.delta));
+            if let Record::ClearElr(reset) = &record {
+                delta.record_elr_reset(image, &reset.topic_name);
+            }
             image.apply(&record).map_err(|source| LoadError::Image { offset, source })?;
             delta.record_change(&record);
         }
@@ -215,5 +218,19 @@ pub(crate) mod tests {
         }
         let config = image.config(&crate::ConfigResource::topic("alpha")).unwrap();
         assert_eq!(config["retention.ms"], "1000");
+    }
+
+    /// Otherwise its leader would ask for ISR changes with an old partition epoch, which the controller refuses.
+    #[test]
+    fn clearing_the_elr_changes_a_topic() {
+        for (name, expected) in [("", 1), ("alpha", 1), ("a", 0)] {
+            let mut loader = Loader::from(kafka_image());
+            let clear = klamm_records::metadata_record::ClearElrRecord {
+                topic_name: name.to_owned(),
+                ..Default::default()
+            };
+            loader.replay(467, 3, Record::from(clear).encode(0).unwrap()).unwrap();
+            assert_eq!(loader.take_delta().topics().len(), expected, "{name:?}");
+        }
     }
 }

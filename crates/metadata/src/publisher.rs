@@ -8,7 +8,8 @@ use uuid::Uuid;
 
 use super::image::{ConfigResource, Delta, Image, PartitionImage, ResourceType, TopicImage, may_be_tiered};
 use klamm_base::error::StorageError;
-use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId, kafka_id};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId};
+use klamm_config::dynamic::GRANTED;
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log::{CleanerSettings, FollowerAssignment, LeaderAssignment, LogManager, Partition};
 
@@ -52,13 +53,13 @@ impl Publisher {
         for topic in image.topics.iter() {
             self.logs.set_config(topic.id, configs.of(&topic.name));
         }
-        self.delete_unassigned(image, &known)?;
-        held.difference(&known).try_for_each(|id| self.delete_topic(*id))
+        self.retire_unassigned(image, &(&held | &known))
     }
 
     fn configure_logs(&self, config: &BrokerConfig) {
         self.logs.set_cleaner_settings(CleanerSettings::from(config));
         self.logs.set_producer_id_expiration(config.producer_id_expiration_ms.into());
+        self.logs.set_preserve_ms(config.number("klamm.log.preserve.ms").unwrap_or(i64::MAX));
     }
 
     /// Applies changes that must precede the publication: creates logs, and assigns their roles.
@@ -89,11 +90,11 @@ impl Publisher {
         for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
             self.create_missing(topic, &configs)?;
             for (number, partition) in self.own(topic) {
-                match self.logs.get(topic.id, number) {
-                    Some(log) if registered => self.assign(&log, partition),
-                    Some(log) => log.offline(),
-                    None => {}
-                }
+                let Some(log) = self.logs.get(topic.id, number) else { continue };
+                log.set_fully_replicated(
+                    registered && partition.replicas.iter().all(|id| partition.isr.contains(id)),
+                );
+                if registered { self.assign(&log, partition) } else { log.offline() }
             }
         }
         if let Some(replicas) = self.replicas.as_ref().filter(|_| registered) {
@@ -102,47 +103,32 @@ impl Publisher {
         Ok(())
     }
 
-    /// Deletes the logs of partitions without a replica on this broker.
-    fn delete_unassigned(&self, image: &Image, topics: &BTreeSet<Uuid>) -> Result<(), StorageError> {
-        let assigned = |topic: &TopicImage, number| {
-            topic.partition(number).is_some_and(|partition| partition.replicas.contains(&self.node_id))
-        };
-        for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
-            let mut gone = self.logs.partitions_of(topic.id);
-            gone.retain(|number| !assigned(topic, *number));
-            self.log_deletions(topic.id, &gone, "the partition is not assigned to this broker");
-            self.logs.delete_partitions(topic.id, &gone)?;
+    /// Deletes the logs that have moved away, and sets those aside that the image merely lacks.
+    fn retire_unassigned(&self, image: &Image, topics: &BTreeSet<Uuid>) -> Result<(), StorageError> {
+        for id in topics {
+            let (topic, mut moved, mut strays) = (image.topics.by_id(*id), Vec::new(), Vec::new());
+            for log in self.logs.stored_logs(*id) {
+                match topic.and_then(|topic| topic.partition(log.index())) {
+                    Some(partition) if partition.replicas.contains(&self.node_id) => {}
+                    // The removal of a replica starts a leader epoch. An assignment that is older than the log has no later one.
+                    Some(partition) if partition.leader_epoch > log.leader_epoch() => moved.push(log.index()),
+                    Some(_) | None => strays.push(log.index()),
+                }
+            }
+            self.logs.delete_partitions(*id, &moved)?;
+            self.logs.set_aside(*id, &strays)?;
         }
         Ok(())
     }
 
-    fn delete_topic(&self, id: Uuid) -> Result<(), StorageError> {
-        self.log_deletions(id, &self.logs.partitions_of(id), "the topic is not in the metadata");
-        self.logs.delete_topic(id)
-    }
-
-    fn log_deletions(&self, id: Uuid, partitions: &[i32], reason: &str) {
-        for log in partitions.iter().filter_map(|number| self.logs.get(id, *number)) {
-            let offsets = log.offsets();
-            klamm_base::info!(
-                partition = log.name(),
-                topic_id = %kafka_id(id),
-                log_start = offsets.log_start,
-                log_end = offsets.log_end,
-                reason,
-                "deleting log"
-            );
-        }
+    /// Deletes the logs of deleted topics. It continues after an error, as no later image has the evidence.
+    pub fn delete_removed(&self, delta: &Delta) -> Result<(), StorageError> {
+        let results: Vec<_> = delta.removed().iter().map(|id| self.logs.delete_topic(*id)).collect();
+        results.into_iter().collect()
     }
 
     /// Applies changes that follow the publication: configurations, and the deletion of logs.
-    pub fn finish(
-        &self,
-        old: &Image,
-        new: &Image,
-        delta: &Delta,
-        config: &BrokerConfig,
-    ) -> Result<(), StorageError> {
+    pub fn finish(&self, new: &Image, delta: &Delta, config: &BrokerConfig) -> Result<(), StorageError> {
         let configs = TopicConfigs::new(new, config);
         if delta.broker_config() {
             self.configure_logs(config);
@@ -156,8 +142,8 @@ impl Publisher {
                 self.logs.set_config(topic.id, configs.of(&topic.name));
             }
         }
-        self.delete_unassigned(new, delta.topics())?;
-        delta.deleted(old, new).try_for_each(|topic| self.delete_topic(topic.id))
+        self.delete_removed(delta)?;
+        self.retire_unassigned(new, delta.topics())
     }
 
     fn create_missing(&self, topic: &TopicImage, configs: &TopicConfigs<'_>) -> Result<(), StorageError> {
@@ -230,9 +216,12 @@ impl<'a> TopicConfigs<'a> {
 
 /// Configuration of a broker: its own dynamic values, then the cluster's, then the static ones.
 pub(crate) fn broker_config(image: &Image, fixed: &BrokerConfig, node_id: NodeId) -> BrokerConfig {
-    let none = BTreeMap::new();
-    let values =
-        |resource| image.config(&resource).map_or_else(|| none.clone(), |values| BTreeMap::clone(values));
+    let values = |resource| -> BTreeMap<String, String> {
+        let all = image.config(&resource).into_iter().flat_map(|values| values.iter());
+        all.filter(|(name, _)| !name.starts_with(GRANTED))
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect()
+    };
     let (cluster, own) = (values(ConfigResource::cluster()), values(ConfigResource::broker(node_id)));
     let (config, errors) = fixed.with_stored(&cluster, &own);
     for error in errors {

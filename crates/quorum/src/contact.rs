@@ -1,7 +1,7 @@
 //! Tracks whether a leader serves this node and which voters respond, so that an administrator learns why a quorum
 //! has no majority.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -29,16 +29,34 @@ pub(crate) struct Contact {
     last_response_ms: HashMap<NodeId, i64>,
     /// Failed requests to each node since the start; selects the address to try next.
     failures: HashMap<NodeId, usize>,
+    /// Nodes whose address has answered for another cluster.
+    strangers: HashSet<NodeId>,
 }
 
 impl Contact {
     pub fn new(now_ms: i64) -> Self {
-        Self { last_leader_ms: now_ms, last_response_ms: HashMap::new(), failures: HashMap::new() }
+        Self {
+            last_leader_ms: now_ms,
+            last_response_ms: HashMap::new(),
+            failures: HashMap::new(),
+            strangers: HashSet::new(),
+        }
     }
 
     /// Index of the address at which to try a voter next, out of `places`: each failure moves on to the next one.
     pub(crate) fn address_index(&self, node: NodeId, places: usize) -> usize {
         self.failures.get(&node).and_then(|failures| failures.checked_rem(places)).unwrap_or(0)
+    }
+
+    /// True for the first of a series of responses from another cluster.
+    pub fn is_new_stranger(&mut self, node: NodeId, answer: &Result<Response, RequestError>) -> bool {
+        if is_of_other_cluster(answer) {
+            return self.strangers.insert(node);
+        }
+        if answer.is_ok() {
+            self.strangers.remove(&node);
+        }
+        false
     }
 
     /// Records the result of a request.
@@ -56,12 +74,19 @@ impl Contact {
         if is_led {
             self.last_leader_ms = now_ms;
         }
-        if is_found {
+        if is_found && !is_of_other_cluster(answer) {
             self.last_response_ms.insert(node, now_ms);
         } else {
             *self.failures.entry(node).or_default() += 1;
         }
     }
+}
+
+fn is_of_other_cluster(answer: &Result<Response, RequestError>) -> bool {
+    let Ok(Response::Fetch(header, _) | Response::Vote(header, _) | Response::Begin(header)) = answer else {
+        return false;
+    };
+    header.error == Some(ErrorCode::InconsistentClusterId)
 }
 
 /// State of a node without a leader.

@@ -254,11 +254,20 @@ impl Executor {
         let (peer, shared, generation) =
             (self.peer(&host, port, waits), Arc::clone(&self.shared), self.generation);
         let call = self.call(self.config.timing.request_timeout_ms);
-        let node = to.id;
+        let (node, log, committed) =
+            (to.id, Arc::clone(&self.disk.log), self.disk.log.offsets().high_watermark);
         while self.requests.try_join_next().is_some() {}
         self.requests.spawn(async move {
-            let response = call.send(&peer, request).await;
-            shared.contact.lock().record(node, &response, shared.clock.steady_ms());
+            let response = if let Request::Fetch(fetch) = request {
+    Box::pin(shared.lineage.fetch(&call, &peer, fetch, log, committed)).await
+} else {
+    call.send(&peer, request).await
+};
+if shared.contact.lock().is_new_stranger(node, &response) {
+    let advice = "check its data directory, and this node's --join or controller.quorum.*";
+    error!(address = %peer.address(), own_cluster = %call.cluster_id, advice, "controller belongs to another cluster");
+}
+shared.contact.lock().record(node, &response, shared.clock.steady_ms());
             shared.step_in(generation, Event::Response(correlation, response));
         });
     }

@@ -18,6 +18,7 @@ use super::disk::{BATCH_BYTES_MAX, Disk};
 use super::driver::{self, Executor};
 use super::feed::{self, Progress};
 use super::files::{SnapshotFiles, SnapshotReader};
+use super::lineage::Lineage;
 use super::meters::{Meters, QuorumRates};
 use klamm_base::clock::Clock;
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
@@ -164,6 +165,7 @@ pub struct Shared {
     startup_offset: watch::Sender<Option<Offset>>,
     pub(crate) meters: Mutex<Meters>,
     pub(crate) contact: Mutex<Contact>,
+    pub(crate) lineage: Lineage,
     /// True once [`Quorum::join`] was called.
     pub(crate) may_join: AtomicBool,
     /// Traffic over the connections to other nodes.
@@ -250,7 +252,7 @@ pub struct Quorum {
 }
 
 impl Quorum {
-    /// Reads the log and may_join the quorum. Committed records are delivered as events. The only voter becomes leader
+    /// Reads the log and joins the quorum. Committed records are delivered as events. The only voter becomes leader
     /// at once. Has to be called on a tokio runtime.
     ///
     /// # Errors
@@ -273,6 +275,7 @@ impl Quorum {
         let shared = Arc::new(Shared {
             state: Mutex::new(state),
             contact: Mutex::new(Contact::new(clock.steady_ms())),
+            lineage: Lineage::default(),
             may_join: AtomicBool::new(false),
             clock,
             work,
@@ -411,6 +414,11 @@ impl Quorum {
     /// Returns how long this node has had no leader, with the unreachable voters; `None` if it has one, or leads.
     pub fn leaderless(&self) -> Option<Leaderless> {
         self.shared.leaderless(self.shared.clock.steady_ms())
+    }
+
+    /// Returns why this node refuses to follow the leader, if it does.
+    pub fn conflict(&self) -> Option<String> {
+        self.shared.lineage.conflict()
     }
 
     /// Returns rates and latencies of the quorum for metrics.

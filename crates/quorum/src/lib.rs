@@ -6,12 +6,11 @@
 //! - [`control`]: control records of the log; [`files`]: snapshots;
 //! - `handle`: interface for the rest of the node; `driver`: executes the actions of the core; `feed`: delivers
 //!   committed records to the listener; `wire`: requests to other nodes; `disk`: durable state;
-//! - `contact`: unreachable voters while there is no leader;
+//! - `contact`: unreachable voters while there is no leader; `lineage`: refuses the leader of another history;
 //! - [`offline`]: log of a node that is not running; [`export`]: the log as a file for Kafka's tools.
 //!
 //! The only voter becomes leader at the start without an election, in a new epoch each time. Its records are
 //! committed once they are on disk.
-//! is on the disk.
 
 mod contact;
 pub mod control;
@@ -23,6 +22,7 @@ pub mod export;
 mod feed;
 pub(crate) mod files;
 mod handle;
+mod lineage;
 mod meters;
 pub mod offline;
 pub mod voters;

@@ -15,7 +15,7 @@ use super::segment::{Event, Segment, State, epochs_between};
 use super::tier::{Tier, key_of};
 use super::view::View;
 use klamm_base::types::{Offset, TimestampMs, random_kafka_id};
-use klamm_log::{AbortedTransaction, LocalSegment, Ops, Partition, ReadUpTo, TierState};
+use klamm_log::{AbortedTransaction, LocalSegment, Ops, Partition, ReadUpTo, Reason, TierState};
 use klamm_protocol::batch::BatchView;
 use klamm_storage::Durability;
 
@@ -79,7 +79,7 @@ impl SegmentCopy<'_> {
         *attempt = Attempt::default();
         if view.get(segment.id).is_none_or(|segment| segment.state != State::Copied) {
             // Another leader has deleted the segment, and may not have seen all of its objects.
-            tier.bucket.delete_segment(&segment).await?;
+            tier.delete_segment(&segment, Reason::Unreferenced).await?;
             return Err(RemoteError::new("another leader has deleted the segment during its copy"));
         }
         tier.metrics.count(log.topic(), Counter::CopyBytes, segment.bytes);

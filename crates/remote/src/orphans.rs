@@ -15,7 +15,7 @@ use super::bucket::Listed;
 use super::tier::Tier;
 use super::view::View;
 use klamm_base::types::{Offset, TimestampMs, TopicIdPartition};
-use klamm_log::Ops;
+use klamm_log::{Ops, Reason};
 use klamm_storage::Durability;
 
 /// Partitions that are swept at the same time.
@@ -114,7 +114,9 @@ pub(crate) async fn sweep(
         // After a power failure, the log must not start before these segments again.
         tier.logs.store().commit(Ops::new(), Durability::Disk).await?;
         for orphan in &expired {
-            tier.bucket.delete_listed(orphan).await?;
+            tier.bucket
+                .delete_listed(orphan, tier.permit(topic, partition, orphan.id, Reason::Unreferenced))
+                .await?;
         }
         let partition = format!("{topic}-{}", partition.partition);
         klamm_base::info!(partition, segments = expired.len(), "deleted orphaned segments in tiered storage");

@@ -14,7 +14,7 @@ use super::segment::{Event, Segment, State};
 use super::tier::{Tier, key_of};
 use super::view::View;
 use klamm_base::types::{Offset, TimestampMs, TopicIdPartition};
-use klamm_log::{Ops, Partition, TierState};
+use klamm_log::{Ops, Partition, Reason, TierState};
 use klamm_storage::Durability;
 
 /// Segments that one step confirms or deletes, so that the other steps get their turn.
@@ -75,7 +75,6 @@ impl Round<'_> {
             } else if let Some(start) = plan.roll.filter(|_| std::mem::take(&mut may_roll)) {
                 log.roll_segment(start, state.generation);
             } else if let Some(before) = plan.expire_before {
-                klamm_base::info!(partition = log.name(), log_start = before, "retention deleted records");
                 let log = Arc::clone(log);
                 spawn_blocking(move || log.expire_before(before, state.generation)).await?;
             } else if plan.missing.is_some() && is_leader {
@@ -87,7 +86,7 @@ impl Round<'_> {
                     (failures.release, is_idle) = (released.map(|new| view = new).err(), false);
                 }
                 if !plan.delete.is_empty() && failures.delete.is_none() {
-                    let deleted = delete(tier, key_of(log), &plan.delete).await;
+                    let deleted = delete(tier, key_of(log), &plan.delete, Reason::Unreferenced).await;
                     (failures.delete, is_idle) = (deleted.map(|new| view = new).err(), false);
                 }
                 if let Some((local, start)) = plan.copy.filter(|_| failures.copy.is_none()) {
@@ -187,6 +186,7 @@ async fn delete(
     tier: &Tier,
     partition: TopicIdPartition,
     segments: &[Arc<Segment>],
+    reason: Reason,
 ) -> Result<View, RemoteError> {
     tier.claim().await?;
     // After a power failure, the log must not start before these segments again.
@@ -195,7 +195,7 @@ async fn delete(
     let (mut deleted, mut result) = (Vec::new(), Ok(()));
     for segment in segments.iter().take(STEP_SEGMENTS) {
         let counters = [Counter::DeleteRequests, Counter::DeleteErrors];
-        result = tier.metrics.attempt(&segment.topic, counters, tier.bucket.delete_segment(segment).await);
+        result = tier.metrics.attempt(&segment.topic, counters, tier.delete_segment(segment, reason).await);
         if result.is_err() {
             break;
         }
@@ -251,11 +251,12 @@ pub(crate) async fn purge(
     topic: &Arc<str>,
     partition: TopicIdPartition,
     mut segments: Vec<Arc<Segment>>,
+    reason: Reason,
 ) -> Result<(), RemoteError> {
     // First, as only the known segments make another process continue after a crash.
     Box::pin(sweep(tier, topic, partition, &tier.view(partition).await?, Cutoff::ALL)).await?;
     while !segments.is_empty() {
-        let view = delete(tier, partition, &segments).await?;
+        let view = delete(tier, partition, &segments, reason).await?;
         segments = segments.iter().filter_map(|segment| view.get(segment.id).cloned()).collect();
     }
     Ok(())

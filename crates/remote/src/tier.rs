@@ -17,9 +17,9 @@ use super::orphans::Orphans;
 use super::segment::Segment;
 use super::view::View;
 use klamm_base::clock::Clock;
-use klamm_base::types::{NodeId, TopicIdPartition};
+use klamm_base::types::{NodeId, TopicIdPartition, kafka_id};
 use klamm_config::BrokerConfig;
-use klamm_log::{LogManager, Partition};
+use klamm_log::{LogManager, Partition, Permit, Reason, Removed};
 use klamm_replication::replica_throttle::{ReplicationQuota, Windows};
 
 /// Memory of all uploads together. A large one holds two parts.
@@ -50,6 +50,27 @@ pub(crate) fn key_of(log: &Partition) -> TopicIdPartition {
 }
 
 impl Tier {
+    /// Passes the deletion of a segment through the gate.
+    pub(crate) fn permit(
+        &self,
+        topic: &str,
+        partition: TopicIdPartition,
+        id: Uuid,
+        reason: Reason,
+    ) -> Permit {
+        self.logs.removals().permit(
+            &format!("{topic}-{}", partition.partition),
+            Removed::Segment(&kafka_id(id)),
+            reason,
+        )
+    }
+
+    pub(crate) async fn delete_segment(&self, segment: &Segment, reason: Reason) -> Result<(), RemoteError> {
+        self.bucket
+            .delete_segment(segment, self.permit(&segment.topic, segment.partition, segment.id, reason))
+            .await
+    }
+
     pub fn new(
         bucket: Bucket,
         journal: Arc<dyn Journal>,

@@ -1,6 +1,6 @@
 //! Runs a round for every partition that has, or will have, segments in the bucket. Partitions do not wait for each other.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -14,7 +14,7 @@ use super::tier::key_of;
 use super::view::View;
 use super::{RemoteError, RemoteStorage};
 use klamm_base::types::{TimestampMs, TopicIdPartition};
-use klamm_log::{Partition, RetentionClock};
+use klamm_log::{Partition, Reason, RetentionClock};
 use klamm_metadata::Image;
 
 /// Shortest pause between two rounds, however often readers ask for one.
@@ -121,7 +121,11 @@ impl RemoteStorage {
         }
         let (image, before) = (self.host.metadata.image(), std::mem::take(unknown));
         let stored = self.journal.partitions().into_iter().chain(orphaned.clone());
-        for (key, topic) in stored.filter(|(key, _)| image.topics.by_id(key.topic_id).is_none()) {
+        // A stray log keeps its segments.
+        let strays: HashSet<_> = self.host.logs.strays().iter().map(|log| log.topic_id()).collect();
+        for (key, topic) in stored
+            .filter(|(key, _)| image.topics.by_id(key.topic_id).is_none() && !strays.contains(&key.topic_id))
+        {
             let view = self.journal.view(key).unwrap_or_default();
             let (segments, seen) = (view.all().count(), before.get(&key));
             let rounds = seen.filter(|(count, _)| *count == segments).map_or(0, |(_, rounds)| rounds + 1);
@@ -161,10 +165,10 @@ impl RemoteStorage {
                 tier.metrics.observe(log.topic(), key, None);
                 let shared = Arc::clone(log);
                 tokio::task::spawn_blocking(move || shared.drop_remote_records()).await?;
-                purge(tier, log.topic(), key, retire(tier, log, view).await?).await
+                purge(tier, log.topic(), key, retire(tier, log, view).await?, Reason::TieringDisabled).await
             }
             Job::Deleted(topic, view) if current_image().await?.topics.by_id(key.topic_id).is_none() => {
-                purge(tier, topic, key, abandoned(tier, view)).await
+                purge(tier, topic, key, abandoned(tier, view), Reason::TopicDeleted).await
             }
             Job::Deleted(..) => Ok(()),
         }

@@ -70,17 +70,12 @@ impl LocalDisk {
         if known == self.directory {
             return DirectoryCheck::Correct;
         }
-        let may_have_records = |id: NodeId| {
-            let directory = partition.directory(id).unwrap_or_default();
-            let broker = image.brokers.get(&id);
-            broker.is_some_and(|broker| directory == LOST || broker.has_online_directory(directory))
-        };
         // A replica on a new disk is empty. It follows the leader once there is one. Before that it must not be
         // reported, as it could be elected, and the other replicas would truncate their records. An
         // eligible leader replica has caught up since the broker registered with that disk.
         let is_empty =
             ![MIGRATING, UNASSIGNED, LOST].contains(&known) && !partition.elr.contains(&self.node_id);
-        if is_empty && partition.leader == NO_LEADER && others().any(may_have_records) {
+        if is_empty && partition.leader == NO_LEADER && others().any(|id| image.may_have_log(partition, id)) {
             DirectoryCheck::Defer
         } else {
             DirectoryCheck::Report(self.directory)

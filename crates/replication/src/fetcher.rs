@@ -25,13 +25,19 @@ use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, Peer, PeerOptions};
 use klamm_config::BrokerConfig;
 use klamm_log::{LeaderResponse, LogManager, Ops, Partition, PendingAppend, RemoteStart};
-use klamm_storage::{Durability, Health};
+use klamm_storage::{Durability, Health, Source};
 
 /// Interval in which changed log start offsets are reported to the leader.
 const REFRESH_MS: i64 = 500;
 
 /// Interval in which a throttled partition is checked again.
 const THROTTLE_MS: i64 = 100;
+
+/// Size of the records that are admitted to the store at once, unless one partition has more.
+const TURN_BYTES: usize = 1 << 20;
+
+/// A larger response with records of coordinators belongs to a replica that catches up, and waits like any other.
+const URGENT_BYTES_MAX: usize = 256 << 10;
 
 /// Number of partitions that a warning names.
 const NAMED_PARTITIONS_MAX: usize = 10;
@@ -105,6 +111,8 @@ struct Partitions {
 /// Fetches from one leader.
 pub(crate) struct Fetcher {
     leader: NodeId,
+    /// True if it fetches only the topics of coordinators, which must not wait behind other records.
+    is_urgent: bool,
     environment: Arc<Environment>,
     peer: Mutex<Arc<Peer>>,
     partitions: Mutex<Partitions>,
@@ -116,6 +124,10 @@ pub(crate) struct Fetcher {
 struct PartitionLog<'a>(&'a Partition);
 
 impl FollowerLog for PartitionLog<'_> {
+    fn log_start(&self) -> Offset {
+        self.0.offsets().log_start
+    }
+
     fn log_end(&self) -> Offset {
         self.0.offsets().log_end
     }
@@ -135,9 +147,15 @@ impl FollowerLog for PartitionLog<'_> {
 
 impl Fetcher {
     /// Starts a fetcher without partitions. Has to be called on a tokio runtime.
-    pub fn start(environment: &Arc<Environment>, leader: NodeId, address: Address) -> Arc<Self> {
+    pub fn start(
+        environment: &Arc<Environment>,
+        leader: NodeId,
+        address: Address,
+        is_urgent: bool,
+    ) -> Arc<Self> {
         let fetcher = Arc::new(Self {
             leader,
+            is_urgent,
             peer: Mutex::new(connect(environment, address)),
             environment: Arc::clone(environment),
             partitions: Mutex::default(),
@@ -355,12 +373,16 @@ impl Fetcher {
 
     /// Processes a response: appends records, and truncates logs that diverge.
     async fn process(self: &Arc<Self>, state: &mut FetcherState, answer: FetchAnswer) {
-        let now_ms = self.environment.clock.steady_ms();
-        let backoff_ms = self.environment.backoff_ms();
+        let (store, backoff_ms) = (self.environment.logs.store(), self.environment.backoff_ms());
         let (mut appends, mut truncations) = (Vec::new(), Vec::new());
-        {
+        let mut rest = answer.partitions.into_iter();
+        while !rest.as_slice().is_empty() {
+            let (count, bytes) = next_turn(rest.as_slice());
+            let waits = bytes > if self.is_urgent { URGENT_BYTES_MAX } else { 0 };
+            let _admitted = if waits { Some(store.admit_records(Source::Broker, bytes).await) } else { None };
+            let now_ms = self.environment.clock.steady_ms();
             let mut partitions = self.partitions.lock();
-            for answer in answer.partitions {
+            for answer in rest.by_ref().take(count) {
                 let key = answer.key;
                 let Some(asked) = state.session.get(&key).map(asked) else { continue };
                 let Some(followed) = partitions.by_key.get_mut(&key) else { continue };
@@ -454,18 +476,31 @@ impl Fetcher {
     async fn truncate(self: &Arc<Self>, truncations: Vec<(TopicIdPartition, LeaderEpoch, LogChange)>) {
         let fetcher = Arc::clone(self);
         let done = tokio::task::spawn_blocking(move || {
-            let mut partitions = fetcher.partitions.lock();
             let backoff_ms = fetcher.environment.backoff_ms();
             for (key, leader_epoch, change) in truncations {
-                let Some(followed) = partitions.by_key.get_mut(&key) else { continue };
-                if followed.follower.leader_epoch() != leader_epoch {
+                let (LogChange::Truncate(to) | LogChange::ResetTo(to)) = change else { continue };
+                let is_current =
+                    |followed: &FollowedPartition| followed.follower.leader_epoch() == leader_epoch;
+                let log = fetcher
+                    .partitions
+                    .lock()
+                    .by_key
+                    .get(&key)
+                    .filter(|one| is_current(one))
+                    .map(|one| Arc::clone(&one.log));
+                // Outside the lock, which role changes wait for.
+                let Some(preserved) = log.map(|log| log.preserve_from(to)) else { continue };
+                let mut partitions = fetcher.partitions.lock();
+                let Some(followed) = partitions.by_key.get_mut(&key).filter(|one| is_current(one)) else {
                     continue;
-                }
-                let change = match change {
-                    LogChange::Truncate(to) => followed.log.truncate_to(to).map(|_| ()),
-                    LogChange::ResetTo(offset) => followed.log.restart_log_at(offset),
-                    LogChange::Nothing | LogChange::Append => Ok(()),
                 };
+                let change = preserved.and_then(|()| {
+                    if change == LogChange::Truncate(to) {
+                        followed.log.truncate_to(to).map(drop)
+                    } else {
+                        followed.log.restart_log_at(to)
+                    }
+                });
                 followed.follower.log_changed(&PartitionLog(&followed.log));
                 if let Err(error) = change {
                     klamm_base::error!(partition = followed.log.name(), %error, "cannot truncate log");
@@ -614,6 +649,18 @@ impl FollowedPartition {
             }
         }
     }
+}
+
+/// Returns the number and size of the first partitions that together fill a turn.
+fn next_turn(partitions: &[FetchedPartition]) -> (usize, usize) {
+    let (mut count, mut bytes) = (0, 0);
+    for partition in partitions {
+        if bytes > 0 && bytes + partition.records.len() > TURN_BYTES {
+            break;
+        }
+        (count, bytes) = (count + 1, bytes + partition.records.len());
+    }
+    (count, bytes)
 }
 
 fn asked(partition: &SessionPartition) -> FetchFrom {

@@ -1,4 +1,4 @@
-//! Follower of one partition: fetches, must_truncate records that its leader does not have, and backs off after errors
+//! Follower of one partition: fetches, truncates records that its leader does not have, and backs off after errors
 //! (`AbstractFetcherThread`).
 //!
 //! A state machine without clock, network and disk. [`Follower::next_request`] returns the next request;
@@ -11,6 +11,8 @@ use klamm_base::types::{LeaderEpoch, Offset};
 
 /// Log of a follower.
 pub trait FollowerLog {
+    /// Log start offset.
+    fn log_start(&self) -> Offset;
     /// Log end offset.
     fn log_end(&self) -> Offset;
     /// High watermark.
@@ -42,12 +44,15 @@ pub struct FetchFrom {
 /// Response to a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fetched {
-    /// Records, possibly none.
-    Records,
+    /// Records, possibly none, and the leader's log start offset.
+    Records {
+        log_start: Offset,
+    },
     /// The logs diverge: the leader's records of this epoch end at this offset.
     Diverging {
         epoch: LeaderEpoch,
         end_offset: Offset,
+        log_start: Offset,
     },
     Error(ErrorCode),
 }
@@ -168,9 +173,15 @@ impl Follower {
             return LogChange::Nothing;
         }
         match answer {
-            Fetched::Records => LogChange::Append,
-            Fetched::Diverging { epoch, end_offset } => {
-                LogChange::Truncate(truncation_offset(log, epoch, end_offset))
+            Fetched::Records { log_start } => {
+                let is_verified = self.lag.is_some() || self.last_fetched_epoch == Some(self.leader_epoch);
+                reset_if_unverifiable(log, self.offset, log_start)
+                    .filter(|_| !is_verified)
+                    .unwrap_or(LogChange::Append)
+            }
+            Fetched::Diverging { epoch, end_offset, log_start } => {
+                let to = truncation_offset(log, epoch, end_offset);
+                reset_if_unverifiable(log, to, log_start).unwrap_or(LogChange::Truncate(to))
             }
             Fetched::Error(code) => {
                 self.handle_error(code, now_ms, backoff_ms);
@@ -261,6 +272,12 @@ impl Follower {
     }
 }
 
+/// Resets a log if the leader has deleted all of its records before `end`, and their epochs. They may have diverged, and
+/// would leave producer state and open transactions that no other replica has. Apache Kafka keeps that state.
+fn reset_if_unverifiable(log: &impl FollowerLog, end: Offset, leader_start: Offset) -> Option<LogChange> {
+    (log.log_start() < leader_start && end <= leader_start).then_some(LogChange::ResetTo(leader_start))
+}
+
 /// Offset to which a log is truncated if the leader's records of `epoch` end at `end_offset`; the high watermark if
 /// the leader does not know the epoch.
 fn truncation_offset(log: &impl FollowerLog, epoch: LeaderEpoch, end_offset: Offset) -> Offset {
@@ -269,7 +286,7 @@ fn truncation_offset(log: &impl FollowerLog, epoch: LeaderEpoch, end_offset: Off
         return log.high_watermark().min(log_end);
     }
     let known = match log.epoch_end(epoch) {
-        // The next fetch must_truncate further if this does not suffice.
+        // The next fetch truncates further if this does not suffice.
         Some((own_end, end)) if own_end != epoch => end,
         Some((_, end)) => end.min(end_offset),
         None => end_offset,

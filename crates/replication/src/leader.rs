@@ -100,19 +100,19 @@ pub async fn fetch(
     let partitions = topics.flat_map(|topic| {
         let topic_id = topic.topic_id;
         topic.partitions.into_iter().map(move |partition| {
-            let diverging = &partition.diverging_epoch;
+            let (diverging, log_start) = (&partition.diverging_epoch, partition.log_start_offset);
             let fetched = match ErrorCode::try_from_code(partition.error_code) {
                 Some(code) => Fetched::Error(code),
                 None if diverging.epoch >= 0 => {
-                    Fetched::Diverging { epoch: diverging.epoch, end_offset: diverging.end_offset }
+                    Fetched::Diverging { epoch: diverging.epoch, end_offset: diverging.end_offset, log_start }
                 }
-                None => Fetched::Records,
+                None => Fetched::Records { log_start },
             };
             FetchedPartition {
                 key: TopicIdPartition { topic_id, partition: partition.partition_index },
                 fetched,
                 high_watermark: partition.high_watermark,
-                log_start: partition.log_start_offset,
+                log_start,
                 records: partition.records.unwrap_or_default(),
             }
         })

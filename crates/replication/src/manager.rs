@@ -16,7 +16,7 @@ use super::isr;
 use super::recovery_task::RecoveryTask;
 use super::replica_throttle::{ReplicationQuota, Windows, is_listed};
 use klamm_base::clock::Clock;
-use klamm_base::types::{LeaderEpoch, NodeId, TopicIdPartition};
+use klamm_base::types::{LeaderEpoch, NodeId, TopicIdPartition, is_internal_topic};
 use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, ControllerChannel};
 use klamm_config::BrokerConfig;
@@ -26,6 +26,9 @@ use klamm_metadata::image::{Image, PartitionImage, TopicImage};
 
 /// Leader, and index of the connection to it.
 type FetcherKey = (NodeId, i32);
+
+/// Index of the connection for the topics of coordinators.
+const URGENT: i32 = -1;
 
 /// Parameters of [`ReplicaManager`].
 pub struct ReplicaOptions {
@@ -220,6 +223,9 @@ impl ReplicaManager {
     }
 
     fn fetcher_key(count: i32, topic: &TopicImage, number: i32, leader: NodeId) -> FetcherKey {
+        if is_internal_topic(&topic.name) {
+            return (leader, URGENT);
+        }
         let count = i64::from(count.max(1));
         let (high, low) = topic.id.as_u64_pair();
         let spread = (high ^ low).wrapping_add(number.unsigned_abs().into()) >> 1;
@@ -242,7 +248,7 @@ impl ReplicaManager {
             let key = Self::fetcher_key(state.fetchers_per_leader, topic, number, partition.leader);
             let fetcher = state.fetchers.entry(key).or_insert_with(|| {
                 let _entered = self.runtime.enter();
-                Fetcher::start(&self.environment, partition.leader, address)
+                Fetcher::start(&self.environment, partition.leader, address, key.1 == URGENT)
             });
             let leader_epoch = partition.leader_epoch;
             fetcher.add(TopicIdPartition { topic_id: topic.id, partition: number }, log, leader_epoch);

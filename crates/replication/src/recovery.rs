@@ -69,6 +69,8 @@ pub struct Outcome {
 struct Recovery {
     leader_epoch: LeaderEpoch,
     elected_ms: i64,
+    /// True if a replica is gone and all others were there, so that the election needed no consent.
+    is_of_survivors: bool,
     /// True once the controller has accepted a request.
     is_over: bool,
     /// False if the controller does not support handovers.
@@ -113,9 +115,13 @@ impl Recoveries {
                     self.led_last.insert(key, elr.filter_map(registered).collect());
                 }
                 if partition.is_recovering_leader(node_id) {
+                    let (survivors, gone): (Vec<NodeId>, Vec<NodeId>) =
+                        partition.replicas.iter().partition(|id| image.may_have_log(partition, **id));
                     self.open.entry(key).or_insert(Recovery {
                         leader_epoch: partition.leader_epoch,
                         elected_ms: now_ms,
+                        is_of_survivors: !gone.is_empty()
+                            && survivors.iter().all(|id| image.can_lead(partition, *id)),
                         is_over: false,
                         can_hand_over: true,
                     });
@@ -157,7 +163,8 @@ impl Recoveries {
         let is_unchanged =
             |(id, epoch): &(NodeId, i64)| image.brokers.get(id).is_some_and(|broker| broker.epoch == *epoch);
         let waits_for_absent = !logs.unclean
-            && self.led_last.get(&key).is_some_and(|elr| !elr.iter().any(is_unchanged))
+            && (recovery.is_of_survivors
+                || self.led_last.get(&key).is_some_and(|elr| !elr.iter().any(is_unchanged)))
             && now_ms - recovery.elected_ms < ABSENT_WAIT_MS;
         let waits_for_active = now_ms - recovery.elected_ms < ACTIVE_WAIT_MS;
         let is_awaited =

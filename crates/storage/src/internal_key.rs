@@ -6,6 +6,8 @@ pub(crate) const PREFIX: &[u8] = b"z";
 pub(crate) const COMMITS: &[u8] = b"zc";
 /// Prefix of the key ranges that wait for compaction. Followed by a commit number u64 and a position u32.
 pub(crate) const DEAD_RANGES: &[u8] = b"zd";
+/// Prefix of the requests to rewrite every blob file with garbage. Followed by a partition id u32.
+pub(crate) const ERASURES: &[u8] = b"ze";
 /// Prefix of the times at which blob files were first seen with garbage. Followed by the file number u64.
 pub(crate) const GARBAGE_SINCE: &[u8] = b"zg";
 /// Prefix of the blob files that are indexed. Followed by the file number u64.

@@ -21,10 +21,9 @@
 //!   them as a [`FilePart`] for sendfile. `reclaim` frees the space of deleted records. `legacy` recovers crashed
 //!   directories of earlier formats. See `docs/storage.md`.
 //! - Backpressure: `commit` never blocks, because its callers hold locks or run on the threads of the async runtime.
-//!   [`Store::admit`] waits until less than [`QUEUE_BYTES`] are queued, and is awaited before data is taken from a
-//!   client. The queue can exceed the bound by one request per connection, and the listener bounds those. The
-//!   `pacer` slows the writer down while flushes are behind.
+//!   Records await [`Store::admit_records`] first, and other writes do not. The `pacer` keeps the queue short.
 
+mod admission;
 mod batch;
 mod blob_file;
 mod blob_index;
@@ -72,6 +71,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
+use admission::Admission;
+pub use admission::{Admitted, Source};
 pub use checkpoint::CHECKPOINTS_DIRECTORY;
 use database::Database;
 pub use database::Reader;
@@ -97,8 +98,11 @@ use status::Status;
 use threads::BackgroundThreads;
 use writer::Writer;
 
-/// Bytes that may be queued for the writer before [`Store::admit`] waits.
+/// Upper bound of the bytes that are queued for the writer before [`Store::admit`] waits.
 pub const QUEUE_BYTES: usize = 64 << 20;
+
+/// Folder of a data directory with copies of truncated records.
+pub const TRUNCATED_DIRECTORY: &str = "truncated";
 
 const RECLAIM_THREAD: &str = "klamm-reclaim";
 
@@ -141,6 +145,7 @@ pub struct Shared {
     recoverer: Arc<Recoverer>,
     reclaimer: Arc<Reclaimer>,
     disk_space: Arc<DiskSpace>,
+    admission: Admission,
     writer: Arc<Writer>,
     database: Arc<Database>,
     status: Arc<Status>,
@@ -226,6 +231,7 @@ impl Store {
             threads,
             recoverer,
             reclaimer,
+            admission: Admission::default(),
             disk_space,
             writer,
             database,
@@ -365,11 +371,6 @@ impl Store {
         receiver.recv().unwrap_or_else(|_| Err(closed()))
     }
 
-    /// Waits until the queue has room. See backpressure in the module documentation.
-    pub async fn admit(&self) {
-        self.shared.writer.admit().await;
-    }
-
     /// Holds back all later commits until the group is written or dropped.
     pub fn group_commit(&self) -> GroupCommit {
         GroupCommit::begin(&self.shared)
@@ -415,10 +416,10 @@ impl Store {
 
     /// Returns the space that the store uses, and its write stalls.
     pub fn usage(&self) -> Usage {
-        let Shared { database, reclaimer, writer, .. } = &*self.shared;
+        let Shared { database, reclaimer, writer, admission, .. } = &*self.shared;
         let usage = database.usage();
-        let write_stall = usage.write_stall + writer.paused();
-        let is_write_stalled = usage.is_write_stalled || writer.is_pausing();
+        let write_stall = usage.write_stall + admission.stalled();
+        let is_write_stalled = usage.is_write_stalled || (admission.has_waiters() && writer.is_behind());
         Usage { rewritten_bytes: reclaimer.rewritten_bytes(), write_stall, is_write_stalled, ..usage }
     }
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::internal_key;
 use super::key::{Key, KeyPrefix};
 use klamm_base::types::{Offset, PartitionId, TimestampMs};
 
@@ -99,6 +100,17 @@ impl Ops {
     ) {
         let op = ExtentOp { partition, base_offset, batches, new_max_timestamp };
         self.push(op.batches.len(), Op::Extent(op));
+    }
+
+    /// Makes the records that this list deletes from a partition leave the disk at once, however much that rewrites.
+    pub fn erase_now(&mut self, partition: PartitionId) {
+        self.push(
+            0,
+            Op::Put {
+                key: [internal_key::ERASURES, &partition.0.to_be_bytes()].concat(),
+                value: Bytes::new(),
+            },
+        );
     }
 
     /// Appends the changes of `other`.

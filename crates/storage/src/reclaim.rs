@@ -111,11 +111,24 @@ impl Reclaimer {
         let mut garbage_since = FileMarks::load(rocks, internal_key::GARBAGE_SINCE)?;
         let now_s = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
         loop {
+            // Read first, so that the compaction covers their deletions.
+            let mut erasures = Batch::default();
+            for entry in
+                rocks.scan(internal_key::ERASURES.to_vec(), internal_key::end(internal_key::ERASURES))
+            {
+                erasures.delete(entry?.0);
+            }
             let began = Instant::now();
             if self.compact_dead_ranges(rocks)? {
                 state.compaction_time = Some(began.elapsed());
             }
             let files = rocks.blob_files()?;
+            if !erasures.is_empty() {
+                let overdue: Vec<u64> =
+                    files.iter().filter(|file| file.garbage > 0).map(|file| file.number).collect();
+                garbage_since.update(rocks, &overdue, 0, &files)?;
+                rocks.write(erasures, Durability::Process)?;
+            }
             let is_new = |file: &&BlobFile| file.garbage > 0 && garbage_since.get(file.number).is_none();
             let new: Vec<u64> = files.iter().filter(is_new).map(|file| file.number).collect();
             garbage_since.update(rocks, &new, now_s, &files)?;

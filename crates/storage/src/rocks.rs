@@ -17,8 +17,9 @@ use super::blob_file::BlobFile;
 use super::blob_index::BlobIndex;
 use super::commits::{Acknowledged, CommitFile, Tally};
 use super::opening::{self, Opened};
+use super::pacer::Memtables;
 use super::reclaim_plan::Table;
-use super::{Durability, Memory, Usage, internal_key, pacer};
+use super::{Durability, Memory, Usage, internal_key};
 use klamm_base::error::StorageError;
 
 pub(crate) type RawIterator<'a> = DBRawIterator<'a>;
@@ -135,9 +136,14 @@ impl Rocks {
         self.number("rocksdb.cur-size-all-mem-tables")
     }
 
-    /// Number of memtables that await a flush.
-    pub(crate) fn full_memtables(&self) -> u64 {
-        self.number("rocksdb.num-immutable-mem-table")
+    pub(crate) fn memtables(&self) -> Memtables {
+        // In this order, a switch between the two reads overstates the fill level.
+        let active_bytes =
+            usize::try_from(self.number("rocksdb.cur-size-active-mem-table")).unwrap_or(usize::MAX);
+        Memtables {
+            full: u32::try_from(self.number("rocksdb.num-immutable-mem-table")).unwrap_or(0),
+            active_bytes,
+        }
     }
 
     /// Number of the oldest WAL file with writes that are not flushed; `None` if all are.
@@ -291,9 +297,13 @@ impl Rocks {
         if batch.is_empty() {
             return Ok(());
         }
-        let is_behind = |_: &u32| pacer::is_behind(self.full_memtables());
+        let is_behind = |_: &u32| self.memtables().is_behind();
         if batch.bytes() >= YIELD_BYTES_MIN {
             (0..YIELD_STEPS).take_while(is_behind).for_each(|_| std::thread::sleep(YIELD_STEP));
+            while !self.memtables().has_room(0, batch.bytes()) {
+                self.check_running()?;
+                std::thread::sleep(YIELD_STEP);
+            }
         }
         let mut acknowledged = self.acknowledged.lock();
         if !reads_only_extents || self.rewrites() != rewrites {

@@ -14,7 +14,7 @@ use super::batch::Batch;
 use super::directory;
 use super::key::Key;
 use super::rocks::Rocks;
-use super::{CHECKPOINTS_DIRECTORY, Durability, Memory, Store, quarantine};
+use super::{CHECKPOINTS_DIRECTORY, Durability, Memory, Store, TRUNCATED_DIRECTORY, quarantine};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
 use klamm_base::types::SECRETS_DIRECTORY;
@@ -192,6 +192,7 @@ fn files(directory: &Path) -> io::Result<Vec<(PathBuf, Vec<u8>)>> {
             quarantine::path(directory),
             directory.join(SECRETS_DIRECTORY),
             directory.join(CHECKPOINTS_DIRECTORY),
+            directory.join(TRUNCATED_DIRECTORY),
         ];
         if !folder.is_dir() || skipped.contains(&folder) {
             continue;

@@ -18,9 +18,9 @@ use super::batch::Batch;
 use super::database::Database;
 use super::key::Key;
 use super::ops::{ExtentOp, Op};
-use super::pacer::{self, Pacer};
+use super::pacer::{Memtables, Pacer};
 use super::status::Status;
-use super::{Durability, Ops, QUEUE_BYTES, closed};
+use super::{Durability, Ops, closed};
 use klamm_base::error::StorageError;
 use klamm_base::types::{Offset, PartitionId, TimestampMs};
 
@@ -41,8 +41,7 @@ const UNPACED_BYTES_MAX: usize = 256 << 10;
 /// Size limit of a joined extent. An extent is read as a whole, so this bounds the cost of reading one small
 /// batch.
 const EXTENT_BYTES_MAX: usize = 1 << 20;
-/// Interval in which a pause checks whether the flush has ended.
-const PAUSE_STEP: Duration = Duration::from_millis(2);
+const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Encoded size of an empty batch, and the overhead of an extent: its key and its entries in both indexes.
 const BATCH_OVERHEAD_BYTES: usize = 64;
@@ -61,6 +60,9 @@ struct Queue {
     commits: VecDeque<Commit>,
     /// Size of the queued commits and of the round that is being written.
     bytes: usize,
+    /// Size of the records that are admitted, but not queued yet.
+    reserved_bytes: usize,
+    pacer: Pacer,
     /// Number of group commits that hold back the queue.
     open_groups: usize,
     /// Start of the round that is being written.
@@ -82,9 +84,6 @@ struct Shared {
     buffers: Mutex<Buffers>,
     /// True while `queue.failure` is set; readable without the lock.
     has_failed: AtomicBool,
-    /// Sum of the pauses for flushes.
-    paused: Mutex<Duration>,
-    is_pausing: AtomicBool,
     work: Condvar,
     /// Notified when a round of commits was refused after a failure.
     drained: Condvar,
@@ -112,8 +111,7 @@ impl Writer {
             status,
             buffers: Mutex::default(),
             has_failed: AtomicBool::new(false),
-            paused: Mutex::default(),
-            is_pausing: AtomicBool::new(false),
+
             work: Condvar::new(),
             drained: Condvar::new(),
             queue_space: Notify::new(),
@@ -183,17 +181,25 @@ impl Writer {
         }
     }
 
-    pub async fn admit(&self) {
-        loop {
-            let queue_space = self.shared.queue_space.notified();
-            tokio::pin!(queue_space);
-            // Registered before the check of the queue, so that no notification is missed.
-            queue_space.as_mut().enable();
-            if self.shared.queue.lock().bytes < QUEUE_BYTES {
-                return;
-            }
-            queue_space.await;
+    /// Takes room for records if the pacer admits them. After a failure it does, so that they get the error.
+    pub fn reserve(&self, bytes: usize) -> bool {
+        let mut queue = self.shared.queue.lock();
+        let queued = queue.bytes + queue.reserved_bytes + queue.unpaced_bytes;
+        let is_admitted = queue.failure.is_some() || queue.pacer.admits(queued, bytes);
+        if is_admitted {
+            queue.reserved_bytes += bytes;
         }
+        is_admitted
+    }
+
+    pub fn release(&self, bytes: usize) {
+        self.shared.queue.lock().reserved_bytes -= bytes;
+        self.shared.queue_space.notify_one();
+    }
+
+    /// Waits until [`Self::reserve`] is worth another try. Only one task may wait.
+    pub async fn room_changed(&self) {
+        self.shared.queue_space.notified().await;
     }
 
     pub fn failure(&self) -> Option<StorageError> {
@@ -227,18 +233,15 @@ impl Writer {
         }
     }
 
-    /// Returns how long the writer has paused for flushes in total.
-    pub(crate) fn paused(&self) -> Duration {
-        *self.shared.paused.lock()
+    /// True while a flush holds records back.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.shared.queue.lock().pacer.behind_since().is_some()
     }
 
-    pub(crate) fn is_pausing(&self) -> bool {
-        self.shared.is_pausing.load(Ordering::Relaxed)
-    }
-
-    /// Returns how long the current round has been running; `None` without one.
+    /// Returns how long the current round, or a flush that holds records back, has been running.
     pub(crate) fn busy_for(&self) -> Option<Duration> {
-        self.shared.queue.lock().writing_since.map(|since| since.elapsed())
+        let queue = self.shared.queue.lock();
+        queue.writing_since.into_iter().chain(queue.pacer.behind_since()).min().map(|since| since.elapsed())
     }
 
     /// True while a round is written and its completions are called.
@@ -279,45 +282,52 @@ impl Drop for StopOnExit<'_> {
         queue.bytes = 0;
         drop(queue);
         drop(dropped);
-        self.0.queue_space.notify_waiters();
+        self.0.queue_space.notify_one();
         self.0.drained.notify_all();
     }
 }
 
 fn run(shared: &Shared) {
     let _stop_on_exit = StopOnExit(shared);
-    let mut pacer = Pacer::default();
+    let mut warned: Option<Instant> = None;
     let mut queue = shared.queue.lock();
     loop {
-        while queue.commits.is_empty() || queue.writing_since.is_some() {
-            if queue.stopping && queue.writing_since.is_none() {
-                return;
-            }
+        let is_free = queue.writing_since.is_none();
+        let checks = if is_free && !queue.commits.is_empty() {
+            queue = write_round(shared, queue);
+            queue.may_stall || queue.unpaced_bytes > GROUP_BYTES_MAX || queue.pacer.is_flushing()
+        } else if is_free && queue.stopping {
+            return;
+        } else if let Some(check) = queue.pacer.next_check(Instant::now()) {
+            shared.work.wait_until(&mut queue, check).timed_out()
+        } else {
             shared.work.wait(&mut queue);
+            false
+        };
+        if checks {
+            check_flushes(shared, &mut queue);
         }
-        queue = write_round(shared, queue);
-        if queue.may_stall || queue.unpaced_bytes > GROUP_BYTES_MAX {
-            let bytes = std::mem::take(&mut queue.unpaced_bytes);
-            queue.may_stall = true;
-            queue.may_stall = MutexGuard::unlocked(&mut queue, || pace(shared, &mut pacer, bytes));
+        shared.queue_space.notify_one();
+        let is_overloaded = queue.pacer.is_slow() && queue.pacer.behind_since().is_some();
+        if is_overloaded && warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
+            klamm_base::warn!("the disk does not keep up, producers and replication are slowed down");
+            warned = Some(Instant::now());
         }
     }
 }
 
-/// Pauses after this many bytes while flushes are behind. Returns true if later writes may stall.
-fn pace(shared: &Shared, pacer: &mut Pacer, bytes: usize) -> bool {
-    let full_memtables = || shared.database.rocks().map_or(0, |rocks| rocks.full_memtables());
-    let (began, backlog) = (Instant::now(), full_memtables());
-    let pause = pacer.pause(bytes, backlog, began);
-    if !pause.is_zero() {
-        shared.is_pausing.store(true, Ordering::Relaxed);
-        while began.elapsed() < pause && pacer::is_behind(full_memtables()) {
-            std::thread::sleep(pause.saturating_sub(began.elapsed()).min(PAUSE_STEP));
-        }
-        shared.is_pausing.store(false, Ordering::Relaxed);
-        *shared.paused.lock() += began.elapsed();
-    }
-    pacer::is_behind(backlog) || shared.database.rocks().is_ok_and(|rocks| rocks.is_write_stalled())
+/// Tells the pacer how full the memtables are.
+fn check_flushes(shared: &Shared, queue: &mut MutexGuard<'_, Queue>) {
+    let (bytes, works) = (queue.unpaced_bytes, queue.failure.is_none());
+    queue.may_stall = true;
+    let (memtables, is_stalled) = MutexGuard::unlocked(queue, || {
+        let rocks = works.then(|| shared.database.rocks().ok()).flatten();
+        rocks.map_or((Memtables::default(), false), |rocks| (rocks.memtables(), rocks.is_write_stalled()))
+    });
+    queue.unpaced_bytes -= bytes;
+    queue.pacer.observe(bytes, memtables, Instant::now());
+    queue.may_stall =
+        is_stalled || memtables.is_behind() || queue.pacer.needs_sync(UNPACED_BYTES_MAX + GROUP_BYTES_MAX);
 }
 
 /// Marks the store as broken when writing a round panics: part of the changes is lost, and nothing may follow
@@ -343,7 +353,8 @@ impl Drop for PanicGuard<'_> {
 /// Writes one round of queued commits and calls their completions.
 fn write_round<'a>(shared: &'a Shared, mut queue: MutexGuard<'a, Queue>) -> MutexGuard<'a, Queue> {
     let _panic_guard = PanicGuard(shared);
-    queue.writing_since = Some(Instant::now());
+    let began = Instant::now();
+    queue.writing_since = Some(began);
     let mut buffers = shared.buffers.lock();
     let Buffers { round, completions } = &mut *buffers;
     let (durability, bytes, failure) = take(&mut queue, round, completions);
@@ -366,13 +377,11 @@ fn write_round<'a>(shared: &'a Shared, mut queue: MutexGuard<'a, Queue>) -> Mute
     }
     drop(buffers);
     let mut queue = shared.queue.lock();
-    let before = queue.bytes;
+    queue.pacer.wrote(bytes, began.elapsed(), durability == Durability::Disk);
     queue.bytes -= bytes;
     queue.unpaced_bytes += bytes;
     queue.writing_since = None;
-    if before >= QUEUE_BYTES && queue.bytes < QUEUE_BYTES {
-        shared.queue_space.notify_waiters();
-    }
+
     queue
 }
 
@@ -411,6 +420,9 @@ fn take(
         round.rewritten.extend(commit.ops.rewritten);
         commit.ops.list.into_iter().for_each(|op| round.add(op));
         completions.push(commit.then);
+    }
+    if queue.pacer.needs_sync(bytes) {
+        durability = Durability::Disk;
     }
     (durability, bytes, queue.failure.clone())
 }

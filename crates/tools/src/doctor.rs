@@ -20,6 +20,7 @@ use super::resources::Kind;
 use super::{FAILED, Output, Tool};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
+use klamm_base::error::explain::unclean_election;
 use klamm_base::types::NodeId;
 use klamm_client::client_config::{ClientConfig, merged};
 use klamm_client::failure::Failure;
@@ -119,7 +120,7 @@ async fn examine(
             fix: "Wait until one has started, or look at its log".to_owned(),
         });
     }
-    problems.extend(partition_problems(&first.metadata.topics));
+    problems.extend(partition_problems(&address.to_string(), &first.metadata.topics));
     if problems.is_empty() {
         let ids = join(brokers.iter().map(|broker| broker.node_id.0), ", ");
         let cluster = first.metadata.cluster_id.as_deref().unwrap_or_default();
@@ -310,7 +311,7 @@ async fn mechanisms(address: &Address, options: &PeerOptions) -> Option<String> 
     Some(join(names, ", ")).filter(|names| !names.is_empty())
 }
 
-fn partition_problems(topics: &[MetadataResponseTopic]) -> Vec<Problem> {
+fn partition_problems(address: &str, topics: &[MetadataResponseTopic]) -> Vec<Problem> {
     let (mut leaderless, mut lagging) = (Vec::new(), Vec::new());
     let (mut owners, mut late) = (BTreeSet::new(), BTreeSet::new());
     for topic in topics {
@@ -332,7 +333,11 @@ fn partition_problems(topics: &[MetadataResponseTopic]) -> Vec<Problem> {
     if !leaderless.is_empty() {
         problems.push(Problem {
             fault: format!("Partitions have no leader: {}", shortened(&leaderless)),
-            fix: format!("Start the brokers with their replicas again: {}", join(owners, ", ")),
+            fix: format!(
+                "Start the brokers with their replicas again: {}. {}",
+                join(owners, ", "),
+                unclean_election(address)
+            ),
         });
     }
     if !lagging.is_empty() {
@@ -369,15 +374,19 @@ mod tests {
         let topic = |partitions| {
             MetadataResponseTopic::default().with_name(Some(TopicName(text("t")))).with_partitions(partitions)
         };
-        assert_eq!(partition_problems(&[topic(vec![partition(0, 1, &[2, 1, 3])])]), []);
+        assert_eq!(partition_problems("b:9092", &[topic(vec![partition(0, 1, &[2, 1, 3])])]), []);
         let lagging = (1..=7).map(|index| partition(index, 1, &[1, 3]));
-        let problems =
-            partition_problems(&[topic([partition(0, -1, &[2])].into_iter().chain(lagging).collect())]);
+        let problems = partition_problems(
+            "b:9092",
+            &[topic([partition(0, -1, &[2])].into_iter().chain(lagging).collect())],
+        );
         let shown: Vec<_> = problems.iter().map(ToString::to_string).collect();
         assert_eq!(
             shown,
             [
-                "Partitions have no leader: t-0.\n  Start the brokers with their replicas again: 1, 2, 3.",
+                "Partitions have no leader: t-0.\n  Start the brokers with their replicas again: 1, 2, 3. If those are gone for \
+                 good, elect the longest remaining logs, which may lose acknowledged records: `klamm leader-election \
+                 --bootstrap-server b:9092 --election-type unclean --all-topic-partitions`.",
                 "Partitions are under-replicated: t-1, t-2, t-3, t-4, t-5 and 2 more.\n  \
                  Start these brokers, or wait until they have caught up: 2.",
             ]

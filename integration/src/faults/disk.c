@@ -5,7 +5,7 @@
  * a pattern for paths, and the number again. Failed calls are listed in a file of the same name with the suffix
  * ".hits".
  *
- * STALLED_THREAD is the name of a thread that never runs. */
+ * STALLED_THREAD is the name of a thread that never runs. FLUSH_MB_S limits the rate of writes to blob files. */
 #define _GNU_SOURCE
 #include <dirent.h>
 #include <dlfcn.h>
@@ -170,10 +170,19 @@ OPENS(open64, AT_FDCWD, (const char *path, int flags, ...), (path, flags, mode))
 OPENS(openat, fd, (int fd, const char *path, int flags, ...), (fd, path, flags, mode))
 OPENS(openat64, fd, (int fd, const char *path, int flags, ...), (fd, path, flags, mode))
 
+static void throttle(int fd, size_t size) {
+  const char *rate = getenv("FLUSH_MB_S");
+  char path[SIZE];
+  if (!rate || size < SIZE) return;
+  resolve(fd, NULL, path);
+  if (fnmatch("*.blob", path, 0) == 0) usleep((useconds_t)((double)size / strtod(rate, NULL)));
+}
+
 /* The call "tear" is a write that fails after half of its bytes, in whole pages where direct I/O may need them. */
 #define WRITES(name, parameters, arguments) \
     ssize_t name parameters { \
         REAL(name); \
+        throttle(fd, size);                   \
         int torn = verdict("tear", fd, NULL); \
         if (torn == PASS) return fails("write", fd, NULL) ? -1 : real arguments; \
         size = size / 2 < SIZE ? size / 2 : size / 2 / SIZE * SIZE; \

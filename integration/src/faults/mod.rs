@@ -104,6 +104,12 @@ impl Faults {
         vec![("LD_PRELOAD", library), ("STALLED_THREAD", "klamm-flusher".to_owned())]
     }
 
+    /// Environment variables with which klamm flushes this many megabytes of records per second.
+    #[must_use]
+    pub fn with_flush_rate(&self, mb_s: f64) -> Vec<(&'static str, String)> {
+        vec![("LD_PRELOAD", self.path("disk.so").display().to_string()), ("FLUSH_MB_S", mb_s.to_string())]
+    }
+
     /// Injects this fault in place of the previous one.
     ///
     /// # Panics

@@ -42,7 +42,7 @@ const PAD_KEYS: [&str; 8] = [
 /// Length of each of their values.
 const PAD_BYTES: usize = 32_000;
 
-fn layout() -> Layout {
+pub(crate) fn layout() -> Layout {
     Layout::three(Kind::Klamm, Voters::Fixed)
         .quick()
         .with("controller.quorum.election.timeout.ms", "250")
@@ -75,7 +75,7 @@ fn set_retention(cluster: &mut Cluster, topic: &str, ms: &str) {
     configure(cluster, topic, &["retention.ms"], ms);
 }
 
-fn configure(cluster: &mut Cluster, topic: &str, keys: &[&'static str], value: &str) {
+pub(crate) fn configure(cluster: &mut Cluster, topic: &str, keys: &[&'static str], value: &str) {
     let config = |key| {
         AlterableConfig::default()
             .with_name(StrBytes::from_static_str(key))
@@ -141,7 +141,7 @@ fn reassign(cluster: &mut Cluster, topic: &str) {
 }
 
 /// Writes the records of a partition with `acks=all`. The producer is idempotent, so that it can retry.
-fn fill(cluster: &mut Cluster, topic: &str, partition: i32, age_ms: i64) {
+pub(crate) fn fill(cluster: &mut Cluster, topic: &str, partition: i32, age_ms: i64) {
     let session = cluster.until("a producer id", |cluster| {
         init_producer_id(&mut cluster.routes().leader(topic, partition).ok()?).ok()
     });
@@ -174,7 +174,7 @@ fn fill(cluster: &mut Cluster, topic: &str, partition: i32, age_ms: i64) {
 }
 
 /// Checks that every replica of a topic has the records of [`fill`].
-fn verify(cluster: &mut Cluster, topic: &str) {
+pub(crate) fn verify(cluster: &mut Cluster, topic: &str) {
     cluster.await_in_sync(topic);
     let written: Vec<_> =
         (0..RECORDS).map(|count| (i64::from(count), Identity { producer: 0, count })).collect();

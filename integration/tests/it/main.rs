@@ -8,6 +8,7 @@ mod cluster_corruption;
 mod cluster_days;
 mod cluster_groups;
 mod cluster_metrics;
+mod cluster_recovery;
 mod cluster_restarts;
 mod cluster_shares;
 mod cluster_tools;

@@ -217,6 +217,12 @@ const FIRES: &[(&str, &[(&str, &str)])] = &[
         "KafkaOfflineLogDirectory",
         &[("kafka_log_logmanager_offlinelogdirectorycount{instance=\"a\"}", "1x30")],
     ),
+    (
+        "KlammPartitionWithoutLeader",
+        &[("kafka_topic_partition_leader{job=\"klamm\",topic=\"t\",partition=\"0\"}", "-1x30")],
+    ),
+    ("KlammCommittedRecordsTruncated", &[("kafka_log_committed_truncations{instance=\"a\"}", "1x30")]),
+    ("KlammStrayLogs", &[("kafka_log_stray_partitions{instance=\"a\"}", "1x30")]),
     ("KlammLostSyncedWrites", &[("kafka_log_store_lost_synced_writes{instance=\"a\"}", "1x30")]),
     ("KlammWriteStalls", &[("kafka_log_store_write_stall_seconds_total{instance=\"a\"}", "0+30x30")]),
     ("KlammWriteStalls", &[("kafka_log_store_write_stalled{instance=\"a\"}", "1x30")]),

@@ -8,6 +8,7 @@ use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::text;
 use crate::api::quorum;
 use klamm_base::error::ErrorCode;
+use klamm_config::listener::host_port;
 use klamm_protocol::messages::{BeginQuorumEpochRequest, BeginQuorumEpochResponse};
 use klamm_quorum::message::{BeginRequest, Request, Response};
 use klamm_security::acl::Operation;
@@ -31,7 +32,14 @@ async fn begin(
     request: &BeginQuorumEpochRequest,
     version: i16,
 ) -> Result<BeginQuorumEpochResponse, ErrorCode> {
-    quorum::check_cluster_id(context, request.cluster_id.as_deref())?;
+    quorum::check_cluster_id(context, request.cluster_id.as_deref()).inspect_err(|_| {
+        if let Some((cluster_id, leader)) =
+            request.cluster_id.as_deref().zip(request.leader_endpoints.first())
+            && request.voter_id.0 == context.broker.node_id
+        {
+            context.broker.note_foreign_leader(cluster_id, &host_port(&leader.host, leader.port));
+        }
+    })?;
     let named = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| partition.partition_index).collect();
         (topic.topic_name.as_str(), partitions)

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::cluster::settings;
 use crate::broker::{Broker, Settings};
-use crate::node::security::grants::{ITERATIONS, ledger, requests};
+use crate::node::security::grants::{ITERATIONS, requests};
 use klamm_base::clock::Clock;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_metadata::command::{CredentialChange, NewCredential};
@@ -78,10 +78,12 @@ async fn removes_a_password_with_which_it_replaced_that_of_another_node() {
 }
 
 #[tokio::test]
-async fn removes_nothing_from_a_directory_without_a_ledger() {
+async fn removes_nothing_that_was_stored_without_a_claim() {
     let directory = tempfile::tempdir().unwrap();
-    start(directory.path(), &["a", "b"], "a: read x, read y", &[]).await.shutdown().await;
-    std::fs::remove_file(directory.path().join(ledger::FILE)).unwrap();
+    let broker = start(directory.path(), &["a"], "a: read x", &[]).await;
+    set_password(&broker, "b", "secret").await.unwrap();
+    requests::create_acls(&broker.handles, &acls("a: read y"), 0).await.unwrap();
+    broker.shutdown().await;
     let (users, resources) = stored(start(directory.path(), &["a"], "a: read x", &[]).await).await;
     assert_eq!((users.as_str(), resources.as_str()), ("a b", "x y"));
 }

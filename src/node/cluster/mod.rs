@@ -6,6 +6,8 @@ pub(crate) mod client_principal;
 pub(crate) mod controllers;
 pub(crate) mod discovery;
 pub(crate) mod forwarding;
+pub(crate) mod identity;
+pub(crate) mod leaderless;
 pub(crate) mod lifecycle;
 pub(crate) mod peers;
 pub(crate) mod streams_topics;

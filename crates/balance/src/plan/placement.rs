@@ -152,7 +152,8 @@ fn explain(refusal: Refusal, partitions: &str, open: usize, goal: &Goal) -> Stri
     match (refusal, goal.leaving) {
         (Refusal::NoLeader, _) => format!(
             "{partitions}: no in-sync replica is running, so a move would lose records. Start the brokers that have \
-             them, or delete the topics if those are gone for good."
+             them. {}.",
+            klamm_base::error::explain::unclean_election("HOST:PORT")
         ),
         (Refusal::TooFewBrokers, Some(id)) => format!(
             "{partitions}: the replication factor is higher than the {open} other broker(s) that are running and \

@@ -1,4 +1,4 @@
-//! Turns operating system errors into messages with a suggested fix.
+//! Messages with a suggested fix, mostly for errors of the operating system.
 
 use std::fs;
 use std::io;
@@ -106,6 +106,15 @@ pub fn background_error(log: &Path) -> Option<String> {
     let (_, error) = text.rsplit_once("Background IO error ")?;
     let (error, _) = error.split_once(", reason ")?;
     Some(error.trim_end().to_owned())
+}
+
+/// Advice for partitions whose eligible replicas do not return, without a full stop. `broker` is an address.
+pub fn unclean_election(broker: &str) -> String {
+    format!(
+        "If those are gone for good, elect the longest remaining logs, which may lose acknowledged records: `klamm \
+         leader-election --bootstrap-server {} --election-type unclean --all-topic-partitions`",
+        crate::process::shell::word(broker)
+    )
 }
 
 #[cfg(test)]

@@ -186,6 +186,9 @@ metrics! {
     Counter STORE_WRITE_STALL_SECONDS_TOTAL = "kafka_log_store_write_stall_seconds_total" [], "Seconds that writes stalled for flushes or compactions.";
     Gauge STORE_WRITE_STALLED = "kafka_log_store_write_stalled" [], "1 while writes wait for a flush or a compaction.";
     Gauge STORE_LOST_SYNCED_WRITES = "kafka_log_store_lost_synced_writes" [], "1 from a startup that found fsynced writes missing, until the node has recovered from the loss.";
+    Counter LOG_REMOVALS_TOTAL = "kafka_log_removals_total" ["tier", "reason"], "Deletions and truncations of local logs, and deletions of remote segments.";
+    Gauge LOG_STRAY_PARTITIONS = "kafka_log_stray_partitions" [], "Logs that are set aside, as the metadata neither assigns nor deletes them.";
+    Gauge LOG_COMMITTED_TRUNCATIONS = "kafka_log_committed_truncations" [], "Preserved copies of committed records that a leader lacked.";
 
     Gauge TRANSACTION_PARTITIONS = "kafka_server_transaction_coordinator_metrics_num_partitions" ["state"], "Partitions of __transaction_state that this broker coordinates.";
     Gauge TRANSACTION_LOAD_TIME_AVG = "kafka_server_transaction_coordinator_metrics_partition_load_time_avg" [], "Average time to load a partition of __transaction_state in the last minute, in milliseconds; absent if none was loaded.";

@@ -19,6 +19,10 @@ const VALUE_BYTES_MAX: usize = 32_767;
 /// file, which distinguishes an administrator's value from one that follows the files. It is not shown to clients.
 pub const MIN_ISR_OF_FILES: &str = "klamm.min.insync.replicas.of.files";
 
+/// Prefix of the internal cluster-wide keys that record which node's options name a user or an ACL. They are not shown
+/// to clients.
+pub const GRANTED: &str = "klamm.granted.";
+
 /// Keys of keystores and truststores, which change only for one listener (`SslConfigs.RECONFIGURABLE_CONFIGS`).
 const STORE_KEYS: [&str; 10] = [
     "ssl.key.password",

@@ -60,12 +60,19 @@ fn partition_problems(brokers: &[Broker], topics: &[Summary]) -> Vec<Problem> {
         let names = topics.iter().filter(|topic| partitions(topic) > 0).map(|topic| &topic.name);
         (topics.iter().map(partitions).sum::<usize>(), some(names, 5))
     };
-    if let (offline @ 1.., names) = affected(|topic| topic.offline_partitions) {
+    if let (offline @ 1.., _) = affected(|topic| topic.offline_partitions) {
+        let names = topics
+            .iter()
+            .flat_map(|topic| topic.offline.iter().map(|number| format!("{}-{number}", topic.name)));
+        let running = brokers.iter().find(|broker| !broker.is_fenced);
+        let advice = klamm_base::error::explain::unclean_election(
+            running.map_or("HOST:PORT", |broker| &broker.address),
+        );
         add(
             Tone::Bad,
             format!("{} without a leader", count(offline, "partition")),
-            format!("Clients can neither produce to nor consume from these partitions of {names}."),
-            "Start a node that has an in-sync replica of them.",
+            format!("Clients can neither produce to nor consume from {}.", some(names, 10)),
+            &format!("Start the nodes that have their replicas. {advice}."),
         );
     }
     for broker in brokers.iter().filter(|broker| broker.is_fenced) {

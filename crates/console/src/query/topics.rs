@@ -67,6 +67,9 @@ pub(crate) struct Summary {
     pub(crate) partitions: usize,
     pub(crate) replication_factor: usize,
     pub(crate) offline_partitions: usize,
+    /// Their numbers.
+    #[serde(skip)]
+    pub(crate) offline: Vec<i32>,
     pub(crate) under_replicated_partitions: usize,
     pub(crate) records: Option<i64>,
     pub(crate) bytes: Option<i64>,
@@ -94,12 +97,14 @@ impl Topic {
 
     pub(crate) fn summary(&self) -> Summary {
         let all = || self.partitions.iter();
+        let offline: Vec<i32> = all().filter(|one| one.leader.is_none()).map(|one| one.partition).collect();
         Summary {
             name: self.name.clone(),
             is_internal: self.is_internal,
             partitions: all().len(),
             replication_factor: all().map(|partition| partition.replicas.len()).max().unwrap_or(0),
-            offline_partitions: all().filter(|partition| partition.leader.is_none()).count(),
+            offline_partitions: offline.len(),
+            offline,
             under_replicated_partitions: all().filter(|partition| partition.is_under_replicated()).count(),
             records: all().map(Partition::records).sum(),
             bytes: all().map(|partition| partition.bytes).sum(),

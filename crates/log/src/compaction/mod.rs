@@ -158,6 +158,12 @@ struct LastPass {
 }
 
 impl Partition {
+    /// Sets whether every replica is in the ISR. Otherwise tombstones and markers stay beyond `delete.retention.ms`: a
+    /// replica that missed them would serve deleted keys and aborted records.
+    pub fn set_fully_replicated(&self, is_fully_replicated: bool) {
+        self.inner.lock().is_fully_replicated = is_fully_replicated;
+    }
+
     /// Computes how dirty the log is.
     fn dirtiness(&self, now_ms: TimestampMs) -> Dirtiness {
         let inner = self.inner.lock();

@@ -13,6 +13,7 @@ use super::range::group_length;
 use super::time_index;
 use super::transactions::Transactions;
 use crate::partition::{Inner, Partition};
+use crate::removal::{Permit, Reason};
 use crate::state::Segment;
 use klamm_base::error::StorageError;
 use klamm_base::types::{Offset, PartitionId, TimestampMs};
@@ -44,6 +45,7 @@ pub(super) enum Commit {
 
 pub(super) struct Rewrite {
     filter: Filter,
+    permit: Permit,
     /// Offset up to which the log will be clean.
     clean_to: Offset,
     /// Start of the first segment, and end of the last one that is rewritten.
@@ -84,7 +86,7 @@ impl Rewrite {
             .map(|(segment, end)| (*segment, end))
             .take_while(|(segment, _)| segment.base_offset < clean_to)
             .collect();
-        let last_records = inner.producers.last_records();
+        let (last_records, is_fully_replicated) = (inner.producers.last_records(), inner.is_fully_replicated);
         drop(inner);
         let first = segments.first().map_or(clean_to, |(segment, _)| segment.base_offset);
         let end = segments.last().map_or(clean_to, |(_, end)| *end);
@@ -95,9 +97,11 @@ impl Rewrite {
             upper_bound,
             now_ms: partition.shared.clock.now_ms(),
             delete_retention_ms: config.delete_retention_ms,
+            is_fully_replicated,
         };
         Ok(Self {
             filter,
+            permit: partition.permit(first..end, Reason::Compaction),
             clean_to,
             first,
             end,
@@ -247,7 +251,7 @@ impl Rewrite {
             ops.put(&key, self.clean_to.to_be_bytes().to_vec());
         }
         inner.rewriting = output.first.zip(self.last_read);
-        let stored = partition.commit_rewrite(ops);
+        let stored = partition.commit_rewrite(ops, &self.permit);
         drop(inner);
         Ok(Commit::Queued { bytes, stored })
     }

@@ -387,6 +387,14 @@ impl Leadership {
         Some(ends.filter(is_awaited).map(|follower| follower.log_end).min().unwrap_or(leader_end))
     }
 
+    /// True if a fetch must not count: the follower is not in the ISR, and has only records that this leader has
+    /// deleted and cannot compare. It drops them when it sees the log start.
+    pub fn is_unverifiable(&self, fetch: &FollowerFetch, log_start: Offset) -> bool {
+        fetch.offset == log_start
+            && (0..log_start).contains(&fetch.log_start)
+            && !self.is_in_maximal_isr(fetch.replica)
+    }
+
     /// Records the fetch of a follower. Returns true if it can join the ISR, so that the caller should call
     /// [`Self::proposal`].
     ///

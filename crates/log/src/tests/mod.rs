@@ -9,6 +9,7 @@ mod full;
 mod model;
 mod producers;
 mod read;
+mod removal;
 mod replica;
 mod retention;
 mod time;

@@ -4,7 +4,7 @@ use uuid::Uuid;
 
 use super::leaders::{self, BrokerEvent};
 use super::partition_change::DIRECTORIES;
-use super::{Context, Decision};
+use super::{Context, Decision, elections};
 use crate::command::{Heartbeat, HeartbeatReply, Registration};
 use crate::image::{BrokerImage, Endpoint, PartitionImage};
 use klamm_base::error::{ApiError, CONTROLLER_ID_NOT_REGISTERED, ErrorCode};
@@ -326,15 +326,19 @@ fn directories(context: &Context<'_>, broker: &BrokerImage, heartbeat: &Heartbea
     records
 }
 
-/// Removes the registration of a broker (`kafka-cluster.sh unregister`).
+/// Removes the registration of a broker (`kafka-cluster.sh unregister`). As in Kafka, it leaves every ELR too.
 pub fn unregister(context: &Context<'_>, id: NodeId) -> Decision<Result<(), ApiError>> {
     let Some(broker) = context.image.brokers.get(&id) else {
         let text = format!("Broker {id} is not registered.");
         return Decision::reply(Err(ApiError::with(ErrorCode::BrokerIdNotRegistered, text)));
     };
-    let mut records = leaders::updates(context, BrokerEvent::Failed(id), |_| false);
+    let mut records = leaders::updates(context, BrokerEvent::LostRecords(id), |_| false);
     let record = UnregisterBrokerRecord { broker_id: id, broker_epoch: broker.epoch, ..Default::default() };
     records.push(record.into());
+    let mut after = context.image.clone();
+    if records.iter().all(|record| after.apply(record).is_ok()) {
+        records.extend(elections::elect_uncleanly(&after, context.settings, usize::MAX).0);
+    }
     Decision { records, reply: Ok(()) }
 }
 

@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use super::topics::{check_name, config_record};
 use super::{Context, Decision, Results};
 use crate::command::{ConfigChange, ConfigReplacement};
-use crate::image::{ConfigResource, ConfigValues, Image, ResourceType};
+use crate::image::{ConfigResource, ConfigValues, Image, NO_LEADER, ResourceType, TopicImage};
 use crate::image::{enables_tiering, may_be_tiered};
 use crate::publisher::broker_config;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::BrokerConfig;
-use klamm_config::dynamic::{self, MIN_ISR_OF_FILES};
+use klamm_config::dynamic::{self, GRANTED, MIN_ISR_OF_FILES};
 use klamm_config::remote;
 use klamm_records::features::ELR_VERSION;
-use klamm_records::metadata_record::{ClearElrRecord, ConfigRecord, Record};
+use klamm_records::metadata_record::{ClearElrRecord, ConfigRecord, PartitionChangeRecord, Record};
 
 /// Key of the minimum size of the ISR.
 const MIN_ISR: &str = "min.insync.replicas";
@@ -51,7 +51,11 @@ pub fn replace(
         let before = values_of(context, resource);
         check(context, resource, values)?;
         check_exists(context, resource)?;
-        let gone = before.keys().filter(|name| !values.contains_key(*name) && *name != MIN_ISR_OF_FILES);
+        if let Some(name) = values.keys().find(|name| name.starts_with(GRANTED)) {
+            return Err(ApiError::with(ErrorCode::InvalidRequest, format!("{name} is an internal key.")));
+        }
+        let is_internal = |name: &str| name == MIN_ISR_OF_FILES || name.starts_with(GRANTED);
+        let gone = before.keys().filter(|name| !values.contains_key(*name) && !is_internal(name));
         let records = records(resource, &before, values, values.keys().chain(gone));
         check_min_isr(context, resource, &records)?;
         check_cordons(context, resource, &records)?;
@@ -103,17 +107,44 @@ fn decide(
     Decision { records, reply }
 }
 
-/// Removes eligible leader replicas after a change of the minimum ISR, as it would have led to others.
+/// Removes eligible leader replicas after a change of the minimum ISR, as a leader may now commit without them.
+///
+/// Unlike in Kafka, a partition without a leader keeps them: it commits nothing, and only they can lead it.
 pub(super) fn elr_resets(image: &Image, records: &[ConfigRecord]) -> Vec<Record> {
     if !keeps_eligible_replicas(image) {
         return Vec::new();
     }
-    let cleared = |record: &ConfigRecord| {
-        let is_topic = record.resource_type == ResourceType::Topic.id();
-        let topic_name = if is_topic { record.resource_name.clone() } else { String::new() };
-        ClearElrRecord { topic_name, ..ClearElrRecord::default() }.into()
+    let clear = |topic_name: &str| {
+        Record::from(ClearElrRecord { topic_name: topic_name.to_owned(), ..ClearElrRecord::default() })
     };
-    records.iter().filter(|record| record.name == MIN_ISR).map(cleared).collect()
+    let is_led = |topic: &TopicImage| topic.partitions().all(|(_, partition)| partition.leader != NO_LEADER);
+    let mut resets = Vec::new();
+    for record in records.iter().filter(|record| record.name == MIN_ISR) {
+        let name =
+            if record.resource_type == ResourceType::Topic.id() { record.resource_name.as_str() } else { "" };
+        if image.topics.one_or_all(name).all(|topic| is_led(topic)) {
+            resets.push(clear(name));
+            continue;
+        }
+        for topic in image.topics.one_or_all(name) {
+            let mut stale = topic
+                .partitions()
+                .filter(|(_, partition)| partition.leader != NO_LEADER && !partition.elr.is_empty());
+            if is_led(topic) {
+                resets.extend(stale.next().map(|_| clear(&topic.name)));
+                continue;
+            }
+            resets.extend(stale.map(|(partition_id, _)| {
+                Record::from(PartitionChangeRecord {
+                    partition_id,
+                    topic_id: topic.id,
+                    eligible_leader_replicas: Some(Vec::new()),
+                    ..PartitionChangeRecord::default()
+                })
+            }));
+        }
+    }
+    resets
 }
 
 fn keeps_eligible_replicas(image: &Image) -> bool {

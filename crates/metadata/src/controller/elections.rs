@@ -1,15 +1,15 @@
 //! Elections on request and periodic ones: of preferred leaders, and for partitions without a leader.
 
-use super::partition_change::{Election, Rules, Target};
+use super::partition_change::{Election, Rules, Target, only_survivors_remain};
 use super::partitions::record_of;
-use super::{Context, Decision, Results};
+use super::{Context, Decision, Results, Settings};
 use crate::command::ElectionType;
-use crate::image::{NO_LEADER, PartitionImage};
+use crate::image::{Image, NO_LEADER, PartitionImage};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_records::metadata_record::{PartitionChangeRecord, Record};
 
 /// Limit of leader changes in one periodic round (`ReplicationControlManager.MAX_ELECTIONS_PER_IMBALANCE`).
-const ELECTIONS_MAX: usize = 1_000;
+pub(super) const ELECTIONS_MAX: usize = 1_000;
 
 /// Elects leaders of partitions; each election succeeds or fails alone.
 pub fn elect(
@@ -61,32 +61,35 @@ fn has_preferred_leader(partition: &PartitionImage) -> bool {
 
 /// Elects preferred leaders for one round; returns true if there may be more to do.
 pub(super) fn balance(context: &Context<'_>) -> (Vec<Record>, bool) {
-    round(context, |_, partition| {
+    round(context.image, context.settings, ELECTIONS_MAX, |_, partition| {
         let imbalanced = !has_preferred_leader(partition);
         imbalanced.then_some(Election::Preferred)
     })
 }
 
-/// Elects leaders for one round where there are none and unclean elections are allowed; returns true if there may be
-/// more to do.
-pub(super) fn elect_uncleanly(context: &Context<'_>) -> (Vec<Record>, bool) {
-    round(context, |rules, partition| {
-        let wanted = partition.leader == NO_LEADER && rules.unclean;
+/// Elects leaders for one round where there are none and unclean elections are allowed or lose nothing; returns
+/// true if there may be more to do.
+pub(super) fn elect_uncleanly(image: &Image, settings: &Settings, limit: usize) -> (Vec<Record>, bool) {
+    round(image, settings, limit, |rules, partition| {
+        let can_lead = |id| image.can_lead(partition, id);
+        let wanted = (partition.leader == NO_LEADER && rules.unclean)
+            || only_survivors_remain(image, partition, can_lead);
         wanted.then_some(Election::Unclean)
     })
 }
 
 fn round(
-    context: &Context<'_>,
+    image: &Image,
+    settings: &Settings,
+    limit: usize,
     wanted: impl Fn(&Rules, &PartitionImage) -> Option<Election>,
 ) -> (Vec<Record>, bool) {
-    let Context { image, settings, .. } = context;
     let mut records: Vec<Record> = Vec::new();
     for topic in image.topics.iter() {
         let rules = Rules::of(image, settings, topic);
         for (number, partition) in topic.partitions() {
             let Some(election) = wanted(&rules, partition) else { continue };
-            if records.len() == ELECTIONS_MAX {
+            if records.len() == limit {
                 return (records, true);
             }
             let mut target = Target::of(partition);

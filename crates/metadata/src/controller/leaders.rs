@@ -3,7 +3,7 @@
 use uuid::Uuid;
 
 use super::Context;
-use super::partition_change::{Rules, Target};
+use super::partition_change::{Election, Rules, Target, only_survivors_remain};
 use crate::image::{Image, NO_LEADER, PartitionImage, TopicImage};
 use klamm_base::types::NodeId;
 use klamm_records::metadata_record::{PartitionChangeRecord, Record};
@@ -78,6 +78,9 @@ fn update(
         BrokerEvent::Returned(_) => {}
     }
     let can_lead = |id| event.can_lead(image, id) && in_online_directory(image, partition, id);
+    if only_survivors_remain(image, partition, can_lead) {
+        target.election = Election::Unclean;
+    }
     let record = target.change(rules, can_lead, |id| default_directory(image, id))?;
     Some(PartitionChangeRecord { partition_id: number, topic_id: topic.id, ..record })
 }

@@ -3,9 +3,10 @@
 //!
 //! - Replicas in the ISR have all committed records and can lead; if the ISR is empty, the eligible replicas can.
 //! - A replica that leaves an ISR below the minimum size becomes eligible, unless it may have lost records.
-//! - If there is none left, the last leader can be elected again; others only if unclean elections are allowed. In
-//!   both cases the new leader has to recover, and is the only member of the ISR. It compares its log with those of
-//!   the other replicas first, and hands the partition over if one of them is longer.
+//! - If there is none left, the last leader can be elected again. Others can if its log is gone and they are all there
+//!   ([`only_survivors_remain`]), or if unclean elections are allowed. In these cases the new leader has to recover, and is
+//!   the only member of the ISR. It compares its log with those of the other replicas first, and hands the partition
+//!   over if one of them is longer.
 
 use std::collections::BTreeMap;
 
@@ -130,7 +131,8 @@ impl<'a> Target<'a> {
             // A removed replica must not continue as a follower.
             record.leader = partition.leader;
         }
-        if unclean || !rules.elr {
+        // The minimum may have been lowered while there was no leader.
+        if unclean || !rules.elr || self.isr.len() >= rules.min_isr {
             self.elr.clear();
         }
         if self.elr != partition.elr {
@@ -286,6 +288,22 @@ impl<'a> Target<'a> {
             record.adding_replicas = Some(self.adding.clone());
         }
     }
+}
+
+/// True if a partition has no leader, none of the replicas that it waits for can return with its log, and every replica
+/// that still has a log can lead. An unclean election then loses nothing that exists, and needs no consent.
+pub(super) fn only_survivors_remain(
+    image: &Image,
+    partition: &PartitionImage,
+    can_lead: impl Fn(NodeId) -> bool,
+) -> bool {
+    let has_log = |id: &NodeId| image.may_have_log(partition, *id);
+    // Without ELR, a last replica that has lost records stays in the ISR as a recovering one.
+    let has_no_complete = partition.elr.is_empty() && (partition.isr.is_empty() || partition.recovering);
+    partition.leader == NO_LEADER
+        && has_no_complete
+        && !partition.isr.iter().chain(&partition.last_known_elr).any(has_log)
+        && partition.replicas.iter().copied().filter(has_log).all(can_lead)
 }
 
 /// Stores the last leader while there is none, in the field of the last known ELR.

@@ -68,7 +68,7 @@ pub fn tick(context: &mut Context<'_>) -> Decision<()> {
         return Decision { records, reply: () };
     }
     if context.soft.unclean_allowed || is_due(context.soft.unclean_due_ms) {
-        let (records, more) = elections::elect_uncleanly(context);
+        let (records, more) = elections::elect_uncleanly(image, settings, elections::ELECTIONS_MAX);
         let wait_ms = if more { 0 } else { settings.config.unclean_leader_election_interval_ms };
         context.soft.unclean_due_ms = now_ms + wait_ms;
         context.soft.unclean_allowed = more;

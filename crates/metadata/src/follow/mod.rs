@@ -372,8 +372,11 @@ impl Publication {
     async fn first(self) -> Result<(), StorageError> {
         let Self { publisher, shared, old, new, delta, config } = self;
         let reconciled = {
-            let (new, config) = (Arc::clone(&new), Arc::clone(&config));
-            blocking(move || publisher.reconcile(&new, &config)).await
+            let (new, delta, config) = (Arc::clone(&new), Arc::clone(&delta), Arc::clone(&config));
+            blocking(move || {
+                publisher.delete_removed(&delta).and_then(|()| publisher.reconcile(&new, &config))
+            })
+            .await
         };
         shared.publish(Arc::clone(&new), config);
         shared.notify_listeners(&old, &new, &delta);
@@ -392,8 +395,8 @@ impl Publication {
         };
         shared.publish(Arc::clone(&new), Arc::clone(&config));
         let after = {
-            let (old, new, delta) = (Arc::clone(&old), Arc::clone(&new), Arc::clone(&delta));
-            blocking(move || publisher.finish(&old, &new, &delta, &config)).await
+            let (new, delta) = (Arc::clone(&new), Arc::clone(&delta));
+            blocking(move || publisher.finish(&new, &delta, &config)).await
         };
         shared.notify_listeners(&old, &new, &delta);
         let outcome = before.and(after);

@@ -14,7 +14,8 @@ use klamm_log::Partition;
 use klamm_quorum::message::SnapshotContents;
 use klamm_quorum::{Committed, LogRecord, SnapshotFiles};
 use klamm_records::metadata_record::{
-    BeginTransactionRecord, ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
+    BeginTransactionRecord, ConfigRecord, PartitionChangeRecord, PartitionRecord, Record, RemoveTopicRecord,
+    TopicRecord,
 };
 
 const OLD: Uuid = Uuid::from_u128(1_001);
@@ -123,6 +124,19 @@ fn replica(topic_id: Uuid, leader: NodeId) -> Record {
     .into()
 }
 
+fn moved(leader: NodeId) -> Record {
+    let only = Some(vec![leader]);
+    PartitionChangeRecord {
+        topic_id: NEW,
+        partition_id: 0,
+        leader,
+        replicas: only.clone(),
+        isr: only,
+        ..PartitionChangeRecord::default()
+    }
+    .into()
+}
+
 fn removal(topic_id: Uuid) -> Record {
     RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() }.into()
 }
@@ -160,9 +174,9 @@ async fn a_recreated_topic_keeps_its_log_and_its_predecessor_does_not() {
 async fn only_a_current_reassignment_deletes_a_log() {
     let mut node = Restart::new(Some(4)).await;
     node.snapshot(&[encode(&topic("t", NEW)), encode(&replica(NEW, 1))]).await;
-    node.commit(&[replica(NEW, 2), replica(NEW, 1)]).await;
+    node.commit(&[moved(2), moved(1)]).await;
     node.assert_serves();
-    node.commit(&[replica(NEW, 2)]).await;
+    node.commit(&[moved(2)]).await;
     assert!(node.log.is_deleted());
 }
 
@@ -218,4 +232,28 @@ async fn incomplete_metadata_is_neither_published_nor_given_to_the_controller() 
         assert!(node.follow.progress.borrow().lead.is_none());
         assert!(matches!(node.started.try_recv(), Ok(Err(StorageError::Damaged(_)))));
     }
+}
+
+/// A startup offset of 0 disables the wait for the first image.
+#[tokio::test]
+async fn images_that_are_published_too_early_delete_nothing() {
+    let mut node = Restart::new(Some(0)).await;
+    node.log.set_leader_epoch(2);
+    let logs = Arc::clone(&node.follow.publisher.logs);
+    for (record, strays) in
+        [(topic("early", OLD), 1), (topic("t", NEW), 1), (replica(NEW, 1), 0), (moved(2), 1), (moved(1), 0)]
+    {
+        node.commit(&[record]).await;
+        assert_eq!((node.log.is_deleted(), logs.strays().len()), (false, strays));
+    }
+    node.assert_serves();
+}
+
+#[tokio::test]
+async fn a_snapshot_that_lacks_a_topic_only_sets_its_log_aside() {
+    let mut node = Restart::new(Some(2)).await;
+    node.commit(&[topic("t", NEW), replica(NEW, 1)]).await;
+    node.snapshot(&[topic("t", OLD), replica(OLD, 1), retention("1")].each_ref().map(encode)).await;
+    assert!(!node.log.is_deleted() && !node.log.is_leader());
+    assert_eq!(node.follow.publisher.logs.strays().len(), 1);
 }

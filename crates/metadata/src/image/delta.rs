@@ -12,6 +12,7 @@ use klamm_records::metadata_record::Record;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Delta {
     topics: BTreeSet<Uuid>,
+    removed: BTreeSet<Uuid>,
     configs: BTreeSet<ConfigResource>,
     quotas: bool,
 }
@@ -26,6 +27,7 @@ impl Delta {
             topic(&record.topic_id);
         } else if let Record::RemoveTopic(record) = record {
             topic(&record.topic_id);
+            self.removed.insert(record.topic_id);
         } else if let Record::Partition(record) = record {
             topic(&record.topic_id);
         } else if let Record::PartitionChange(record) = record {
@@ -39,6 +41,11 @@ impl Delta {
         }
     }
 
+    /// Records the topics whose partition epochs a `ClearElrRecord` is about to raise.
+    pub(crate) fn record_elr_reset(&mut self, before: &Image, topic_name: &str) {
+        self.topics.extend(before.topics.one_or_all(topic_name).map(|topic| topic.id));
+    }
+
     /// Compares two images completely, as after a snapshot that replaced the records.
     pub fn between(old: &Image, new: &Image) -> Self {
         let differs = |id: &Uuid| old.topics.by_id(*id) != new.topics.by_id(*id);
@@ -46,7 +53,12 @@ impl Delta {
             old.topics.iter().chain(new.topics.iter()).map(|topic| topic.id).filter(differs).collect();
         let resources = old.configs().chain(new.configs()).map(|(resource, _)| resource);
         let changed = resources.filter(|resource| old.config(resource) != new.config(resource));
-        Self { topics, configs: changed.cloned().collect(), quotas: old.quotas != new.quotas }
+        Self {
+            topics,
+            removed: BTreeSet::new(),
+            configs: changed.cloned().collect(),
+            quotas: old.quotas != new.quotas,
+        }
     }
 
     /// Adds all topics of the newer image, changed or not.
@@ -58,6 +70,7 @@ impl Delta {
     /// Adds later changes.
     pub fn merge(&mut self, later: Self) {
         self.topics.extend(later.topics);
+        self.removed.extend(later.removed);
         self.configs.extend(later.configs);
         self.quotas |= later.quotas;
     }
@@ -65,6 +78,11 @@ impl Delta {
     /// Ids of the changed topics, including deleted ones.
     pub fn topics(&self) -> &BTreeSet<Uuid> {
         &self.topics
+    }
+
+    /// Topics with a record of their deletion, which is more than their absence from a snapshot.
+    pub(crate) fn removed(&self) -> &BTreeSet<Uuid> {
+        &self.removed
     }
 
     /// Topics that were created.

@@ -218,6 +218,12 @@ impl Image {
         self.active_broker(id).is_some_and(|broker| broker.has_online_directory(directory))
     }
 
+    /// True unless the log of a replica is gone: its broker is unregistered, or has registered with another disk.
+    pub fn may_have_log(&self, partition: &PartitionImage, id: NodeId) -> bool {
+        let known = partition.directory(id).zip(self.brokers.get(&id));
+        known.is_some_and(|(directory, broker)| directory == LOST || broker.has_online_directory(directory))
+    }
+
     /// Applies the next record.
     ///
     /// # Errors

@@ -214,6 +214,11 @@ impl Topics {
         self.by_name.range(Arc::<str>::from(name)..).map(|(_, topic)| topic)
     }
 
+    /// Topic with this name, or all topics if the name is empty, as in a `ClearElrRecord`.
+    pub(crate) fn one_or_all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Arc<TopicImage>> {
+        self.starting_at(name).take_while(move |topic| name.is_empty() || *topic.name == *name)
+    }
+
     /// Number of topics.
     pub fn len(&self) -> usize {
         self.by_name.len()
@@ -278,8 +283,7 @@ impl Topics {
 
     /// Removes the eligible leader replicas of one topic, or of all if the name is empty.
     pub(super) fn clear_elr(&mut self, name: &str) {
-        let all = name.is_empty();
-        let names: Vec<_> = self.iter().filter(|t| all || &*t.name == name).map(|t| t.name.clone()).collect();
+        let names: Vec<_> = self.one_or_all(name).map(|topic| topic.name.clone()).collect();
         for name in names {
             let Some(topic) = self.by_name.get_mut(&name) else { continue };
             let numbers: Vec<i32> = topic.partitions.keys().copied().collect();

@@ -21,7 +21,10 @@ use super::role::{Role, Unattached};
 use klamm_base::types::{NodeId, Offset};
 
 /// Sender of a fetch that a leader serves, but does not count.
-const ANONYMOUS: ReplicaKey = ReplicaKey { id: -1, directory_id: Uuid::nil() };
+pub(crate) const ANONYMOUS: ReplicaKey = ReplicaKey { id: -1, directory_id: Uuid::nil() };
+
+/// Far more elections than fit into the seconds that a WAL covers.
+pub(crate) const FORGOTTEN_EPOCHS: i32 = 1_000;
 
 /// Progress of a node that has lost writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -48,9 +51,7 @@ pub fn epoch_request() -> Request {
 impl QuorumCore {
     /// Keeps the only voter from leading an epoch twice, which would hide from observers that their logs diverge.
     pub(super) fn skip_forgotten_epochs(&mut self) {
-        /// More elections than fit into the seconds that a WAL covers.
-        const FORGOTTEN_MAX: i32 = 1_000;
-        self.epoch = self.epoch.saturating_add(FORGOTTEN_MAX);
+        self.epoch = self.epoch.saturating_add(FORGOTTEN_EPOCHS);
         self.role = Role::Unattached(Unattached { leader: None, voted: None, election_at_ms: None });
     }
 

@@ -16,6 +16,7 @@ use crate::RemoteError;
 use crate::index::{IndexFiles, Lookup};
 use crate::segment::Segment;
 use klamm_base::types::{Offset, TimestampMs, TopicIdPartition, kafka_id, parse_kafka_id};
+use klamm_log::Permit;
 use klamm_protocol::batch::{BatchError, BatchView, HEADER_BYTES, RecordView, stated_length};
 use klamm_protocol::schema::{Schema as _, schema};
 
@@ -227,7 +228,7 @@ impl Bucket {
     }
 
     /// Deletes whichever objects of a segment exist under the prefix. Those under another may belong to another cluster.
-    pub(crate) async fn delete_segment(&self, segment: &Segment) -> Result<(), RemoteError> {
+    pub(crate) async fn delete_segment(&self, segment: &Segment, _: Permit) -> Result<(), RemoteError> {
         if let Some(key) = self.locate(segment).await?.strip_prefix('/') {
             klamm_base::warn!(
                 key,
@@ -241,7 +242,7 @@ impl Bucket {
     }
 
     /// Deletes the manifest last, so that the segment's offsets are still known after a failure.
-    pub(crate) async fn delete_listed(&self, segment: &Listed) -> Result<(), RemoteError> {
+    pub(crate) async fn delete_listed(&self, segment: &Listed, _: Permit) -> Result<(), RemoteError> {
         for suffix in self.suffixes().iter().rev() {
             self.delete(&format!("{}{suffix}", segment.stem)).await?;
         }

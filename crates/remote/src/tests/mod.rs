@@ -155,7 +155,14 @@ impl World {
     }
 
     async fn purge(&self) -> Result<(), RemoteError> {
-        purge(&self.tier, self.log.topic(), key_of(&self.log), abandoned(&self.tier, &self.view())).await
+        purge(
+            &self.tier,
+            self.log.topic(),
+            key_of(&self.log),
+            abandoned(&self.tier, &self.view()),
+            klamm_log::Reason::TopicDeleted,
+        )
+        .await
     }
 
     fn view(&self) -> View {

@@ -364,7 +364,11 @@ async fn a_lost_segment_does_not_stop_the_uploads_of_other_partitions_after_a_re
     let broker = Broker::new();
     let mut world = broker.partition();
     tiered(&mut world, 1).await;
-    world.tier.bucket.delete_segment(world.view().all().next().unwrap()).await.unwrap();
+    world
+        .tier
+        .delete_segment(world.view().all().next().unwrap(), klamm_log::Reason::Unreferenced)
+        .await
+        .unwrap();
     world.restart();
     assert_eq!(world.tier.claim_for_upload().await, Ok(()));
 }
@@ -433,7 +437,13 @@ async fn objects_are_under_the_key_that_aivens_plugin_has_recorded() {
         let object = bucket.get(&format!("{stem}{suffix}")).await.unwrap();
         bucket.put(&format!("old/{key}{suffix}"), object).await.unwrap();
     }
-    bucket.delete_segment(&with(&key)).await.unwrap();
+    bucket
+        .delete_segment(
+            &with(&key),
+            world.tier.permit("t", plain.partition, plain.id, klamm_log::Reason::Unreferenced),
+        )
+        .await
+        .unwrap();
     assert_eq!(bucket.index_files(&with(&key)).await.unwrap(), files, "another prefix is only read");
 }
 

@@ -30,18 +30,22 @@ impl Log {
             let older = (from.last_fetched_epoch, self.start);
             let (epoch, end_offset) = self.epoch_end(from.last_fetched_epoch).unwrap_or(older);
             if epoch < from.last_fetched_epoch || end_offset < from.offset {
-                return (Fetched::Diverging { epoch, end_offset }, Vec::new());
+                return (Fetched::Diverging { epoch, end_offset, log_start: self.start }, Vec::new());
             }
         }
         if from.offset > self.log_end() {
             return (Fetched::Error(ErrorCode::OffsetOutOfRange), Vec::new());
         }
         let at = usize::try_from(from.offset - self.start).expect("an offset of the log");
-        (Fetched::Records, self.epochs[at..].to_vec())
+        (Fetched::Records { log_start: self.start }, self.epochs[at..].to_vec())
     }
 }
 
 impl FollowerLog for Log {
+    fn log_start(&self) -> Offset {
+        self.start
+    }
+
     fn log_end(&self) -> Offset {
         self.start + i64::try_from(self.epochs.len()).expect("a short log")
     }
@@ -148,6 +152,10 @@ fn a_log_that_is_longer_than_the_leaders_is_truncated() {
 fn a_log_without_epochs_is_truncated_to_the_high_watermark() {
     struct Bare;
     impl FollowerLog for Bare {
+        fn log_start(&self) -> Offset {
+            0
+        }
+
         fn log_end(&self) -> Offset {
             7
         }
@@ -197,8 +205,9 @@ fn a_response_to_an_outdated_request_is_dropped() {
     let (mut follower, _) = Follower::start(2, &log);
     let Some(LeaderRequest::Fetch(from)) = follower.next_request(0) else { panic!("a fetch") };
     follower.appended(3, Some(2), 3);
-    let diverging = Fetched::Diverging { epoch: 0, end_offset: 0 };
-    for answer in [Fetched::Records, diverging, Fetched::Error(ErrorCode::FencedLeaderEpoch)] {
+    let diverging = Fetched::Diverging { epoch: 0, end_offset: 0, log_start: 0 };
+    for answer in [Fetched::Records { log_start: 0 }, diverging, Fetched::Error(ErrorCode::FencedLeaderEpoch)]
+    {
         assert_eq!(follower.fetched(from, answer, &log, 0, BACKOFF_MS), LogChange::Nothing);
         assert!(!follower.is_failed());
     }
@@ -216,7 +225,10 @@ fn records_that_were_not_stored_are_fetched_again() {
     // The response was for a longer log.
     log.truncate(1);
     follower.reconcile(&log);
-    assert_eq!(follower.fetched(from, Fetched::Records, &log, 0, BACKOFF_MS), LogChange::Nothing);
+    assert_eq!(
+        follower.fetched(from, Fetched::Records { log_start: 0 }, &log, 0, BACKOFF_MS),
+        LogChange::Nothing
+    );
 }
 
 #[test]
@@ -227,4 +239,23 @@ fn the_lag_is_the_distance_to_the_leaders_high_watermark() {
     assert_eq!((follower.lag(), follower.is_in_sync()), (Some(6), false));
     follower.appended(11, Some(2), 10);
     assert_eq!((follower.lag(), follower.is_in_sync()), (Some(0), true));
+}
+
+#[test]
+fn records_that_the_leader_cannot_compare_are_dropped_with_their_state() {
+    // The leader of epoch 2 has deleted offsets 0 and 1. The follower's log start and epochs, and the change.
+    let leader = Log { start: 2, ..Log::new(&[2]) };
+    let cases: [(Offset, &[LeaderEpoch], LogChange); 5] = [
+        (0, &[1, 1, 1, 1], LogChange::ResetTo(2)),
+        (0, &[1, 1], LogChange::ResetTo(2)),
+        (0, &[1, 2], LogChange::Append),
+        (0, &[1, 2, 2], LogChange::Append),
+        (2, &[1], LogChange::Truncate(2)),
+    ];
+    for (start, epochs, expected) in cases {
+        let log = Log { start, ..Log::new(epochs) };
+        let (mut follower, _) = Follower::start(2, &log);
+        let Some(LeaderRequest::Fetch(from)) = follower.next_request(0) else { panic!("no fetch") };
+        assert_eq!(follower.fetched(from, leader.serve(from).0, &log, 0, BACKOFF_MS), expected, "{epochs:?}");
+    }
 }

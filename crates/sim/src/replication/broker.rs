@@ -349,7 +349,11 @@ impl Replica {
             match store.compare(fetch) {
                 Err(code) => return refused(code),
                 Ok(Some((epoch, end_offset))) => {
-                    return without_records(Fetched::Diverging { epoch, end_offset });
+                    return without_records(Fetched::Diverging {
+                        epoch,
+                        end_offset,
+                        log_start: leader_start,
+                    });
                 }
                 Ok(None) => {}
             }
@@ -362,7 +366,12 @@ impl Replica {
             }
             Some(_) | None => FollowerFetch { replica, broker_epoch, offset, log_start, leader_end },
         };
-        let asks_in = match leadership.fetched(&noted, high_watermark, terms) {
+        let counted = if leadership.is_unverifiable(&noted, leader_start) {
+            Ok(false)
+        } else {
+            leadership.fetched(&noted, high_watermark, terms)
+        };
+        let asks_in = match counted {
             Ok(asks_in) => asks_in,
             Err(code) => return refused(code),
         };
@@ -370,7 +379,7 @@ impl Replica {
         let records = records.map(|(_, entry)| (entry.epoch, entry.content)).collect();
         self.advance(terms, mutant, history)?;
         let high_watermark = self.high_watermark;
-        let fetched = Fetched::Records;
+        let fetched = Fetched::Records { log_start: leader_start };
         Ok((FetchAnswer { fetched, records, high_watermark, log_start: leader_start }, asks_in))
     }
 
@@ -391,7 +400,8 @@ impl Replica {
         following.asked_until_ms = 0;
         let FetchAnswer { fetched, records, high_watermark, log_start } = answer;
         match following.core.fetched(asked, fetched, self.disk.live(), terms.now_ms, BACKOFF_MS) {
-            LogChange::Nothing | LogChange::ResetTo(_) => Ok(0),
+            LogChange::Nothing => Ok(0),
+            LogChange::ResetTo(offset) => self.reset(offset, history).map(|()| 0),
             LogChange::Truncate(to) => {
                 let before = self.disk.live().log.end();
                 if mutant != Some(Mutant::NoTruncation) {
@@ -468,20 +478,24 @@ impl Replica {
         following.asked_until_ms = 0;
         let store = self.disk.live();
         match following.core.leader_offsets(leader_epoch, answer, store, now_ms, BACKOFF_MS) {
-            LogChange::Nothing | LogChange::Append => return Ok(0),
+            LogChange::Nothing | LogChange::Append => Ok(0),
             LogChange::Truncate(to) => {
-                return Err(format!("NoIllegalState: a follower has more than its leader's {to} records"));
+                Err(format!("NoIllegalState: a follower has more than its leader's {to} records"))
             }
-            LogChange::ResetTo(offset) => {
-                let start = history.log_start(offset);
-                let start = start.ok_or_else(|| format!("NoIllegalState: {offset} is not committed"))?;
-                self.disk.write(Write::ResetTo(start));
-                self.high_watermark = offset;
-            }
+            LogChange::ResetTo(offset) => self.reset(offset, history).map(|()| 1),
         }
-        following.core.log_changed(self.disk.live());
+    }
+
+    fn reset(&mut self, offset: Offset, history: &History) -> Result<(), Violation> {
+        let start =
+            history.log_start(offset).ok_or_else(|| format!("NoIllegalState: {offset} is not committed"))?;
+        self.disk.write(Write::ResetTo(start));
+        self.high_watermark = offset;
+        if let Role::Follower(following) = &mut self.role {
+            following.core.log_changed(self.disk.live());
+        }
         self.rebuild_producers();
-        Ok(1)
+        Ok(())
     }
 
     /// Processes the controller's response to an ISR change.

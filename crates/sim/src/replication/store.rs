@@ -55,12 +55,8 @@ impl Durable for Store {
                 self.epochs.retain(|(_, start)| start < end);
                 self.high_watermark = self.high_watermark.min(*end);
             }
-            Write::DeleteBefore(LogStart { offset, chain }) => {
+            Write::DeleteBefore(LogStart { offset, .. }) => {
                 self.log.delete_before(*offset);
-                if self.log.end() == *offset {
-                    // The deleted records may have diverged from the leader's, which are deleted too.
-                    self.log.begin_at(*offset, self.log.last_epoch(), *chain);
-                }
                 let below = self.epochs.partition_point(|(_, start)| start <= offset);
                 self.epochs.drain(..below.saturating_sub(1));
                 if let Some((_, start)) = self.epochs.first_mut().filter(|(_, start)| start < offset) {
@@ -77,10 +73,6 @@ impl Durable for Store {
 }
 
 impl Store {
-    pub(super) fn log_start(&self) -> Offset {
-        self.log.start()
-    }
-
     fn assign(&mut self, epoch: LeaderEpoch) {
         if self.latest().is_some_and(|latest| latest >= epoch) {
             return;
@@ -125,6 +117,10 @@ impl Store {
 }
 
 impl FollowerLog for Store {
+    fn log_start(&self) -> Offset {
+        self.log.start()
+    }
+
     fn log_end(&self) -> Offset {
         self.log.end()
     }

@@ -167,3 +167,21 @@ fn a_simulated_full_disk_refuses_the_very_next_write() {
         assert_eq!(store.refusal(crate::Purpose::Records).is_some(), is_full);
     }
 }
+
+#[test]
+fn an_erasure_does_not_wait_for_seven_days_even_after_a_crash() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_idle(directory.path());
+    append(&store, GOES, 0, 2_000, 0xd7);
+    append(&store, STAYS, 0, 40_000, 0x57);
+    store.flush_and_index();
+    let mut ops = Ops::new();
+    ops.delete_prefix(&KeyPrefix::ExtentsOf { partition: GOES });
+    ops.erase_now(GOES);
+    store.commit_blocking(ops, Durability::Process).unwrap();
+    drop(store);
+    let store = open_idle(directory.path());
+    store.reclaim().unwrap();
+    store.flush_and_index();
+    assert!(!is_on_disk(directory.path(), 0xd7) && is_on_disk(directory.path(), 0x57));
+}

@@ -88,6 +88,12 @@ figures! {
     Restart "node restart" "s";
     /// CPU of the whole cluster meanwhile.
     RestartCpu "restart CPU" "s";
+    /// Elections of the metadata quorum during a load.
+    Elections "elections" "count";
+    /// Time of an offset commit, with the search for its coordinator, 99th percentile.
+    CommitP99 "OffsetCommit p99" "ms";
+    /// Time until a topic is created, 99th percentile.
+    CreateP99 "CreateTopics p99" "ms";
     /// Memory per connection.
     PerConnection "memory per connection" "KB";
     /// Resident memory.

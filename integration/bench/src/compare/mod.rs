@@ -12,6 +12,7 @@ mod overview;
 pub mod replicated;
 pub mod report;
 pub mod run;
+mod slow_disk;
 pub mod sustained;
 mod warm;
 pub mod workloads;

@@ -9,7 +9,7 @@ use super::figure::{Figure, Sample, sample};
 use super::journal::Journal;
 use super::replicated::{self, Nodes};
 use super::workloads::{Life, Work, Workload};
-use super::{cluster, disturbance, life, sustained, warm};
+use super::{cluster, disturbance, life, slow_disk, sustained, warm};
 use crate::load::consume::drain;
 use crate::load::produce::Produce;
 use crate::load::{Broker, Limit, approximate};
@@ -107,7 +107,9 @@ impl Warm {
             Work::Load(_) if kind != Kind::Kfake => {
                 Server::new(kind, setup)?.with_properties(&[PROMPT_DELETION]).with_secured_listener()?
             }
-            Work::Load(_) | Work::Life(_) | Work::Cluster { .. } => Server::new(kind, setup)?,
+            Work::Load(_) | Work::Life(_) | Work::Cluster { .. } | Work::SlowDisk { .. } => {
+                Server::new(kind, setup)?
+            }
         };
         server.start()?;
         Ok(Self::Node(server))
@@ -211,6 +213,9 @@ impl Runner {
                 settle(&runner.setup.scratch, settled_bytes)?;
                 life::on_new_broker(&runner.setup, life, runner.scale, kind)
             }),
+            Work::SlowDisk { flush_mb_s, seconds } => self.rounds(&mut outcome, |runner, _, _| {
+                slow_disk::measure(flush_mb_s, seconds * runner.scale.long, &runner.setup.registry)
+            }),
             Work::Cluster { nodes } => self.rounds(&mut outcome, |runner, _, _| {
                 settle(&runner.setup.scratch, settled_bytes)?;
                 cluster::measure(nodes, &runner.setup.registry)
@@ -224,7 +229,7 @@ impl Runner {
     fn kinds(&self, workload: &Workload) -> Vec<Kind> {
         let has_kafka = match workload.work {
             Work::Life(life) => self.scale.full || !life.is_long_for_kafka(),
-            Work::Cluster { .. } => false,
+            Work::Cluster { .. } | Work::SlowDisk { .. } => false,
             Work::Load(_) | Work::Sustained(_) | Work::Replicated(_) => true,
         };
         let peers = [(Kind::Kafka, has_kafka), (Kind::Kfake, !workload.kfake_figures().is_empty())];

@@ -52,7 +52,8 @@ impl Workload {
             | Work::Sustained(_)
             | Work::Replicated(_)
             | Work::Life(_)
-            | Work::Cluster { .. } => None,
+            | Work::Cluster { .. }
+            | Work::SlowDisk { .. } => None,
         }
     }
 
@@ -82,7 +83,8 @@ impl Workload {
             | Work::Sustained(_)
             | Work::Replicated(_)
             | Work::Life(_)
-            | Work::Cluster { .. } => 0,
+            | Work::Cluster { .. }
+            | Work::SlowDisk { .. } => 0,
         }
     }
 }
@@ -110,13 +112,15 @@ pub enum Section {
     Logins,
     /// Connections, groups, partitions and starts.
     Life,
+    /// Producers that outrun the disk.
+    SlowDisk,
     /// A cluster of many nodes.
     Cluster,
 }
 
 impl Section {
     /// All sections in order.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Replicated,
         Self::ReplicatedRecords,
         Self::Transactions,
@@ -127,6 +131,7 @@ impl Section {
         Self::Latency,
         Self::Logins,
         Self::Life,
+        Self::SlowDisk,
         Self::Cluster,
     ];
 
@@ -144,6 +149,7 @@ impl Section {
             Self::Transactions => "Three replicas: transactions",
             Self::Logins => "Failing logins",
             Self::Life => "Connections, groups, partitions, startup",
+            Self::SlowDisk => "Three replicas on a slow disk, klamm alone",
             Self::Cluster => "Many nodes on this machine, klamm alone",
         }
     }
@@ -223,6 +229,7 @@ impl Section {
                 Figure::Resident,
                 Figure::Peak,
             ],
+            Self::SlowDisk => &[Figure::Elections, Figure::CommitP99, Figure::CreateP99, Figure::MbPerS],
             Self::Cluster => &[
                 Figure::AllIn,
                 Figure::StartCpu,
@@ -267,6 +274,13 @@ pub enum Work {
     Replicated(Replicated),
     /// Lifecycle of a new broker.
     Life(Life),
+    /// Load on three new nodes of klamm whose flushes are limited.
+    SlowDisk {
+        /// Limit of each node.
+        flush_mb_s: f64,
+        /// Duration.
+        seconds: f64,
+    },
     /// Lifecycle of a cluster of klamm. Apache Kafka would need more memory than most machines have.
     Cluster {
         /// Number of nodes, the first three of which are controllers, too.
@@ -281,6 +295,7 @@ impl Work {
             // These write almost nothing, or far more than could be prepared.
             Self::Load(Load::Group { .. } | Load::Groups { .. })
             | Self::Sustained(_)
+            | Self::SlowDisk { .. }
             | Self::Replicated(Replicated::CatchUp { .. }) => 0,
             Self::Load(Load::Requests { .. } | Load::Latency { .. })
             | Self::Replicated(Replicated::Latency { .. } | Replicated::Transactions { .. })
@@ -595,6 +610,9 @@ workloads! {
     "kill-10000" Life whole "restart after kill -9 with 10,000 partitions and 5 GB (to Metadata, to the first record)"
         Work::Life(Life::Kill { partitions: 10_000, megabytes: 5_000 }),
         [own(Figure::SpawnToRecord, 1_000.0)];
+    "slow-disk" SlowDisk whole "flushes limited to 10 MB/s per node, 4 unthrottled producers with acks=1 for 5 minutes, 10 commits and a new topic per second"
+        Work::SlowDisk { flush_mb_s: 10.0, seconds: 300.0 },
+        [own(Figure::Elections, 0.0), own(Figure::CommitP99, 1_000.0), own(Figure::CreateP99, 1_000.0)];
     "cluster-100" Cluster whole "100 nodes, 3 of them controllers: start, idle, 50 topics with 3 replicas, rolling restart of 10"
         Work::Cluster { nodes: 100 }, [];
 }

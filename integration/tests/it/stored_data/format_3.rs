@@ -122,6 +122,32 @@ fn nothing_is_revoked_without_granted_json() {
     assert_eq!(topics_of(&broker, "SCRAM-SHA-512", "bob", "bob-secret").as_deref(), Some("private"));
 }
 
+#[test]
+fn users_and_rules_of_granted_json_are_still_revoked_after_a_restore() {
+    let (fixture, scratch) = (Fixture::unpack("format-3-granted"), Fixture::empty());
+    let broker =
+        fixture.serve(&[ADMIN.as_slice(), &["--user=bob:bob-secret", "--allow=bob: read jobs"]].concat());
+    assert!(!fixture.path().join("granted.json").exists());
+    let (login, backup) = (tempfile::NamedTempFile::new().expect("a file"), scratch.path().join("backup"));
+    let properties = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=\
+        org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\" password=\"admin-secret\";";
+    fs::write(&login, properties).expect("written properties");
+    let options =
+        format!("--bootstrap-server {} --command-config {}", broker.bootstrap(), login.path().display());
+    klamm(&format!("backup {} {options}", backup.display()));
+    assert!(
+        !klamm(&format!("configs --describe --entity-type brokers --entity-default {options}"))
+            .contains("granted")
+    );
+    let restored = restore(&backup.display().to_string());
+    let mut broker = restored.serve(&[ADMIN.as_slice(), &["--user=bob:bob-secret"]].concat());
+    assert_eq!(visible_to(&broker, "bob").as_deref(), Some(""));
+    broker.terminate();
+    let broker = restored.serve(&ADMIN);
+    assert_eq!(visible_to(&broker, "bob"), None);
+    assert_eq!(visible_to(&broker, "carol").as_deref(), Some("private"));
+}
+
 /// Runs `klamm restore` with these arguments into a new directory.
 fn restore(source: &str) -> Fixture {
     let restored = Fixture::empty();

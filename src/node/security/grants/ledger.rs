@@ -1,7 +1,5 @@
-//! File in the data directory that lists the credentials and ACLs that this node created for its options.
-//!
-//! Metadata records do not say who wrote them. The file identifies a credential by its salt and an ACL by its id, so
-//! that one which an administrator has replaced is not mistaken for it. Without the file nothing is removed.
+//! File in which commit f31961a7 listed the credentials and ACLs that a node created for its options. A start turns it
+//! into [claims](super::claims), and removes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -10,19 +8,20 @@ use std::{fs, io};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use serde_json::{Value, json};
+use serde_json::Value;
 use uuid::Uuid;
 
-use klamm_base::process::private;
+use super::claims::{Claims, Item};
 use klamm_config::ConfigError;
+use klamm_metadata::Image;
 
-pub(crate) const FILE: &str = "granted.json";
+const FILE: &str = "granted.json";
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Default)]
 pub(super) struct Ledger {
     /// Salts by user and mechanism.
-    pub(super) credentials: BTreeMap<(String, i8), Bytes>,
-    pub(super) acls: BTreeSet<Uuid>,
+    credentials: BTreeMap<(String, i8), Bytes>,
+    acls: BTreeSet<Uuid>,
 }
 
 impl Ledger {
@@ -55,14 +54,19 @@ impl Ledger {
         })
     }
 
-    pub(super) fn write(&self, directory: &Path) -> Result<(), ConfigError> {
-        let credentials = self.credentials.iter().map(|((user, mechanism), salt)| {
-            json!({ "user": user, "mechanism": mechanism, "salt": BASE64_STANDARD.encode(salt) })
-        });
-        let acls: Vec<String> = self.acls.iter().map(Uuid::to_string).collect();
-        let value = json!({ "credentials": credentials.collect::<Vec<_>>(), "acls": acls });
-        let path = directory.join(FILE);
-        private::replace_file(&path, format!("{value:#}\n").as_bytes())
-            .map_err(|error| ConfigError(format!("cannot write {}: {error}", path.display())))
+    pub(super) fn add_to(&self, claims: &mut Claims, image: &Image) {
+        for ((user, mechanism), salt) in &self.credentials {
+            if image.security.credential(*mechanism, user).is_some_and(|stored| stored.salt == *salt) {
+                claims.claim(Item::credential(user, *mechanism), Some(salt));
+            }
+        }
+        for (id, acl) in image.security.acls_with_ids().filter(|(id, _)| self.acls.contains(id)) {
+            claims.claim(Item::acl(acl), Some(id.as_bytes()));
+        }
+    }
+
+    pub(super) fn remove(directory: &Path) {
+        // A file that stays is read again, which is harmless.
+        let _ = fs::remove_file(directory.join(FILE));
     }
 }

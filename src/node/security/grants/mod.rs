@@ -1,15 +1,18 @@
 //! Stores the users of `--user` and the ACLs of `--allow`, and removes those that are no longer given.
 //!
-//! A node removes only what its [`Ledger`] lists. Other users and ACLs may come from `kafka-configs` and `kafka-acls`,
-//! so they stay, and the start names them.
+//! A node removes only what the [`Claims`] attribute to options. Other users and ACLs may come from `kafka-configs` and
+//! `kafka-acls`, so they stay, and the start names them.
 
-pub(crate) mod ledger;
+mod claims;
+mod ledger;
 pub(crate) mod requests;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
 use crate::node::BrokerHandles;
+use claims::{Claims, Item};
+use klamm_base::clock::Clock;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::ConfigError;
 use klamm_metadata::Image;
@@ -51,7 +54,7 @@ impl Grants {
     }
 
     /// Compares the metadata with the options. Hashes every password.
-    fn changes(&self, image: &Image, ledger: &Ledger, removes_acls: bool) -> Changes {
+    fn changes(&self, image: &Image, claims: &Claims, removes_acls: bool) -> Changes {
         let (stored, given) = (&image.security, self.acl_list());
         let mut changes = Changes::default();
         for (user, password) in &self.users {
@@ -73,46 +76,61 @@ impl Grants {
                 });
             }
         }
-        for ((user, mechanism), salt) in &ledger.credentials {
-            // Another salt means that somebody has set the password since.
-            let is_own = stored.credential(*mechanism, user).is_some_and(|known| known.salt == *salt);
-            if is_own && !self.has_user(user) {
-                changes.credentials.push(CredentialChange {
-                    user: user.clone(),
-                    mechanism: *mechanism,
-                    new: None,
-                });
+        // Without --user or --allow, a node has no say in what former members granted.
+        let is_member = |id| image.brokers.contains_key(&id) || image.controllers.contains_key(&id);
+        for (mechanism, user, _) in stored.credentials().filter(|(_, user, _)| !self.has_user(user)) {
+            let Some(known) = stored.credential(mechanism, user) else { continue };
+            if claims.is_revocable(&Item::credential(user, mechanism), &known.salt, |id| {
+                self.users.is_empty() || is_member(id)
+            }) {
+                changes.credentials.push(CredentialChange { user: user.to_owned(), mechanism, new: None });
             }
         }
         let missing = self.acls.iter().zip(&given).filter(|(_, acl)| !stored.acls().contains(acl));
         changes.new_acls = missing.map(|(parts, _)| parts.clone()).collect();
-        let own = stored.acls_with_ids().filter(|(id, _)| removes_acls && ledger.acls.contains(id));
+        let own = stored.acls_with_ids().filter(|(id, acl)| {
+            removes_acls
+                && claims.is_revocable(&Item::acl(acl), id.as_bytes(), |id| given.is_empty() || is_member(id))
+        });
         changes.stale_acls = own.map(|(_, acl)| Acl::clone(acl)).filter(|acl| !given.contains(acl)).collect();
         changes
     }
 
-    /// Ledger after the changes: the earlier entries that still exist, and what this node wrote.
-    fn ledger(&self, earlier: &Ledger, changes: &Changes, before: &Image, after: &Image) -> Ledger {
-        let (before, after, given) = (&before.security, &after.security, self.acl_list());
-        let mut ledger = Ledger::default();
+    /// Updates the claims after the changes: this node claims what it names and any node has granted.
+    fn settle(&self, claims: &mut Claims, changes: &Changes, after: &Image) {
+        let (stored, given) = (&after.security, self.acl_list());
+        let mut obsolete: BTreeSet<Item> =
+            claims.own().into_iter().chain(changes.stale_acls.iter().map(Item::acl)).collect();
         for (user, _) in &self.users {
             for mechanism in HASHES.map(Hash::code) {
-                let key = (user.clone(), mechanism);
-                if let Some(credential) = after.credential(mechanism, user)
-                    && earlier.credentials.contains_key(&key)
+                let item = Item::credential(user, mechanism);
+                let is_own = obsolete.remove(&item);
+                if let Some(known) = stored
+                    .credential(mechanism, user)
+                    .filter(|known| is_own || claims.is_granted(&item, &known.salt))
                 {
-                    ledger.credentials.insert(key, credential.salt.clone());
+                    claims.claim(item, Some(&known.salt));
                 }
             }
         }
         // Nodes that start together each write their own salt. The last one stays, and only its writer knows it.
         for CredentialChange { user, mechanism, new } in &changes.credentials {
-            ledger.credentials.extend(new.iter().map(|new| ((user.clone(), *mechanism), new.salt.clone())));
+            let item = Item::credential(user, *mechanism);
+            match new {
+                Some(new) => claims.claim(item, Some(&new.salt)),
+                None => claims.release(&item),
+            }
         }
-        let is_new = |acl: &Acl| given.contains(acl) && !before.acls().contains(acl);
-        let own = after.acls_with_ids().filter(|(id, acl)| earlier.acls.contains(id) || is_new(acl));
-        ledger.acls = own.map(|(id, _)| id).collect();
-        ledger
+        for (id, acl) in stored.acls_with_ids() {
+            let item = Item::acl(acl);
+            if claims.is_granted(&item, id.as_bytes()) {
+                obsolete.remove(&item);
+                if given.contains(acl) {
+                    claims.claim(item, Some(id.as_bytes()));
+                }
+            }
+        }
+        obsolete.iter().for_each(|item| claims.release(item));
     }
 
     /// Names the users and ACLs that are in force without being given.
@@ -145,6 +163,16 @@ fn describe(acl: &Acl) -> String {
 }
 
 impl Changes {
+    fn announce(&self, claims: &mut Claims) {
+        let users = self
+            .credentials
+            .iter()
+            .filter(|change| change.new.is_some())
+            .map(|change| Item::credential(&change.user, change.mechanism));
+        let acls = self.new_acls.iter().map(|parts| Item::acl(&parts.clone().into()));
+        users.chain(acls).for_each(|item| claims.claim(item, None));
+    }
+
     /// True once the image shows them.
     fn are_in(&self, before: &Image, image: &Image) -> bool {
         let has_changed = |change: &CredentialChange| {
@@ -181,26 +209,18 @@ impl Changes {
     }
 }
 
-/// Stores the grants through the active controller, and waits until this node's metadata has them.
-pub(crate) async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(), ConfigError> {
-    let earlier = Ledger::read(&handles.data_dir)?;
-    if grants.users.is_empty() && grants.acls.is_empty() && earlier == Ledger::default() {
-        return Ok(());
-    }
-    let failed = |problem: &dyn std::fmt::Display| {
-        ConfigError(format!("cannot store the users and ACLs of --user and --allow: {problem}"))
-    };
-    let (config, before, clock) =
-        (handles.metadata.broker_config(), handles.metadata.image(), &handles.clock);
-    // With this key, removing the last ACL of a resource would open it to everybody. Without an authorizer, ACLs have
-    // no effect, and controllers refuse to change them.
-    let removes_acls = handles.access.is_some() && !config.allows_everyone();
-    let inputs = (grants.clone(), before.clone(), earlier.clone());
-    let changes = tokio::task::spawn_blocking(move || inputs.0.changes(&inputs.1, &inputs.2, removes_acls));
-    let changes = changes.await.map_err(|error| failed(&error))?;
-    let timeout_ms = i64::from(config.initial_broker_registration_timeout_ms);
+fn failed(problem: &dyn std::fmt::Display) -> ConfigError {
+    ConfigError(format!("cannot store the users and ACLs of --user and --allow: {problem}"))
+}
+
+/// Repeats requests while the active controller changes.
+async fn retry<F: Future<Output = Result<(), ApiError>>>(
+    clock: &Clock,
+    timeout_ms: i64,
+    send: impl Fn() -> F,
+) -> Result<(), ConfigError> {
     let deadline_ms = clock.steady_ms() + timeout_ms;
-    while let Err(error) = changes.send(handles, timeout_ms).await {
+    while let Err(error) = send().await {
         if error.code == ErrorCode::SecurityDisabled {
             return Err(failed(&"the active controller enforces no ACLs: start every node with --allow"));
         }
@@ -209,19 +229,44 @@ pub(crate) async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(),
         }
         clock.sleep_until(clock.steady_ms() + RETRY_MS).await;
     }
+    Ok(())
+}
+
+/// Stores the grants through the active controller, and waits until this node's metadata has them.
+pub(crate) async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(), ConfigError> {
+    let (config, before, clock) =
+        (handles.metadata.broker_config(), handles.metadata.image(), &handles.clock);
+    let mut claims = Claims::of(&before, handles.node_id);
+    Ledger::read(&handles.data_dir)?.add_to(&mut claims, &before);
+    if grants.users.is_empty() && grants.acls.is_empty() && claims.own().is_empty() {
+        return Ok(());
+    }
+    // With this key, removing the last ACL of a resource would open it to everybody. Without an authorizer, ACLs have
+    // no effect, and controllers refuse to change them.
+    let removes_acls = handles.access.is_some() && !config.allows_everyone();
+    let had_acls =
+        before.security.acls_with_ids().any(|(id, acl)| claims.is_granted(&Item::acl(acl), id.as_bytes()));
+    let inputs = (grants.clone(), before.clone(), claims.clone());
+    let changes = tokio::task::spawn_blocking(move || inputs.0.changes(&inputs.1, &inputs.2, removes_acls));
+    let changes = changes.await.map_err(|error| failed(&error))?;
+    let timeout_ms = i64::from(config.initial_broker_registration_timeout_ms);
+    changes.announce(&mut claims);
+    let announced = claims.take_changes();
+    retry(clock, timeout_ms, || requests::alter_claims(handles, &announced, timeout_ms)).await?;
+    Ledger::remove(&handles.data_dir);
+    retry(clock, timeout_ms, || changes.send(handles, timeout_ms)).await?;
     if !handles.metadata.wait_until(clock, timeout_ms, |image| changes.are_in(&before, image)).await {
         return Err(failed(&"they did not appear in the metadata: give all nodes the same options"));
     }
     changes.log_removals();
     let after = handles.metadata.image();
-    let ledger = grants.ledger(&earlier, &changes, &before, &after);
-    if ledger != earlier {
-        ledger.write(&handles.data_dir)?;
-    }
+    grants.settle(&mut claims, &changes, &after);
+    let settled = claims.take_changes();
+    retry(clock, timeout_ms, || requests::alter_claims(handles, &settled, timeout_ms)).await?;
     if handles.access.is_none() && after.security.acls().iter().next().is_some() {
         klamm_base::warn!("this node does not enforce the stored ACLs: start it with --allow");
     }
-    let has_acls = handles.access.is_some() && (!grants.acls.is_empty() || !earlier.acls.is_empty());
+    let has_acls = handles.access.is_some() && (!grants.acls.is_empty() || had_acls);
     grants.warn_of_others(&after, !grants.users.is_empty(), has_acls);
     Ok(())
 }

@@ -1,17 +1,22 @@
-//! Changes of credentials and ACLs on the active controller, wherever it is. Each may be repeated.
+//! Changes of credentials, ACLs and claims on the active controller, wherever it is. Each may be repeated.
 
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
-use kafka_protocol::messages::{AlterUserScramCredentialsRequest, CreateAclsRequest, DeleteAclsRequest};
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{
+    AlterUserScramCredentialsRequest, CreateAclsRequest, DeleteAclsRequest, IncrementalAlterConfigsRequest,
+};
 use kafka_protocol::protocol::StrBytes;
 
 use crate::node::BrokerHandles;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_client::{ClientError, ControllerAnswer};
-use klamm_metadata::command::CredentialChange;
+use klamm_config::dynamic::ConfigOp;
+use klamm_metadata::ConfigResource;
+use klamm_metadata::command::{ConfigChange, CredentialChange};
 use klamm_metadata::controller::acls::{self, NewAcl};
 use klamm_metadata::controller::credentials;
 use klamm_security::acl::{Acl, AclFilter, AclParts, Patterns};
@@ -116,4 +121,41 @@ pub(crate) async fn delete_acls(
     };
     let request = DeleteAclsRequest::default().with_filters(stale.iter().map(filter).collect());
     outcome(handles.controller.call(request, 2..=3, timeout_ms).await)
+}
+
+/// Sets and deletes keys of the cluster's configuration.
+pub(super) async fn alter_claims(
+    handles: &BrokerHandles,
+    changes: &[(String, ConfigOp)],
+    timeout_ms: i64,
+) -> Result<(), ApiError> {
+    const KEYS_MAX: usize = 1_000;
+    const DELETE: i8 = 1;
+    for changes in changes.chunks(KEYS_MAX) {
+        let resource = ConfigResource::cluster();
+        if handles.metadata.is_active() {
+            let change = ConfigChange { resource, changes: changes.to_vec() };
+            handles
+                .metadata
+                .incremental_alter_configs(vec![change], false)
+                .await
+                .into_iter()
+                .collect::<Result<(), _>>()?;
+            continue;
+        }
+        let config = |(name, op): &(String, ConfigOp)| {
+            let config = AlterableConfig::default().with_name(text(name));
+            if let ConfigOp::Set(value) = op {
+                config.with_value(Some(text(value)))
+            } else {
+                config.with_config_operation(DELETE)
+            }
+        };
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(resource.kind.id())
+            .with_configs(changes.iter().map(config).collect());
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        outcome(handles.controller.call(request, 0..=1, timeout_ms).await)?;
+    }
+    Ok(())
 }

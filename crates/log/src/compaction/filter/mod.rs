@@ -55,6 +55,8 @@ pub(super) struct Filter {
     pub(super) now_ms: TimestampMs,
     /// Time that tombstones and markers stay after everything that they hide is gone.
     pub(super) delete_retention_ms: i64,
+    /// False if a replica may lack tombstones and markers, which then stay.
+    pub(super) is_fully_replicated: bool,
 }
 
 impl Filter {
@@ -63,8 +65,7 @@ impl Filter {
         let is_discardable = self.transactions.observe(batch)?;
         let horizon = batch.delete_horizon_ms();
         let is_marker_of_nothing = is_discardable && batch.is_control();
-        let discards =
-            is_discardable && (!batch.is_control() || horizon.is_some_and(|horizon| horizon <= self.now_ms));
+        let discards = is_discardable && (!batch.is_control() || self.has_expired(horizon));
         let records_read = u64::try_from(batch.record_count()).unwrap_or(0);
         let done = |kept, records_kept| Ok(Filtered { kept, records_read, records_kept });
         let empty = |filter: &Self| {
@@ -97,6 +98,10 @@ impl Filter {
         done(Kept::Rebuilt(rebuild(batch, &kept, new_horizon.or(horizon))), count)
     }
 
+    fn has_expired(&self, horizon: Option<TimestampMs>) -> bool {
+        self.is_fully_replicated && horizon.is_some_and(|horizon| horizon <= self.now_ms)
+    }
+
     fn is_last_of_producer(&self, batch: &BatchView) -> bool {
         if batch.producer_id() < 0 {
             return false;
@@ -117,7 +122,7 @@ impl Filter {
         // Compacted topics accept no records without a key, as nothing could replace them.
         let Some(key) = &record.key else { return false };
         let is_latest = self.map.get(key).is_none_or(|latest| offset >= latest);
-        is_latest && (record.has_value || horizon.is_none_or(|horizon| self.now_ms < horizon))
+        is_latest && (record.has_value || !self.has_expired(horizon))
     }
 }
 

@@ -42,6 +42,7 @@ fn filter(keys: &[(&str, Offset)], latest: Offset) -> Filter {
         upper_bound: 1_000,
         now_ms: NOW_MS,
         delete_retention_ms: DAY_MS,
+        is_fully_replicated: true,
     }
 }
 
@@ -249,4 +250,17 @@ fn keys_of_aborted_and_control_records_are_not_indexed() {
         assert!(index(&batch, 9, &mut map, &mut transactions).unwrap());
     }
     assert_eq!((map.get(b"a"), map.get(b"b"), map.latest_offset()), (None, Some(13), 13));
+}
+
+#[test]
+fn expired_tombstones_and_markers_stay_until_every_replica_is_in_sync() {
+    for original in [view(batch(10, "a")), marker(10, 7, 0), marker(10, 7, 1)] {
+        let Kept::Rebuilt(dated) = filter(&[], 50).filter(&original).unwrap().kept else {
+            panic!("no delete horizon")
+        };
+        for (is_fully_replicated, expected) in [(false, "same"), (true, "gone")] {
+            let mut later = Filter { now_ms: NOW_MS + 9 * DAY_MS, is_fully_replicated, ..filter(&[], 50) };
+            assert_eq!(left(&mut later, &rebuilt(&dated)), expected);
+        }
+    }
 }

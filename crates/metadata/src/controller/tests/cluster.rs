@@ -608,3 +608,74 @@ fn an_unregistered_broker_loses_its_leaderships() {
     assert_eq!(again.code, ErrorCode::BrokerIdNotRegistered);
     assert_eq!(next_deadline_ms(&model.image, &model.soft), None, "there are no sessions");
 }
+
+/// Starts a broker after an unclean shutdown, with its disk or a new one.
+fn start_unclean(model: &mut Model, id: NodeId, has_disk: bool) {
+    model.now_ms += SESSION_MS + 1;
+    let mut registration = registration(id, 2);
+    if !has_disk {
+        registration.log_dirs = vec![Uuid::from_u128(5_000)];
+    }
+    model.run(|context| brokers::register(context, &registration)).unwrap();
+    unfence(model, id);
+}
+
+fn unfence(model: &mut Model, id: NodeId) {
+    let heartbeat = beat(model, id);
+    assert!(!send(model, &heartbeat).is_fenced);
+}
+
+/// Returns a cluster whose brokers have stopped in the order 1, 2, 3.
+fn stopped(mut model: Model, min_isr: i32) -> Model {
+    with_topic(&mut model, &[1, 2, 3], min_isr);
+    (1..=3).for_each(|id| fence(&mut model, id));
+    model
+}
+
+#[test]
+fn a_partition_without_a_leader_keeps_its_elr_when_the_minimum_changes() {
+    for (before, after, elr) in [(1, 2, &[][..]), (2, 1, &[]), (2, 3, &[2])] {
+        let mut model = stopped(Model::with_brokers(&[1, 2, 3]), before);
+        model.replay(features::activate(&model.image, false, &latest(), Some(2)));
+        for resource in [ConfigResource::cluster(), ConfigResource::topic("t")] {
+            set(&mut model, resource, "min.insync.replicas", ConfigOp::Set(after.to_string())).unwrap();
+        }
+        unfence(&mut model, 3);
+        let now = partition(&model);
+        assert_eq!((now.leader, now.recovering, &now.elr[..]), (3, false, elr), "from {before} to {after}");
+    }
+}
+
+#[test]
+fn survivors_recover_once_all_are_back_and_the_last_leader_has_a_new_disk() {
+    for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {
+        // The second one has no ELR.
+        for model in [Model::with_brokers(&[1, 2, 3]), Model::at_version(21, &[1, 2, 3])] {
+            let mut model = stopped(model, 2);
+            for id in order {
+                assert_eq!(partition(&model).leader, -1, "{order:?} before {id}");
+                start_unclean(&mut model, id, id != 3);
+            }
+            assert!(partition(&model).awaits_recovery(1), "{order:?}: {:?}", partition(&model));
+        }
+    }
+}
+
+#[test]
+fn survivors_recover_when_the_last_leader_is_unregistered() {
+    let mut model = stopped(Model::with_brokers(&[1, 2, 3]), 1);
+    (1..=2).for_each(|id| unfence(&mut model, id));
+    model.run(|context| brokers::unregister(context, 3)).unwrap();
+    assert!(partition(&model).awaits_recovery(1));
+}
+
+#[test]
+fn survivors_recover_a_partition_whose_elr_another_controller_has_cleared() {
+    let mut model = stopped(Model::with_brokers(&[1, 2, 3]), 2);
+    model.replay(vec![klamm_records::metadata_record::ClearElrRecord::default().into()]);
+    for id in 1..=3 {
+        assert_eq!(partition(&model).leader, -1);
+        unfence(&mut model, id);
+    }
+    assert!(partition(&model).awaits_recovery(1));
+}

@@ -169,6 +169,19 @@ fn an_observer_follows_and_becomes_a_voter() {
 }
 
 #[test]
+fn a_leader_whose_removal_commits_after_its_timeout_resigns() {
+    let (mut world, leader) = settled(3);
+    let slow = other(&world, leader);
+    world.kill(slow);
+    let token = world.ask(leader, Request::RemoveVoter(voter(leader).key));
+    assert!(world.run_until(5_000, |world| world.answer(token).is_some()));
+    assert!(matches!(world.answer(token), Some(Response::RemoveVoter(Err((ErrorCode::RequestTimedOut, _))))));
+    world.start(slow);
+    assert!(world.run_until(20_000, |world| world.agrees() && world.leader() != Some(leader)));
+    assert_eq!(world.core(leader).role_name(), RoleName::Observer);
+}
+
+#[test]
 fn a_controller_with_a_new_disk_replaces_its_former_voter() {
     let (mut world, leader) = settled(3);
     let wiped = other(&world, leader);

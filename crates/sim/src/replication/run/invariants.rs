@@ -15,7 +15,7 @@ impl Run {
         if strange {
             return Err(format!("ValidControllerIsrAndElr: {registered:?}"));
         }
-        // A last leader with a new disk is not elected again; that takes an administrator.
+        // After several power losses or new disks, no replica may have all committed records.
         let has_no_candidate = isr.is_empty() && elr.is_empty();
         if (registered.recovering || has_no_candidate) && self.plan.power_losses > 0 {
             self.unclean = true;

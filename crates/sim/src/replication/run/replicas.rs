@@ -31,7 +31,7 @@ impl Run {
         let broker_epoch = broker.epoch();
         let (mut fetches, mut requests) = (Vec::new(), Vec::new());
         for replica in &mut broker.replicas {
-            let log_start = replica.disk.live().log_start();
+            let log_start = replica.disk.live().log.start();
             let Role::Follower(following) = &mut replica.role else { continue };
             if following.asked_until_ms > now_ms || broker.disk_space != DiskSpace::Plenty {
                 continue;

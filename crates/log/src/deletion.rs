@@ -1,0 +1,102 @@
+//! Deletion of whole logs.
+
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::manager::LogManager;
+use super::partition::Partition;
+use super::removal::{Permit, Reason, Removed};
+use super::state::delete_records;
+use klamm_base::error::StorageError;
+use klamm_base::types::PartitionId;
+use klamm_storage::{Durability, Key, Ops};
+
+/// Log to delete from the store.
+pub(crate) struct Deletion {
+    pub topic_id: Uuid,
+    pub index: i32,
+    pub id: PartitionId,
+    pub reason: Reason,
+    pub permit: Permit,
+}
+
+impl LogManager {
+    /// Deletes all logs of a topic whose deletion is committed, like [`Self::delete`].
+    ///
+    /// # Errors
+    /// When the store cannot be written.
+    pub fn delete_topic(&self, topic_id: Uuid) -> Result<(), StorageError> {
+        let partitions: Vec<i32> = self.stored_logs(topic_id).iter().map(|log| log.index()).collect();
+        self.delete(topic_id, &partitions, Reason::TopicDeleted)
+    }
+
+    /// Deletes partitions that were reassigned to other brokers, like [`Self::delete`].
+    ///
+    /// # Errors
+    /// When the store cannot be written.
+    pub fn delete_partitions(&self, topic_id: Uuid, partitions: &[i32]) -> Result<(), StorageError> {
+        self.delete(topic_id, partitions, Reason::Reassigned)
+    }
+
+    /// Deletes logs, also strays. Callers that wait for them are woken with an error. Blocks for a small write.
+    ///
+    /// # Errors
+    /// When the store cannot be written. The retention task then retries.
+    pub fn delete(&self, topic_id: Uuid, partitions: &[i32], reason: Reason) -> Result<(), StorageError> {
+        let _creating = self.next_id.lock();
+        let mut logs = self.take(topic_id, partitions);
+        logs.extend(
+            partitions
+                .iter()
+                .filter_map(|number| self.strays.lock().remove(&(topic_id, *number)))
+                .map(|stray| stray.log),
+        );
+        self.delete_logs(&logs, reason)
+    }
+
+    /// Deletes logs that are out of service. The caller has locked `next_id`.
+    pub(crate) fn delete_logs(&self, logs: &[Arc<Partition>], reason: Reason) -> Result<(), StorageError> {
+        let deletion = |log: &Arc<Partition>| {
+            // It refuses appends from now on, so none is queued behind the deletion.
+            log.mark_deleted();
+            let offsets = log.offsets();
+            let permit =
+                self.removals().permit(log.name(), Removed::Log(offsets.log_start..offsets.log_end), reason);
+            Deletion { topic_id: log.topic_id(), index: log.index(), id: log.id(), reason, permit }
+        };
+        self.delete_from_store(logs.iter().map(deletion).collect())
+    }
+
+    fn delete_from_store(&self, deletions: Vec<Deletion>) -> Result<(), StorageError> {
+        if deletions.is_empty() {
+            return Ok(());
+        }
+        let mut ops = Ops::new();
+        for &Deletion { topic_id, index, id: partition, reason, ref permit } in &deletions {
+            // A partition that was created again since a failed deletion keeps its name.
+            if self.stored_log(topic_id, index).is_none() {
+                ops.delete(&Key::Partition { topic_id, partition: index });
+            }
+            ops.delete(&Key::PartitionState { partition });
+            ops.delete(&Key::CoordinatorView { partition });
+            delete_records(&mut ops, partition, permit);
+            // The time as a stray counts towards the seven days in which deleted records leave the disk.
+            if reason == Reason::StrayExpired {
+                ops.erase_now(partition);
+            }
+        }
+        self.store()
+            .commit_blocking(ops, Durability::Process)
+            .inspect_err(|_| self.failed_deletions.lock().extend(deletions))
+    }
+
+    pub(crate) fn retry_deletions(&self) {
+        if self.store().failure().is_none() {
+            let _creating = self.next_id.lock();
+            let failed = std::mem::take(&mut *self.failed_deletions.lock());
+            // A failed deletion is added to the list again.
+            let _ = self.delete_from_store(failed);
+        }
+    }
+}

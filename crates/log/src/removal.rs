@@ -1,0 +1,104 @@
+//! The gate for destruction. Whatever deletes or truncates records, in the store or in tiered storage, takes a
+//! [`Permit`]. Only [`Removals::permit`] issues one: it requires a [`Reason`], and logs and counts it.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use parking_lot::Mutex;
+
+use super::partition::Partition;
+use klamm_base::types::Offset;
+
+/// Evidence that records may be destroyed. That the metadata does not mention a log is none: see [`strays`](super::strays).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reason {
+    /// The deletion of the topic is committed.
+    TopicDeleted,
+    /// A committed assignment without this broker is newer than the log.
+    Reassigned,
+    /// A stray log was not assigned again in time.
+    StrayExpired,
+    /// The log was never used: its creation failed, or a restore has a better replica.
+    Unused,
+    /// Retention under the current configuration.
+    Retention,
+    Compaction,
+    DeleteRecords,
+    /// The leader's log starts after the records.
+    LeaderLogStart,
+    /// The leader's epochs prove that it lacks the records. They are [preserved](super::preserve) first.
+    Diverged,
+    /// A metadata snapshot contains the records.
+    Snapshot,
+    /// Tiered storage has the records.
+    Tiered,
+    TieringDisabled,
+    /// A remote segment is not part of the log: it is below the log start, diverged, or was never completed.
+    Unreferenced,
+}
+
+impl Reason {
+    /// Value in log lines and in the metric's label.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::TopicDeleted => "topic_deleted",
+            Self::Reassigned => "reassigned",
+            Self::StrayExpired => "stray_expired",
+            Self::Unused => "unused",
+            Self::Retention => "retention",
+            Self::Compaction => "compaction",
+            Self::DeleteRecords => "delete_records",
+            Self::LeaderLogStart => "leader_log_start",
+            Self::Diverged => "diverged",
+            Self::Snapshot => "snapshot",
+            Self::Tiered => "tiered",
+            Self::TieringDisabled => "tiering_disabled",
+            Self::Unreferenced => "unreferenced",
+        }
+    }
+}
+
+/// Records that are destroyed.
+#[derive(Clone, Debug)]
+pub enum Removed<'a> {
+    /// A whole local log, with its offsets.
+    Log(Range<Offset>),
+    /// Local records. Compaction keeps some of them.
+    Records(Range<Offset>),
+    /// A segment in tiered storage, by its id.
+    Segment(&'a str),
+}
+
+/// Proof that a removal has passed the gate.
+#[must_use]
+pub struct Permit(());
+
+/// Counts the removals of a broker by tier and reason.
+#[derive(Default)]
+pub struct Removals(Mutex<BTreeMap<(&'static str, Reason), i64>>);
+
+impl Removals {
+    pub fn permit(&self, partition: &str, removed: Removed<'_>, reason: Reason) -> Permit {
+        let tier = if matches!(removed, Removed::Segment(_)) { "remote" } else { "local" };
+        *self.0.lock().entry((tier, reason)).or_default() += 1;
+        let reason = reason.name();
+        match removed {
+            Removed::Log(offsets) => klamm_base::info!(partition, ?offsets, reason, "deleting log"),
+            Removed::Records(offsets) => klamm_base::info!(partition, ?offsets, reason, "deleting records"),
+            Removed::Segment(segment) => {
+                klamm_base::info!(partition, segment, reason, "deleting remote segment")
+            }
+        }
+        Permit(())
+    }
+
+    pub fn counts(&self) -> BTreeMap<(&'static str, Reason), i64> {
+        self.0.lock().clone()
+    }
+}
+
+impl Partition {
+    pub(crate) fn permit(&self, offsets: Range<Offset>, reason: Reason) -> Permit {
+        self.shared.removals.permit(self.name(), Removed::Records(offsets), reason)
+    }
+}

@@ -1,0 +1,126 @@
+//! Checks that a leader continues the metadata log of this node.
+//!
+//! Raft assumes that a majority keeps its log. Voters that start on empty disks with a derived or configured cluster id
+//! found another cluster with the same id, whose epochs and offsets can match those of the first. So before a node
+//! follows a leader, it fetches its own last committed batch from it. Apache Kafka has no such check.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::core::catch_up::{ANONYMOUS, FORGOTTEN_EPOCHS};
+use super::core::message::{Batch, FetchRequest, Progress, Request, RequestError, Response};
+use super::disk::batches_of;
+use super::wire::Call;
+use klamm_base::types::{LeaderEpoch, Offset};
+use klamm_client::Peer;
+use klamm_log::{Partition, ReadUpTo};
+
+#[derive(Default)]
+pub(crate) struct Lineage {
+    /// Epoch whose leader has passed the check, and has served every fetch since.
+    checked: Mutex<Option<LeaderEpoch>>,
+    conflict: Mutex<Option<String>>,
+}
+
+impl Lineage {
+    /// Why this node refuses the last leader that it has reached, with the fix.
+    pub fn conflict(&self) -> Option<String> {
+        self.conflict.lock().clone()
+    }
+
+    /// Sends a fetch. A leader that lacks the records below `committed` counts as unreachable.
+    pub async fn fetch(
+        &self,
+        call: &Call,
+        peer: &Peer,
+        request: FetchRequest,
+        log: Arc<Partition>,
+        committed: Offset,
+    ) -> Result<Response, RequestError> {
+        let epoch = request.epoch;
+        let is_checked = self.checked.lock().take() == Some(epoch);
+        if !is_checked && let Some(own) = batch_before(log, committed).await {
+            let probe = FetchRequest {
+                replica: ANONYMOUS,
+                offset: own.base_offset,
+                last_epoch: own.epoch,
+                bytes_max: 1,
+                wait_max_ms: 0,
+                ..request
+            };
+            let response = call.send(peer, Request::Fetch(probe)).await?;
+            let Some(theirs) = served(&response) else { return Ok(response) };
+            if contradicts(theirs, &own, epoch) {
+                self.refuse(peer, own.last_offset);
+                return Err(RequestError::Disconnected);
+            }
+            *self.conflict.lock() = None;
+        }
+        let response = call.send(peer, Request::Fetch(request)).await?;
+        *self.checked.lock() = served(&response).map(|_| epoch);
+        Ok(response)
+    }
+
+    fn refuse(&self, peer: &Peer, offset: Offset) {
+        let conflict = format!(
+            "the controller at {} lacks this node's committed metadata (offset {offset}): a majority of the voters has \
+             started on empty disks or old copies. Restart them with their data. If that is lost, stop all nodes and run \
+             `klamm recover` on this one",
+            peer.address()
+        );
+        if self.conflict.lock().replace(conflict.clone()).is_none() {
+            klamm_base::error!(reason = conflict, "refusing to follow the quorum's leader");
+        }
+    }
+}
+
+fn served(response: &Response) -> Option<&Progress> {
+    let Response::Fetch(header, fetched) = response else { return None };
+    header.error.is_none().then_some(&fetched.progress)
+}
+
+/// Reads the batch that ends at an offset; `None` if the log does not have it.
+async fn batch_before(log: Arc<Partition>, end: Offset) -> Option<Batch> {
+    let read =
+        tokio::task::spawn_blocking(move || log.read(end - 1, 1, true, ReadUpTo::LogEnd)).await.ok()?.ok()?;
+    read.batches.iter().flat_map(batches_of).find(|batch| batch.last_offset == end - 1)
+}
+
+/// True if the response of the leader of `epoch` proves that it lacks a committed batch.
+fn contradicts(theirs: &Progress, own: &Batch, epoch: LeaderEpoch) -> bool {
+    // An only voter that has lost writes admits it by skipping epochs, counted from the last one that it remembers.
+    epoch - own.epoch < FORGOTTEN_EPOCHS / 2
+        && match theirs {
+            Progress::Records(batches) => batches.first().is_none_or(|batch| batch.bytes != own.bytes),
+            Progress::Diverging { .. } => true,
+            Progress::Snapshot(_) | Progress::Read { .. } => false,
+        }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SnapshotId;
+
+    #[test]
+    fn a_leader_needs_the_same_bytes_unless_it_admits_a_loss_or_has_only_a_snapshot() {
+        let batch = |bytes: &'static str| Batch {
+            base_offset: 7,
+            last_offset: 8,
+            epoch: 2,
+            control: Vec::new(),
+            bytes: bytes.into(),
+        };
+        for (theirs, epoch, expected) in [
+            (Progress::Records(vec![batch("own"), batch("next")]), 3, false),
+            (Progress::Records(vec![batch("other")]), 2, true),
+            (Progress::Records(Vec::new()), 2, true),
+            (Progress::Diverging { epoch: 1, end_offset: 30 }, 3, true),
+            (Progress::Diverging { epoch: 2, end_offset: 5 }, 1_003, false),
+            (Progress::Snapshot(SnapshotId { end_offset: 90, epoch: 3 }), 3, false),
+        ] {
+            assert_eq!(contradicts(&theirs, &batch("own"), epoch), expected, "{theirs:?} in epoch {epoch}");
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Lets records wait, in turn, until the [`pacer`](super::pacer) admits them to the writer's queue.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use super::Store;
+use super::writer::Writer;
+
+/// Origin of records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// All producers together get as many turns as one fetcher, so that they do not outrun replication.
+    Producer,
+    /// A replica fetcher, or the log cleaner.
+    Broker,
+}
+
+/// Room in the queue. Drop it once the records are committed to the queue.
+#[must_use]
+pub struct Admitted {
+    writer: Arc<Writer>,
+    bytes: usize,
+}
+
+impl Drop for Admitted {
+    fn drop(&mut self) {
+        self.writer.release(self.bytes);
+    }
+}
+
+/// Callers that wait for admission. Tokio's mutexes are FIFO.
+#[derive(Default)]
+pub(crate) struct Admission {
+    producers: tokio::sync::Mutex<()>,
+    turn: tokio::sync::Mutex<()>,
+    waiting: AtomicUsize,
+    /// Time that records have waited for flushes.
+    stalled: parking_lot::Mutex<Duration>,
+}
+
+impl Admission {
+    pub fn has_waiters(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed) > 0
+    }
+
+    pub fn stalled(&self) -> Duration {
+        *self.stalled.lock()
+    }
+}
+
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Store {
+    /// Admits records of this size if there is room, and nobody else waits for it.
+    pub fn try_admit(&self, bytes: usize) -> Option<Admitted> {
+        let writer = &self.shared.writer;
+        (!self.shared.admission.has_waiters() && writer.reserve(bytes))
+            .then(|| Admitted { writer: Arc::clone(writer), bytes })
+    }
+
+    /// Waits until records of this size are admitted, or the store refuses all records.
+    pub async fn admit_records(&self, source: Source, bytes: usize) -> Admitted {
+        if let Some(admitted) = self.try_admit(bytes) {
+            return admitted;
+        }
+        let (admission, writer) = (&self.shared.admission, Arc::clone(&self.shared.writer));
+        admission.waiting.fetch_add(1, Ordering::Relaxed);
+        let _waiting = Waiting(&admission.waiting);
+        let _first = if source == Source::Producer { Some(admission.producers.lock().await) } else { None };
+        let _turn = admission.turn.lock().await;
+        let mut health = self.health();
+        while !writer.reserve(bytes) {
+            let stalled_since = writer.is_behind().then(Instant::now);
+            tokio::select! {
+                () = writer.room_changed() => {}
+                _ = health.wait_for(|health| !health.accepts_records()) => return Admitted { writer: Arc::clone(&writer), bytes: 0 },
+            }
+            *admission.stalled.lock() += stalled_since.map_or(Duration::ZERO, |since| since.elapsed());
+        }
+        Admitted { writer, bytes }
+    }
+
+    /// Waits until the queue has room, for a write of unknown size.
+    pub async fn admit(&self) {
+        drop(self.admit_records(Source::Broker, 0).await);
+    }
+}

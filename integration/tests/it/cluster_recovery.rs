@@ -1,0 +1,240 @@
+//! Outages and mistakes of operators after which a cluster must neither destroy nor strand its records.
+
+use std::fs;
+use std::process::Command;
+use std::thread;
+
+use crate::cluster_restarts::{configure, fill, layout, verify};
+use integration::cluster::client::{Routes, commit};
+use integration::cluster::{Cluster, Kind, Layout, Node, Voters};
+use integration::disk::{Disk, NO_MOUNT};
+use integration::faults::Faults;
+use integration::load::{Identity, Shape, produce};
+use integration::{Klamm, binary, http};
+
+/// Runs a shell command in which `klamm` is the binary under test. Returns its output.
+fn shell(line: &str) -> String {
+    let script = format!("klamm() {{ \"$0\" \"$@\"; }}; {line} 2>&1");
+    let output = Command::new("sh").args(["-c", &script]).arg(binary()).output().expect("a shell");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+fn page(node: &Node, path: &str) -> String {
+    http::call("GET", &format!("{}{path}", node.admin_url()), None)
+        .map(|answer| answer.body)
+        .unwrap_or_default()
+}
+
+/// Waits for a line of a node's log.
+fn logged(cluster: &mut Cluster, id: i32, text: &str) -> String {
+    cluster.until(text, |cluster| {
+        cluster.node(id).log_text().lines().find(|line| line.contains(text)).map(str::to_owned)
+    })
+}
+
+fn await_leader(cluster: &mut Cluster, leader: i32) {
+    cluster
+        .until("the leader", |cluster| (cluster.routes().partitions("t")?[0].leader == leader).then_some(()));
+}
+
+/// Starts a cluster with the records of [`fill`] in a topic `t` on three replicas.
+fn filled(layout: Layout) -> Cluster {
+    let mut cluster = Cluster::start(layout);
+    cluster.routes().create_topic("t", 1, 3, &[]);
+    fill(&mut cluster, "t", 0, 0);
+    cluster
+}
+
+/// Starts a controller, and the brokers 2 and 3 with the replicas of an empty topic `t`.
+fn two_replicas(options: &str) -> Cluster {
+    let layout = Layout::one(Kind::Klamm).with_extra_nodes(2, Kind::Klamm, "broker");
+    let layout = layout.quick().with("replica.fetch.backoff.ms", "20").with("log.cleaner.backoff.ms", "20");
+    let mut cluster = Cluster::start(layout.with("auto.create.topics.enable", "false"));
+    let at = cluster.node(1).address();
+    shell(&format!(
+        "klamm topics --bootstrap-server {at} --create --topic t --replica-assignment 2:3 {options}"
+    ));
+    cluster.await_in_sync("t");
+    cluster
+}
+
+#[test]
+fn every_partition_has_a_leader_after_a_restart_with_another_minimum() {
+    let cluster = &mut filled(layout().with("min.insync.replicas", "1"));
+    cluster.routes().create_topic("single", 3, 1, &[]);
+    (1..=3).for_each(|id| _ = cluster.terminate(id));
+    for node in &cluster.nodes {
+        let text = fs::read_to_string(node.properties()).expect("a configuration");
+        fs::write(node.properties(), text.replace("min.insync.replicas=1", "min.insync.replicas=2"))
+            .expect("a file");
+    }
+    cluster.launch_all(3);
+    cluster.await_in_sync("single");
+    verify(cluster, "t");
+}
+
+#[test]
+fn the_isr_grows_again_after_the_minimum_was_lowered() {
+    let cluster = &mut two_replicas("--config min.insync.replicas=2");
+    cluster.terminate(3);
+    configure(cluster, "t", &["min.insync.replicas"], "1");
+    fill(cluster, "t", 0, 0);
+    cluster.launch(3);
+    verify(cluster, "t");
+}
+
+#[test]
+fn replacing_the_node_that_a_power_loss_destroyed_brings_the_leaders_back() {
+    let cluster = &mut filled(layout());
+    (1..=3).for_each(|id| cluster.freeze(id));
+    (1..=3).for_each(|id| cluster.kill9(id));
+    for id in 1..=2 {
+        fs::remove_file(cluster.node(id).data().join("last-commit")).expect("the proof of a clean state");
+    }
+    cluster.launch_all(2);
+    cluster.wipe(3);
+    cluster.launch(3);
+    cluster.await_brokers();
+    verify(cluster, "t");
+}
+
+#[test]
+fn the_advised_election_ends_the_wait_and_the_lost_records_are_preserved() {
+    let cluster = &mut two_replicas("");
+    cluster.terminate(3);
+    fill(cluster, "t", 0, 0);
+    cluster.terminate(2);
+    cluster.launch(3);
+    cluster.await_brokers();
+    let line = logged(cluster, 1, "partitions have no leader");
+    let command = line.split('`').nth(1).expect("a command");
+    let doctor = shell(&format!("klamm doctor {}", cluster.node(1).address()));
+    for text in [&line, &doctor] {
+        assert!(text.contains("t-0") && text.contains(command), "{text}");
+    }
+    assert!(
+        page(cluster.node(1), "/metrics")
+            .contains(r#"kafka_topic_partition_leader{topic="t",partition="0"} -1"#)
+    );
+    shell(command);
+    await_leader(cluster, 3);
+    logged(cluster, 3, "recovered without replicas");
+    cluster.launch(2);
+    cluster.await_in_sync("t");
+    let line = logged(cluster, 2, "truncating committed records");
+    let command = line.split('"').find(|part| part.starts_with("klamm dump-log")).expect("a command");
+    let dump = shell(command);
+    assert_eq!(dump.matches("producer=0 count=").count(), 20, "{dump}");
+    assert!(page(cluster.node(2), "/metrics").contains("kafka_log_committed_truncations 1"));
+}
+
+#[test]
+fn a_killed_node_is_unclean_on_another_mount() {
+    let mut first = Klamm::spawn(&["--topic", "t"]);
+    first.kill9();
+    let disk = Disk::mount(512 << 20).expect(NO_MOUNT);
+    let data = disk.path().join("data");
+    assert_eq!(shell(&format!("cp -r {} {}", first.data_dir().display(), data.display())), "");
+    let mut second = Klamm::spawn_in(&data, &[]).expect("a start");
+    second.terminate();
+    assert!(second.stderr().contains("unclean shutdown"), "{}", second.stderr());
+}
+
+#[test]
+fn a_replica_that_was_away_for_longer_than_tombstones_last_does_not_revive_a_key() {
+    let configs =
+        ["cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=1", "min.cleanable.dirty.ratio=0"];
+    let cluster = &mut two_replicas(&format!("--config {}", configs.join(" --config ")));
+    let kcat = format!("kcat -b {} -t t -K: -Z", cluster.node(1).address());
+    shell(&format!("echo deleted:old | {kcat} -P"));
+    cluster.terminate(3);
+    shell(&format!("echo deleted: | {kcat} -P"));
+    cluster.until("several cleanings", |cluster| {
+        shell(&format!("echo other:new | {kcat} -P"));
+        (cluster.node(2).log_text().matches("log cleaned").count() >= 4).then_some(())
+    });
+    cluster.launch(3);
+    cluster.await_in_sync("t");
+    cluster.terminate(2);
+    await_leader(cluster, 3);
+    let records = shell(&format!("{kcat} -C -e -q"));
+    let last = records.lines().rfind(|line| line.starts_with("deleted"));
+    assert!(records.contains("other:new") && last != Some("deleted:old"), "{records}");
+}
+
+#[test]
+fn a_broker_refuses_a_controller_with_the_same_cluster_id_on_an_empty_disk() {
+    let cluster = &mut two_replicas("");
+    fill(cluster, "t", 0, 0);
+    [3, 2, 1].into_iter().for_each(|id| _ = cluster.terminate(id));
+    let (data, unmounted) = (cluster.node(1).data(), cluster.scratch().join("unmounted"));
+    fs::rename(&data, &unmounted).expect("a directory");
+    cluster.launch_all(1);
+    // The new metadata log has the same epoch. It is shorter than that of broker 2, and longer than that of broker 3.
+    for id in [2, 3] {
+        cluster.launch(id);
+        logged(cluster, id, "refusing to follow the quorum's leader");
+        assert!(page(cluster.node(id), "/readyz").contains("lacks this node's committed metadata"));
+        cluster.routes().create_topic(&format!("other-{id}"), 100, 1, &[]);
+    }
+    cluster.terminate(1);
+    fs::remove_dir_all(&data).and_then(|()| fs::rename(&unmounted, &data)).expect("a directory");
+    cluster.launch(1);
+    cluster.await_brokers();
+    verify(cluster, "t");
+}
+
+#[test]
+fn a_voter_that_founds_a_second_cluster_refuses_clients_until_it_rejoins() {
+    let cluster = &mut filled(
+        Layout { voters: Voters::Initial, ..layout() }.with("controller.quorum.auto.join.enable", "true"),
+    );
+    cluster.terminate(1);
+    let node = cluster.node(1);
+    shell(&format!(
+        "rm -r {} && klamm format --standalone --config {}",
+        node.data().display(),
+        node.properties().display()
+    ));
+    cluster.launch(1);
+    logged(cluster, 1, "refusing clients");
+    assert!(page(cluster.node(1), "/readyz").contains("--join"));
+    assert_eq!(Routes::new(vec![cluster.node(1).address()]).brokers(), None);
+    cluster.terminate(1);
+    cluster.join(1, 2);
+    cluster.await_brokers();
+    verify(cluster, "t");
+}
+
+#[test]
+fn topics_and_offsets_are_written_while_records_wait_for_a_flush() {
+    let faults = Faults::new();
+    let environment = faults.with_flush_rate(0.01);
+    let cluster = &mut filled(Layout { environment, ..Layout::three(Kind::Klamm, Voters::Fixed) });
+    let routes = cluster.routes();
+    let commits =
+        |_: &mut Cluster| commit(&mut routes.coordinator("g").ok()?, "g", "t", 1).ok()?.then_some(());
+    cluster.until("the first commit", commits);
+    for (topic, replicas) in [("single", 1), ("replicated", 3)] {
+        routes.create_topic(topic, 3, replicas, &[]);
+    }
+    thread::scope(|scope| {
+        for (topic, partition) in
+            ["single", "replicated"].into_iter().flat_map(|topic| (0..3).map(move |index| (topic, index)))
+        {
+            let mut leader =
+                cluster.until("a leader", |cluster| cluster.routes().leader(topic, partition).ok());
+            let shape =
+                Shape { topic: topic.to_owned(), partitions: 3, batch_records: 1, value_bytes: 900_000 };
+            // Until a request times out, or more than all memtables hold is sent.
+            scope.spawn(move || {
+                (0..100).all(|count| {
+                    produce(&mut leader, &shape, partition, Identity { producer: 0, count }).is_ok()
+                })
+            });
+        }
+    });
+    cluster.until("a commit", commits);
+    routes.create_topic("later", 1, 3, &[]);
+    (1..=3).for_each(|id| _ = logged(cluster, id, "the disk does not keep up"));
+}
