@@ -58,16 +58,30 @@ impl Partition {
         let is_wanted = self.shared.preservation.keep_ms.load(Ordering::Relaxed) > 0;
         self.flush()?;
         match is_wanted.then(|| self.copy_out(to, least_bytes, is_committed)).transpose() {
-            Ok(file) if is_committed => {
+            Ok(file) => {
                 let read_with = file.map(|file| {
                     format!(
                         "klamm dump-log --print-data-log --files {}",
                         shell::word(&file.to_string_lossy())
                     )
                 });
-                klamm_base::error!(partition, to, high_watermark, read_with, "truncating committed records");
+                if is_committed {
+                    klamm_base::error!(
+                        partition,
+                        to,
+                        high_watermark,
+                        read_with,
+                        "truncating committed records"
+                    );
+                } else {
+                    klamm_base::warn!(
+                        partition,
+                        to,
+                        read_with,
+                        "truncating records above the high watermark"
+                    );
+                }
             }
-            Ok(_) => {}
             Err(error) if is_committed => {
                 return Err(StorageError::Write(format!(
                     "the leader of {partition} lacks the committed records from offset {to}, and they cannot be preserved: \

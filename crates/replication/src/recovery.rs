@@ -83,7 +83,7 @@ pub struct Recoveries {
     node_id: NodeId,
     /// True after the first image with the registration of this process.
     is_registered: bool,
-    /// Partitions that waited for this broker at that time, with their ELR and its broker epochs. For any other, an
+    /// Partitions that have waited for this broker since then, with their ELR and its broker epochs. For any other, an
     /// administrator chose availability.
     led_last: BTreeMap<TopicIdPartition, Vec<(NodeId, i64)>>,
     open: BTreeMap<TopicIdPartition, Recovery>,
@@ -113,6 +113,8 @@ impl Recoveries {
                     // A member of the ELR is elected without an administrator.
                     let elr = partition.elr.iter().filter(|_| !partition.elr.contains(&node_id));
                     self.led_last.insert(key, elr.filter_map(registered).collect());
+                } else if partition.leader != NO_LEADER && !partition.is_recovering_leader(node_id) {
+                    self.led_last.remove(&key);
                 }
                 if partition.is_recovering_leader(node_id) {
                     let (survivors, gone): (Vec<NodeId>, Vec<NodeId>) =
@@ -167,8 +169,10 @@ impl Recoveries {
                 || self.led_last.get(&key).is_some_and(|elr| !elr.iter().any(is_unchanged)))
             && now_ms - recovery.elected_ms < ABSENT_WAIT_MS;
         let waits_for_active = now_ms - recovery.elected_ms < ACTIVE_WAIT_MS;
-        let is_awaited =
-            |id: &NodeId| waits_for_absent || (waits_for_active && image.can_lead(partition, *id));
+        let is_awaited = |id: &NodeId| {
+            (waits_for_absent && image.may_have_log(partition, *id))
+                || (waits_for_active && image.can_lead(partition, *id))
+        };
         let awaited: Vec<NodeId> = passed_over.iter().copied().filter(is_awaited).collect();
         if recovery.can_hand_over && !awaited.is_empty() {
             return Some(Step::Wait(awaited));

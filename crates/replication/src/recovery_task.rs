@@ -154,7 +154,8 @@ impl RecoveryTask {
 impl Ending {
     /// Logs the result, and what it may have cost.
     fn report(&self, node_id: NodeId) {
-        if self.is_alone {
+        // Most partitions of the internal topics are empty.
+        if self.is_alone || (self.outcome.end.offset == 0 && self.outcome.passed_over.is_empty()) {
             return;
         }
         let Outcome { leader, end, passed_over, .. } = &self.outcome;

@@ -322,7 +322,8 @@ fn partition_problems(address: &str, topics: &[MetadataResponseTopic]) -> Vec<Pr
             let missing = replicas.iter().filter(|id| !isr.contains(id)).map(|id| id.0);
             if partition.leader_id.0 < 0 {
                 leaderless.push(shown);
-                owners.extend(replicas.iter().map(|id| id.0));
+                let offline = &partition.offline_replicas;
+                owners.extend(if offline.is_empty() { replicas } else { offline }.iter().map(|id| id.0));
             } else if isr.len() < replicas.len() {
                 lagging.push(shown);
                 late.extend(missing);
@@ -369,6 +370,7 @@ mod tests {
                 .with_partition_index(index)
                 .with_leader_id(BrokerId(leader))
                 .with_replica_nodes([1, 2, 3].map(BrokerId).into())
+                .with_offline_replicas(vec![BrokerId(2)])
                 .with_isr_nodes(isr.iter().copied().map(BrokerId).collect())
         };
         let topic = |partitions| {
@@ -384,7 +386,7 @@ mod tests {
         assert_eq!(
             shown,
             [
-                "Partitions have no leader: t-0.\n  Start the brokers with their replicas again: 1, 2, 3. If those are gone for \
+                "Partitions have no leader: t-0.\n  Start the brokers with their replicas again: 2. If those are gone for \
                  good, elect the longest remaining logs, which may lose acknowledged records: `klamm leader-election \
                  --bootstrap-server b:9092 --election-type unclean --all-topic-partitions`.",
                 "Partitions are under-replicated: t-1, t-2, t-3, t-4, t-5 and 2 more.\n  \

@@ -73,7 +73,7 @@ pub(super) fn elect_uncleanly(image: &Image, settings: &Settings, limit: usize) 
     round(image, settings, limit, |rules, partition| {
         let can_lead = |id| image.can_lead(partition, id);
         let wanted = (partition.leader == NO_LEADER && rules.unclean)
-            || only_survivors_remain(image, partition, can_lead);
+            || only_survivors_remain(image, rules, partition, can_lead);
         wanted.then_some(Election::Unclean)
     })
 }

@@ -290,10 +290,12 @@ impl<'a> Target<'a> {
     }
 }
 
-/// True if a partition has no leader, none of the replicas that it waits for can return with its log, and every replica
-/// that still has a log can lead. An unclean election then loses nothing that exists, and needs no consent.
+/// True if a partition has no leader, none of the replicas that it waits for has its log, and every replica that still has
+/// one can lead. Fewer logs than the minimum ISR are gone, so one of these has every acknowledged record, and the election
+/// needs no consent. A log that seems gone may only be on an unmounted volume.
 pub(super) fn only_survivors_remain(
     image: &Image,
+    rules: &Rules,
     partition: &PartitionImage,
     can_lead: impl Fn(NodeId) -> bool,
 ) -> bool {
@@ -302,6 +304,7 @@ pub(super) fn only_survivors_remain(
     let has_no_complete = partition.elr.is_empty() && (partition.isr.is_empty() || partition.recovering);
     partition.leader == NO_LEADER
         && has_no_complete
+        && partition.replicas.iter().filter(|id| !has_log(id)).count() < rules.min_isr
         && !partition.isr.iter().chain(&partition.last_known_elr).any(has_log)
         && partition.replicas.iter().copied().filter(has_log).all(can_lead)
 }

@@ -284,6 +284,19 @@ fn an_unclean_election_waits_for_active_brokers_only() {
 }
 
 #[test]
+fn a_restart_long_ago_does_not_make_an_unclean_election_wait() {
+    let mut cluster = Cluster::last_leader_returns([5, 9, 5]);
+    cluster.restart(2, true);
+    cluster.restart(3, true);
+    assert_eq!(cluster.settle(), Some(2));
+    cluster.fence(2);
+    let wanted = [("t".to_owned(), 0)];
+    cluster.model.run(|context| elections::elect(context, ElectionType::Unclean, &wanted)).remove(0).unwrap();
+    cluster.publish();
+    assert_eq!((cluster.outcome().leader, cluster.outcome().passed_over), (1, vec![2]));
+}
+
+#[test]
 fn an_unclean_election_of_the_last_leader_does_not_wait_for_the_elr() {
     let mut cluster = Cluster::new(2, 1, [10, 20, 10]);
     cluster.fence(3);

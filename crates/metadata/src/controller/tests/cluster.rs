@@ -662,11 +662,21 @@ fn survivors_recover_once_all_are_back_and_the_last_leader_has_a_new_disk() {
 }
 
 #[test]
-fn survivors_recover_when_the_last_leader_is_unregistered() {
-    let mut model = stopped(Model::with_brokers(&[1, 2, 3]), 1);
-    (1..=2).for_each(|id| unfence(&mut model, id));
-    model.run(|context| brokers::unregister(context, 3)).unwrap();
-    assert!(partition(&model).awaits_recovery(1));
+fn survivors_need_consent_if_only_the_last_leader_had_to_have_a_record() {
+    for (min_isr, is_unregistered) in [(1, false), (1, true), (2, false), (2, true)] {
+        let mut model = stopped(Model::with_brokers(&[1, 2, 3]), min_isr);
+        (1..=2).for_each(|id| start_unclean(&mut model, id, true));
+        if is_unregistered {
+            model.run(|context| brokers::unregister(context, 3)).unwrap();
+        } else {
+            start_unclean(&mut model, 3, false);
+        }
+        assert_eq!(
+            partition(&model).leader,
+            if min_isr == 1 { -1 } else { 1 },
+            "{min_isr} {is_unregistered}"
+        );
+    }
 }
 
 #[test]
