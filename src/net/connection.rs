@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
+use kafka_protocol::messages::ApiKey;
 use tokio::io::{AsyncRead, AsyncReadExt as _, DuplexStream};
 use tokio::net::TcpStream;
 use tokio_util::codec::FramedRead;
@@ -428,7 +429,7 @@ impl Session {
 
     /// Starts a request. Appends never wait by themselves, so their requests wait here while the store is behind.
     fn admit(&mut self, read: PendingRequest) -> Result<(), Failure> {
-        if !read.request.api.pipelined {
+        if read.request.api.key != ApiKey::Produce as i16 {
             return self.start(read, None);
         }
         let (store, bytes) = (self.broker.logs.store(), read.request.frame_bytes);
