@@ -212,7 +212,7 @@ impl Broker {
                 (made.path().to_owned(), Some(made))
             }
         };
-        let endpoints = Endpoints::new(&listeners, settings.controllers, &config);
+        let endpoints = Endpoints::new(&listeners, settings.controllers.clone(), &config);
         let cluster_id =
             settings.cluster_id.or_else(|| endpoints.controllers.cluster_id().filter(|_| is_new));
         let options = StoreOptions { node_id: config.node_id, cluster_id };
@@ -287,6 +287,7 @@ impl Broker {
         upkeep::run_metrics_upkeep(&handles, &tasks);
         tasks::run_broker_checks(&handles, &tasks);
         tasks::run_leaderless_reports(&handles, &tasks);
+        tasks::run_join_check(&handles, settings.controllers, &tasks);
         let broker = Self {
             handles,
             node,

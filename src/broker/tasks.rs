@@ -9,6 +9,7 @@ use crate::node::BrokerHandles;
 use crate::node::cluster::{broker_checks, controllers, leaderless};
 use klamm_client::{ControllerChannel, PeerOptions};
 use klamm_config::BrokerConfig;
+use klamm_config::cluster::Controllers;
 
 /// Creates a separate channel to the controller, so that other requests do not delay these.
 pub(super) fn controller_channel(
@@ -86,4 +87,12 @@ pub(super) fn run_cleaner(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) {
 pub(super) fn run_leaderless_reports(handles: &BrokerHandles, tasks: &TaskTracker) {
     let reports = leaderless::run(Arc::clone(&handles.metadata), handles.clock.clone());
     tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(reports));
+}
+
+pub(super) fn run_join_check(handles: &Arc<BrokerHandles>, controllers: Controllers, tasks: &TaskTracker) {
+    if let Controllers::Bootstrap(servers) = controllers {
+        tasks.spawn(
+            handles.stopping.clone().run_until_cancelled_owned(Arc::clone(handles).check_join(servers)),
+        );
+    }
 }

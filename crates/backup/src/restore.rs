@@ -107,7 +107,8 @@ pub(crate) fn security_warning(image: &Image) -> Option<&'static str> {
     let is_secured =
         image.security.credentials().next().is_some() || image.security.acls_with_ids().next().is_some();
     is_secured.then_some(
-        "Warning: the cluster has users or ACLs. Add its security options to the command below, or anybody can connect.",
+        "Warning: the cluster has users or ACLs. Add its security options to the command below, or anybody can connect, \
+         and the users of --user are removed.",
     )
 }
 

@@ -259,15 +259,14 @@ impl Executor {
         while self.requests.try_join_next().is_some() {}
         self.requests.spawn(async move {
             let response = if let Request::Fetch(fetch) = request {
-    Box::pin(shared.lineage.fetch(&call, &peer, fetch, log, committed)).await
-} else {
-    call.send(&peer, request).await
-};
-if shared.contact.lock().is_new_stranger(node, &response) {
-    let advice = "check its data directory, and this node's --join or controller.quorum.*";
-    error!(address = %peer.address(), own_cluster = %call.cluster_id, advice, "controller belongs to another cluster");
-}
-shared.contact.lock().record(node, &response, shared.clock.steady_ms());
+                Box::pin(shared.lineage.fetch(&call, &peer, fetch, log, committed)).await
+            } else {
+                call.send(&peer, request).await
+            };
+            if shared.contact.lock().is_new_stranger(node, &response) {
+                log_stranger(&peer, &call);
+            }
+            shared.contact.lock().record(node, &response, shared.clock.steady_ms());
             shared.step_in(generation, Event::Response(correlation, response));
         });
     }
@@ -473,4 +472,9 @@ pub(crate) async fn blocking<T: Send + 'static>(
 ) -> Result<T, StorageError> {
     let done = tokio::task::spawn_blocking(work).await;
     done.unwrap_or_else(|problem| Err(StorageError::Write(format!("the task failed: {problem}"))))
+}
+
+fn log_stranger(peer: &Peer, call: &wire::Call) {
+    let advice = "check its data directory, and this node's --join or controller.quorum.*";
+    error!(address = %peer.address(), own_cluster = %call.cluster_id, advice, "controller belongs to another cluster");
 }

@@ -33,12 +33,8 @@ async fn begin(
     version: i16,
 ) -> Result<BeginQuorumEpochResponse, ErrorCode> {
     quorum::check_cluster_id(context, request.cluster_id.as_deref()).inspect_err(|_| {
-        if let Some((cluster_id, leader)) =
-            request.cluster_id.as_deref().zip(request.leader_endpoints.first())
-            && request.voter_id.0 == context.broker.node_id
-        {
-            context.broker.note_foreign_leader(cluster_id, &host_port(&leader.host, leader.port));
-        }
+        let leader = request.leader_endpoints.first().map(|leader| host_port(&leader.host, leader.port));
+        context.broker.note_foreign_call(request.cluster_id.as_deref(), request.voter_id.0, leader);
     })?;
     let named = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| partition.partition_index).collect();

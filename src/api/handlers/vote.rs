@@ -29,7 +29,9 @@ pub(in crate::api) async fn handle(
 }
 
 async fn vote(context: &Context, request: &VoteRequest, version: i16) -> Result<VoteResponse, ErrorCode> {
-    quorum::check_cluster_id(context, request.cluster_id.as_deref())?;
+    quorum::check_cluster_id(context, request.cluster_id.as_deref()).inspect_err(|_| {
+        context.broker.note_foreign_call(request.cluster_id.as_deref(), request.voter_id.0, None)
+    })?;
     let named = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| partition.partition_index).collect();
         (topic.topic_name.as_str(), partitions)

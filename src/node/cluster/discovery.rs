@@ -165,6 +165,28 @@ pub(crate) async fn check_node_secret(
     refusal.map_or(Ok(()), |text| Err(StartError::Join(text)))
 }
 
+/// Asks each server once. Returns the first that answers, with its cluster id.
+pub(crate) async fn cluster_id(
+    servers: &[(String, u16)],
+    config: &BrokerConfig,
+    clock: &Clock,
+) -> Option<(Address, String)> {
+    for security in securities(config).ok()? {
+        for (host, port) in servers {
+            let address = Address { host: host.as_str().into(), port: *port };
+            let peer = Peer::new(address.clone(), peer_options(clock).with_security(&security));
+            if let Ok(found) = ask(&peer).await {
+                return Some((address, found.id));
+            }
+        }
+    }
+    None
+}
+
+fn peer_options(clock: &Clock) -> PeerOptions {
+    PeerOptions { connect_timeout_ms: RESPONSE_TIMEOUT_MS, ..PeerOptions::new("join", clock.clone()) }
+}
+
 /// Asks the servers in turn until one answers.
 pub(crate) async fn find(
     servers: &[(String, u16)],
@@ -182,7 +204,7 @@ pub(crate) async fn find(
         for (host, port) in servers {
             let address = Address { host: host.as_str().into(), port: *port };
             for security in &securities {
-                match Box::pin(ask_server(&address, security, questions, clock)).await {
+                match Box::pin(ask_server(&address, security, questions, config.node_id, clock)).await {
                     Ok(found) => return Ok(found),
                     Err(problem) => problems.push(problem),
                 }
@@ -211,15 +233,14 @@ async fn ask_server(
     address: &Address,
     security: &Arc<PeerSecurity>,
     questions: Questions,
+    node_id: i32,
     clock: &Clock,
 ) -> Result<Cluster, Problem> {
-    let options =
-        || PeerOptions { connect_timeout_ms: RESPONSE_TIMEOUT_MS, ..PeerOptions::new("join", clock.clone()) };
-    let peer = Peer::new(address.clone(), options().with_security(security));
+    let peer = Peer::new(address.clone(), peer_options(clock).with_security(security));
     let mut found = match ask(&peer).await {
         // A plaintext listener closes a TLS connection without a word, as a server does that is not up yet.
         Err(problem) if !problem.is_refusal && security.tls.is_some() => {
-            let plaintext = Peer::new(address.clone(), options());
+            let plaintext = Peer::new(address.clone(), peer_options(clock));
             let answer = plaintext.call(ApiVersionsRequest::default(), 0..=0, RESPONSE_TIMEOUT_MS).await;
             let refusal = |_| Problem { text: format!("{address} does not use TLS"), is_refusal: true };
             return Err(answer.map_or(problem, refusal));
@@ -238,15 +259,21 @@ async fn ask_server(
     }
     if questions.ticket {
         found.ticket = Some(ticket(&peer).await?);
-        found.node_ids.extend(registered_brokers(&peer).await?);
+        found.node_ids.extend(brokers(&peer, true).await?);
+    } else if brokers(&peer, false).await?.contains(&node_id) {
+        // No refusal: the node that this one replaces may be about to be fenced.
+        return Err(format!(
+            "node.id {node_id} belongs to a running broker: choose another, or stop that one"
+        )
+        .into());
     }
     Ok(found)
 }
 
-/// Ids of the brokers including those that are down, whose partitions a new node with the same id would take over. A
+/// Ids of the brokers. A new node with the id of a fenced one would take over its partitions. A
 /// controller listener, and Kafka before 4.0, report none.
-async fn registered_brokers(peer: &Peer) -> Result<Vec<i32>, ClientError> {
-    let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
+async fn brokers(peer: &Peer, with_fenced: bool) -> Result<Vec<i32>, ClientError> {
+    let request = DescribeClusterRequest::default().with_include_fenced_brokers(with_fenced);
     match peer.call(request, 2..=2, RESPONSE_TIMEOUT_MS).await {
         Ok(answer) => Ok(answer.response.brokers.iter().map(|broker| broker.broker_id.0).collect()),
         Err(ClientError::Unsupported { .. }) => Ok(Vec::new()),
@@ -254,16 +281,19 @@ async fn registered_brokers(peer: &Peer) -> Result<Vec<i32>, ClientError> {
     }
 }
 
-/// True if the server has an authorizer.
-async fn enforces_acls(peer: &Peer) -> Result<bool, ClientError> {
+/// Request that a node without an authorizer refuses with `SECURITY_DISABLED`.
+pub(crate) fn authorizer_probe() -> DescribeAclsRequest {
     const ANY: i8 = 1;
-    let request = DescribeAclsRequest::default()
+    DescribeAclsRequest::default()
         .with_resource_type_filter(ResourceType::Cluster.code())
         .with_resource_name_filter(Some(StrBytes::from_static_str(CLUSTER)))
         .with_pattern_type_filter(PatternType::Literal.code())
         .with_operation(ANY)
-        .with_permission_type(ANY);
-    let answer = peer.call(request, 1..=3, RESPONSE_TIMEOUT_MS).await?;
+        .with_permission_type(ANY)
+}
+
+async fn enforces_acls(peer: &Peer) -> Result<bool, ClientError> {
+    let answer = peer.call(authorizer_probe(), 1..=3, RESPONSE_TIMEOUT_MS).await?;
     Ok(answer.response.error_code != ErrorCode::SecurityDisabled.code())
 }
 

@@ -1,14 +1,17 @@
-//! Detects that this node has founded a cluster at the address of another cluster's voter, as the first node of a cluster
-//! does when it restarts with an empty disk and without `--join`.
+//! Detects that this node is a single-node cluster by mistake: it has restarted with an empty disk and without `--join` at
+//! the address of another cluster's voter, or with `--join` and the directory of an earlier run.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 
+use super::discovery;
 use crate::node::BrokerHandles;
 
 /// Time for which a call of the other cluster counts. Its leader repeats it every second or so.
 const CALLED_MS: i64 = 10_000;
+const ASK_EVERY_MS: i64 = 2_000;
 const NEVER: i64 = i64::MIN;
 
 pub(crate) struct Identity {
@@ -24,21 +27,44 @@ impl Default for Identity {
 }
 
 impl BrokerHandles {
-    /// Notes that the leader of another cluster, at the address `leader`, takes this node for its voter. A cluster with
-    /// several nodes is no accident, and keeps serving.
-    pub(crate) fn note_foreign_leader(&self, cluster_id: &str, leader: &str) {
-        if !self.metadata.quorum().is_only_voter() || self.metadata.image().brokers.len() > 1 {
-            return;
-        }
-        let conflict = format!(
-            "this node is the single-node cluster {}, but the running cluster {} expects its node {} at this address. To \
-             rejoin that one, start with an empty data directory and --join {} --override node.id={2}. To keep this one, \
-             use another address",
-            self.cluster_id,
-            cluster_id.escape_debug(),
-            self.node_id,
-            leader.escape_debug()
+    /// A cluster with several nodes is no accident, and keeps serving.
+    fn is_single(&self) -> bool {
+        self.metadata.quorum().is_only_voter() && self.metadata.image().brokers.len() <= 1
+    }
+
+    /// Notes that a controller of another cluster, at the address `caller`, takes this node for one of its voters.
+    pub(crate) fn note_foreign_call(&self, cluster_id: Option<&str>, voter: i32, caller: Option<String>) {
+        let (cluster_id, caller) = (
+            cluster_id.unwrap_or_default().escape_debug(),
+            caller.as_deref().unwrap_or("HOST:PORT").escape_debug(),
         );
+        if voter >= 0 && self.is_single() {
+            self.refuse_clients(&format!(
+                "the running cluster {cluster_id} expects its node {voter} at this address. To rejoin that one, start with an \
+                 empty data directory and --join {caller} --override node.id={voter}. To keep this one, use another address, \
+                 or stop that cluster"
+            ));
+        }
+    }
+
+    /// Compares cluster ids with the nodes that this one was told to join, until they match. They may start later.
+    pub(crate) async fn check_join(self: Arc<Self>, servers: Vec<(String, u16)>) {
+        while self.is_single() {
+            match Box::pin(discovery::cluster_id(&servers, &self.metadata.broker_config(), &self.clock)).await {
+                Some((_, id)) if id == *self.cluster_id => break,
+                Some((address, id)) => self.refuse_clients(&format!(
+                    "it is told to join the cluster {} at {address}. To do that, start with an empty data directory. To keep \
+                     this one, start without --join and controller.quorum.bootstrap.servers",
+                    id.escape_debug()
+                )),
+                None => {}
+            }
+            self.clock.sleep_until(self.clock.steady_ms() + ASK_EVERY_MS).await;
+        }
+    }
+
+    fn refuse_clients(&self, cause: &str) {
+        let conflict = format!("this node is the single-node cluster {}, but {cause}", self.cluster_id);
         if self.identity_conflict().is_none() {
             klamm_base::error!(reason = conflict, "refusing clients");
         }

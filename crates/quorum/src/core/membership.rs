@@ -322,7 +322,11 @@ impl QuorumCore {
 
     /// Handles the response to this node's own request to join the voters, or to remove its former directory.
     pub(super) fn own_change_answered(&mut self, outcome: &Outcome, done: ErrorCode) -> bool {
-        let next_ms = self.now_ms + self.config.timing.fetch_timeout_ms;
+        // Nodes that join together collide, as voters change one at a time. Until the retry, two voters tolerate no failure.
+        let is_busy = matches!(outcome, Err((ErrorCode::RequestTimedOut, _)));
+        let timing = &self.config.timing;
+        let next_ms =
+            self.now_ms + if is_busy { timing.retry_backoff_ms.max(1) } else { timing.fetch_timeout_ms };
         let Role::Follower(role) = &mut self.role else { return false };
         role.update_voter_at_ms = next_ms;
         outcome.as_ref().err().is_none_or(|(code, _)| *code == done || *code == ErrorCode::RequestTimedOut)

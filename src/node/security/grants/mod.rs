@@ -250,6 +250,10 @@ pub(crate) async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(),
     let changes = tokio::task::spawn_blocking(move || inputs.0.changes(&inputs.1, &inputs.2, removes_acls));
     let changes = changes.await.map_err(|error| failed(&error))?;
     let timeout_ms = i64::from(config.initial_broker_registration_timeout_ms);
+    // Otherwise a failed start would leave users that no ACL restricts.
+    if !changes.new_acls.is_empty() {
+        retry(clock, timeout_ms, || requests::check_authorizer(handles, timeout_ms)).await?;
+    }
     changes.announce(&mut claims);
     let announced = claims.take_changes();
     retry(clock, timeout_ms, || requests::alter_claims(handles, &announced, timeout_ms)).await?;

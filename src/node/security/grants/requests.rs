@@ -12,6 +12,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::node::BrokerHandles;
+use crate::node::cluster::discovery::authorizer_probe;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_client::{ClientError, ControllerAnswer};
 use klamm_config::dynamic::ConfigOp;
@@ -60,6 +61,14 @@ pub(crate) async fn alter_credentials(
         }
     }
     outcome(handles.controller.call(request, 0..=0, timeout_ms).await)
+}
+
+/// Fails if another node is the active controller, and has no authorizer.
+pub(super) async fn check_authorizer(handles: &BrokerHandles, timeout_ms: i64) -> Result<(), ApiError> {
+    if handles.metadata.is_active() {
+        return Ok(());
+    }
+    outcome(handles.controller.call(authorizer_probe(), 2..=3, timeout_ms).await)
 }
 
 pub(crate) async fn create_acls(

@@ -182,6 +182,19 @@ fn a_leader_whose_removal_commits_after_its_timeout_resigns() {
 }
 
 #[test]
+fn nodes_that_join_together_are_voters_before_a_second_fetch_timeout() {
+    let (mut world, leader) = settled(1);
+    for id in [2, 3] {
+        world.add(id, InitialVoters::Unknown);
+        let config = &mut world.nodes.get_mut(&id).unwrap().config;
+        (config.auto_join, config.bootstrap) = (true, vec![("h".to_owned(), 1)]);
+        world.start(id);
+    }
+    world.run(2 * world.nodes[&2].config.timing.fetch_timeout_ms - 1);
+    assert_eq!(world.core(leader).membership().voters(), &voters(&[1, 2, 3]));
+}
+
+#[test]
 fn a_controller_with_a_new_disk_replaces_its_former_voter() {
     let (mut world, leader) = settled(3);
     let wiped = other(&world, leader);
