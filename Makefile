@@ -215,6 +215,11 @@ torture-kill: setup-core test-build ## Kill a broker under load KILLS=2000 times
 torture: setup-core test-build ## Inject faults into a cluster under load for MINUTES=10 and check every acknowledged record. KLAMM_SEED=7 repeats the faults of a run
 	KLAMM_TORTURE_MINUTES=$(MINUTES) $(LONG_RUNNER) 'it::cluster_torture::*'
 
+.PHONY: lifetime
+lifetime: setup-core test-build ## Age random clusters under faults and maintenance for MINUTES=10, JOBS=4 at once. SEED=7 [STEPS=1,4] [SHORTEN=1] replays one
+	KLAMM_LIFETIME_MINUTES=$(if $(and $(SEED),$(filter file,$(origin MINUTES))),0,$(MINUTES)) KLAMM_SEED=$(SEED) KLAMM_LIFETIME_JOBS=$(or $(JOBS),4) \
+	  KLAMM_LIFETIME_STEPS=$(STEPS) KLAMM_LIFETIME_SHORTEN=$(SHORTEN) $(LONG_RUNNER) 'it::lifetime::random*'
+
 # Part of the names of the points to sweep, and of the names of the tests.
 POINTS ?= all
 PHASE ?=

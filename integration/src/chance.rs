@@ -22,6 +22,27 @@ impl Random {
         self.0 ^= self.0 << 17;
         self.0 % bound
     }
+
+    pub fn one_in(&mut self, odds: u64) -> bool {
+        self.below(odds) == 0
+    }
+
+    /// Returns one of the items; `None` if there are none.
+    pub fn choose<T>(&mut self, items: impl IntoIterator<Item = T>) -> Option<T> {
+        self.shuffled(items).pop()
+    }
+
+    /// # Panics
+    /// If there are no items.
+    pub fn pick<T>(&mut self, items: impl IntoIterator<Item = T>) -> T {
+        self.choose(items).expect("something to choose from")
+    }
+
+    pub fn shuffled<T>(&mut self, items: impl IntoIterator<Item = T>) -> Vec<T> {
+        let mut items: Vec<T> = items.into_iter().collect();
+        items.sort_by_cached_key(|_| self.below(u64::MAX));
+        items
+    }
 }
 
 /// Reads a number from an environment variable.

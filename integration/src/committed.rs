@@ -77,12 +77,16 @@ pub fn visible(mut response: FetchResponse, from: i64) -> io::Result<Result<Visi
         high_watermark: answer.high_watermark,
     };
     let mut batches = whole_batches(answer.records.take().unwrap_or_default());
-    for set in RecordBatchDecoder::decode_all(&mut batches).map_err(io::Error::other)? {
+    while batches.has_remaining() {
+        // From the header, as compaction may have removed the last records, or all.
+        let (base_offset, last_offset_delta) = ((&batches[..]).get_i64(), (&batches[23..]).get_i32());
+        found.next = found.next.max(base_offset + i64::from(last_offset_delta) + 1);
+        let set = RecordBatchDecoder::decode(&mut batches).map_err(io::Error::other)?;
         let Some(last) = set.records.last() else { continue };
         while let Some((_, id)) = aborted.next_if(|(first_offset, _)| *first_offset <= last.offset) {
             hidden.insert(id);
         }
-        found.next = found.next.max(last.offset + 1);
+
         for record in set.records {
             if record.control {
                 hidden.remove(&record.producer_id);
@@ -119,11 +123,12 @@ pub struct Text {
     pub value: String,
 }
 
-fn log_start(connection: &mut Connection, topic: &str, partition: i32) -> Option<i64> {
+/// Log start offset of a replica. Followers serve the replica id -2 too.
+pub fn log_start(connection: &mut Connection, topic: &str, partition: i32) -> Option<i64> {
     let wanted = ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(-2);
     let name = TopicName(StrBytes::from_string(topic.to_owned()));
     let wanted = ListOffsetsTopic::default().with_name(name).with_partitions(vec![wanted]);
-    let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![wanted]);
+    let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-2)).with_topics(vec![wanted]);
     let found = connection.call(7, &request).ok()?.topics.pop()?.partitions.pop()?;
     (found.error_code == 0).then_some(found.offset)
 }
@@ -137,28 +142,40 @@ pub fn read_all(routes: &mut Routes, topic: &str) -> Option<Vec<Text>> {
     for partition in routes.partitions(topic)? {
         let index = partition.index;
         let mut connection = routes.leader(topic, index).ok()?;
-        let (mut position, mut attempts) = (log_start(&mut connection, topic, index)?, 0);
-        loop {
-            let response =
-                connection.call(FETCH_VERSION, &request(topic, index, position, FETCH_BYTES)).ok()?;
-            let found = visible(response, position).ok()?.ok()?;
-            let records = found.records.into_iter().map(|record| Text {
-                partition: index,
-                offset: record.offset,
-                key: text(record.key),
-                value: text(record.value),
-            });
-            all.extend(records);
-            if found.next >= found.last_stable_offset {
-                break;
-            }
-            // A download from tiered storage may still be in progress.
-            attempts = if found.next == position { attempts + 1 } else { 0 };
-            if attempts == ATTEMPTS {
-                return None;
-            }
-            position = found.next;
-        }
+        let start = log_start(&mut connection, topic, index)?;
+        let records = read_from(&mut connection, topic, index, start).ok()?.records;
+        all.extend(records.into_iter().map(|record| Text {
+            partition: index,
+            offset: record.offset,
+            key: text(record.key),
+            value: text(record.value),
+        }));
     }
     Some(all)
+}
+
+/// Reads one replica up to its last stable offset.
+///
+/// # Errors
+/// If a fetch fails or makes no progress.
+pub fn read_from(
+    connection: &mut Connection,
+    topic: &str,
+    partition: i32,
+    mut position: i64,
+) -> io::Result<Visible> {
+    let (mut records, mut attempts) = (Vec::new(), 0);
+    while attempts < ATTEMPTS {
+        let response = connection.call(FETCH_VERSION, &request(topic, partition, position, FETCH_BYTES))?;
+        let mut found = visible(response, position)?
+            .map_err(|code| io::Error::other(format!("error {code} at offset {position}")))?;
+        records.append(&mut found.records);
+        if found.next >= found.last_stable_offset {
+            return Ok(Visible { records, ..found });
+        }
+        // A download from tiered storage may still be in progress.
+        attempts = if found.next == position { attempts + 1 } else { 0 };
+        position = found.next;
+    }
+    Err(io::Error::other(format!("no progress at offset {position}")))
 }

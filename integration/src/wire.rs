@@ -18,6 +18,11 @@ pub trait Transport: Read + Write + Debug + Send + Sync {}
 
 impl<T: Read + Write + Debug + Send + Sync> Transport for T {}
 
+/// Makes a connection of a socket, with TLS or a login if the broker needs them.
+pub type Handshake = fn(TcpStream) -> io::Result<Connection>;
+
+pub const PLAINTEXT: Handshake = |socket| Ok(Connection::over(socket));
+
 /// Connection to a broker. Responses arrive in the order of the requests.
 #[derive(Debug)]
 pub struct Connection {
@@ -43,12 +48,21 @@ impl Connection {
     /// # Errors
     /// If the connection fails or times out.
     pub fn open_within(address: &str, connect: Duration, answer: Duration) -> io::Result<Self> {
+        Self::open_with(address, connect, answer, PLAINTEXT)
+    }
+
+    pub(crate) fn open_with(
+        address: &str,
+        connect: Duration,
+        answer: Duration,
+        handshake: Handshake,
+    ) -> io::Result<Self> {
         let address = address.to_socket_addrs()?.next().ok_or_else(|| io::Error::other("no address"))?;
         let stream = TcpStream::connect_timeout(&address, connect)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(answer))?;
         stream.set_write_timeout(Some(answer))?;
-        Ok(Self::over(stream))
+        handshake(stream)
     }
 
     /// Uses an open socket.

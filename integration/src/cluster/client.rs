@@ -22,7 +22,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::load::{
     Acknowledged, Fetched, Identity, ProducedBatch, Session, Shape, init_producer_id, try_fetch,
 };
-use crate::wire::Connection;
+use crate::wire::{Connection, Handshake, PLAINTEXT};
 
 use super::Kind;
 
@@ -55,9 +55,11 @@ pub struct Routes {
     brokers: BTreeMap<i32, String>,
     connect: Duration,
     answer: Duration,
+    handshake: Handshake,
 }
 
-fn name(text: &str) -> TopicName {
+#[must_use]
+pub fn name(text: &str) -> TopicName {
     TopicName(StrBytes::from_string(text.to_owned()))
 }
 
@@ -65,7 +67,12 @@ impl Routes {
     /// Starts with these brokers, given as `HOST:PORT`.
     #[must_use]
     pub fn new(bootstrap: Vec<String>) -> Self {
-        Self { bootstrap, brokers: BTreeMap::new(), connect: CONNECT, answer: ANSWER }
+        Self { bootstrap, brokers: BTreeMap::new(), connect: CONNECT, answer: ANSWER, handshake: PLAINTEXT }
+    }
+
+    #[must_use]
+    pub fn with_handshake(self, handshake: Handshake) -> Self {
+        Self { handshake, ..self }
     }
 
     /// Sets the response timeout.
@@ -88,11 +95,11 @@ impl Routes {
     /// # Errors
     /// If the connection fails.
     pub fn open(&self, address: &str) -> io::Result<Connection> {
-        Connection::open_within(address, self.connect, self.answer)
+        Connection::open_with(address, self.connect, self.answer, self.handshake)
     }
 
     /// Sends the request to one broker after the other until one answers.
-    fn ask<T>(&self, mut question: impl FnMut(&mut Connection) -> io::Result<T>) -> Option<T> {
+    pub fn ask<T>(&self, mut question: impl FnMut(&mut Connection) -> io::Result<T>) -> Option<T> {
         self.bootstrap.iter().find_map(|address| {
             let mut connection = self.open(address).ok()?;
             question(&mut connection).ok()
@@ -135,7 +142,8 @@ impl Routes {
         self.quorum().map(|found| found.current_voters.iter().map(|voter| voter.replica_id.0).collect())
     }
 
-    fn quorum(&self) -> Option<QuorumDescription> {
+    #[must_use]
+    pub fn quorum(&self) -> Option<QuorumDescription> {
         let partition = PartitionData::default().with_partition_index(0);
         let topic =
             TopicData::default().with_topic_name(name("__cluster_metadata")).with_partitions(vec![partition]);

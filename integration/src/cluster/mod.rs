@@ -2,12 +2,14 @@
 //!
 //! - [`Layout`] describes the nodes, [`Cluster`] runs them and injects faults;
 //! - [`node`]: a node's files and process; [`resources`]: its disk and its file descriptors;
+//! - [`fault`]: what can go wrong with a node;
 //! - [`network`]: network namespaces of the nodes, and cuts between them;
 //! - [`client`]: clients that follow leaders and coordinators;
 //! - [`ledger`]: every acknowledged and fetched record, and the checks on them;
 //! - [`work`]: load during faults.
 
 pub mod client;
+pub mod fault;
 pub mod ledger;
 pub mod network;
 pub mod node;
@@ -26,10 +28,12 @@ use tempfile::TempDir;
 use crate::faults::Faults;
 use crate::process::{binary, until};
 use crate::tools::Tools;
+use crate::wire::{Handshake, PLAINTEXT};
 use client::Routes;
 use network::{Namespace, Network};
 pub use node::Node;
 use node::Output;
+pub use resources::Disks;
 
 /// Time limit for a cluster to start or to recover. Generous, as other tests run at the same time.
 pub const PATIENCE: Duration = Duration::from_secs(90);
@@ -65,6 +69,8 @@ pub enum Voters {
     Initial,
     /// The first controller is formatted as the only voter, and the others join automatically (KIP-1186).
     Joining,
+    /// No quorum is configured: the first node founds the cluster, and the others get klamm's `--join`.
+    Founded,
 }
 
 /// Description of a cluster.
@@ -91,8 +97,8 @@ pub struct Layout {
     pub environment: Vec<(&'static str, String)>,
     /// Gives each node its own network namespace.
     pub isolated: bool,
-    /// Gives each node its own file system, whose size can be limited. Needs `isolated`.
-    pub own_disks: bool,
+    pub disks: Disks,
+    pub handshake: Handshake,
 }
 
 impl Layout {
@@ -120,7 +126,8 @@ impl Layout {
             host: "127.0.0.1",
             environment: Vec::new(),
             isolated: false,
-            own_disks: false,
+            disks: Disks::Shared,
+            handshake: PLAINTEXT,
         }
     }
 
@@ -152,7 +159,8 @@ impl Layout {
             host: "127.0.0.1",
             environment: Vec::new(),
             isolated: false,
-            own_disks: false,
+            disks: Disks::Shared,
+            handshake: PLAINTEXT,
         }
     }
 
@@ -251,7 +259,7 @@ impl Cluster {
         let controllers = cluster.controllers();
         for node in &mut cluster.nodes {
             node.configure(&cluster.layout, &controllers);
-            if cluster.layout.own_disks {
+            if cluster.layout.disks != Disks::Shared {
                 node.mount();
                 node.faults = (node.kind == Kind::Klamm).then(Faults::new);
             }
@@ -274,6 +282,7 @@ impl Cluster {
         let all_klamm = self.layout.kinds.iter().all(|kind| *kind == Kind::Klamm);
         let how = match (self.layout.voters, votes) {
             (Voters::Fixed, _) if all_klamm => return,
+            (Voters::Founded, _) => return,
             (Voters::Fixed, _) => String::new(),
             (Voters::Initial, true) => {
                 let entry = |node: &Node| {
@@ -317,7 +326,22 @@ impl Cluster {
     /// Client that knows the addresses of all brokers.
     #[must_use]
     pub fn routes(&self) -> Routes {
-        Routes::new(self.bootstrap().split(',').map(str::to_owned).collect())
+        self.routes_to(self.nodes.iter().map(|node| node.id))
+    }
+
+    /// Client that starts with the brokers among these nodes.
+    pub fn routes_to(&self, ids: impl IntoIterator<Item = i32>) -> Routes {
+        let brokers = ids.into_iter().map(|id| self.node(id)).filter(|node| node.is_broker());
+        Routes::new(brokers.map(Node::address).collect()).with_handshake(self.layout.handshake)
+    }
+
+    /// Changes the layout, and rewrites the files of these nodes.
+    pub fn reconfigure(&mut self, ids: &[i32], change: impl FnOnce(Layout) -> Layout) {
+        self.layout = change(self.layout.clone());
+        for (node, roles) in self.nodes.iter_mut().zip(&self.layout.roles) {
+            node.roles = roles;
+        }
+        ids.iter().for_each(|id| self.node(*id).configure(&self.layout, &self.controllers()));
     }
 
     /// Apache Kafka's command-line tools, connected to this cluster.
@@ -335,7 +359,9 @@ impl Cluster {
         self.nodes.iter().find(|node| node.id == id).unwrap_or_else(|| panic!("there is no node {id}"))
     }
 
-    fn node_mut(&mut self, id: i32) -> &mut Node {
+    /// # Panics
+    /// If there is no such node.
+    pub fn node_mut(&mut self, id: i32) -> &mut Node {
         self.nodes.iter_mut().find(|node| node.id == id).unwrap_or_else(|| panic!("there is no node {id}"))
     }
 
@@ -362,7 +388,7 @@ impl Cluster {
             self.nodes.iter().filter(|node| node.is_broker() && node.is_up()).map(|node| node.id).collect();
         for id in brokers.clone() {
             self.until(&format!("node {id} to see all brokers"), |cluster| {
-                let mut seen = Routes::new(vec![cluster.node(id).address()]).brokers()?;
+                let mut seen = cluster.routes_to([id]).brokers()?;
                 seen.sort_unstable();
                 (seen == brokers).then_some(())
             });
@@ -374,13 +400,27 @@ impl Cluster {
     /// # Panics
     /// If that takes longer than [`PATIENCE`], or a node that is not supervised has exited.
     pub fn until<T>(&mut self, what: &str, mut ask: impl FnMut(&mut Self) -> Option<T>) -> T {
-        let end = Instant::now() + PATIENCE;
+        self.until_ok(what, PATIENCE, |cluster| ask(cluster).ok_or_else(String::new))
+    }
+
+    /// Like [`Self::until`], with another time limit.
+    ///
+    /// # Panics
+    /// With the last error.
+    pub fn until_ok<T>(
+        &mut self,
+        what: &str,
+        limit: Duration,
+        mut ask: impl FnMut(&mut Self) -> Result<T, String>,
+    ) -> T {
+        let began = Instant::now();
         loop {
-            if let Some(answer) = ask(self) {
-                return answer;
-            }
+            let error = match ask(self) {
+                Ok(answer) => return answer,
+                Err(error) => error,
+            };
             self.supervise(what);
-            assert!(Instant::now() < end, "waited {PATIENCE:?} for {what}");
+            assert!(began.elapsed() < limit, "waited {limit:?} for {what}. {error}");
             thread::sleep(Duration::from_millis(20));
         }
     }
@@ -448,8 +488,12 @@ impl Cluster {
     /// If one does not exit in time.
     pub fn terminate_all(&mut self) {
         let running: Vec<i32> = self.nodes.iter().filter(|node| node.is_up()).map(|node| node.id).collect();
-        running.iter().for_each(|id| self.node(*id).signal("TERM"));
-        running.into_iter().for_each(|id| self.await_exit(id));
+        self.terminate_together(&running);
+    }
+
+    fn terminate_together(&mut self, ids: &[i32]) {
+        ids.iter().for_each(|id| self.node(*id).signal("TERM"));
+        ids.iter().for_each(|id| self.await_exit(*id));
     }
 
     fn await_exit(&mut self, id: i32) {
@@ -501,7 +545,7 @@ impl Cluster {
     pub fn wipe(&mut self, id: i32) {
         let index = self.nodes.iter().position(|node| node.id == id).expect("a node of this cluster");
         assert!(self.nodes[index].child.is_none(), "node {id} runs");
-        if self.layout.own_disks {
+        if self.layout.disks != Disks::Shared {
             self.nodes[index].unmount();
             self.nodes[index].mount();
         } else {
@@ -567,7 +611,7 @@ impl Drop for Cluster {
             if thread::panicking() {
                 eprintln!("--- the last words of node {} ---\n{}", node.id, node.log_tail());
             }
-            if self.layout.own_disks {
+            if self.layout.disks != Disks::Shared {
                 node.unmount();
             }
         }

@@ -24,27 +24,41 @@ pub fn run_isolated() -> bool {
         std::fs::write(marker, "").expect("the marker can be written");
         return true;
     }
-    // The test harness names the thread after the test.
-    let thread = std::thread::current();
-    let test = thread.name().expect("the thread of a test");
     let directory = tempfile::tempdir().expect("a temporary directory");
     let marker = directory.path().join("started");
-    let itself = std::env::current_exe().expect("the test executable");
-    let mut command = Command::new("unshare");
     // Root needs no user namespace, and would lose rights in one.
-    if !may("unshare", &["--net", "true"]) {
-        command.args(["--user", "--map-root-user"]);
-    }
-    let status = command
-        .args(["--net", "--mount"])
-        .arg("--")
-        .arg(itself)
-        .args([test, "--exact", "--nocapture", "--test-threads=1"])
-        .env(INSIDE, &marker)
-        .status();
+    let user: &[&str] = if is_privileged() { &[] } else { &["--user", "--map-root-user"] };
+    let test = current_test();
+    let status = isolate(Command::new("unshare").args(user), &test, &marker).status();
     assert!(status.expect("unshare can be started").success(), "{test} failed in its network namespace");
     assert!(marker.exists(), "there is no test {test}");
     false
+}
+
+/// Name of the running test, after which the test harness names its thread.
+///
+/// # Panics
+/// On another thread.
+#[must_use]
+pub fn current_test() -> String {
+    std::thread::current().name().expect("the thread of a test").to_owned()
+}
+
+#[must_use]
+pub fn is_privileged() -> bool {
+    may("unshare", &["--net", "true"])
+}
+
+/// Completes an `unshare` command, so that it runs a test as [`run_isolated`] does.
+///
+/// # Panics
+/// If the test executable is gone.
+pub fn isolate<'a>(unshare: &'a mut Command, test: &str, marker: &Path) -> &'a mut Command {
+    unshare
+        .args(["--net", "--mount", "--"])
+        .arg(std::env::current_exe().expect("the test executable"))
+        .args([test, "--exact", "--nocapture", "--test-threads=1"])
+        .env(INSIDE, marker)
 }
 
 fn may(program: &str, arguments: &[&str]) -> bool {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 use super::network::Namespace;
-use super::{Kind, Layout, Voters};
+use super::{Disks, Kind, Layout, Voters};
 use crate::faults::Faults;
 use crate::ports::free_port;
 use crate::process::binary;
@@ -52,7 +52,10 @@ pub struct Node {
     pub(super) faults: Option<Faults>,
     pub(super) environment: Vec<(&'static str, String)>,
     /// Address for klamm's `--join`.
-    pub(super) join: Option<String>,
+    pub join: Option<String>,
+    /// More arguments of klamm.
+    pub options: Vec<String>,
+    pub(super) disks: Disks,
 }
 
 impl Node {
@@ -83,7 +86,19 @@ impl Node {
             faults: None,
             environment: layout.environment.clone(),
             join: None,
+            options: Vec::new(),
+            disks: layout.disks,
         }
+    }
+
+    #[must_use]
+    pub fn host(&self) -> &str {
+        &self.host
+    }
+
+    /// Gives it other addresses, from the next time that its file is written.
+    pub fn change_ports(&mut self) {
+        (self.port, self.controller_port) = (free_port(), free_port());
     }
 
     /// Address for clients.
@@ -184,12 +199,14 @@ impl Node {
         );
         let list: Vec<String> = match layout.voters {
             Voters::Fixed => controllers.iter().map(|(id, address)| format!("{id}@{address}")).collect(),
-            Voters::Initial | Voters::Joining => {
+            Voters::Initial | Voters::Joining | Voters::Founded => {
                 controllers.iter().map(|(_, address)| address.clone()).collect()
             }
         };
         let key = if layout.voters == Voters::Fixed { "voters" } else { "bootstrap.servers" };
-        let _ = writeln!(text, "controller.quorum.{key}={}", list.join(","));
+        if layout.voters != Voters::Founded {
+            let _ = writeln!(text, "controller.quorum.{key}={}", list.join(","));
+        }
         if layout.voters == Voters::Joining && self.is_controller() {
             text.push_str("controller.quorum.auto.join.enable=true\n");
         }
@@ -235,7 +252,7 @@ impl Node {
                 let mut command = command_in(self.namespace.as_ref(), &program);
                 command.arg("--config").arg(self.properties());
                 command.args(["--admin-listen", &format!("{}:{}", self.host, self.admin_port)]);
-                command.args(self.join.iter().flat_map(|address| ["--join", address]));
+                command.args(self.join.iter().flat_map(|address| ["--join", address])).args(&self.options);
                 command
             }
             Kind::Kafka => {

@@ -1,6 +1,7 @@
 //! Faults of a node's resources: full and failing disks, and no free file descriptors.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use super::Cluster;
@@ -9,6 +10,29 @@ use crate::faults::Fault;
 
 /// Size of a node's file system. It is in memory, but only used space is allocated.
 const DISK_BYTES: u64 = 16 << 30;
+
+const IMAGE_BYTES: u64 = 2 << 30;
+const BALLAST: &str = "ballast";
+
+/// Shuts a file system down without flushing data or journal (`EXT4_IOC_SHUTDOWN`), but only that of the given image.
+const SHUT_DOWN: &str = r#"
+import fcntl, os, struct, sys
+fd = os.open(sys.argv[1], os.O_RDONLY)
+device = os.fstat(fd).st_dev
+backing = open(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/loop/backing_file").read().strip()
+if not os.path.samefile(backing, sys.argv[2]): sys.exit("another file system")
+fcntl.ioctl(fd, 0x8004587D, struct.pack("I", 2))
+"#;
+
+/// File systems of the nodes. All but the first need an isolated layout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Disks {
+    Shared,
+    /// A tmpfs for each node.
+    Memory,
+    /// ext4 on a loop device for each node, which can lose what was not fsynced. Needs root.
+    Images,
+}
 
 /// Runs a command and returns whether it succeeded.
 fn run(program: &str, arguments: &[&str]) -> bool {
@@ -20,17 +44,59 @@ fn run(program: &str, arguments: &[&str]) -> bool {
 impl Node {
     /// Mounts a file system for the node's data, visible only in the test's mount namespace.
     pub(super) fn mount(&self) {
-        let data = self.data();
-        fs::create_dir_all(&data).expect("a directory for the data");
+        let target =
+            if self.disks == Disks::Images { self.data().with_extension("disk") } else { self.data() };
+        fs::create_dir_all(self.data())
+            .and_then(|()| fs::create_dir_all(&target))
+            .expect("a directory for the data");
         let options = format!("size={DISK_BYTES}");
-        let mounted = run("mount", &["-t", "tmpfs", "-o", &options, "none", &data.display().to_string()]);
-        assert!(mounted, "no file system can be mounted at {}", data.display());
+        let mounted = run("mount", &["-t", "tmpfs", "-o", &options, "none", &target.display().to_string()]);
+        assert!(mounted, "no file system can be mounted at {}", target.display());
+        if self.disks == Disks::Images {
+            fs::File::create(self.image()).and_then(|file| file.set_len(IMAGE_BYTES)).expect("an image file");
+            assert!(
+                run("/sbin/mkfs.ext4", &["-q", "-m", "0", &self.image().display().to_string()]),
+                "mkfs.ext4 failed"
+            );
+            self.mount_image();
+        }
+    }
+
+    fn image(&self) -> PathBuf {
+        self.data().with_extension("disk").join("image")
+    }
+
+    fn mount_image(&self) {
+        let [image, data] = [self.image(), self.data()].map(|path| path.display().to_string());
+        assert!(
+            run("mount", &["-o", "loop", &image, &data]),
+            "mounting {image} needs root and a loop device"
+        );
+    }
+
+    /// Drops all writes that have not reached the device. Every later access fails.
+    pub(super) fn detach(&self) {
+        let [image, data] = [self.image(), self.data()].map(|path| path.display().to_string());
+        assert!(
+            run("python3", &["-c", SHUT_DOWN, &data, &image]),
+            "cannot shut down the file system at {data}"
+        );
+    }
+
+    /// Mounts the file system of a stopped node again.
+    pub(super) fn reattach(&self) {
+        crate::until("the unmount", super::PATIENCE, || {
+            run("umount", &[&self.data().display().to_string()]).then_some(())
+        });
+        self.mount_image();
     }
 
     /// Unmounts the node's file system, which deletes its data.
     pub(super) fn unmount(&self) {
         // Lazily, as a killed process may still have open files.
-        run("umount", &["--lazy", &self.data().display().to_string()]);
+        for mount in [self.data(), self.data().with_extension("disk")].iter().filter(|mount| mount.exists()) {
+            run("umount", &["--lazy", &mount.display().to_string()]);
+        }
     }
 
     fn resize(&self, bytes: impl Fn(&Self) -> u64) {
@@ -63,12 +129,22 @@ impl Node {
 }
 
 impl Cluster {
-    /// Shrinks a node's file system until it is full. Needs [`Layout::own_disks`](super::Layout::own_disks).
+    /// Leaves no free space on a node's file system. Needs its own [`Disks`].
     ///
     /// # Panics
     /// If the node has no file system of its own.
     pub fn fill_disk(&self, id: i32) {
-        self.node(id).resize(|node| node.used_bytes() + 4096);
+        let node = self.node(id);
+        if node.disks == Disks::Images {
+            // It fails, and keeps what it could allocate.
+            let filled = Command::new("fallocate")
+                .args(["-l", &IMAGE_BYTES.to_string()])
+                .arg(node.data().join(BALLAST))
+                .output();
+            filled.expect("fallocate can be started");
+        } else {
+            node.resize(|node| node.used_bytes() + 4096);
+        }
     }
 
     /// Undoes [`Self::fill_disk`].
@@ -76,11 +152,16 @@ impl Cluster {
     /// # Panics
     /// If the node has no file system of its own.
     pub fn free_disk(&self, id: i32) {
-        self.node(id).resize(|_| DISK_BYTES);
+        let node = self.node(id);
+        if node.disks == Disks::Images {
+            fs::remove_file(node.data().join(BALLAST)).expect("the disk was filled");
+        } else {
+            node.resize(|_| DISK_BYTES);
+        }
     }
 
     /// Makes system calls on a node's files fail, where that is supported. Needs
-    /// [`Layout::own_disks`](super::Layout::own_disks).
+    /// its own [`Disks`].
     pub fn fail_disk(&mut self, id: i32, fault: &Fault<'_>) {
         if let Some(faults) = &mut self.node_mut(id).faults {
             faults.inject(fault);

@@ -10,13 +10,13 @@ use super::{Cluster, Kind};
 use crate::load::Shape;
 
 const GROUP: &str = "workers";
-/// Interval of offset commits, fetches and metadata requests.
+/// Shortest interval of offset commits, fetches and metadata requests.
 const TICK: Duration = Duration::from_millis(40);
 
 /// Configuration of the load.
 #[derive(Clone, Debug)]
 pub struct Load {
-    /// The topic, which must exist with three replicas.
+    /// The topic, which must exist.
     pub shape: Shape,
     /// Producers per partition.
     pub writers: u16,
@@ -154,7 +154,7 @@ pub fn under_load(
                     let found = reader.read(&mut routes, ledger.end(partition));
                     let records = found.map_or(0, |found| ledger.read(partition, "its leader", &found));
                     compared.fetch_add(records as u64, Ordering::Relaxed);
-                    thread::sleep(TICK);
+                    thread::sleep(TICK.max(load.pace));
                 }
             });
         }
@@ -163,14 +163,22 @@ pub fn under_load(
         let watching = routes.clone();
         scope.spawn(move || {
             let _alarm = Alarm(finished);
-            watch(&watching, ledger, &shape.topic, stop);
+            watch(&watching, ledger, &shape.topic, TICK.max(load.pace * 4), stop);
         });
         let committing = routes.clone();
         scope.spawn(move || {
             let _alarm = Alarm(finished);
             while !stop() {
                 // An error means that the coordinator has moved.
-                let _ = commit_on(&committing, &shape.topic, attempted, acknowledged, commits, &stop);
+                let _ = commit_on(
+                    &committing,
+                    &shape.topic,
+                    attempted,
+                    acknowledged,
+                    commits,
+                    TICK.max(load.pace),
+                    &stop,
+                );
                 thread::sleep(TICK);
             }
         });
@@ -206,7 +214,7 @@ fn check_committed(found: i64, acknowledged: i64, attempted: i64) {
 }
 
 /// Records the leader epochs that every node reports.
-fn watch(routes: &Routes, ledger: &Ledger, topic: &str, stop: impl Fn() -> bool) {
+fn watch(routes: &Routes, ledger: &Ledger, topic: &str, pause: Duration, stop: impl Fn() -> bool) {
     let nodes: Vec<Routes> = routes.each_broker();
     while !stop() {
         for node in &nodes {
@@ -217,7 +225,7 @@ fn watch(routes: &Routes, ledger: &Ledger, topic: &str, stop: impl Fn() -> bool)
                 ledger.record_leader(-1, epoch, leader);
             }
         }
-        thread::sleep(TICK);
+        thread::sleep(pause);
     }
 }
 
@@ -228,6 +236,7 @@ fn commit_on(
     attempted: &AtomicI64,
     acknowledged: &AtomicI64,
     commits: &AtomicU64,
+    pause: Duration,
     stop: &impl Fn() -> bool,
 ) -> std::io::Result<()> {
     let mut coordinator = routes.coordinator(GROUP)?;
@@ -243,7 +252,7 @@ fn commit_on(
             check_committed(found, offset, offset);
             assert_eq!(metadata, found.to_string(), "metadata beside the committed offset");
         }
-        thread::sleep(TICK);
+        thread::sleep(pause);
     }
     Ok(())
 }

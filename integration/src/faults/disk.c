@@ -5,7 +5,8 @@
  * a pattern for paths, and the number again. Failed calls are listed in a file of the same name with the suffix
  * ".hits".
  *
- * STALLED_THREAD is the name of a thread that never runs. FLUSH_MB_S limits the rate of writes to blob files. */
+ * STALLED_THREAD is the name of a thread that never runs. BOOT_ID is a file that replaces the kernel's boot id.
+ * CONDITIONS is a file with the struct of that name. */
 #define _GNU_SOURCE
 #include <dirent.h>
 #include <dlfcn.h>
@@ -26,6 +27,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <ucontext.h>
 #include <unistd.h>
 
@@ -48,14 +50,22 @@ static struct {
 
 static void trap_renames(void);
 
-__attribute__((constructor)) static void begin(void) {
-    const char *path = getenv("DISK_FAULTS");
-    if (!path) return;
-    int fd = (int)syscall(SYS_openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC, 0);
-    if (fd < 0) return;
+/* Zero turns each of these off. */
+static const volatile struct { long long flush_bytes_s, clock_offset_s, delay_seed; } *conditions;
+
+static void *map(const char *path) {
+    int fd = path ? (int)syscall(SYS_openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC, 0) : -1;
+    if (fd < 0) return NULL;
     void *mapped = mmap(NULL, SIZE, PROT_READ, MAP_SHARED, fd, 0);
     syscall(SYS_close, fd);
-    if (mapped == MAP_FAILED) return;
+    return mapped == MAP_FAILED ? NULL : mapped;
+}
+
+__attribute__((constructor)) static void begin(void) {
+    const char *path = getenv("DISK_FAULTS");
+    void *mapped = map(path);
+    conditions = map(getenv("CONDITIONS"));
+    if (!mapped) return;
     snprintf(hits, sizeof hits, "%s.hits", path);
     control = mapped;
     trap_renames();
@@ -73,7 +83,7 @@ int pthread_setname_np(pthread_t thread, const char *name) {
 /* Reads the control file. It may be written at the same time, so the number must be the same at both ends. */
 static void read_fault(void) {
     char text[SIZE + 1] = {0};
-    for (size_t at = 0; at < SIZE; at++) text[at] = control[at];
+    for (size_t at = 0; at < SIZE && control[at]; at++) text[at] = control[at];
     unsigned long first = 0, last = 0;
     char calls[256] = "", paths[1024] = "";
     int error = 0;
@@ -144,7 +154,21 @@ static int apply(int error) {
     return 1;
 }
 
-static int fails(const char *call, int fd, const char *path) { return apply(verdict(call, fd, path)); }
+/* Stops this thread for up to 20 ms in one of `odds` calls, as if it were preempted. That widens races between threads. */
+static void delay(unsigned odds) {
+    static unsigned long long calls;
+    if (!conditions || !conditions->delay_seed) return;
+    unsigned long long mixed = __atomic_add_fetch(&calls, 1, __ATOMIC_RELAXED) + (unsigned long long)conditions->delay_seed;
+    for (int round = 0; round < 2; round++) mixed = (mixed ^ mixed >> 31) * 0x9e3779b97f4a7c15;
+    int before = errno;
+    if ((mixed >> 32) % odds == 0) usleep(20000 >> (mixed >> 61));
+    errno = before;
+}
+
+static int fails(const char *call, int fd, const char *path) {
+    delay(20);
+    return apply(verdict(call, fd, path));
+}
 
 #define REAL(name) \
     static __typeof__(name) *real; \
@@ -163,6 +187,7 @@ static int fails(const char *call, int fd, const char *path) { return apply(verd
         va_start(list, flags); \
         mode_t mode = (flags & (O_CREAT | O_TMPFILE)) ? va_arg(list, mode_t) : 0; \
         va_end(list); \
+        if (path && !strcmp(path, "/proc/sys/kernel/random/boot_id") && getenv("BOOT_ID")) path = getenv("BOOT_ID"); \
         return fails(flags & O_CREAT ? "create" : "open", fd, path) ? -1 : real arguments; \
     }
 OPENS(open, AT_FDCWD, (const char *path, int flags, ...), (path, flags, mode))
@@ -170,12 +195,23 @@ OPENS(open64, AT_FDCWD, (const char *path, int flags, ...), (path, flags, mode))
 OPENS(openat, fd, (int fd, const char *path, int flags, ...), (fd, path, flags, mode))
 OPENS(openat64, fd, (int fd, const char *path, int flags, ...), (fd, path, flags, mode))
 
+/* Tasks read the clock at nearly every step. */
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    REAL(clock_gettime);
+    delay(300);
+    int result = real(clock, now);
+    if (result == 0 && clock == CLOCK_REALTIME && conditions) now->tv_sec += conditions->clock_offset_s;
+    return result;
+}
+
+/* Sleeps in steps, so that a write ends soon after the limit is lifted. */
 static void throttle(int fd, size_t size) {
-  const char *rate = getenv("FLUSH_MB_S");
-  char path[SIZE];
-  if (!rate || size < SIZE) return;
-  resolve(fd, NULL, path);
-  if (fnmatch("*.blob", path, 0) == 0) usleep((useconds_t)((double)size / strtod(rate, NULL)));
+    char path[SIZE];
+    if (!conditions || !conditions->flush_bytes_s || size < SIZE) return;
+    resolve(fd, NULL, path);
+    if (fnmatch("*.blob", path, 0) != 0) return;
+    for (long long left = (long long)size, rate; left > 0 && (rate = conditions->flush_bytes_s); left -= rate)
+        usleep((useconds_t)((left < rate ? left : rate) * 1000000 / rate));
 }
 
 /* The call "tear" is a write that fails after half of its bytes, in whole pages where direct I/O may need them. */

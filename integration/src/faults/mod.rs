@@ -43,6 +43,17 @@ pub struct Fault<'a> {
     pub times: Option<u32>,
 }
 
+/// Lasting condition of a process, which [`Faults::set`] changes. Zero turns it off.
+#[derive(Clone, Copy, Debug)]
+pub enum Condition {
+    /// Rate of writes to blob files, in bytes per second.
+    FlushRate,
+    /// Seconds that are added to the wall clock.
+    ClockOffset,
+    /// Seed of short random delays of single threads.
+    Delays,
+}
+
 /// Disk errors of one process.
 #[derive(Debug)]
 pub struct Faults {
@@ -82,6 +93,7 @@ impl Faults {
         fs::write(directory.path().join("disk.so"), &*LIBRARY).expect("a file");
         let mut control = File::create_new(directory.path().join("control")).expect("a file");
         control.write_all(&[0; CONTROL_BYTES]).expect("a file can be written");
+        fs::write(directory.path().join("conditions"), [0; CONTROL_BYTES]).expect("a file");
         Self { directory, control, count: 0 }
     }
 
@@ -93,7 +105,17 @@ impl Faults {
     #[must_use]
     pub fn environment(&self) -> Vec<(String, String)> {
         let text = |name| self.path(name).to_string_lossy().into_owned();
-        vec![("LD_PRELOAD".to_owned(), text("disk.so")), ("DISK_FAULTS".to_owned(), text("control"))]
+        let files = [
+            ("LD_PRELOAD", "disk.so"),
+            ("DISK_FAULTS", "control"),
+            ("CONDITIONS", "conditions"),
+            ("BOOT_ID", "boot"),
+        ];
+        files
+            .into_iter()
+            .filter(|(_, file)| self.path(file).exists())
+            .map(|(name, file)| (name.to_owned(), text(file)))
+            .collect()
     }
 
     /// Environment variables with which klamm keeps its writes in the WAL, however old they are. It must be ended with
@@ -104,10 +126,31 @@ impl Faults {
         vec![("LD_PRELOAD", library), ("STALLED_THREAD", "klamm-flusher".to_owned())]
     }
 
-    /// Environment variables with which klamm flushes this many megabytes of records per second.
+    /// Environment variables with which klamm flushes this many bytes of records per second.
     #[must_use]
-    pub fn with_flush_rate(&self, mb_s: f64) -> Vec<(&'static str, String)> {
-        vec![("LD_PRELOAD", self.path("disk.so").display().to_string()), ("FLUSH_MB_S", mb_s.to_string())]
+    pub fn with_flush_rate(&self, bytes_s: i64) -> Vec<(&'static str, String)> {
+        self.set(Condition::FlushRate, bytes_s);
+        [("LD_PRELOAD", "disk.so"), ("CONDITIONS", "conditions")]
+            .map(|(name, file)| (name, self.path(file).display().to_string()))
+            .into()
+    }
+
+    /// # Panics
+    /// If the file of conditions cannot be written.
+    pub fn set(&self, condition: Condition, value: i64) {
+        let file = File::options().write(true).open(self.path("conditions"));
+        file.and_then(|file| file.write_all_at(&value.to_ne_bytes(), condition as u64 * 8))
+            .expect("cannot set a condition");
+    }
+
+    /// Gives the next process a new boot id.
+    ///
+    /// # Panics
+    /// If it cannot be written.
+    pub fn reboot(&self) {
+        fs::read("/proc/sys/kernel/random/uuid")
+            .and_then(|id| fs::write(self.path("boot"), id))
+            .expect("a boot id");
     }
 
     /// Injects this fault in place of the previous one.

@@ -207,9 +207,44 @@ fn a_voter_that_founds_a_second_cluster_refuses_clients_until_it_rejoins() {
 }
 
 #[test]
+fn a_single_node_cluster_refuses_clients_if_it_is_told_to_join_another() {
+    let (first, cluster) = (
+        Klamm::spawn(&[]),
+        &mut Cluster::start(Layout { voters: Voters::Founded, ..Layout::one(Kind::Klamm) }),
+    );
+    cluster.terminate(1);
+    cluster.node_mut(1).join = Some(first.bootstrap().to_owned());
+    cluster.launch(1);
+    assert!(logged(cluster, 1, "refusing clients").contains(first.bootstrap()));
+}
+
+#[test]
+fn a_second_cluster_is_noticed_although_the_first_has_no_leader() {
+    let cluster = &mut filled(Layout { voters: Voters::Initial, ..layout() });
+    cluster.terminate_all();
+    cluster.reconfigure(&[1], |layout| Layout { voters: Voters::Founded, ..layout }.with("node.id", "7"));
+    cluster.wipe(1);
+    (1..=2).for_each(|id| cluster.launch(id));
+    assert!(logged(cluster, 1, "refusing clients").contains("node.id=1"));
+}
+
+#[test]
+fn a_join_with_the_id_of_a_running_broker_leaves_no_directory() {
+    let (first, scratch) = (Klamm::spawn(&[]), tempfile::tempdir().expect("a directory"));
+    let (at, data) = (first.bootstrap(), scratch.path().join("data"));
+    let options =
+        "--listen 127.0.0.1:0 --override node.id=1 --override initial.broker.registration.timeout.ms=1";
+    let output = shell(&format!("klamm --join {at} --data-dir {} {options}", data.display()));
+    assert!(
+        output.contains("node.id 1 belongs to a running broker") && !data.join("meta.properties").exists(),
+        "{output}"
+    );
+}
+
+#[test]
 fn topics_and_offsets_are_written_while_records_wait_for_a_flush() {
     let faults = Faults::new();
-    let environment = faults.with_flush_rate(0.01);
+    let environment = faults.with_flush_rate(10_000);
     let cluster = &mut filled(Layout { environment, ..Layout::three(Kind::Klamm, Voters::Fixed) });
     let routes = cluster.routes();
     let commits =
@@ -235,6 +270,8 @@ fn topics_and_offsets_are_written_while_records_wait_for_a_flush() {
         }
     });
     cluster.until("a commit", commits);
-    routes.create_topic("later", 1, 3, &[]);
+    (0..)
+        .zip(routes.each_broker())
+        .for_each(|(index, node)| node.create_topic(&format!("later-{index}"), 1, 3, &[]));
     (1..=3).for_each(|id| _ = logged(cluster, id, "the disk does not keep up"));
 }

@@ -13,10 +13,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use integration::chance::{self, Random};
-use integration::cluster::node::Output;
+use integration::cluster::fault::Fault;
 use integration::cluster::work::{Load, Progress, under_load};
-use integration::cluster::{Cluster, Kind, Layout, Voters, network};
-use integration::faults::Errno;
+use integration::cluster::{Cluster, Disks, Kind, Layout, Voters, network};
+
 use integration::load::Shape;
 use integration::report;
 use integration::transactions::{self, Work, under_transactions};
@@ -26,225 +26,65 @@ const TOPIC: &str = "tortured";
 const PARTITIONS: i32 = 3;
 /// Longest duration of a fault. Exceeds the broker session timeout and the quorum's election timeout.
 const FAULT_MS_MAX: u64 = 3_500;
-/// Downtime of [`Fault::Away`]. Exceeds `replica.lag.time.max.ms`.
+/// Downtime of [`Step::Away`]. Exceeds `replica.lag.time.max.ms`.
 const AWAY_MS: u64 = 9_000;
 /// Producers of real client libraries, and the number that their records carry.
 const CLIENTS: [(&str, u16); 2] = [("confluent-kafka-python", 1_000), ("java", 2_000)];
 
-/// Fault that is injected into nodes and undone after a while. The first field is the node's id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fault {
-    Killed(i32),
-    /// Stopped with SIGTERM.
-    Stopped(i32),
-    Frozen(i32),
-    /// Packets from the first node to the second are dropped.
-    OneWay(i32, i32),
-    /// The two nodes cannot reach each other. Both reach the third.
-    TwoWay(i32, i32),
-    /// Packets from the node to the others are dropped.
-    Mute(i32),
-    /// Packets from the others to the node are dropped.
-    Deaf(i32),
-    /// Cut off from both other nodes.
-    Isolated(i32),
-    /// The node has no free file descriptors.
-    NoDescriptors(i32),
-    /// The node's disk is full.
-    Full(i32),
-    /// System calls on the node's disk fail, according to this entry of [`DISK_ERRORS`].
-    Failing(i32, usize),
-    /// The node's log output cannot be written.
-    Unread(i32, Output),
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    Fault(Fault),
     /// Killed, and down until the others have removed it from the ISR.
-    Away(i32),
+    Away,
     /// Killed, and restarted with an empty disk.
-    Replaced(i32),
+    Replaced,
     /// All nodes are restarted in turn, starting with this one.
-    Rolling(i32),
+    Rolling,
 }
 
-/// Number of kinds of faults.
-const KINDS: usize = 17;
-
-/// Disk errors: system calls, files, error, and number of failures (`None`: until the fault ends).
-const DISK_ERRORS: [(&str, &str, Errno, Option<u32>); 8] = [
-    ("write", "*.log", Errno::Io, Some(1)),
-    ("sync", "*.log", Errno::Io, Some(1)),
-    ("write", "*.sst", Errno::Io, Some(1)),
-    ("sync", "*/MANIFEST-*", Errno::Io, Some(1)),
-    ("create,open", "*/store/*", Errno::TooManyFiles, None),
-    ("read,open", "*.sst", Errno::Io, None),
-    ("write,sync", "*.log", Errno::NoSpace, None),
-    ("create,write,sync,allocate,truncate,rename,unlink", "*/data/*", Errno::ReadOnly, None),
-];
-
-impl Fault {
-    /// Fault of this kind in a random node.
-    fn of(kind: usize, random: &mut Random) -> Self {
-        let id = i32::try_from(random.below(3)).unwrap_or(0) + 1;
-        let beside = (id + i32::try_from(random.below(2)).unwrap_or(0)) % 3 + 1;
-        match kind {
-            0 => Self::Killed(id),
-            1 => Self::Stopped(id),
-            2 => Self::Frozen(id),
-            3 => Self::OneWay(id, beside),
-            4 => Self::TwoWay(id, beside),
-            5 => Self::Mute(id),
-            6 => Self::Deaf(id),
-            7 => Self::Isolated(id),
-            8 => Self::NoDescriptors(id),
-            9 => Self::Full(id),
-            10 => Self::Unread(id, Output::Full),
-            11 => Self::Unread(id, Output::Unread),
-            12 => Self::Unread(id, Output::Closed),
-            13 => Self::Away(id),
-            14 => Self::Replaced(id),
-            15 => Self::Failing(id, usize::try_from(random.below(DISK_ERRORS.len() as u64)).unwrap_or(0)),
-            _ => Self::Rolling(id),
-        }
+impl Step {
+    /// One of each kind for this node.
+    fn all(id: i32, random: &mut Random) -> Vec<Self> {
+        let other = random.pick((1..=3).filter(|other| *other != id));
+        Fault::basic(other, random)
+            .into_iter()
+            .map(Self::Fault)
+            .chain([Self::Away, Self::Replaced, Self::Rolling])
+            .collect()
     }
 
-    fn name(self) -> &'static str {
-        match self {
-            Self::Killed(_) => "killed",
-            Self::Stopped(_) => "stopped",
-            Self::Frozen(_) => "frozen",
-            Self::OneWay(..) => "cut off from one, one way",
-            Self::TwoWay(..) => "cut off from one",
-            Self::Mute(_) => "mute",
-            Self::Deaf(_) => "deaf",
-            Self::Isolated(_) => "isolated",
-            Self::NoDescriptors(_) => "without file descriptors",
-            Self::Full(_) => "on a full disk",
-            Self::Failing(..) => "on a failing disk",
-            Self::Unread(_, Output::Full) => "with a log on a full disk",
-            Self::Unread(..) => "with a log that nobody reads",
-            Self::Away(_) => "down for long",
-            Self::Replaced(_) => "with a new disk",
-            Self::Rolling(_) => "first of a rolling restart",
-        }
+    /// The fault, unless the other nodes must be healthy: the node hands over its partitions, or loses its data.
+    fn combinable(self) -> Option<Fault> {
+        let Self::Fault(fault) = self else { return None };
+        (!matches!(fault, Fault::Stopped | Fault::Unread(_))).then_some(fault)
     }
 
-    fn victim(self) -> i32 {
-        match self {
-            Self::Killed(id)
-            | Self::Stopped(id)
-            | Self::Frozen(id)
-            | Self::OneWay(id, _)
-            | Self::TwoWay(id, _)
-            | Self::Mute(id)
-            | Self::Deaf(id)
-            | Self::Isolated(id)
-            | Self::NoDescriptors(id)
-            | Self::Full(id)
-            | Self::Failing(id, _)
-            | Self::Unread(id, _)
-            | Self::Away(id)
-            | Self::Replaced(id)
-            | Self::Rolling(id) => id,
-        }
-    }
-
-    /// Directions that are cut, as pairs of sender and receiver.
-    fn cuts(self) -> Vec<(i32, i32)> {
-        let others = |id: i32| [id % 3 + 1, (id + 1) % 3 + 1];
-        match self {
-            Self::OneWay(from, to) => vec![(from, to)],
-            Self::TwoWay(one, two) => vec![(one, two), (two, one)],
-            Self::Mute(id) => others(id).map(|other| (id, other)).into(),
-            Self::Deaf(id) => others(id).map(|other| (other, id)).into(),
-            Self::Isolated(id) => {
-                others(id).into_iter().flat_map(|other| [(id, other), (other, id)]).collect()
-            }
-            Self::Killed(_)
-            | Self::Stopped(_)
-            | Self::Frozen(_)
-            | Self::NoDescriptors(_)
-            | Self::Full(_)
-            | Self::Failing(..)
-            | Self::Unread(..)
-            | Self::Away(_)
-            | Self::Replaced(_)
-            | Self::Rolling(_) => Vec::new(),
-        }
-    }
-
-    /// True if the other nodes must be healthy: the node hands over its partitions before it stops, or loses its data.
-    fn needs_healthy_peers(self) -> bool {
-        matches!(
-            self,
-            Self::Stopped(_) | Self::Unread(..) | Self::Away(_) | Self::Replaced(_) | Self::Rolling(_)
-        )
-    }
-
-    /// True if both faults may be active together. They must affect different nodes, and only one may cut the network, as
-    /// the end of one cut could undo the other.
+    /// Only one of two faults may cut the network, as the end of one cut could undo the other.
     fn goes_with(self, other: Self) -> bool {
-        !self.needs_healthy_peers()
-            && !other.needs_healthy_peers()
-            && self.victim() != other.victim()
-            && (self.cuts().is_empty() || other.cuts().is_empty())
+        self.combinable()
+            .zip(other.combinable())
+            .is_some_and(|(one, two)| !(one.cuts_network() && two.cuts_network()))
     }
 
-    fn begin(self, cluster: &mut Cluster) {
+    fn begin(self, cluster: &mut Cluster, id: i32) {
         match self {
-            Self::Killed(id) | Self::Away(id) => cluster.kill9(id),
-            Self::Stopped(id) => drop(cluster.terminate(id)),
-            Self::Frozen(id) => cluster.freeze(id),
-            Self::NoDescriptors(id) => {
-                cluster.allow_exit(id);
-                cluster.exhaust_descriptors(id);
+            Self::Fault(fault) => {
+                fault.begin(cluster, &[id]);
+                if matches!(fault, Fault::Unread(_)) {
+                    cluster.await_in_sync(TOPIC);
+                }
             }
-            Self::Full(id) => {
-                cluster.allow_exit(id);
-                cluster.fill_disk(id);
-            }
-            Self::Failing(id, error) => {
-                let (calls, paths, error, times) = DISK_ERRORS[error];
-                cluster.allow_exit(id);
-                cluster.fail_disk(
-                    id,
-                    &integration::faults::Fault { calls, paths, error: Some(error), skip: 0, times },
-                );
-            }
-            Self::Unread(id, output) => {
-                cluster.terminate(id);
-                cluster.launch_to(id, output);
-                cluster.await_in_sync(TOPIC);
-            }
-            Self::Replaced(id) => {
-                cluster.await_in_sync(TOPIC);
+            Self::Away => cluster.kill9(id),
+            Self::Replaced => {
                 cluster.kill9(id);
                 cluster.wipe(id);
             }
-            Self::Rolling(first) => {
-                for id in (first..first + 3).map(|id| (id - 1) % 3 + 1) {
+            Self::Rolling => {
+                for id in (id..id + 3).map(|id| (id - 1) % 3 + 1) {
                     cluster.terminate(id);
                     cluster.launch(id);
                     cluster.await_in_sync(TOPIC);
                 }
-            }
-            Self::OneWay(..) | Self::TwoWay(..) | Self::Mute(_) | Self::Deaf(_) | Self::Isolated(_) => {
-                self.cuts().into_iter().for_each(|(from, to)| cluster.cut(from, to));
-            }
-        }
-    }
-
-    fn end(&self, cluster: &mut Cluster) {
-        match *self {
-            Self::Killed(id) | Self::Stopped(id) | Self::Away(id) | Self::Replaced(id) => cluster.launch(id),
-            Self::Frozen(id) => cluster.thaw(id),
-            Self::NoDescriptors(id) => cluster.restore_descriptors(id),
-            Self::Full(id) => cluster.free_disk(id),
-            Self::Failing(id, _) => cluster.repair_disk(id),
-            Self::Unread(id, _) => {
-                cluster.terminate(id);
-                cluster.launch(id);
-            }
-            Self::Rolling(_) => {}
-            Self::OneWay(..) | Self::TwoWay(..) | Self::Mute(_) | Self::Deaf(_) | Self::Isolated(_) => {
-                self.cuts().into_iter().for_each(|(from, to)| cluster.heal(from, to));
             }
         }
     }
@@ -254,7 +94,7 @@ impl Fault {
 #[derive(Default)]
 struct Injected {
     /// Number of faults by name.
-    faults: BTreeMap<&'static str, u32>,
+    faults: BTreeMap<String, u32>,
     /// System calls that failed.
     failed_calls: usize,
     /// Nodes that exited by themselves and were restarted.
@@ -262,34 +102,20 @@ struct Injected {
 }
 
 /// Ends faults. Waits until all replicas are in sync if a node may have exited by itself or has lost its data.
-fn end(faults: &[Fault], cluster: &mut Cluster, injected: &mut Injected) {
-    for fault in faults {
-        if let Fault::Failing(id, _) = fault {
-            injected.failed_calls += cluster.failed_calls(*id);
+fn end(steps: &[(Step, i32)], cluster: &mut Cluster, injected: &mut Injected) {
+    for &(step, id) in steps.iter().rev() {
+        injected.failed_calls += cluster.failed_calls(id);
+        match step {
+            Step::Fault(fault) => fault.end(cluster, id),
+            Step::Away | Step::Replaced => cluster.launch(id),
+            Step::Rolling => {}
         }
-        fault.end(cluster);
     }
-    for fault in faults {
-        if let Fault::NoDescriptors(id) | Fault::Full(id) | Fault::Failing(id, _) | Fault::Replaced(id) =
-            fault
-        {
+    for &(step, id) in steps {
+        if matches!(step, Step::Replaced) || step.combinable().is_some_and(Fault::may_exit) {
             cluster.await_in_sync(TOPIC);
-            injected.exits += cluster.forbid_exit(*id);
+            injected.exits += cluster.forbid_exit(id);
         }
-    }
-}
-
-/// Kinds of faults in random order, each equally often.
-#[derive(Default)]
-struct Deck(Vec<usize>);
-
-impl Deck {
-    fn draw(&mut self, random: &mut Random) -> Fault {
-        if self.0.is_empty() {
-            self.0 = (0..KINDS).collect();
-        }
-        let place = usize::try_from(random.below(self.0.len() as u64)).unwrap_or(0);
-        Fault::of(self.0.swap_remove(place), random)
     }
 }
 
@@ -302,26 +128,28 @@ fn torture(
     random: &mut Random,
     until: Instant,
 ) -> Injected {
-    let (mut injected, mut deck) = (Injected::default(), Deck::default());
+    let (mut injected, mut deck, kinds) = (Injected::default(), Vec::new(), Step::all(1, random).len());
     progress.await_batches(cluster, 5);
-    let mut count = 0;
-    while Instant::now() < until || count < KINDS {
-        let first = deck.draw(random);
-        let second = Some(Fault::of(usize::try_from(random.below(KINDS as u64)).unwrap_or(0), random));
-        let second = second.filter(|second| random.below(3) == 0 && first.goes_with(*second));
-        count += 1;
-        if first.needs_healthy_peers() {
+    for count in (0..).take_while(|count| Instant::now() < until || *count < kinds) {
+        if count % kinds == 0 {
+            deck = random.shuffled(0..kinds);
+        }
+        let ids = random.shuffled(1..=3);
+        let first = Step::all(ids[0], random)[deck[count % kinds]];
+        let second = Step::all(ids[1], random)[random.pick(0..kinds)];
+        let mut steps = vec![(first, ids[0])];
+        steps.extend((random.one_in(3) && first.goes_with(second)).then_some((second, ids[1])));
+        if first.combinable().is_none() {
             cluster.await_in_sync(TOPIC);
         }
-        for fault in [Some(first), second].into_iter().flatten() {
-            *injected.faults.entry(fault.name()).or_insert(0) += 1;
-            fault.begin(cluster);
+        for &(step, id) in &steps {
+            let name = if let Step::Fault(fault) = step { fault.name() } else { format!("{step:?}") };
+            *injected.faults.entry(name).or_insert(0) += 1;
+            step.begin(cluster, id);
         }
-        let lasts_ms =
-            if matches!(first, Fault::Away(_)) { AWAY_MS } else { 100 + random.below(FAULT_MS_MAX) };
+        let lasts_ms = if matches!(first, Step::Away) { AWAY_MS } else { 100 + random.below(FAULT_MS_MAX) };
         thread::sleep(Duration::from_millis(lasts_ms));
-        let both: Vec<Fault> = second.into_iter().chain([first]).collect();
-        end(&both, cluster, &mut injected);
+        end(&steps, cluster, &mut injected);
         progress.await_batches(cluster, 5);
         producers.iter_mut().for_each(RunningProducer::assert_running);
         // The next fault starts after all replicas have caught up, or while they still do.
@@ -354,7 +182,7 @@ fn start(bucket: &Path) -> Cluster {
         .with("klamm.remote.snapshot.interval.ms", "5000")
         .with("remote.log.manager.task.interval.ms", "500")
         .with("rlmm.config.remote.log.metadata.topic.num.partitions", "2");
-    let cluster = Cluster::start(Layout { isolated: true, own_disks: true, ..layout });
+    let cluster = Cluster::start(Layout { isolated: true, disks: Disks::Memory, ..layout });
     cluster.routes().create_topic(TOPIC, PARTITIONS, 3, &[]);
     let tiered = [("remote.storage.enable", "true"), ("segment.ms", "2000"), ("local.retention.ms", "2000")];
     let config: &[_] = if kind == Kind::Klamm { &tiered } else { &[] };

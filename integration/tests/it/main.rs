@@ -37,6 +37,7 @@ mod kill_retention;
 mod kill_transactions;
 mod lab;
 mod lab_reset;
+mod lifetime;
 mod local_cluster;
 mod mistyped_locations;
 mod process;

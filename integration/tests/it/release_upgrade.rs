@@ -13,7 +13,7 @@ use integration::report;
 const TOPIC: &str = "orders";
 
 /// Builds the release unless it is in the cache.
-fn released_binary() -> PathBuf {
+pub(crate) fn released_binary() -> PathBuf {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/released-binary.sh");
     let output = Command::new(script).stderr(Stdio::inherit()).output().expect("the script can be started");
     assert!(output.status.success(), "scripts/released-binary.sh failed; see above");

@@ -213,8 +213,8 @@ impl Runner {
                 settle(&runner.setup.scratch, settled_bytes)?;
                 life::on_new_broker(&runner.setup, life, runner.scale, kind)
             }),
-            Work::SlowDisk { flush_mb_s, seconds } => self.rounds(&mut outcome, |runner, _, _| {
-                slow_disk::measure(flush_mb_s, seconds * runner.scale.long, &runner.setup.registry)
+            Work::SlowDisk { flush_bytes_s, seconds } => self.rounds(&mut outcome, |runner, _, _| {
+                slow_disk::measure(flush_bytes_s, seconds * runner.scale.long, &runner.setup.registry)
             }),
             Work::Cluster { nodes } => self.rounds(&mut outcome, |runner, _, _| {
                 settle(&runner.setup.scratch, settled_bytes)?;

@@ -22,14 +22,14 @@ const GROUP: &str = "readers";
 const COMMIT_PAUSE: Duration = Duration::from_millis(100);
 const CREATE_PAUSE: Duration = Duration::from_secs(1);
 
-pub(super) fn measure(flush_mb_s: f64, seconds: f64, registry: &Registry) -> io::Result<Sample> {
+pub(super) fn measure(flush_bytes_s: i64, seconds: f64, registry: &Registry) -> io::Result<Sample> {
     // `Cluster` panics if a node fails.
-    thread::scope(|scope| ended(scope.spawn(|| live(flush_mb_s, seconds, registry)).join()))
+    thread::scope(|scope| ended(scope.spawn(|| live(flush_bytes_s, seconds, registry)).join()))
 }
 
-fn live(flush_mb_s: f64, seconds: f64, registry: &Registry) -> io::Result<Sample> {
+fn live(flush_bytes_s: i64, seconds: f64, registry: &Registry) -> io::Result<Sample> {
     let faults = Faults::new();
-    let environment = faults.with_flush_rate(flush_mb_s);
+    let environment = faults.with_flush_rate(flush_bytes_s);
     let mut cluster = Cluster::prepare(Layout { environment, ..Layout::three(Kind::Klamm, Voters::Fixed) });
     registry.directory(cluster.scratch());
     cluster.launch_all(3);
@@ -41,7 +41,11 @@ fn live(flush_mb_s: f64, seconds: f64, registry: &Registry) -> io::Result<Sample
     let load = Produce { connections: 4, batch_bytes: 500_000, acks: 1, idempotent: false, ..Produce::USUAL };
     let producers = load.prepare(&bootstrap, &topic)?;
     let (limit, start) = (Limit::new(seconds, u64::MAX), Instant::now());
-    let creates = |number| routes.try_create_topic(&format!("topic-{number}")) == Some(0);
+    // Through each node in turn, as all but the controller forward the request.
+    let nodes = routes.each_broker();
+    let creates = |number: u32| {
+        nodes[number as usize % nodes.len()].try_create_topic(&format!("topic-{number}")) == Some(0)
+    };
     let (tally, commit_p99, create_p99) = thread::scope(|scope| {
         let committing = scope.spawn(|| p99("OffsetCommit", &limit, COMMIT_PAUSE, |_| commits(&routes)));
         let creating = scope.spawn(|| p99("CreateTopics", &limit, CREATE_PAUSE, creates));

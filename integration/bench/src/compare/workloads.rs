@@ -277,7 +277,7 @@ pub enum Work {
     /// Load on three new nodes of klamm whose flushes are limited.
     SlowDisk {
         /// Limit of each node.
-        flush_mb_s: f64,
+        flush_bytes_s: i64,
         /// Duration.
         seconds: f64,
     },
@@ -611,7 +611,7 @@ workloads! {
         Work::Life(Life::Kill { partitions: 10_000, megabytes: 5_000 }),
         [own(Figure::SpawnToRecord, 1_000.0)];
     "slow-disk" SlowDisk whole "flushes limited to 10 MB/s per node, 4 unthrottled producers with acks=1 for 5 minutes, 10 commits and a new topic per second"
-        Work::SlowDisk { flush_mb_s: 10.0, seconds: 300.0 },
+        Work::SlowDisk { flush_bytes_s: 10_000_000, seconds: 300.0 },
         [own(Figure::Elections, 0.0), own(Figure::CommitP99, 1_000.0), own(Figure::CreateP99, 1_000.0)];
     "cluster-100" Cluster whole "100 nodes, 3 of them controllers: start, idle, 50 topics with 3 replicas, rolling restart of 10"
         Work::Cluster { nodes: 100 }, [];

@@ -1,0 +1,115 @@
+//! Liveness: what must work during faults and after them, and what the health endpoints must say.
+
+use integration::cluster::Cluster;
+use integration::cluster::fault::Fault;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{IncrementalAlterConfigsRequest, MetadataRequest};
+
+use super::client::{http, text};
+use super::life::{Life, ORDERS, note, within};
+use super::model::{Checked, ensure};
+
+fn page(cluster: &Cluster, id: i32, path: &str) -> Result<String, String> {
+    http(&format!("{}{path}", cluster.node(id).admin_url()), None)
+        .map_err(|error| format!("{path} of node {id}: {error}"))
+}
+
+fn check_partitions(cluster: &Cluster, id: i32, brokers: usize) -> Checked {
+    let metadata =
+        cluster.routes_to([id]).ask(|broker| broker.call(12, &MetadataRequest::default().with_topics(None)));
+    let metadata = metadata
+        .ok_or_else(|| format!("node {id} serves no metadata; {:?}", page(cluster, id, "/readyz")))?;
+    ensure(metadata.brokers.len() == brokers, || {
+        format!("node {id} sees {} of {brokers} brokers", metadata.brokers.len())
+    })?;
+    for topic in &metadata.topics {
+        for one in &topic.partitions {
+            ensure(one.leader_id.0 >= 0 && one.isr_nodes.len() == one.replica_nodes.len(), || {
+                let (name, index) =
+                    (topic.name.as_ref().map_or("", |name| name.as_str()), one.partition_index);
+                format!(
+                    "{name}-{index} has the leader {:?}, and the ISR {:?} of {:?}",
+                    one.leader_id, one.isr_nodes, one.replica_nodes
+                )
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Changes the metadata through one broker.
+fn write_metadata(cluster: &Cluster, id: i32, value: u64) -> Checked {
+    let config = AlterableConfig::default()
+        .with_name(text("max.message.bytes"))
+        .with_value(Some(text(&value.to_string())));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(2)
+        .with_resource_name(text(ORDERS))
+        .with_configs(vec![config]);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let code = cluster.routes_to([id]).ask(|broker| Ok(broker.call(1, &request)?.responses[0].error_code));
+    ensure(code == Some(0), || {
+        format!("node {id} responds with {code:?}; {:?}", page(cluster, id, "/readyz"))
+    })
+}
+
+impl Life {
+    /// Waits until every node is ready, every controller votes, and every partition has a leader and a full ISR.
+    pub fn await_health(&self, cluster: &mut Cluster) {
+        let (brokers, controllers) = (self.brokers(cluster), self.controllers(cluster));
+        within(cluster, "a healthy cluster", |cluster| {
+            brokers.iter().try_for_each(|id| check_partitions(cluster, *id, brokers.len()))?;
+            let quorum = cluster.routes().quorum().ok_or("no active controller")?;
+            let current =
+                quorum.current_voters.iter().filter(|voter| voter.log_end_offset >= quorum.high_watermark);
+            let voters: Vec<i32> = current.map(|voter| voter.replica_id.0).collect();
+            let is_whole = quorum.current_voters.len() == controllers.len()
+                && controllers.iter().all(|id| voters.contains(id));
+            ensure(is_whole, || {
+                format!("the voters should be {controllers:?}: {:?}", quorum.current_voters)
+            })?;
+            for id in &self.members {
+                page(cluster, *id, "/readyz").and_then(|_| page(cluster, *id, "/healthz"))?;
+            }
+            Ok(())
+        });
+    }
+
+    /// Checks what is promised while these faults are active.
+    pub fn check_during(&mut self, cluster: &mut Cluster, faults: &[(Fault, i32)]) {
+        let has = |id: i32, test: fn(Fault) -> bool| {
+            faults.iter().any(|(fault, victim)| *victim == id && test(*fault))
+        };
+        let works = |id: &i32| !has(*id, |fault| !matches!(fault, Fault::Slow | Fault::Unread(_)));
+        let is_absent = |id: &i32| {
+            has(*id, |fault| {
+                matches!(fault, Fault::Killed | Fault::Stopped | Fault::PowerCut | Fault::Frozen)
+            })
+        };
+        let (brokers, controllers) = (self.brokers(cluster), self.controllers(cluster));
+        let is_majority = |count: usize| 2 * count > controllers.len();
+        // A broker that cannot reach the leader has no other way to it.
+        let is_peer =
+            |id: i32| faults.iter().any(|(fault, _)| [Fault::OneWay(id), Fault::TwoWay(id)].contains(fault));
+        let (witness, value) = (
+            brokers.iter().copied().find(|id| works(id) && !is_peer(*id)),
+            1_000_000 + self.random.below(1_000_000),
+        );
+        let mut unready: Vec<i32> =
+            brokers.iter().copied().filter(|id| has(*id, |fault| fault == Fault::Full)).collect();
+        if let Some(id) = witness.filter(|_| is_majority(controllers.iter().copied().filter(works).count())) {
+            note("CheckQuorum", format!("through node {id}"));
+            within(cluster, "a metadata change while a majority of the voters works", |cluster| {
+                write_metadata(cluster, id, value)
+            });
+        } else if !is_majority(controllers.iter().filter(|id| !is_absent(id)).count()) {
+            unready.extend(witness);
+        }
+        for id in unready {
+            note("CheckUnready", format!("node {id}"));
+            within(cluster, "a node without a quorum or space to say so", |cluster| {
+                ensure(page(cluster, id, "/readyz").is_err(), || format!("node {id} is ready"))
+            });
+        }
+    }
+}

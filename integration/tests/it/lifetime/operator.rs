@@ -1,0 +1,336 @@
+//! What operators and their applications do, with the commands of the manual. The model changes at once; the commands are
+//! repeated until the cluster has followed.
+
+use std::{fs, thread};
+
+use integration::cluster::{Cluster, Voters};
+use serde_json::json;
+
+use super::client::{Security, file, insist};
+use super::life::{Life, ORDERS, TIERED, note, within};
+use super::model::{PREFIX, RETENTION, SHORT_RETENTION, Topic, User, abandon};
+use super::setup::{MACHINES, MIN_ISR};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    CreateTopic,
+    DeleteTopic,
+    RecreateTopic,
+    GrowTopic,
+    ChangeRetention,
+    DeleteRecords,
+    AbandonTransaction,
+    CommitOffset,
+    RegisterSchema,
+    ChangeUser,
+    ChangeDefault,
+    ChangeMinIsr,
+    Join,
+    Rebalance,
+    Replicate,
+    Decommission,
+    RollingRestart,
+    MoveNode,
+}
+
+pub const ACTIONS: [Action; 18] = {
+    use Action::*;
+    [
+        CreateTopic,
+        DeleteTopic,
+        RecreateTopic,
+        GrowTopic,
+        ChangeRetention,
+        DeleteRecords,
+        AbandonTransaction,
+        CommitOffset,
+        RegisterSchema,
+        ChangeUser,
+        ChangeDefault,
+        ChangeMinIsr,
+        Join,
+        Rebalance,
+        Replicate,
+        Decommission,
+        RollingRestart,
+        MoveNode,
+    ]
+};
+
+impl Action {
+    /// True if it changes the nodes, or which of them must have a record. Such an action is the only one of its step.
+    pub fn reshapes(self) -> bool {
+        self as usize >= Self::ChangeMinIsr as usize
+    }
+}
+
+/// Work that remains to be done.
+#[derive(Default)]
+pub struct Work {
+    pub commands: Vec<String>,
+    /// Node that is stopped and removed after the commands.
+    leaving: Option<i32>,
+}
+
+impl Life {
+    /// Does the possible actions without a fault.
+    pub fn perform(&mut self, cluster: &mut Cluster, actions: &[Action]) {
+        let mut work = Work::default();
+        actions.iter().for_each(|action| _ = self.begin(cluster, *action, &mut work));
+        let running = self.start_commands(cluster, &work);
+        self.finish(cluster, &work, &running);
+    }
+
+    pub fn start_commands(&self, cluster: &Cluster, work: &Work) -> thread::JoinHandle<()> {
+        let (commands, bootstrap) = (work.commands.clone(), self.bootstrap(cluster));
+        thread::spawn(move || commands.iter().for_each(|line| insist(line, &bootstrap)))
+    }
+
+    pub fn finish(&mut self, cluster: &mut Cluster, work: &Work, running: &thread::JoinHandle<()>) {
+        self.await_health(cluster);
+        cluster.until(&format!("{:?}", work.commands), |_| running.is_finished().then_some(()));
+        if let Some(id) = work.leaving {
+            cluster.terminate(id);
+            self.members.remove(&id);
+            insist(&format!("decommission {id}"), &self.bootstrap(cluster));
+            cluster.replace_disk(id);
+        }
+        self.settle(cluster);
+    }
+
+    /// Begins an action; `None` if it is not possible now.
+    pub fn begin(&mut self, cluster: &mut Cluster, action: Action, work: &mut Work) -> Option<()> {
+        let (brokers, event) = (self.brokers(cluster), format!("{action:?}"));
+        let commands = match action {
+            Action::CreateTopic => {
+                let mut free = (0..6)
+                    .map(|number| format!("{PREFIX}{number}"))
+                    .filter(|name| !self.model.topics.contains_key(name));
+                vec![self.create_topic(free.next()?)]
+            }
+            Action::DeleteTopic | Action::RecreateTopic => {
+                let name = self.choose_topic(|_| true)?.0;
+                self.model.topics.remove(&name);
+                let delete = format!("topics --delete --if-exists --topic {name}");
+                [delete]
+                    .into_iter()
+                    .chain((action == Action::RecreateTopic).then(|| self.create_topic(name)))
+                    .collect()
+            }
+            Action::GrowTopic => {
+                let (name, topic) = self.choose_topic(|_| true)?;
+                topic.partitions.push(Default::default());
+                vec![format!("topics --alter --topic {name} --partitions {}", topic.partitions.len())]
+            }
+            Action::ChangeRetention => vec![self.change_retention()?],
+            Action::DeleteRecords => vec![self.delete_records()?],
+            Action::AbandonTransaction => {
+                let name = self.choose_topic(|_| true)?.0;
+                within(cluster, "a transactional write", |cluster| abandon(&mut cluster.routes(), &name));
+                note(event, name);
+                return Some(());
+            }
+            Action::CommitOffset => {
+                self.model.groups.push(false);
+                note(event, "of a new group");
+                return Some(());
+            }
+            Action::RegisterSchema => {
+                self.setup.registry.then(|| self.model.schemas.push(None))?;
+                note(event, "under a new subject");
+                return Some(());
+            }
+            Action::ChangeUser => self.change_user()?,
+            Action::ChangeDefault => {
+                let value = self.random.below(200).to_string();
+                vec![self.change_default("log.roll.jitter.ms", "segment.jitter.ms", value)]
+            }
+            Action::ChangeMinIsr => (self.replicas > 1)
+                .then(|| vec![self.change_default(MIN_ISR, MIN_ISR, (3 - self.min_isr()).to_string())])?,
+            Action::Join => {
+                let id = (1..=MACHINES).find(|id| !self.members.contains(id))?;
+                // It may give up if a fault hits the node that it joins through.
+                cluster.allow_exit(id);
+                self.join(cluster, id);
+                note(event, format!("node {id}"));
+                return Some(());
+            }
+            Action::Rebalance => vec!["rebalance --throttle 50M --allow-write-pause".to_owned()],
+            Action::Replicate => (brokers.len() > 1).then(|| self.replicate(brokers.len().min(3)))?,
+            Action::Decommission => {
+                let may_lose_voter =
+                    self.setup.voters != Voters::Fixed && self.controllers(cluster).len() > 2;
+                let spare = brokers.iter().filter(|id| {
+                    brokers.len() > self.replicas && (may_lose_voter || !cluster.node(**id).is_controller())
+                });
+                let id = work.leaving.insert(*self.random.choose(spare)?);
+                vec![format!("decommission {id} --throttle 50M --allow-write-pause --no-wait")]
+            }
+            Action::RollingRestart => {
+                note(event, "");
+                self.maybe_edit_files(cluster);
+                self.roll(cluster);
+                return Some(());
+            }
+            Action::MoveNode => return self.move_node(cluster),
+        };
+        note(event, format!("klamm {}", commands.join("; klamm ")));
+        work.commands.extend(commands);
+        Some(())
+    }
+
+    fn choose_topic(&mut self, fits: impl Fn(&Topic) -> bool) -> Option<(String, &mut Topic)> {
+        let (name, topic) = self
+            .random
+            .choose(self.model.topics.iter_mut().filter(|(_, topic)| !topic.is_changing && fits(topic)))?;
+        Some((name.clone(), topic))
+    }
+
+    fn create_topic(&mut self, name: String) -> String {
+        let tiered: &[_] = if self.setup.tiering { &TIERED } else { &[] };
+        let compacted = &[("cleanup.policy", "compact")];
+        let config = self.random.pick([&[], tiered, compacted, compacted, &[(RETENTION, SHORT_RETENTION)]]);
+        let (partitions, replicas) =
+            (self.random.pick(1..=2), self.random.pick([1, 2, 3, 3]).min(self.replicas));
+        let options: Vec<String> =
+            config.iter().map(|(key, value)| format!("--config {key}={value}")).collect();
+        let line = format!(
+            "topics --create --if-not-exists --topic {name} --partitions {partitions} --replication-factor {replicas} {}",
+            options.join(" ")
+        );
+        let config = config.iter().map(|(key, value)| (*key, (*value).to_owned())).collect();
+        let partitions = (0..partitions).map(|_| Default::default()).collect();
+        self.model
+            .topics
+            .insert(name, Topic { partitions, replicas, config, is_changing: true, is_lost: false });
+        line
+    }
+
+    fn change_retention(&mut self) -> Option<String> {
+        let (name, topic) = self.choose_topic(|topic| !topic.is_compacted())?;
+        let value = if topic.expires() { "-1" } else { SHORT_RETENTION };
+        topic.config.insert(RETENTION, value.to_owned());
+        topic.partitions.iter_mut().for_each(|records| records.kept_from = i64::MAX);
+        topic.is_changing = true;
+        Some(format!(
+            "configs --alter --entity-type topics --entity-name {name} --add-config {RETENTION}={value}"
+        ))
+    }
+
+    fn delete_records(&mut self) -> Option<String> {
+        let kept = self.random.pick([0, 1, 7]);
+        let (name, topic) = self.choose_topic(|topic| !topic.is_compacted() && !topic.is_lost)?;
+        let records = &mut topic.partitions[0];
+        let offset = records.deleted_to.max(records.end() - kept);
+        (records.deleted_to, records.kept_from, topic.is_changing) =
+            (offset, records.kept_from.max(offset), true);
+        let offsets =
+            json!({"version": 1, "partitions": [{"topic": name, "partition": 0, "offset": offset}]});
+        fs::write(file(&format!("{name}.json")), offsets.to_string()).expect("a file");
+        Some(format!("delete-records --offset-json-file {name}.json"))
+    }
+
+    fn change_default(&mut self, broker_key: &str, topic_key: &'static str, value: String) -> String {
+        let line = format!(
+            "configs --alter --entity-type brokers --entity-default --add-config {broker_key}={value}"
+        );
+        self.model.defaults.insert(topic_key, value);
+        line
+    }
+
+    /// Removes a user, or sets a password and grants or revokes access.
+    fn alter_user(&mut self, kind: &str) -> Option<(String, User)> {
+        let name =
+            (self.setup.security != Security::None).then(|| format!("{kind}{}", self.random.below(2)))?;
+        let user = self.model.users.entry(name.clone()).or_default();
+        (user.exists, user.is_allowed) = (!user.exists || self.random.one_in(2), !self.random.one_in(3));
+        if user.exists {
+            user.password = format!("password{}", self.random.below(1_000));
+        }
+        Some((name, user.clone()))
+    }
+
+    fn change_user(&mut self) -> Option<Vec<String>> {
+        let (name, User { password, exists, is_allowed }) = self.alter_user("tool")?;
+        let change = if exists {
+            format!("--add-config SCRAM-SHA-256=[password={password}]")
+        } else {
+            "--delete-config SCRAM-SHA-256".to_owned()
+        };
+        let verb = if is_allowed { "--add" } else { "--remove --force" };
+        Some(vec![
+            format!("configs --alter --entity-type users --entity-name {name} {change}"),
+            format!("acls {verb} --allow-principal User:{name} --operation Describe --topic {ORDERS}"),
+        ])
+    }
+
+    fn replicate(&mut self, replicas: usize) -> Vec<String> {
+        self.replicas = replicas;
+        self.model.topics.values_mut().for_each(|topic| topic.replicas = replicas);
+        vec![
+            format!("rebalance --replication-factor {replicas} --throttle 50M --allow-write-pause"),
+            format!(
+                "configs --alter --entity-type topics --entity-name __transaction_state --add-config {MIN_ISR}=2"
+            ),
+        ]
+    }
+
+    /// Edits the files and options of all nodes, which then have to restart.
+    pub fn maybe_edit_files(&mut self, cluster: &mut Cluster) {
+        if self.random.one_in(2) {
+            // A dynamic value that differs from the files overrides them.
+            if self.replicas > 1 && self.min_isr() == self.min_isr_of_files && self.random.one_in(2) {
+                self.min_isr_of_files = 3 - self.min_isr_of_files;
+                self.model.defaults.insert(MIN_ISR, self.min_isr_of_files.to_string());
+            }
+            let (min_isr, bytes) =
+                (self.min_isr_of_files.to_string(), (self.random.pick(1..64) << 20).to_string());
+            cluster.reconfigure(&Vec::from_iter(1..=MACHINES), |layout| {
+                layout.with(MIN_ISR, &min_isr).with("log.segment.bytes", &bytes)
+            });
+            let user = self.alter_user("option");
+            note("EditFiles", format!("{MIN_ISR}={min_isr} log.segment.bytes={bytes}, user {user:?}"));
+            self.model.defaults.insert("segment.bytes", bytes);
+            self.set_options(cluster);
+        }
+    }
+
+    fn roll(&mut self, cluster: &mut Cluster) {
+        for id in self.random.shuffled(self.members.clone()) {
+            note("Restart", format!("node {id}"));
+            cluster.terminate(id);
+            cluster.launch(id);
+            self.await_health(cluster);
+        }
+    }
+
+    pub fn upgrade(&mut self, cluster: &mut Cluster) {
+        cluster.nodes.iter_mut().for_each(|node| node.binary = None);
+        let is_rolling = !self.random.one_in(3);
+        note("Upgrade", if is_rolling { "node by node" } else { "all nodes at once" });
+        if is_rolling {
+            self.roll(cluster);
+        } else {
+            cluster.terminate_all();
+            self.members.iter().for_each(|id| cluster.launch(*id));
+        }
+        self.settle(cluster);
+    }
+
+    /// Gives a node new addresses, once in a life: clients and files keep the old ones.
+    fn move_node(&mut self, cluster: &mut Cluster) -> Option<()> {
+        let may_move_voter = self.setup.voters != Voters::Fixed && self.controllers(cluster).len() > 2;
+        let movable = self.members.iter().filter(|id| {
+            self.replicas == 3 && !self.has_moved && (may_move_voter || !cluster.node(**id).is_controller())
+        });
+        let id = *self.random.choose(movable)?;
+        note("MoveNode", format!("node {id}"));
+        self.has_moved = true;
+        cluster.terminate(id);
+        cluster.node_mut(id).change_ports();
+        cluster.reconfigure(&[id], |layout| layout);
+        self.join(cluster, id);
+        self.await_health(cluster);
+        Some(())
+    }
+}
