@@ -21,7 +21,7 @@ groups:
           summary: "{{ $value }} partitions have no leader"
       - alert: KlammPartitionWithoutLeader
         expr: max by (job, topic, partition) (kafka_topic_partition_leader) < 0
-        for: 5m
+        for: 2m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.topic }}-{{ $labels.partition }} has no leader: start the brokers with its replicas"

@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-long, sweep, sim, torture]
+        target: [test-long, sweep, sim, torture, lifetime]
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     container:
@@ -27,7 +27,7 @@ jobs:
           # The last release is built from the history.
           fetch-depth: 0
       - uses: ./.github/actions/prepare
-      - run: make ${{ matrix.target }}
+      - run: make ${{ matrix.target }} ${{ matrix.target == 'lifetime' && 'MINUTES=120 JOBS=2' || '' }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -148,8 +148,7 @@ fn put_quotas(sheet: &Sheet, quotas: &Quotas, now_ms: i64) {
 fn put_cluster(sheet: &Sheet, image: &Image) {
     let active = image.brokers.values().filter(|broker| broker.is_active()).count();
     let all = || image.topics.iter().flat_map(|topic| topic.partitions().map(|(_, partition)| partition));
-    let without_leader =
-        all().filter(|partition| partition.leader < 0 || partition.awaits_recovery(partition.leader)).count();
+    let without_leader = all().filter(|partition| partition.serving_leader() < 0).count();
     let not_preferred = all().filter(|partition| !is_preferred(partition)).count();
     for (metric, value) in [
         (&table::GLOBAL_TOPIC_COUNT, image.topics.len()),

@@ -140,7 +140,7 @@ fn put_partition(
     for (metric, value) in [
         (&table::TOPIC_IN_SYNC_REPLICA, replicas.in_sync),
         (&table::TOPIC_REPLICAS, replicas.all),
-        (&table::TOPIC_LEADER, partition.leader.into()),
+        (&table::TOPIC_LEADER, partition.serving_leader().into()),
         (&table::TOPIC_LEADER_IS_PREFERRED, is_preferred(partition).into()),
         (&table::TOPIC_UNDER_REPLICATED, replicas.is_under_replicated().into()),
     ] {

@@ -88,6 +88,9 @@ impl Publisher {
         let registered = self.is_registered(image);
         let configs = TopicConfigs::new(image, config);
         for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
+            if !registered {
+                self.drop_former_replicas(topic, &configs)?;
+            }
             self.create_missing(topic, &configs)?;
             for (number, partition) in self.own(topic) {
                 let Some(log) = self.logs.get(topic.id, number) else { continue };
@@ -101,6 +104,29 @@ impl Publisher {
             replicas.after_role_change(image, topics);
         }
         Ok(())
+    }
+
+    /// Deletes compacted logs that are being added to this broker, but are from before its start and an earlier leader epoch.
+    /// They may have been reassigned away meanwhile, and no tombstone waits for a replica that is not assigned.
+    fn drop_former_replicas(
+        &self,
+        topic: &TopicImage,
+        configs: &TopicConfigs<'_>,
+    ) -> Result<(), StorageError> {
+        let is_former = |(number, partition): &(i32, &PartitionImage)| {
+            let is_older = |log: Arc<Partition>| {
+                log.offsets().log_end > 0 && log.leader_epoch() < partition.leader_epoch
+            };
+            partition.adding_replicas.contains(&self.node_id)
+                && partition.serving_leader() >= 0
+                && ![&partition.isr, &partition.elr, &partition.last_known_elr]
+                    .iter()
+                    .any(|ids| ids.contains(&self.node_id))
+                && self.logs.get(topic.id, *number).is_some_and(is_older)
+                && configs.of(&topic.name).compacts()
+        };
+        let former: Vec<i32> = self.own(topic).filter(is_former).map(|(number, _)| number).collect();
+        if former.is_empty() { Ok(()) } else { self.logs.delete_partitions(topic.id, &former) }
     }
 
     /// Deletes the logs that have moved away, and sets those aside that the image merely lacks.

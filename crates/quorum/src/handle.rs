@@ -418,7 +418,7 @@ impl Quorum {
 
     /// Returns why this node refuses to follow the leader, if it does.
     pub fn conflict(&self) -> Option<String> {
-        self.shared.lineage.conflict()
+        self.shared.lineage.conflict().filter(|_| self.shared.leadership.borrow().role != RoleName::Leader)
     }
 
     /// Returns rates and latencies of the quorum for metrics.

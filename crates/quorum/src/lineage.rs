@@ -55,10 +55,11 @@ impl Lineage {
                 self.refuse(peer, own.last_offset);
                 return Err(RequestError::Disconnected);
             }
-            *self.conflict.lock() = None;
         }
         let response = call.send(peer, Request::Fetch(request)).await?;
-        *self.checked.lock() = served(&response).map(|_| epoch);
+        if served(&response).is_some() {
+            (*self.checked.lock(), *self.conflict.lock()) = (Some(epoch), None);
+        }
         Ok(response)
     }
 

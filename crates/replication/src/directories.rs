@@ -23,6 +23,7 @@ use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
 use klamm_metadata::image::{Image, LOST, MIGRATING, NO_LEADER, PartitionImage, UNASSIGNED};
+use klamm_metadata::recover::ShortList;
 use klamm_protocol::messages::*;
 
 /// First `metadata.version` with directories of replicas (3.7-IV2).
@@ -55,6 +56,14 @@ pub enum DirectoryCheck {
 }
 
 impl LocalDisk {
+    fn is_empty_and_unled(&self, partition: &PartitionImage) -> bool {
+        let is_other = |known| ![self.directory, MIGRATING, UNASSIGNED, LOST].contains(&known);
+        // An eligible leader replica has caught up since the broker registered with this disk.
+        partition.leader == NO_LEADER
+            && partition.directory(self.node_id).is_some_and(is_other)
+            && !partition.elr.contains(&self.node_id)
+    }
+
     pub fn check(&self, image: &Image, partition: &PartitionImage) -> DirectoryCheck {
         let Some(known) = partition.directory(self.node_id) else { return DirectoryCheck::Correct };
         let others = || partition.replicas.iter().copied().filter(|id| *id != self.node_id);
@@ -71,11 +80,8 @@ impl LocalDisk {
             return DirectoryCheck::Correct;
         }
         // A replica on a new disk is empty. It follows the leader once there is one. Before that it must not be
-        // reported, as it could be elected, and the other replicas would truncate their records. An
-        // eligible leader replica has caught up since the broker registered with that disk.
-        let is_empty =
-            ![MIGRATING, UNASSIGNED, LOST].contains(&known) && !partition.elr.contains(&self.node_id);
-        if is_empty && partition.leader == NO_LEADER && others().any(|id| image.may_have_log(partition, id)) {
+        // reported, as it could be elected, and the other replicas would truncate their records.
+        if self.is_empty_and_unled(partition) && others().any(|id| image.may_have_log(partition, id)) {
             DirectoryCheck::Defer
         } else {
             DirectoryCheck::Report(self.directory)
@@ -121,7 +127,7 @@ impl State {
     /// Checks topics until one request is full.
     fn next(&mut self, local: LocalDisk) -> Vec<ReplicaReport> {
         let Self { image, imported, topics, waiting, accepted } = self;
-        let mut reports = Vec::new();
+        let (mut reports, mut lost) = (Vec::new(), Vec::new());
         if image.metadata_version() < Some(DIRECTORIES) {
             topics.clear();
         }
@@ -155,10 +161,18 @@ impl State {
                     DirectoryCheck::Report(directory)
                         if accepted_before == Some((directory, partition_epoch)) => {}
                     DirectoryCheck::Report(directory) => {
+                        if local.is_empty_and_unled(partition) && !is_imported() {
+                            lost.push(format!("{}-{number}", topic.name));
+                        }
                         reports.push(ReplicaReport { key, directory, partition_epoch })
                     }
                 }
             }
+        }
+        if !lost.is_empty() {
+            let advice =
+                "if the former data directory still exists, stop this node now and start it with that one";
+            klamm_base::error!(partitions = %ShortList(&lost), advice, "no replica has the records of these partitions, so they restart empty");
         }
         reports
     }

@@ -101,6 +101,16 @@ impl Recoveries {
         let is_first = !std::mem::replace(&mut self.is_registered, true);
         self.open.retain(|key, recovery| {
             partition_of(image, *key).is_some_and(|partition| {
+                // The same leader in the next epoch was confirmed by an administrator's unclean election.
+                if partition.leader == node_id && partition.leader_epoch - 1 == recovery.leader_epoch {
+                    *recovery = Recovery {
+                        leader_epoch: partition.leader_epoch,
+                        elected_ms: now_ms,
+                        is_of_survivors: false,
+                        ..*recovery
+                    };
+                    self.led_last.remove(key);
+                }
                 partition.is_recovering_leader(node_id) && partition.leader_epoch == recovery.leader_epoch
             })
         });
@@ -108,7 +118,10 @@ impl Recoveries {
             for (number, partition) in topic.partitions() {
                 let key = TopicIdPartition { topic_id: topic.id, partition: number };
                 let is_unled = [NO_LEADER, node_id].contains(&partition.leader);
-                if is_first && is_unled && (partition.recovering || partition.last_known_elr == [node_id]) {
+                if is_first
+                    && is_unled
+                    && (partition.recovering || partition.last_known_elr.first() == Some(&node_id))
+                {
                     let registered = |id: &NodeId| Some((*id, image.brokers.get(id)?.epoch));
                     // A member of the ELR is elected without an administrator.
                     let elr = partition.elr.iter().filter(|_| !partition.elr.contains(&node_id));

@@ -77,7 +77,7 @@ impl RecoveryTask {
                 warn_at_ms = Some(now_ms + WARN_EVERY_MS);
                 let advice = format!(
                     "start these brokers, or repair their disks; the wait ends {} s after the election, or with \
-                     unclean.leader.election.enable=true",
+                     klamm leader-election --election-type unclean",
                     ABSENT_WAIT_MS / 1_000
                 );
                 klamm_base::warn!(partitions = waiting, brokers = ?awaited, advice, "waiting for replicas that may have a longer log");

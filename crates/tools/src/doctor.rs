@@ -388,7 +388,8 @@ mod tests {
             [
                 "Partitions have no leader: t-0.\n  Start the brokers with their replicas again: 2. If those are gone for \
                  good, elect the longest remaining logs, which may lose acknowledged records: `klamm leader-election \
-                 --bootstrap-server b:9092 --election-type unclean --all-topic-partitions`.",
+                 --bootstrap-server b:9092 --election-type unclean --all-topic-partitions`. A partition without another replica \
+                 restarts empty once a new node has the id of its broker.",
                 "Partitions are under-replicated: t-1, t-2, t-3, t-4, t-5 and 2 more.\n  \
                  Start these brokers, or wait until they have caught up: 2.",
             ]

@@ -5,12 +5,16 @@ use std::process::Command;
 use std::thread;
 
 use crate::cluster_restarts::{configure, fill, layout, verify};
-use integration::cluster::client::{Routes, commit};
+use integration::cluster::client::{Routes, commit, name};
 use integration::cluster::{Cluster, Kind, Layout, Node, Voters};
 use integration::disk::{Disk, NO_MOUNT};
 use integration::faults::Faults;
 use integration::load::{Identity, Shape, produce};
 use integration::{Klamm, binary, http};
+use kafka_protocol::messages::AlterPartitionReassignmentsRequest;
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 
 /// Runs a shell command in which `klamm` is the binary under test. Returns its output.
 fn shell(line: &str) -> String {
@@ -142,6 +146,35 @@ fn a_killed_node_is_unclean_on_another_mount() {
 
 #[test]
 fn a_replica_that_was_away_for_longer_than_tombstones_last_does_not_revive_a_key() {
+    revives_no_key(|_, _| {});
+}
+
+#[test]
+fn a_replica_that_was_reassigned_away_and_back_in_its_absence_does_not_revive_a_key() {
+    revives_no_key(|cluster, replicas| {
+        let partition = ReassignablePartition::default()
+            .with_replicas(Some(replicas.iter().map(|id| (*id).into()).collect()));
+        let topic = ReassignableTopic::default().with_name(name("t")).with_partitions(vec![partition]);
+        let response = cluster.routes().ask(|broker| {
+            broker.call(0, &AlterPartitionReassignmentsRequest::default().with_topics(vec![topic.clone()]))
+        });
+        assert_eq!(response.expect("a response").responses[0].partitions[0].error_code, 0);
+    });
+}
+
+#[test]
+fn a_new_disk_names_the_partitions_that_restart_empty() {
+    let cluster = &mut two_replicas("");
+    cluster.routes().create_topic("single", 3, 1, &[]);
+    cluster.terminate(3);
+    cluster.wipe(3);
+    cluster.launch(3);
+    let line = logged(cluster, 3, "restart empty");
+    assert!(line.contains("single-") && !line.contains("t-0"), "{line}");
+}
+
+/// Deletes a key while node 3 is down, between two calls of `reassign`.
+fn revives_no_key(reassign: fn(&Cluster, &[i32])) {
     let configs =
         ["cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=1", "min.cleanable.dirty.ratio=0"];
     let cluster = &mut two_replicas(&format!("--config {}", configs.join(" --config ")));
@@ -149,10 +182,12 @@ fn a_replica_that_was_away_for_longer_than_tombstones_last_does_not_revive_a_key
     shell(&format!("echo deleted:old | {kcat} -P"));
     cluster.terminate(3);
     shell(&format!("echo deleted: | {kcat} -P"));
+    reassign(cluster, &[2]);
     cluster.until("several cleanings", |cluster| {
         shell(&format!("echo other:new | {kcat} -P"));
         (cluster.node(2).log_text().matches("log cleaned").count() >= 4).then_some(())
     });
+    reassign(cluster, &[2, 3]);
     cluster.launch(3);
     cluster.await_in_sync("t");
     cluster.terminate(2);

@@ -136,7 +136,7 @@ impl Page<'_> {
     fn partition(&self, index: i32, partition: &PartitionImage) -> DescribeTopicPartitionsResponsePartition {
         let is_alive = |id: NodeId| nodes::alive_node(self.context, self.image, id).is_some();
         let ids = |ids: &[NodeId]| ids.iter().map(|id| BrokerId(*id)).collect::<Vec<_>>();
-        let leader_alive = is_alive(partition.leader);
+        let leader_alive = is_alive(partition.serving_leader());
         let offline: Vec<_> = partition.replicas.iter().copied().filter(|id| !is_alive(*id)).collect();
         DescribeTopicPartitionsResponsePartition::default()
             .with_partition_index(index)

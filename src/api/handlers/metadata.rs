@@ -231,9 +231,9 @@ impl View<'_> {
             ids.iter().copied().filter(|id| self.version > 0 || is_alive(id)).collect()
         };
         let (replicas, isr) = (shown(&partition.replicas), shown(&partition.isr));
-        let leader_alive = is_alive(&partition.leader);
+        let leader_alive = is_alive(&partition.serving_leader());
         let code = if !leader_alive {
-            let registered = self.image.brokers.contains_key(&partition.leader);
+            let registered = self.image.brokers.contains_key(&partition.serving_leader());
             Some(if registered && self.version >= 6 {
                 ErrorCode::ListenerNotFound
             } else {

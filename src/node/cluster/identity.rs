@@ -40,25 +40,36 @@ impl BrokerHandles {
         );
         if voter >= 0 && self.is_single() {
             self.refuse_clients(&format!(
-                "the running cluster {cluster_id} expects its node {voter} at this address. To rejoin that one, start with an \
-                 empty data directory and --join {caller} --override node.id={voter}. To keep this one, use another address, \
-                 or stop that cluster"
-            ));
+                "the running cluster {cluster_id} expects its node {voter} at this address. To serve this node's data, use \
+                 another address, or stop that cluster. To rejoin it, start with another, empty data directory and --join \
+                 {caller} --override node.id={voter}"
+));
         }
     }
 
-    /// Compares cluster ids with the nodes that this one was told to join, until they match. They may start later.
+    /// Compares cluster ids with the nodes that this one was told to join. If they answer only later, this node has served
+    /// clients, as after `klamm recover`, and keeps doing so.
     pub(crate) async fn check_join(self: Arc<Self>, servers: Vec<(String, u16)>) {
+        let mut is_first = true;
         while self.is_single() {
-            match Box::pin(discovery::cluster_id(&servers, &self.metadata.broker_config(), &self.clock)).await {
-                Some((_, id)) if id == *self.cluster_id => break,
-                Some((address, id)) => self.refuse_clients(&format!(
-                    "it is told to join the cluster {} at {address}. To do that, start with an empty data directory. To keep \
-                     this one, start without --join and controller.quorum.bootstrap.servers",
+            let found =
+                Box::pin(discovery::cluster_id(&servers, &self.metadata.broker_config(), &self.clock)).await;
+            if let Some((address, id)) = found {
+                if id == *self.cluster_id {
+                    break;
+                }
+                let cause = format!(
+                    "it is told to join the cluster {} at {address}. To serve this node's data, start it without --join and \
+                     controller.quorum.bootstrap.servers. To join that cluster, give it another, empty data directory",
                     id.escape_debug()
-                )),
-                None => {}
+                );
+                if !is_first && self.identity_conflict().is_none() {
+                    klamm_base::error!(reason = cause, "this node stays a cluster of its own");
+                    break;
+                }
+                self.refuse_clients(&cause);
             }
+            is_first = false;
             self.clock.sleep_until(self.clock.steady_ms() + ASK_EVERY_MS).await;
         }
     }

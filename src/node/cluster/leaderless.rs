@@ -22,7 +22,7 @@ pub(crate) async fn run(metadata: Arc<Metadata>, clock: Clock) {
         let (mut found, mut brokers) = (BTreeSet::new(), BTreeSet::new());
         for topic in image.topics.iter() {
             for (number, partition) in
-                topic.partitions().filter(|(_, partition)| partition.leader == NO_LEADER)
+                topic.partitions().filter(|(_, partition)| partition.serving_leader() == NO_LEADER)
             {
                 found.insert(format!("{}-{number}", topic.name));
                 brokers.extend(

@@ -112,7 +112,8 @@ pub fn background_error(log: &Path) -> Option<String> {
 pub fn unclean_election(broker: &str) -> String {
     format!(
         "If those are gone for good, elect the longest remaining logs, which may lose acknowledged records: `klamm \
-         leader-election --bootstrap-server {} --election-type unclean --all-topic-partitions`",
+         leader-election --bootstrap-server {} --election-type unclean --all-topic-partitions`. A partition without \
+         another replica restarts empty once a new node has the id of its broker",
         crate::process::shell::word(broker)
     )
 }

@@ -127,9 +127,10 @@ pub(super) fn elr_resets(image: &Image, records: &[ConfigRecord]) -> Vec<Record>
             continue;
         }
         for topic in image.topics.one_or_all(name) {
-            let mut stale = topic
-                .partitions()
-                .filter(|(_, partition)| partition.leader != NO_LEADER && !partition.elr.is_empty());
+            let mut stale = topic.partitions().filter(|(_, partition)| {
+                partition.leader != NO_LEADER
+                    && !(partition.elr.is_empty() && partition.last_known_elr.is_empty())
+            });
             if is_led(topic) {
                 resets.extend(stale.next().map(|_| clear(&topic.name)));
                 continue;
@@ -139,6 +140,7 @@ pub(super) fn elr_resets(image: &Image, records: &[ConfigRecord]) -> Vec<Record>
                     partition_id,
                     topic_id: topic.id,
                     eligible_leader_replicas: Some(Vec::new()),
+                    last_known_elr: Some(Vec::new()),
                     ..PartitionChangeRecord::default()
                 })
             }));

@@ -38,6 +38,15 @@ fn elect_one(
     let partition = topic
         .partition(number)
         .ok_or_else(|| unknown(format!("No such partition as {}-{number}", topic.name)))?;
+    if kind == ElectionType::Unclean && partition.awaits_recovery(partition.leader) {
+        // The next epoch tells the leader to stop waiting for replicas that are down.
+        return Ok(PartitionChangeRecord {
+            partition_id: number,
+            topic_id: topic.id,
+            leader: partition.leader,
+            ..PartitionChangeRecord::default()
+        });
+    }
     let (needed, election, unavailable) = match kind {
         ElectionType::Preferred => {
             (!has_preferred_leader(partition), Election::Preferred, ErrorCode::PreferredLeaderNotAvailable)
@@ -73,7 +82,7 @@ pub(super) fn elect_uncleanly(image: &Image, settings: &Settings, limit: usize) 
     round(image, settings, limit, |rules, partition| {
         let can_lead = |id| image.can_lead(partition, id);
         let wanted = (partition.leader == NO_LEADER && rules.unclean)
-            || only_survivors_remain(image, rules, partition, can_lead);
+            || only_survivors_remain(image, partition, can_lead);
         wanted.then_some(Election::Unclean)
     })
 }

@@ -78,7 +78,7 @@ fn update(
         BrokerEvent::Returned(_) => {}
     }
     let can_lead = |id| event.can_lead(image, id) && in_online_directory(image, partition, id);
-    if only_survivors_remain(image, rules, partition, can_lead) {
+    if only_survivors_remain(image, partition, can_lead) {
         target.election = Election::Unclean;
     }
     let record = target.change(rules, can_lead, |id| default_directory(image, id))?;

@@ -3,7 +3,7 @@
 //!
 //! - Replicas in the ISR have all committed records and can lead; if the ISR is empty, the eligible replicas can.
 //! - A replica that leaves an ISR below the minimum size becomes eligible, unless it may have lost records.
-//! - If there is none left, the last leader can be elected again. Others can if its log is gone and they are all there
+//! - If there is none left, the last leader can be elected again. Others can if its log is gone and they had its records
 //!   ([`only_survivors_remain`]), or if unclean elections are allowed. In these cases the new leader has to recover, and is
 //!   the only member of the ISR. It compares its log with those of the other replicas first, and hands the partition
 //!   over if one of them is longer.
@@ -132,7 +132,8 @@ impl<'a> Target<'a> {
             record.leader = partition.leader;
         }
         // The minimum may have been lowered while there was no leader.
-        if unclean || !rules.elr || self.isr.len() >= rules.min_isr {
+        let starts_anew = unclean || !rules.elr || self.isr.len() >= rules.min_isr;
+        if starts_anew {
             self.elr.clear();
         }
         if self.elr != partition.elr {
@@ -149,7 +150,8 @@ impl<'a> Target<'a> {
             record.leader = partition.leader;
         }
         if rules.elr {
-            remember_leader(partition, &mut record);
+            let known = if starts_anew { Vec::new() } else { self.last_known_elr(record.leader) };
+            record.last_known_elr = (known != partition.last_known_elr).then_some(known);
         }
         self.assign(rules, default_directory, &mut record);
         if self.recovering != partition.recovering {
@@ -197,6 +199,27 @@ impl<'a> Target<'a> {
         let stays = |id: &NodeId| self.replicas.contains(id) && self.unclean_shutdown != Some(*id);
         eligible.retain(|id| stays(id) && !self.isr.contains(id));
         self.elr = eligible;
+    }
+
+    /// Content of the last known ELR while nothing can be committed. As in Kafka, it has the last leader while there is none.
+    /// The replicas follow that would be eligible but for an unclean shutdown, as KIP-966 describes it.
+    fn last_known_elr(&self, elected: NodeId) -> Vec<NodeId> {
+        let PartitionImage { leader, isr, elr, last_known_elr: known, .. } = self.partition;
+        let Some(last) = [elected, *leader].into_iter().chain(known.first().copied()).find(|id| *id >= 0)
+        else {
+            return Vec::new();
+        };
+        let was_complete = |id: &NodeId| {
+            known.iter().skip(1).any(|known| known == id)
+                || (self.unclean_shutdown == Some(*id) && (isr.contains(id) || elr.contains(id)))
+        };
+        let stays = |id: &NodeId| *id != last && !self.isr.contains(id) && !self.directories.contains_key(id);
+        let all: Vec<_> = [last]
+            .into_iter()
+            .chain(self.replicas.iter().copied().filter(was_complete).filter(stays))
+            .collect();
+        let is_led = elected >= 0 || (elected == LEADER_STAYS && *leader >= 0);
+        if is_led && all.len() == 1 { Vec::new() } else { all }
     }
 
     /// Elects the leader; returns true if it may lack committed records.
@@ -251,7 +274,7 @@ impl<'a> Target<'a> {
     /// Last leader, if no replica is known to be complete.
     fn last_leader(&self, rules: &Rules) -> Option<NodeId> {
         match self.partition.last_known_elr.as_slice() {
-            [last] if rules.elr && self.elr.is_empty() && self.isr.is_empty() => {
+            [last, ..] if rules.elr && self.elr.is_empty() && self.isr.is_empty() => {
                 Some(*last).filter(|last| self.replicas.contains(last))
             }
             _ => None,
@@ -290,32 +313,24 @@ impl<'a> Target<'a> {
     }
 }
 
-/// True if a partition has no leader, none of the replicas that it waits for has its log, and every replica that still has
-/// one can lead. Fewer logs than the minimum ISR are gone, so one of these has every acknowledged record, and the election
-/// needs no consent. A log that seems gone may only be on an unmounted volume.
+/// True if an unclean election needs no consent: no replica is eligible, the last leader's log is gone, another replica had
+/// all committed records at its own shutdown, and every replica with a log can lead. That a log is gone does not suffice,
+/// as its volume may only be unmounted.
 pub(super) fn only_survivors_remain(
     image: &Image,
-    rules: &Rules,
     partition: &PartitionImage,
     can_lead: impl Fn(NodeId) -> bool,
 ) -> bool {
     let has_log = |id: &NodeId| image.may_have_log(partition, *id);
-    // Without ELR, a last replica that has lost records stays in the ISR as a recovering one.
-    let has_no_complete = partition.elr.is_empty() && (partition.isr.is_empty() || partition.recovering);
-    partition.leader == NO_LEADER
-        && has_no_complete
-        && partition.replicas.iter().filter(|id| !has_log(id)).count() < rules.min_isr
-        && !partition.isr.iter().chain(&partition.last_known_elr).any(has_log)
+    let survives = || match partition.last_known_elr.as_slice() {
+        [last, others @ ..] => !has_log(last) && others.iter().any(has_log),
+        // Another controller has cleared the ELR.
+        [] => partition.replicas.iter().all(has_log),
+    };
+    partition.isr.is_empty()
+        && partition.elr.is_empty()
+        && survives()
         && partition.replicas.iter().copied().filter(has_log).all(can_lead)
-}
-
-/// Stores the last leader while there is none, in the field of the last known ELR.
-fn remember_leader(partition: &PartitionImage, record: &mut PartitionChangeRecord) {
-    if record.leader == NO_LEADER && partition.last_known_elr.is_empty() && partition.leader != NO_LEADER {
-        record.last_known_elr = Some(vec![partition.leader]);
-    } else if record.leader >= 0 && !partition.last_known_elr.is_empty() {
-        record.last_known_elr = Some(Vec::new());
-    }
 }
 
 fn contains_all(all: &[NodeId], some: &[NodeId]) -> bool {

@@ -128,6 +128,11 @@ impl PartitionImage {
         self.is_recovering_leader(id) && self.replicas.iter().any(|other| *other != id)
     }
 
+    /// Leader as clients see it: none while it [awaits its recovery](Self::awaits_recovery).
+    pub fn serving_leader(&self) -> NodeId {
+        if self.awaits_recovery(self.leader) { NO_LEADER } else { self.leader }
+    }
+
     /// True if the broker is the leader and has to report the end of its recovery, with or without other replicas.
     pub fn is_recovering_leader(&self, id: NodeId) -> bool {
         self.leader == id && self.recovering

@@ -284,6 +284,17 @@ fn an_unclean_election_waits_for_active_brokers_only() {
 }
 
 #[test]
+fn an_unclean_election_ends_the_wait_of_a_recovering_leader() {
+    let mut cluster = Cluster::last_leader_returns([5, 9, 7]);
+    cluster.restart(3, true);
+    assert_eq!((cluster.step(), cluster.partition().serving_leader()), (Some(Step::Wait(vec![2])), -1));
+    let wanted = [("t".to_owned(), 0)];
+    cluster.model.run(|context| elections::elect(context, ElectionType::Unclean, &wanted)).remove(0).unwrap();
+    cluster.publish();
+    assert_eq!(cluster.settle(), Some(3));
+}
+
+#[test]
 fn a_restart_long_ago_does_not_make_an_unclean_election_wait() {
     let mut cluster = Cluster::last_leader_returns([5, 9, 5]);
     cluster.restart(2, true);

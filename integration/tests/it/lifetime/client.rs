@@ -97,7 +97,13 @@ fn as_admin(mut connection: Connection) -> io::Result<Connection> {
 
 /// Sends a GET request, or a POST with a body. Returns the body of a successful response, or else what went wrong.
 pub fn http(url: &str, body: Option<&str>) -> Result<String, String> {
-    let mut curl = Command::new("curl");
+    let (mut curl, ca) = (Command::new("curl"), file("secrets/ca.pem"));
+    let url = if fs::exists(&ca).is_ok_and(|has_tls| has_tls) {
+        curl.args(["--cacert", &ca]);
+        &url.replacen("http:", "https:", 1)
+    } else {
+        url
+    };
     curl.args([
         "-sS",
         "--fail-with-body",

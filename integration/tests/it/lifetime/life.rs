@@ -262,14 +262,7 @@ pub fn compare_transactions(cluster: &mut Cluster) -> usize {
 pub fn live(seed: u64, steps: &[u64], release: Option<PathBuf>) {
     // The first failure of any thread ends the namespace and its processes, and leaves their logs.
     std::panic::set_hook(Box::new(|failure| {
-        note(
-            "Failure",
-            format!(
-                "{} ({:?})",
-                failure.payload_as_str().unwrap_or_default(),
-                failure.location().map(ToString::to_string)
-            ),
-        );
+        note("Failure", failure.payload_as_str().unwrap_or_default());
         std::process::exit(1);
     }));
     let (life, cluster) = &mut Life::found(seed, release.as_ref());

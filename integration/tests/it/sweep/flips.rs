@@ -87,7 +87,11 @@ fn run(prepared: &Node, flip: &Flip, scratch: &Path) -> &'static str {
         Outcome::Loss => {
             let has_records =
                 |file: &str| [".log", ".sst", ".blob"].iter().any(|suffix| file.ends_with(suffix));
-            assert_kept(&before, &node.data, |file| file == flip.file || has_records(file));
+            // With an intact MANIFEST all SST files stay in use, and the running node may compact them.
+            let is_live = |file: &str| file.ends_with(".sst") && flip.file.ends_with(".log");
+            assert_kept(&before, &node.data, |file| {
+                file == flip.file || (has_records(file) && !is_live(file))
+            });
             "logged a loss"
         }
         Outcome::Refused => {

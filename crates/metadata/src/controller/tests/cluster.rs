@@ -649,14 +649,16 @@ fn a_partition_without_a_leader_keeps_its_elr_when_the_minimum_changes() {
 #[test]
 fn survivors_recover_once_all_are_back_and_the_last_leader_has_a_new_disk() {
     for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {
-        // The second one has no ELR.
-        for model in [Model::with_brokers(&[1, 2, 3]), Model::at_version(21, &[1, 2, 3])] {
+        // Without ELR, nothing proves that a survivor had the records.
+        for (model, has_elr) in
+            [(Model::with_brokers(&[1, 2, 3]), true), (Model::at_version(21, &[1, 2, 3]), false)]
+        {
             let mut model = stopped(model, 2);
             for id in order {
                 assert_eq!(partition(&model).leader, -1, "{order:?} before {id}");
                 start_unclean(&mut model, id, id != 3);
             }
-            assert!(partition(&model).awaits_recovery(1), "{order:?}: {:?}", partition(&model));
+            assert_eq!(partition(&model).awaits_recovery(1), has_elr, "{order:?}: {:?}", partition(&model));
         }
     }
 }
@@ -665,6 +667,9 @@ fn survivors_recover_once_all_are_back_and_the_last_leader_has_a_new_disk() {
 fn survivors_need_consent_if_only_the_last_leader_had_to_have_a_record() {
     for (min_isr, is_unregistered) in [(1, false), (1, true), (2, false), (2, true)] {
         let mut model = stopped(Model::with_brokers(&[1, 2, 3]), min_isr);
+        // A later minimum says nothing about the records that were committed.
+        set(&mut model, ConfigResource::topic("t"), "min.insync.replicas", ConfigOp::Set("3".into()))
+            .unwrap();
         (1..=2).for_each(|id| start_unclean(&mut model, id, true));
         if is_unregistered {
             model.run(|context| brokers::unregister(context, 3)).unwrap();
