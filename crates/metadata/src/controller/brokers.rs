@@ -261,6 +261,12 @@ fn next_state(context: &Context<'_>, heartbeat: &Heartbeat, current: State, is_c
     };
     match current {
         State::Fenced if heartbeat.want_shut_down => State::ShutDown,
+        // A delayed heartbeat from before the shutdown would make it a leader that can neither grow its ISR nor stop.
+        State::Fenced
+            if context.image.brokers.get(&id).is_some_and(|broker| broker.in_controlled_shutdown) =>
+        {
+            State::Fenced
+        }
         State::Fenced if !heartbeat.want_fence && is_caught_up => State::Unfenced,
         State::Fenced => State::Fenced,
         State::Unfenced => match (heartbeat.want_fence, heartbeat.want_shut_down) {

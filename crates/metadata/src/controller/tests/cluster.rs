@@ -257,6 +257,16 @@ fn a_stopped_broker_gets_replicas_and_one_that_is_shutting_down_does_not() {
 }
 
 #[test]
+fn a_delayed_heartbeat_does_not_unfence_a_broker_that_shuts_down() {
+    let mut model = Model::with_brokers(&[1]);
+    with_topic(&mut model, &[1], 1);
+    let (delayed, stopping) = (beat(&model, 1), Heartbeat { want_shut_down: true, ..beat(&model, 1) });
+    assert_eq!([(); 2].map(|()| send(&mut model, &stopping).should_shut_down), [false, true]);
+    assert!(send(&mut model, &delayed).is_fenced);
+    assert_eq!(partition(&model).leader, -1);
+}
+
+#[test]
 fn a_broker_without_leaderships_stops_at_once() {
     let mut model = Model::with_brokers(&[1, 2]);
     with_topic(&mut model, &[1, 2], 1);
