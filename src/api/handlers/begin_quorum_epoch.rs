@@ -32,16 +32,19 @@ async fn begin(
     request: &BeginQuorumEpochRequest,
     version: i16,
 ) -> Result<BeginQuorumEpochResponse, ErrorCode> {
-    quorum::check_cluster_id(context, request.cluster_id.as_deref()).inspect_err(|_| {
-        let leader = request.leader_endpoints.first().map(|leader| host_port(&leader.host, leader.port));
-        context.broker.note_foreign_call(request.cluster_id.as_deref(), request.voter_id.0, leader);
-    })?;
     let named = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| partition.partition_index).collect();
         (topic.topic_name.as_str(), partitions)
     });
     let partition = request.topics.first().and_then(|topic| topic.partitions.first());
-    let partition = partition.filter(|_| quorum::is_metadata_log(named)).ok_or(ErrorCode::InvalidRequest)?;
+    let partition = partition.filter(|_| quorum::is_metadata_log(named));
+    quorum::check_cluster_id(context, request.cluster_id.as_deref()).inspect_err(|_| {
+        if partition.is_some() {
+            let leader = request.leader_endpoints.first().map(|leader| host_port(&leader.host, leader.port));
+            context.broker.note_foreign_call(request.cluster_id.as_deref(), request.voter_id.0, leader);
+        }
+    })?;
+    let partition = partition.ok_or(ErrorCode::InvalidRequest)?;
     let endpoints = request.leader_endpoints.iter();
     let asked = Request::Begin(BeginRequest {
         epoch: partition.leader_epoch,

@@ -29,15 +29,18 @@ pub(in crate::api) async fn handle(
 }
 
 async fn vote(context: &Context, request: &VoteRequest, version: i16) -> Result<VoteResponse, ErrorCode> {
-    quorum::check_cluster_id(context, request.cluster_id.as_deref()).inspect_err(|_| {
-        context.broker.note_foreign_call(request.cluster_id.as_deref(), request.voter_id.0, None)
-    })?;
     let named = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| partition.partition_index).collect();
         (topic.topic_name.as_str(), partitions)
     });
     let partition = request.topics.first().and_then(|topic| topic.partitions.first());
-    let partition = partition.filter(|_| quorum::is_metadata_log(named)).ok_or(ErrorCode::InvalidRequest)?;
+    let partition = partition.filter(|_| quorum::is_metadata_log(named));
+    quorum::check_cluster_id(context, request.cluster_id.as_deref()).inspect_err(|_| {
+        if partition.is_some() {
+            context.broker.note_foreign_call(request.cluster_id.as_deref(), request.voter_id.0, None);
+        }
+    })?;
+    let partition = partition.ok_or(ErrorCode::InvalidRequest)?;
     let asked = Request::Vote(message::VoteRequest {
         epoch: partition.replica_epoch,
         candidate: ReplicaKey { id: partition.replica_id.0, directory_id: partition.replica_directory_id },

@@ -56,7 +56,7 @@ async fn a_second_process_with_the_same_node_id_does_not_take_over_its_vote() {
     tokio::select! {
         started = Broker::start(twin, Clock::system()) => {
             let refused = started.err();
-            assert!(matches!(refused, Some(StartError::Registration)), "{refused:?}");
+            assert!(matches!(refused, Some(StartError::Join(_))), "{refused:?}");
         }
         _ = role.wait_for(|leadership| leadership.role == RoleName::Observer) => panic!("the node lost its vote"),
     }
