@@ -107,23 +107,21 @@ impl QuorumCore {
         sent.err().unwrap_or(self.now_ms + self.config.timing.request_timeout_ms)
     }
 
-    /// Configured bootstrap servers; the other voters if there are none.
+    /// The configured bootstrap servers, and the other voters: the one address that a node has joined through may be gone.
     fn bootstrap_servers(&self) -> Vec<Destination> {
         let local = &self.config.local;
         let is_local = |host: &str, port: u16| {
             local.endpoints.iter().any(|endpoint| endpoint.host == host && endpoint.port == port)
         };
         let configured = (0..).zip(&self.config.bootstrap).filter(|(_, (host, port))| !is_local(host, *port));
-        let configured: Vec<_> = configured
+        let mut servers: Vec<_> = configured
             .map(|(index, (host, port))| Destination {
-                id: FIRST_BOOTSTRAP_ID - index,
+                id: FIRST_BOOTSTRAP_ID - 1 - index,
                 host: host.clone(),
                 port: *port,
             })
             .collect();
-        if !configured.is_empty() {
-            return configured;
-        }
+
         let others = self.membership.voters().0.values().filter(|voter| voter.key.id != local.key.id);
         let mut known: Vec<_> =
             others.filter_map(|voter| self.destination(voter.key.id, &voter.endpoints)).collect();
@@ -134,7 +132,11 @@ impl QuorumCore {
         {
             leader.id = FIRST_BOOTSTRAP_ID;
         }
-        known
+        known.retain(|voter| {
+            !servers.iter().any(|server| (&server.host, server.port) == (&voter.host, voter.port))
+        });
+        servers.append(&mut known);
+        servers
     }
 
     pub(super) fn fetch_answered(&mut self, header: &Header, fetched: Fetched) -> bool {

@@ -303,6 +303,18 @@ fn a_follower_fetches_records_again_after_a_failed_snapshot() {
 }
 
 #[test]
+fn an_observer_finds_the_next_leader_without_its_bootstrap_server() {
+    let (mut world, leader) = settled(3);
+    world.add(4, InitialVoters::Unknown);
+    world.nodes.get_mut(&4).unwrap().config.bootstrap =
+        vec![("h".to_owned(), u16::try_from(leader).unwrap())];
+    world.start(4);
+    assert!(world.run_until(5_000, World::agrees));
+    world.kill(leader);
+    assert!(world.run_until(20_000, |world| world.core(4).leader().is_some_and(|id| id != leader)));
+}
+
+#[test]
 fn truncation_reverts_an_uncommitted_voter_set() {
     let (mut world, leader) = settled(3);
     world.add(4, InitialVoters::Unknown);
