@@ -120,6 +120,7 @@ impl Setup {
             .with("transaction.state.log.min.isr", &replicas.min(2).to_string())
             .with("transactional.id.expiration.ms", expiry)
             .with("producer.id.expiration.ms", expiry)
+            .with("klamm.backup.allow.anonymous", &(self.security == Security::None).to_string())
             .with("log.message.timestamp.after.max.ms", "86400000")
             .with("rlmm.config.remote.log.metadata.topic.num.partitions", "2")
     }
