@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
@@ -29,6 +29,7 @@ use access::{Guard, Permission};
 use klamm_base::metrics::HTTP_LISTENER;
 use klamm_base::process::descriptors::Descriptors;
 use klamm_security::acl::Operation;
+use klamm_storage::Health;
 use server::Limits;
 
 pub(crate) use access::HttpUsers;
@@ -112,8 +113,11 @@ async fn health(State(admin): State<Arc<Admin>>) -> Response {
     }
 }
 
-async fn ready(State(admin): State<Arc<Admin>>) -> Response {
-    match admin.progress.why_not_ready(&admin.broker) {
+/// `?exclude=disk-space` is for routing: a node with a full disk still serves reads, and the deletions that free it.
+async fn ready(State(admin): State<Arc<Admin>>, RawQuery(query): RawQuery) -> Response {
+    let may_be_full = query.is_some_and(|query| query.split('&').any(|pair| pair == "exclude=disk-space"));
+    let suffices = if may_be_full { Health::accepts_metadata } else { Health::accepts_records };
+    match admin.progress.why_not_ready_for(&admin.broker, suffices) {
         None => "ready\n".into_response(),
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")).into_response(),
     }

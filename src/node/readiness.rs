@@ -10,6 +10,7 @@ use klamm_metadata::image::BrokerImage;
 use klamm_quorum::Leaderless;
 use klamm_replication::lifecycle::BrokerState;
 use klamm_replication::registration::BrokerLifecycle;
+use klamm_storage::Health;
 
 /// A node without a controller for this time is not ready: the default of `broker.session.timeout.ms`. Its topics
 /// cannot be changed, no replica leaves an ISR, and producers with acks=all may wait forever. When no node has a
@@ -47,6 +48,15 @@ impl Progress {
 
     /// Reason why clients are not served; `None` if they are.
     pub(crate) fn why_not_ready(&self, broker: &BrokerHandles) -> Option<String> {
+        self.why_not_ready_for(broker, Health::accepts_records)
+    }
+
+    /// As [`Self::why_not_ready`], for clients that need only `suffices` of the store.
+    pub(crate) fn why_not_ready_for(
+        &self,
+        broker: &BrokerHandles,
+        suffices: fn(&Health) -> bool,
+    ) -> Option<String> {
         if let Some(conflict) = broker.identity_conflict().or_else(|| broker.metadata.quorum().conflict()) {
             return Some(conflict);
         }
@@ -61,11 +71,7 @@ impl Progress {
         };
         let health = broker.logs.store().health().borrow().clone();
         // A missing controller comes first, as it is the reason why a broker is fenced.
-        if facts.is_stopping || health.accepts_records() {
-            facts.why_not_ready()
-        } else {
-            Some(health.to_string())
-        }
+        if facts.is_stopping || suffices(&health) { facts.why_not_ready() } else { Some(health.to_string()) }
     }
 
     fn lifecycle(&self) -> Option<Arc<BrokerLifecycle>> {

@@ -26,7 +26,12 @@ pub struct Health {
 impl Health {
     /// True when the store accepts produced records.
     pub fn accepts_records(&self) -> bool {
-        self.full.is_none() && self.stalled.is_none() && self.failure.is_none()
+        self.full.is_none() && self.accepts_metadata()
+    }
+
+    /// True when the store accepts metadata changes and deletions, which may use the disk's reserve.
+    pub fn accepts_metadata(&self) -> bool {
+        self.stalled.is_none() && self.failure.is_none()
     }
 
     /// True when the store accepts records and has no corruption. Otherwise other replicas should lead.

@@ -141,6 +141,10 @@ fn temporary_errors_need_no_restart_and_lose_no_record() {
             world.work_until(&format!("/readyz to tell of {shown}"), |world| world.readiness().status == 503);
             let told = world.readiness().body;
             assert!(told.contains("cannot write to the store"), "{shown}: {told}");
+            let routing = format!("{}/readyz?exclude=disk-space", world.broker.admin_url());
+            until("the same for routing", PATIENCE, || {
+                http::call("GET", &routing, None).ok().filter(|one| one.status == 503)
+            });
         }
         world.faults.clear();
         world.check();

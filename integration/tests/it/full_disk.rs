@@ -7,7 +7,7 @@ use integration::journal::Journal;
 use integration::load::Shape;
 use integration::report;
 use integration::wire::Connection;
-use integration::{Klamm, until};
+use integration::{Klamm, http, until};
 
 const TOPIC: &str = "full";
 const PARTITIONS: i32 = 3;
@@ -61,4 +61,20 @@ fn klamm_recovers_from_a_full_disk_without_losing_records() {
     let line =
         format!("full_disk: {acknowledged} batches taken, {refused} refused, {failures} writes failed");
     report(&line);
+}
+
+#[test]
+fn readiness_can_exclude_disk_space() {
+    let disk = Disk::mount(DISK_BYTES).expect(NO_MOUNT);
+    let arguments = ["--topic", &format!("{TOPIC}:{PARTITIONS}")];
+    let broker = Klamm::spawn_in(&disk.path().join("data"), &arguments).expect("klamm serves");
+    let status = |query: &str| {
+        http::call("GET", &format!("{}/readyz{query}", broker.admin_url()), None).expect("an answer").status
+    };
+    // Leaves less than the reserve of 64 MiB.
+    let ballast = vec![0; usize::try_from(DISK_BYTES - (48 << 20)).expect("a small disk")];
+    std::fs::write(disk.path().join("ballast"), ballast).expect("the disk has room");
+    until("a full disk", PATIENCE, || (status("") == 503).then_some(()));
+    assert_eq!(status("?exclude=disk-space"), 200);
+    assert_eq!(status("?exclude=other"), 503);
 }
