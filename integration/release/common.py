@@ -15,6 +15,7 @@ CHART = ROOT / "packages/helm/klamm"
 KLAMM = os.environ["KLAMM_BIN"]
 VERSION = re.findall(r'^version = "(.*)"$', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[0]
 SECURED = yaml.safe_load((ROOT / "packages/helm/secured.yaml").read_text())
+UPGRADE = ["--is-upgrade"]
 FIRST_RELEASE = "94646cf"
 
 
@@ -43,9 +44,9 @@ def helm(*arguments, values):
         return run("helm", *arguments, "--namespace", "space", "--values", file.name)
 
 
-def render(values, chart=CHART):
+def render(values, chart=CHART, options=()):
     """Returns the objects of the release `kafka` by `Kind/name`."""
-    documents = [one for one in yaml.safe_load_all(helm("template", "kafka", chart, values=values)) if one]
+    documents = [one for one in yaml.safe_load_all(helm("template", "kafka", chart, *options, values=values)) if one]
     objects = {f"{one['kind']}/{one['metadata']['name']}": one for one in documents}
     assert len(objects) == len(documents), "two objects have the same name"
     return objects

@@ -12,8 +12,9 @@ import subprocess
 import urllib.request
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
-from common import KLAMM, eventually, run
+from common import KLAMM, Failed, eventually, run
 
 HOST_IP = "10.244.0.1"
 MAX_PODS = 5
@@ -83,6 +84,14 @@ class Pods:
             self.start(node)
             self.wait(node)
 
+    def check(self, objects: dict[str, Any]) -> None:
+        """Runs the Job that precedes an upgrade."""
+        job = Pods(self.directory / "check")
+        job.objects, job.secrets = objects | {"StatefulSet/kafka": objects["Job/kafka-check"]}, self.secrets
+        job.start(0)
+        if job.processes[0].wait(60) != 0:
+            raise Failed(job.log(0))
+
     def files(self, volume):
         if "configMap" in volume:
             return self.objects[f"ConfigMap/{volume['configMap']['name']}"]["data"]
@@ -135,6 +144,8 @@ class Pods:
             "metadata.namespace": "space",
             "metadata.labels['apps.kubernetes.io/pod-index']": str(node),
             "status.hostIP": HOST_IP,
+            # There is no DNS server to wait for.
+            "status.podIP": "",
         }
         variables = {"PATH": "/program:/usr/bin:/usr/sbin:/bin"}
         for one in container["env"]:

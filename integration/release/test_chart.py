@@ -4,10 +4,11 @@ import base64
 import json
 import re
 import shutil
+from pathlib import Path
 
 import pytest
 import yaml
-from common import CHART, SECURED, Failed, helm, render
+from common import CHART, SECURED, UPGRADE, Failed, helm, render, run
 
 TLS = {"tls": {"secretName": "t"}}
 USERS = {"users": {"secretName": "u"}}
@@ -41,7 +42,7 @@ def test_names_and_immutable_fields_are_those_of_the_first_release():
     objects = render({"replicas": 3})
     assert {"ConfigMap/kafka", "Service/kafka", "Service/kafka-nodes", "PodDisruptionBudget/kafka"} <= set(objects)
     spec = objects["StatefulSet/kafka"]["spec"]
-    del spec["template"]
+    del spec["template"], spec["minReadySeconds"]
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}
     assert spec == {
         "replicas": 3,
@@ -59,7 +60,7 @@ def test_names_and_immutable_fields_are_those_of_the_first_release():
 def test_the_defaults_of_the_first_release_render_the_same(tmp_path, values):
     chart = shutil.copytree(CHART, tmp_path / "klamm")
     (chart / "values.yaml").write_text(json.dumps(FIRST_VALUES))
-    assert render(values, chart) == render(values)
+    assert render(values, chart, UPGRADE) == render(values, options=UPGRADE)
 
 
 def test_further_nodes_are_brokers_and_restart_nobody():
@@ -70,6 +71,59 @@ def test_further_nodes_are_brokers_and_restart_nobody():
         "process.roles": "broker",
         "listeners": "SASL_SSL://:9092,EXTERNAL://:9094",
     }
+
+
+def test_a_rolling_restart_outlasts_the_dns_cache() -> None:
+    for values, pause in ({}, None), ({"replicas": 3}, 35), ({"replicas": 3, "minReadySeconds": 0}, 0):
+        objects = render(values)
+        assert objects["StatefulSet/kafka"]["spec"].get("minReadySeconds") == pause
+        names = [one["name"] for one in pod(objects)["spec"]["containers"][0]["env"]]
+        assert ("AWAITED_ADDRESS" in names) == ("replicas" in values)
+
+
+@pytest.mark.parametrize(("stale_for", "started_at"), [(0, 0), (30, 30), (99, 35)])
+def test_a_node_waits_for_its_name(tmp_path: Path, stale_for: int, started_at: int) -> None:
+    (tmp_path / "klamm").write_text("#!/bin/sh\necho $NOW\n")
+    (tmp_path / "klamm").chmod(0o755)
+    script = f"""
+        export NOW=0 PATH="{tmp_path}:$PATH" KAFKA_NODE_ID=0 CONTROLLERS=3 AWAITED_ADDRESS=10.0.0.2
+        date() {{ echo $NOW; }}
+        sleep() {{ NOW=$((NOW + $1)); }}
+        hostname() {{ echo kafka-0; }}
+        nslookup() {{ [ $NOW -lt {stale_for} ] && echo Address: 10.0.0.21 || echo Address: 10.0.0.2; }}
+        . "{CHART}/files/start.sh"
+    """
+    assert int(run("sh", "-c", script)) == started_at
+
+
+def test_a_full_disk_does_not_take_a_node_out_of_the_service() -> None:
+    (container,) = pod(render({}))["spec"]["containers"]
+    assert container["readinessProbe"]["httpGet"]["path"] == "/readyz?exclude=disk-space"
+
+
+def test_only_an_upgrade_checks_the_configuration() -> None:
+    plain, upgrade = render({}), render({}, options=UPGRADE)
+    hooks = {key: upgrade.pop(key) for key in ("Job/kafka-check", "Secret/kafka-check")}
+    assert plain == upgrade == render({"checkConfig": False}, options=UPGRADE)
+    assert {one["metadata"]["annotations"]["helm.sh/hook"] for one in hooks.values()} == {"pre-upgrade"}
+    checked = base64.b64decode(hooks["Secret/kafka-check"]["data"]["server.properties"]).decode()
+    assert checked == plain["ConfigMap/kafka"]["data"]["server.properties"]
+
+
+def test_the_check_can_start_beside_the_nodes() -> None:
+    values = {
+        "affinity": {"nodeAffinity": {"a": 1}, "podAntiAffinity": {"b": 2}},
+        "extraEnvFrom": [{"secretRef": {"name": "more"}}],
+        "extraVolumes": [{"name": "bucket", "persistentVolumeClaim": {"claimName": "bucket"}}],
+    }
+    objects = render(TLS | values, options=UPGRADE)
+    template = objects["Job/kafka-check"]["spec"]["template"]
+    assert not objects["Service/kafka"]["spec"]["selector"].items() <= template["metadata"]["labels"].items()
+    spec = template["spec"]
+    assert spec["affinity"] == {"nodeAffinity": {"a": 1}}
+    volumes = {one.pop("name"): one for one in spec["volumes"]}
+    assert volumes["data"] == volumes["bucket"] == {"emptyDir": {}}
+    assert volumes["tls"]["secret"]["optional"] and spec["containers"][0]["envFrom"][0]["secretRef"]["optional"]
 
 
 def test_another_configuration_restarts_the_nodes():
@@ -87,7 +141,7 @@ def test_another_configuration_restarts_the_nodes():
     ],
 )
 def test_credentials_go_into_a_secret(key):
-    objects = render({"config": {key: "swordfish"}})
+    objects = render({"config": {key: "swordfish"}}, options=UPGRADE)
     assert "swordfish" not in json.dumps(objects)
     assert "ConfigMap/kafka" not in objects
     assert (
@@ -190,7 +244,7 @@ def test_as_a_dependency(tmp_path):
     parent = {"apiVersion": "v2", "name": "app", "version": "1.0.0", "dependencies": dependencies}
     (tmp_path / "Chart.yaml").write_text(yaml.safe_dump(parent))
     named = {name: SECURED | BALANCED | {"fullnameOverride": f"{{{{ .Release.Name }}}}-{name}"} for name in "ab"}
-    objects = render(named | {"global": {"of": "the parent"}}, tmp_path)
+    objects = render(named | {"global": {"of": "the parent"}}, tmp_path, UPGRADE)
     for key, one in objects.items():
         name = re.findall(r"/(kafka-[ab])\b", key)[0]
         assert set(re.findall(r'"app.kubernetes.io/instance": "(.*?)"', json.dumps(one))) == {name}
@@ -200,7 +254,7 @@ def test_as_a_dependency(tmp_path):
 
 
 def test_disabled_renders_nothing():
-    assert render(SECURED | BALANCED | {"enabled": False}) == {}
+    assert render(SECURED | BALANCED | {"enabled": False}, options=UPGRADE) == {}
 
 
 def external(**values):

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from common import KLAMM, SECURED, Failed, eventually, first_chart, render, run
+from common import KLAMM, SECURED, UPGRADE, Failed, eventually, first_chart, render, run
 from pods import HOST_IP, Pods, create_network, ipv6_address
 
 INTERNAL = "kafka-0.kafka-nodes.space.svc:9092"
@@ -93,6 +93,7 @@ def test_users_and_acls_apply_inside_and_outside(pods, tls):
         return tls | sasl | {"sasl.username": user, "sasl.password": password}
 
     pods.secrets["kafka-users"] = {"users": "admin:one\napp:two\nprometheus:three\n", "node-secret": "0123456789" * 3}
+    pods.check(render(SECURED | BALANCED | REGISTRY, options=UPGRADE))
     pods.apply(render(SECURED | BALANCED | REGISTRY))
     Client(INTERNAL, login("admin", "one")).write("a")
     pods.apply(render(SECURED | BALANCED | REGISTRY | {"replicas": 4}))
@@ -116,6 +117,7 @@ def test_client_certificates_and_a_configuration_in_a_secret(pods, tls, tmp_path
         "authorizer": {"enabled": True, "superUsers": ["User:CN=kafka"]},
         "config": {"delegation.token.secret.key": "swordfish"},
     }
+    pods.check(render(values | BALANCED | REGISTRY, options=UPGRADE))
     pods.apply(render(values | BALANCED | REGISTRY))
     anonymous = tls | {"security.protocol": "SSL"}
     certified = anonymous | {"ssl.key.location": tmp_path / "tls.key", "ssl.certificate.location": tmp_path / "tls.crt"}
@@ -124,6 +126,14 @@ def test_client_certificates_and_a_configuration_in_a_secret(pods, tls, tmp_path
     assert register(tls, 0, "--cert", tmp_path / "tls.crt", "--key", tmp_path / "tls.key") == 200
     with pytest.raises(Failed):
         Client(EXTERNAL, anonymous).brokers()
+
+
+def test_the_check_refuses_an_invalid_configuration(pods: Pods) -> None:
+    pods.check(render({"config": {"log.retention.hours": 7, "log.dirs": "/var/lib/kafka/data"}}, options=UPGRADE))
+    variable = {"name": "KAFKA_LOG_RETENTION_HOURS", "value": "7d"}
+    for values in {"config": {"log.retention.hours": "7d"}}, {"extraEnv": [variable]}:
+        with pytest.raises(Failed, match=r"log\.retention\.hours"):
+            pods.check(render(values, options=UPGRADE))
 
 
 def test_the_volume_itself_can_be_the_data_directory(pods):

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import pytest
 import yaml
-from common import CHART, SECURED, Failed, eventually, first_chart, helm, render, run
+from common import CHART, SECURED, UPGRADE, Failed, eventually, first_chart, helm, render, run
 
 
 def kubectl(*arguments, **options):
@@ -65,7 +65,8 @@ def empty_namespace():
 
 
 def upgrade(values, *options, chart=CHART):
-    helm("upgrade", "--install", "kafka", chart, *options, values=values)
+    # Nothing would run the Job of the hook.
+    helm("upgrade", "--install", "--no-hooks", "kafka", chart, *options, values=values)
     (one,) = json.loads(kubectl("get", "statefulset", "--output", "json"))["items"]
     return one
 
@@ -90,7 +91,7 @@ def apply(objects, *options):
     ids=["default", "five", "node-ports", "secured"],
 )
 def test_objects_are_valid(values):
-    apply(render(values).values(), "--dry-run=server", "--validate=strict", "--warnings-as-errors")
+    apply(render(values, options=UPGRADE).values(), "--dry-run=server", "--validate=strict", "--warnings-as-errors")
 
 
 @pytest.mark.parametrize("options", [[], ["--reuse-values"]], ids=["values", "reuse-values"])
@@ -100,7 +101,7 @@ def test_upgrade_from_the_first_release(tmp_path, options):
     refused(values | {"replicas": 1}, "cannot be removed", *options)
     after = upgrade({} if options else values, *options)
     assert after["metadata"]["uid"] == before["metadata"]["uid"]
-    assert after["spec"] | {"template": None} == before["spec"] | {"template": None}
+    assert after["spec"] | {"template": None} == before["spec"] | {"template": None, "minReadySeconds": 35}
     assert "swordfish" not in kubectl("get", "configmap", "--output", "json")
 
 

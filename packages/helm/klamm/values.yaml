@@ -10,6 +10,8 @@ replicas: 1
 controllers: 0
 # Confirms that these nodes, which a lower `replicas` removes, no longer hold partitions.
 removedNodes: []
+# Pause between the nodes of a rolling restart. It must exceed the time for which the cluster's DNS caches answers.
+minReadySeconds: 35
 
 image:
   repository: klamm
@@ -22,6 +24,8 @@ imagePullSecrets: []
 # key is about a credential. `advertised.listeners` may contain $(POD) and $(NAMESPACE). As in that file, a backslash
 # is an escape character. Numbers above 2^53 need quotes.
 config: {}
+# `helm upgrade` first lets the new image check the new configuration in a Job, and changes nothing if that fails.
+checkConfig: true
 
 # Name of the listener on port 9092. Defaults to its security protocol.
 listenerName: ""

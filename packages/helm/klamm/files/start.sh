@@ -23,4 +23,13 @@ if [ -n "${EXTERNAL_HOST-}" ]; then
   [ -z "${EXTERNAL_NODE_PORT-}" ] || port=$((EXTERNAL_NODE_PORT + 1 + KAFKA_NODE_ID))
   export KAFKA_ADVERTISED_LISTENERS="$KAFKA_ADVERTISED_LISTENERS,EXTERNAL://$EXTERNAL_HOST:$port"
 fi
-exec klamm
+# DNS may still cache the previous pod's address, or none. A node that joined now could lead partitions that nobody reaches.
+if [ -n "${AWAITED_ADDRESS-}" ] && command -v nslookup >/dev/null && name=$(hostname -f); then
+  trap 'exit 0' TERM
+  deadline=$(($(date +%s) + 35))
+  until nslookup -timeout=1 "$name." 2>&1 | grep -qwF "$AWAITED_ADDRESS" || [ "$(date +%s)" -ge "$deadline" ]; do
+    echo "Waiting for $name to resolve to $AWAITED_ADDRESS." >&2
+    sleep 1
+  done
+fi
+exec klamm "$@"

@@ -38,7 +38,7 @@ spec:
     {{- include "klamm.selector" $ | nindent 4 }}
   {{- if ge $node 0 }}
     statefulset.kubernetes.io/pod-name: {{ $name }}-{{ $node }}
-  # A node with a full disk is not ready, but still serves consumers.
+  # A node that is not ready may still lead partitions, as while it shuts down.
   publishNotReadyAddresses: true
   {{- end }}
   ports:

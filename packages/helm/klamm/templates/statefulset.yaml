@@ -11,6 +11,10 @@ spec:
   serviceName: {{ include "klamm.name" . }}-nodes
   # The controllers wait for each other, so the nodes must start together.
   podManagementPolicy: Parallel
+  {{- $isCluster := gt (int .Values.replicas) 1 }}
+  {{- if $isCluster }}
+  minReadySeconds: {{ int .Values.minReadySeconds }}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "klamm.selector" . | nindent 6 }}
@@ -70,6 +74,12 @@ spec:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
             - name: CONTROLLERS
               value: {{ include "klamm.controllers" . | quote }}
+            {{- if $isCluster }}
+            - name: AWAITED_ADDRESS
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
+            {{- end }}
             {{- if .Values.external.enabled }}
             - name: NODE
               value: $(KAFKA_NODE_ID)
@@ -130,14 +140,16 @@ spec:
             {{- end }}
           readinessProbe:
             httpGet:
-              path: /readyz
+              # A node with a full disk stays in the Services: it serves reads, and the deletions that free it.
+              path: /readyz?exclude=disk-space
               port: admin
             periodSeconds: 5
           livenessProbe:
             httpGet:
               path: /healthz
               port: admin
-            initialDelaySeconds: 10
+            # In a cluster, the command first waits up to 35 seconds for DNS.
+            initialDelaySeconds: {{ $isCluster | ternary 45 10 }}
             failureThreshold: 6
           securityContext:
             allowPrivilegeEscalation: false
