@@ -83,7 +83,7 @@ test-ecosystem: setup-test test-build ## Only what `make test-all` adds to `make
 	@$(RUNNER) ecosystem
 
 .PHONY: test-long
-test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster restarts, the upgrade from the last release, the static packages
+test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster restarts, the upgrade from the last release, the static packages, Kubernetes
 	scripts/released-binary.sh
 	KLAMM_FRAMEWORKS=long KLAMM_RESTARTS=200 $(LONG_RUNNER) long 'it::frameworks_*' 'it::cluster_restarts::*'
 
@@ -317,6 +317,10 @@ lint-packages: ## Linters and type checkers of the packages' languages
 .PHONY: test-packages
 test-packages: packages ## Install each package outside the clone and run its main job
 	$(call package,test)
+
+.PHONY: test-kubernetes
+test-kubernetes: $(if $(KLAMM_BIN),,dist/klamm) ## The Helm chart on a real single-node Kubernetes, under load; needs root. ARGS="…" are pytest's arguments
+	KLAMM_BIN=$(abspath $(or $(KLAMM_BIN),dist/klamm)) integration/kubernetes/run $(TARGET_DIR)/test-logs $(ARGS)
 
 # The Go module carries no program, and integration/tests/it/lab.rs tests it. Without its symbols the program packs much faster.
 .PHONY: test-packages-debug

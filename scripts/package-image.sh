@@ -45,6 +45,12 @@ build_root() {
   cp -r packages/image/root "$root"
   mkdir -p "$root"/{usr/share/doc/klamm,opt/kafka/bin,etc/kafka/secrets,etc/redpanda,mnt/shared/config,var/lib/kafka/data}
   install -m 755 "$PROGRAM" "$root/usr/bin/klamm"
+  # The program of a release is static. That of `make build` needs this machine's libraries.
+  for path in $(ldd "$PROGRAM" 2>/dev/null | grep -o '/[^ ]* (0x' | cut -d ' ' -f 1); do
+    echo "The program needs $path, which this image has without its license: do not distribute it." >&2
+    mkdir -p "$(dirname "$root$path")"
+    cp "$path" "$root$path"
+  done
   cp LICENSE "$root/usr/share/doc/klamm/copyright"
   if [ -e Cargo.lock ]; then
     write_notices "$root/usr/share/doc/klamm/THIRD-PARTY-NOTICES"

@@ -18,8 +18,8 @@ jobs:
     timeout-minutes: 350
     container:
       image: rust:1.95-bookworm
-      # Tests mount file systems and create network namespaces.
-      options: --privileged --init
+      # Tests mount file systems and create network namespaces. Kubernetes needs cgroups outside the container's own.
+      options: --privileged --init --cgroupns=host
     steps:
       - uses: actions/checkout@v4
         with:

@@ -22,6 +22,7 @@ SUITES = {
     "release": "integration/release/run --durations=0 test_action.py test_release.py",
     "packages": "make test-packages-debug",
     "static_packages": "env -u KLAMM_BIN make test-packages",
+    "kubernetes": "env -u KLAMM_BIN make test-kubernetes",
 }
 
 TEST_FILES = ["**/test_*.py", "**/*_test.py", "**/*_test.go", "**/*.test.*", "**/src/test/**/*Test.java"]
@@ -33,6 +34,7 @@ RUN_BY = {
     "suite::release": ["integration/release/test_action.py", "integration/release/test_release.py"],
     "suite::packages": ["packages/python/tests/*", "packages/node/test/*", "packages/java/test/*"],
     "suite::static_packages": [f"integration/release/test_chart{part}.py" for part in ("", "_pods", "_upgrades")],
+    "suite::kubernetes": ["integration/kubernetes/*.py"],
     "it::lab::tests_break_their_own_clusters": ["integration/lab/test_*.py"],
     "it::lab::the_go_module_does_the_same": ["packages/go/*"],
 }
