@@ -587,7 +587,8 @@ impl Partition {
         inner.high_watermark = high_watermark;
         self.request_checkpoint(inner);
         inner.producers.transactions.on_high_watermark(high_watermark);
-        inner.watchers.notify(Change::Grown(bytes));
+        // The estimate is 0 after a restart or a truncation, which would wake nobody.
+        inner.watchers.notify(Change::Grown(bytes.max(1)));
         if !inner.commits.is_empty() {
             let result = inner.role.check_committed(self.config.load().1.min_insync_replicas);
             inner.commits.complete_up_to(high_watermark, result);

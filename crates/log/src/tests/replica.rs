@@ -630,3 +630,18 @@ async fn the_quorum_sets_the_high_watermark() {
     assert_eq!(partition.delete_before(3).unwrap(), 3);
     assert_eq!(partition.delete_before(4).unwrap_err().code, ErrorCode::OffsetOutOfRange);
 }
+
+#[test]
+fn the_commit_of_records_from_before_a_restart_wakes_a_watch() {
+    use futures_util::FutureExt as _;
+    let (mut model, watch) = (Model::new(), Arc::<crate::Watch>::default());
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    model.take(Step::Fetch(vec![Batch::Plain { count: 1, age_hours: 0 }], 0), &runtime);
+    model.restart();
+    let log = model.follower();
+    log.follow_quorum();
+    log.watch(&watch, 0);
+    assert_eq!((log.offsets().high_watermark, watch.changed(1).now_or_never()), (0, None));
+    log.set_high_watermark(1);
+    assert_eq!(watch.changed(1).now_or_never(), Some(()));
+}
