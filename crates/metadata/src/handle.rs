@@ -86,7 +86,7 @@ pub struct Shared {
     published: watch::Sender<Offset>,
     applied: watch::Sender<Applied>,
     controller: watch::Sender<ActiveController>,
-    listeners: Mutex<Vec<Arc<dyn ImageListener>>>,
+    pub(crate) listeners: Mutex<Vec<Arc<dyn ImageListener>>>,
     /// Receiver of the first image's result.
     started: Mutex<Option<oneshot::Sender<Result<(), StorageError>>>>,
     /// Set once the first image is applied and published.
@@ -264,7 +264,7 @@ impl Metadata {
                 options.clock.steady_ms(),
             ),
             first: if leads_alone { FirstImage::WhenActive } else { FirstImage::WhenLoaded },
-            needs_reconcile: false,
+            reconcile_at_ms: None,
             registered: false,
         };
         tokio::spawn(active.run(jobs));

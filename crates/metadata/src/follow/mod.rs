@@ -93,8 +93,8 @@ pub(crate) struct Follow {
     pub quorum: Arc<Quorum>,
     pub due: Due,
     pub first: FirstImage,
-    /// True if the published image could not be applied to the logs.
-    pub(crate) needs_reconcile: bool,
+    /// Time of the next attempt, if an image could not be applied to the logs. Later images apply only their own changes.
+    pub(crate) reconcile_at_ms: Option<i64>,
     /// True if the published image contains the registration of this process.
     pub registered: bool,
 }
@@ -107,7 +107,7 @@ impl Follow {
             if publishing.is_none() {
                 publishing = self.publish_next();
             }
-            let retry_ms = self.clock.steady_ms() + RETRY_MS;
+            let retry_ms = self.reconcile_at_ms.filter(|_| publishing.is_none());
             tokio::select! {
                 biased;
                 published = finished(&mut publishing) => {
@@ -124,7 +124,7 @@ impl Follow {
                 }
                 Ok(()) = self.leadership.changed() => self.publish_controller(),
                 Ok(()) = self.startup_offset.changed() => {}
-                () = self.clock.sleep_until(retry_ms), if self.needs_reconcile && publishing.is_none() => {
+                () = self.clock.sleep_until(retry_ms.unwrap_or(i64::MAX)), if retry_ms.is_some() => {
                     publishing = self.reconcile();
                 }
             }
@@ -310,8 +310,8 @@ impl Follow {
     }
 
     fn published(&mut self, published: Result<(), StorageError>) {
-        let failed = published.is_err();
-        if failed {
+        if published.is_err() {
+            self.reconcile_at_ms.get_or_insert(self.clock.steady_ms() + RETRY_MS);
             count(&self.shared.counters.apply_errors);
         }
         if self.first == FirstImage::WhenLoaded {
@@ -320,16 +320,22 @@ impl Follow {
         } else if let Err(error) = published {
             error!(%error, "cannot apply metadata to logs");
         }
-        self.needs_reconcile = failed;
     }
 
-    fn reconcile(&self) -> Option<JoinHandle<Result<(), StorageError>>> {
-        if self.publisher.logs.store().failure().is_some() {
+    fn reconcile(&mut self) -> Option<JoinHandle<Result<(), StorageError>>> {
+        self.reconcile_at_ms =
+            self.publisher.logs.store().failure().map(|_| self.clock.steady_ms() + RETRY_MS);
+        if self.reconcile_at_ms.is_some() {
             return None;
         }
-        let (publisher, image, config) =
-            (self.publisher.clone(), self.shared.image(), self.shared.broker_config());
-        Some(tokio::spawn(blocking(move || publisher.reconcile(&image, &config))))
+        let (publisher, shared) = (self.publisher.clone(), Arc::clone(&self.shared));
+        Some(tokio::spawn(blocking(move || {
+            let image = shared.image();
+            publisher.reconcile(&image, &shared.broker_config())?;
+            // Coordinators have skipped the partitions whose logs were missing.
+            shared.notify_listeners(&image, &image, &Delta::default().with_all_topics(&image));
+            Ok(())
+        })))
     }
 }
 

@@ -55,7 +55,7 @@ impl Restart {
             quorum: Arc::clone(metadata.quorum()),
             due: Due::new(i64::MAX, 0, 0),
             first: FirstImage::WhenLoaded,
-            needs_reconcile: false,
+            reconcile_at_ms: None,
             registered: false,
         };
         Self { follow, events, startup_offset, started, log, directory }
@@ -256,4 +256,25 @@ async fn a_snapshot_that_lacks_a_topic_only_sets_its_log_aside() {
     node.snapshot(&[topic("t", OLD), replica(OLD, 1), retention("1")].each_ref().map(encode)).await;
     assert!(!node.log.is_deleted() && !node.log.is_leader());
     assert_eq!(node.follow.publisher.logs.strays().len(), 1);
+}
+
+#[tokio::test]
+async fn an_image_that_could_not_be_applied_is_retried_after_later_ones() {
+    struct Changes(mpsc::UnboundedSender<Vec<Uuid>>);
+    impl crate::ImageListener for Changes {
+        fn on_image(&self, _: &Image, new: &Arc<Image>, delta: &Delta) {
+            self.0.send(delta.changed(new).map(|topic| topic.id).collect()).unwrap();
+        }
+    }
+    let mut node = Restart::new(Some(2)).await;
+    node.commit(&[topic("t", NEW), replica(NEW, 1)]).await;
+    node.log.offline();
+    node.follow.published(Err(StorageError::Write("no space".to_owned())));
+    node.commit(&[topic("other", OLD)]).await;
+    assert_eq!(node.follow.reconcile_at_ms, Some(RETRY_MS));
+    let (changes, mut received) = mpsc::unbounded_channel();
+    node.follow.shared.listeners.lock().push(Arc::new(Changes(changes)));
+    node.follow.reconcile().unwrap().await.unwrap().unwrap();
+    node.assert_serves();
+    assert_eq!((received.try_recv().unwrap(), node.follow.reconcile_at_ms), (vec![OLD, NEW], None));
 }
