@@ -79,7 +79,8 @@ impl Account {
                 let keys = keytab::keys(&self.keytab, &self.principal).map_err(failed)?;
                 let asked = Ticket::ask_first(&self.principal, &keys, now_ms).map_err(failed)?;
                 let answer = self.ask(&asked).await?;
-                let ticket = asked.first_ticket(&answer, &keys).map_err(failed)?;
+                let ticket =
+                    asked.first_ticket(&answer, &keys).map_err(failed)?.requesting(self.realms.encryptions());
                 tickets.insert(first, ticket.clone());
                 ticket
             }

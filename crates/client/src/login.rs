@@ -103,7 +103,7 @@ enum Exchange {
     /// The first message says everything. Only the answer to a confirmation refuses an invalid token (RFC 7628).
     Complete,
     Scram(Client),
-    Shown(Shown),
+    Shown(Box<Shown>),
     /// The broker offers to protect the messages of this session.
     Offered(Session),
 }
@@ -169,7 +169,7 @@ impl PeerLogin {
             Self::Ticket(account) => {
                 let ticket = account.ticket(host, now_ms).await?;
                 let (shown, message) = Shown::begin(ticket, now_ms).map_err(failed)?;
-                (Exchange::Shown(shown), message)
+                (Exchange::Shown(Box::new(shown)), message)
             }
         };
         loop {

@@ -32,6 +32,18 @@ impl Encryption {
         }
     }
 
+    /// True if a word of `krb5.conf` names this type or its family.
+    pub(super) fn has_name(self, word: &str) -> bool {
+        let names: &[&str] = match self {
+            Self::Aes128Sha1 => &["aes128-cts-hmac-sha1-96", "aes128-cts", "aes128-sha1", "aes-sha1"],
+            Self::Aes256Sha1 => &["aes256-cts-hmac-sha1-96", "aes256-cts", "aes256-sha1", "aes-sha1"],
+            Self::Aes128Sha256 => &["aes128-cts-hmac-sha256-128", "aes128-sha2", "aes-sha2"],
+            Self::Aes256Sha384 => &["aes256-cts-hmac-sha384-192", "aes256-sha2", "aes-sha2"],
+        };
+        word.parse() == Ok(self.code())
+            || names.iter().chain(&["aes", "default"]).any(|name| name.eq_ignore_ascii_case(word))
+    }
+
     /// Number of its checksums.
     pub fn checksum_code(self) -> i64 {
         match self {

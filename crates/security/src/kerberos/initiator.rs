@@ -1,5 +1,8 @@
 //! Client that gets tickets from a KDC and shows them to services. Here are the messages; `client::kerberos` sends them.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
 use picky_asn1::wrapper::{Asn1SequenceOf, IntegerAsn1, OctetStringAsn1, Optional};
 use picky_krb::constants::gss_api::{AP_REP_TOKEN_ID, AP_REQ_TOKEN_ID};
 use picky_krb::data_types::{
@@ -34,6 +37,10 @@ pub struct Ticket {
     key: Key,
     client: Name,
     ends_ms: i64,
+    /// Types to request for further tickets.
+    encryptions: Vec<Encryption>,
+    /// Supplies the microseconds of authenticators: two with the same time are refused as a replay.
+    uses: Arc<AtomicI64>,
 }
 
 /// Request to a KDC that waits for its answer.
@@ -45,6 +52,13 @@ pub struct Asked {
 }
 
 impl Ticket {
+    /// Limits the encryption types that [`Self::ask`] requests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn requesting(self, encryptions: Vec<Encryption>) -> Self {
+        Self { encryptions, ..self }
+    }
+
     /// True if the ticket can still be shown.
     #[must_use]
     pub fn is_valid(&self, now_ms: i64) -> bool {
@@ -71,7 +85,7 @@ impl Ticket {
     /// A name that no message can carry.
     pub fn ask(&self, service: &Name, now_ms: i64) -> Result<Asked, String> {
         let asked = || {
-            let (body, nonce) = body(None, service, Encryption::ALL, now_ms)?;
+            let (body, nonce) = body(None, service, self.encryptions.iter().copied(), now_ms)?;
             let checksum =
                 self.key.checksum(usage::REQUEST_CHECKSUM, &picky_asn1_der::to_vec(&body).ok()?)?;
             let checksum = checksum_of(self.key.encryption.checksum_code(), checksum);
@@ -100,7 +114,10 @@ impl Ticket {
             crealm: text(&self.client.realm)?.into(),
             cname: principal(&self.client)?.into(),
             cksum: Optional::from(Some(checksum.into())),
-            cusec: integer(now_ms.rem_euclid(1_000) * 1_000).into(),
+            cusec: integer(
+                now_ms.rem_euclid(1_000) * 1_000 + self.uses.fetch_add(1, Ordering::Relaxed) % 1_000,
+            )
+            .into(),
             ctime: time(now_ms)?.into(),
             subkey: Optional::from(own.map(|(key, _)| encoded_key(key).into())),
             seq_number: Optional::from(own.map(|(_, sequence)| integer(sequence).into())),
@@ -208,7 +225,14 @@ impl Asked {
         }
         let ends_ms = time_ms(&secret.end_time.0).ok_or(UNREADABLE)?;
         let key = key(&secret.key.0).ok_or("the KDC's ticket has an old encryption type")?;
-        Ok(Ticket { encoded: reply.ticket.0, key, client: self.client, ends_ms })
+        Ok(Ticket {
+            encoded: reply.ticket.0,
+            key,
+            client: self.client,
+            ends_ms,
+            encryptions: Encryption::ALL.to_vec(),
+            uses: Arc::default(),
+        })
     }
 
     /// Reason of the KDC for a refusal.
@@ -270,5 +294,12 @@ impl Shown {
             is_initiator: true,
             sequence: self.sequence.unsigned_abs(),
         })
+    }
+}
+
+#[cfg(test)]
+impl Ticket {
+    pub(super) fn key(&self) -> &Key {
+        &self.key
     }
 }

@@ -1,8 +1,10 @@
-//! `krb5.conf`: the default realm, and where its KDCs are. Other settings have no effect.
+//! `krb5.conf`: the default realm, where its KDCs are, and the encryption types of service tickets. Other settings have no effect.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
+
+use super::encryption::Encryption;
 
 /// Depth up to which files may include others.
 const DEPTH_MAX: usize = 8;
@@ -17,6 +19,8 @@ pub struct Realms {
     kdcs: BTreeMap<String, Vec<String>>,
     /// Realms of hosts, and with a dot in front, of all hosts of a domain.
     hosts: BTreeMap<String, String>,
+    tgs_encryptions: Option<String>,
+    permitted_encryptions: Option<String>,
 }
 
 impl Realms {
@@ -66,6 +70,12 @@ impl Realms {
                     ("libdefaults", "default_realm", _) => {
                         self.default_realm.get_or_insert_with(|| value.to_owned());
                     }
+                    ("libdefaults", "default_tgs_enctypes", _) => {
+                        self.tgs_encryptions.get_or_insert_with(|| value.to_owned());
+                    }
+                    ("libdefaults", "permitted_enctypes", _) => {
+                        self.permitted_encryptions.get_or_insert_with(|| value.to_owned());
+                    }
                     ("realms", key, None) if value.starts_with('{') => realm = Some(key.to_owned()),
                     ("realms", "kdc", Some(realm)) => {
                         self.kdcs.entry(realm.clone()).or_default().extend(address(value));
@@ -77,6 +87,26 @@ impl Realms {
                 }
             }
         }
+    }
+
+    /// Encryption types to request for service tickets, in order. All, if the file names only broken ones.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn encryptions(&self) -> Vec<Encryption> {
+        let list = self.tgs_encryptions.as_deref().or(self.permitted_encryptions.as_deref());
+        let mut chosen = Vec::new();
+        for word in list.unwrap_or_default().split([' ', '\t', ',']) {
+            for named in
+                Encryption::ALL.into_iter().filter(|one| one.has_name(word.trim_start_matches(['+', '-'])))
+            {
+                if word.starts_with('-') {
+                    chosen.retain(|one| *one != named);
+                } else if !chosen.contains(&named) {
+                    chosen.push(named);
+                }
+            }
+        }
+        if chosen.is_empty() { Encryption::ALL.to_vec() } else { chosen }
     }
 
     /// Addresses of the KDCs of a realm.
@@ -157,6 +187,19 @@ mod tests {
             ("localhost", "EXAMPLE.COM"),
         ] {
             assert_eq!(realms.of_host(host), Some(realm), "{host}");
+        }
+    }
+
+    #[test]
+    fn encryption_types_follow_the_lists_of_the_file() {
+        for (lines, codes) in [
+            ("", &[20, 19, 18, 17][..]),
+            ("permitted_enctypes = aes\ndefault_tgs_enctypes=aes128-cts-hmac-sha1-96", &[17]),
+            ("permitted_enctypes = DEFAULT -aes-sha2 +aes256-sha2", &[18, 17, 20]),
+            ("default_tgs_enctypes = rc4-hmac, 17,aes256-cts", &[17, 18]),
+        ] {
+            let found = read(&format!("[libdefaults]\n{lines}")).encryptions();
+            assert_eq!(found.into_iter().map(Encryption::code).collect::<Vec<_>>(), codes, "{lines}");
         }
     }
 

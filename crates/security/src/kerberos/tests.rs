@@ -231,3 +231,28 @@ fn damaged_and_deeply_nested_parts_are_refused() {
         assert!(with_client::<EncTicketPart>(part.to_vec()).is_none(), "{part:?}");
     }
 }
+
+#[test]
+fn requests_of_one_millisecond_are_no_replay_and_have_the_configured_types() {
+    let service = named("kafka/host");
+    let ticket = Realm::new(Encryption::Aes256Sha1)
+        .ticket(&named("alice"), &service)
+        .requesting(vec![Encryption::Aes128Sha1]);
+    let [first, second] = [ticket.clone(), ticket].map(|ticket| {
+        let request: TgsReq =
+            picky_asn1_der::from_bytes(&ticket.ask(&service, NOW_MS).expect("a valid request").message)
+                .expect("a valid request");
+        assert_eq!(request.0.req_body.0.etype.0.0, [integer(17)]);
+        let shown: picky_krb::messages::ApReq =
+            picky_asn1_der::from_bytes(&request.0.padata.0.expect("a valid request").0.0[0].padata_data.0.0)
+                .expect("a valid request");
+        let proof: picky_krb::data_types::Authenticator = super::encoding::decrypted(
+            [ticket.key()],
+            usage::REQUEST_AUTHENTICATOR,
+            &shown.0.authenticator.0,
+        )
+        .expect("a valid request");
+        proof.0.cusec
+    });
+    assert_ne!(first, second);
+}
