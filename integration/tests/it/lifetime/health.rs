@@ -38,10 +38,8 @@ fn check_partitions(cluster: &Cluster, id: i32, brokers: usize) -> Checked {
 }
 
 /// Changes the metadata through one broker.
-fn write_metadata(cluster: &Cluster, id: i32, value: u64) -> Checked {
-    let config = AlterableConfig::default()
-        .with_name(text("max.message.bytes"))
-        .with_value(Some(text(&value.to_string())));
+pub fn write_metadata(cluster: &Cluster, id: i32, key: &str, value: &str) -> Checked {
+    let config = AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
     let resource = AlterConfigsResource::default()
         .with_resource_type(2)
         .with_resource_name(text(ORDERS))
@@ -100,7 +98,7 @@ impl Life {
         if let Some(id) = witness.filter(|_| is_majority(controllers.iter().copied().filter(works).count())) {
             note("CheckQuorum", format!("through node {id}"));
             within(cluster, "a metadata change while a majority of the voters works", |cluster| {
-                write_metadata(cluster, id, value)
+                write_metadata(cluster, id, "max.message.bytes", &value.to_string())
             });
         } else if !is_majority(controllers.iter().filter(|id| !is_absent(id)).count()) {
             unready.extend(witness);

@@ -222,6 +222,7 @@ impl Life {
 
     fn grow_old(&mut self, cluster: &mut Cluster, progress: &Progress<'_>, seed: u64, steps: &[u64]) {
         let first = [
+            Action::Churn,
             Action::CreateTopic,
             Action::CreateTopic,
             Action::CreateTopic,

@@ -7,6 +7,7 @@ use integration::cluster::{Cluster, Voters};
 use serde_json::json;
 
 use super::client::{Security, file, insist};
+use super::health::write_metadata;
 use super::life::{Life, ORDERS, TIERED, note, within};
 use super::model::{PREFIX, RETENTION, SHORT_RETENTION, Topic, User, abandon};
 use super::setup::{MACHINES, MIN_ISR};
@@ -24,6 +25,8 @@ pub enum Action {
     RegisterSchema,
     ChangeUser,
     ChangeDefault,
+    Churn,
+    FullRestart,
     ChangeMinIsr,
     Join,
     Rebalance,
@@ -33,7 +36,7 @@ pub enum Action {
     MoveNode,
 }
 
-pub const ACTIONS: [Action; 18] = {
+pub const ACTIONS: [Action; 20] = {
     use Action::*;
     [
         CreateTopic,
@@ -47,6 +50,8 @@ pub const ACTIONS: [Action; 18] = {
         RegisterSchema,
         ChangeUser,
         ChangeDefault,
+        Churn,
+        FullRestart,
         ChangeMinIsr,
         Join,
         Rebalance,
@@ -170,6 +175,17 @@ impl Life {
                 note(event, "");
                 self.maybe_edit_files(cluster);
                 self.roll(cluster);
+                return Some(());
+            }
+            Action::Churn => {
+                self.churn(cluster);
+                return Some(());
+            }
+            Action::FullRestart => {
+                // Races at startup are rare, and a restart is cheap.
+                let times = self.random.pick([1, 3, 8]);
+                note(event, format!("{times} times"));
+                (0..times).for_each(|_| self.restart_all(cluster));
                 return Some(());
             }
             Action::MoveNode => return self.move_node(cluster),
@@ -304,6 +320,29 @@ impl Life {
         }
     }
 
+    /// Grows the metadata log by up to 5 MB, as months of throttled reassignments do.
+    fn churn(&mut self, cluster: &mut Cluster) {
+        let (id, changes) = (self.brokers(cluster)[0], self.random.pick([2, 20, 170]));
+        note("Churn", format!("{changes} changes of 30 KB"));
+        let lists = (0..changes).map(|change| {
+            (100_000_000..100_001_400)
+                .map(|partition| format!("{partition}:{}", 1_000_000_000 + change))
+                .collect::<Vec<_>>()
+                .join(",")
+        });
+        for list in lists.chain([String::new()]) {
+            within(cluster, "a metadata change", |cluster| {
+                write_metadata(cluster, id, "leader.replication.throttled.replicas", &list)
+            });
+        }
+    }
+
+    fn restart_all(&self, cluster: &mut Cluster) {
+        cluster.terminate_all();
+        self.members.iter().for_each(|id| cluster.launch(*id));
+        self.await_health(cluster);
+    }
+
     pub fn upgrade(&mut self, cluster: &mut Cluster) {
         cluster.nodes.iter_mut().for_each(|node| node.binary = None);
         let is_rolling = !self.random.one_in(3);
@@ -311,8 +350,7 @@ impl Life {
         if is_rolling {
             self.roll(cluster);
         } else {
-            cluster.terminate_all();
-            self.members.iter().for_each(|id| cluster.launch(*id));
+            self.restart_all(cluster);
         }
         self.settle(cluster);
     }

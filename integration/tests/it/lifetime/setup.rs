@@ -13,8 +13,11 @@ pub const MACHINES: i32 = 5;
 
 /// Intervals and thresholds, which age a cluster by hours or days per second.
 const AGING: [(&str, &[&str]); 20] = [
-    ("metadata.log.max.snapshot.interval.ms", &["1000", "8000", "30000"]),
-    ("metadata.log.max.record.bytes.between.snapshots", &["2048", "16384", "20000000"]),
+    ("metadata.log.max.snapshot.interval.ms", &["1000", "8000", "30000", "3600000"]),
+    (
+        "metadata.log.max.record.bytes.between.snapshots",
+        &["2048", "16384", "2000000", "20000000", "20000000"],
+    ),
     ("log.roll.ms", &["300", "1000", "4000"]),
     ("log.initial.task.delay.ms", &["0", "2000"]),
     ("log.retention.check.interval.ms", &["300", "2000"]),
