@@ -37,7 +37,11 @@ const AFTER_IMPORT: &str = "Start klamm with Kafka's server.properties: its sett
                             authorizer, are not in the directories.";
 
 fn main() {
-    let arguments: Vec<_> = std::env::args_os().collect();
+    let mut arguments: Vec<_> = std::env::args_os().collect();
+    // `klamm storage format` is `klamm format`.
+    if arguments.get(1..3).is_some_and(|words| words == ["storage", "format"]) {
+        arguments.remove(1);
+    }
     let tools =
         [klamm_container::run, klamm_tools::run, klamm_sql::run, klamm_balance::run, klamm_backup::run];
     if let Some(code) = tools.iter().find_map(|run| run(&arguments)) {

@@ -288,12 +288,15 @@ impl NewController {
         if !get("process.roles")?.contains("controller") {
             return Err(Failure::Failed(format!("process.roles in {} has no controller", file.display())));
         }
-        let directory =
-            ["metadata.log.dir", "log.dirs", "log.dir"].iter().find_map(|key| properties.get(*key));
-        let directory = directory.ok_or_else(|| missing("log.dirs"))?.split(',').next().unwrap_or_default();
-        let owner = meta_properties::owner(Path::new(directory.trim()))
+        // Apache Kafka formats all of these, klamm only its data directory.
+        let lists = ["metadata.log.dir", "log.dirs", "log.dir"].iter().filter_map(|key| properties.get(*key));
+        let directories: Vec<_> = lists.filter_map(|list| list.split(',').next()).map(str::trim).collect();
+        let last = directories.last().ok_or_else(|| missing("log.dirs"))?;
+        let owner =
+            directories.iter().find_map(|directory| meta_properties::owner(Path::new(directory)).transpose());
+        let owner = owner
+            .ok_or_else(|| Failure::Failed(format!("{last} is not formatted")))?
             .map_err(|error| Failure::Failed(error.to_string()))?;
-        let owner = owner.ok_or_else(|| Failure::Failed(format!("{directory} is not formatted")))?;
         let mut listeners = Vec::new();
         for name in get("controller.listener.names")?.split(',').map(str::trim) {
             let find = |key: &str| {
