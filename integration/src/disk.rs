@@ -90,16 +90,18 @@ impl Disk {
         fs::remove_file(self.ballast()).expect("the disk was not filled");
     }
 
-    /// Free space as reported by `df`.
+    /// Free space. `df` would resolve the path in this process's mount namespace.
     ///
     /// # Panics
-    /// If `df` fails.
+    /// If `stat` fails.
     #[must_use]
     pub fn free_bytes(&self) -> u64 {
-        let output = Command::new("df").arg("-Pk").arg(&self.path).output().expect("cannot run df");
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        let free = text.lines().nth(1).and_then(|line| line.split_whitespace().nth(3)?.parse::<u64>().ok());
-        free.expect("df reports no free space") * 1024
+        let output =
+            Command::new("stat").args(["-fc", "%a %S"]).arg(&self.path).output().expect("cannot run stat");
+        String::from_utf8_lossy(&output.stdout)
+            .split(' ')
+            .map(|word| word.trim().parse::<u64>().expect("a number"))
+            .product()
     }
 }
 
