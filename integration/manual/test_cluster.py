@@ -54,6 +54,15 @@ def test_clusters_of_the_readme(network: Network, examples: list[Example]) -> No
     assert_three_replicas(Client(laptop, "third:9092"))
 
 
+@runs("cluster/unclean-election")
+def test_an_unclean_election_leaves_leaders_alone(machine: Machine, examples: list[Example]) -> None:
+    machine.serve("klamm --topic orders")
+    client = Client(machine)
+    client.round_trip()
+    machine.run(examples[0])
+    client.await_record("orders", "round trip")
+
+
 @runs("cluster/local")
 def test_local(machine: Machine, examples: list[Example]) -> None:
     assert_local_cluster(machine, examples[0])

@@ -30,6 +30,12 @@ pub(super) fn check_cluster_id(context: &Context, cluster_id: Option<&str>) -> R
 
 /// Passes a request to the quorum.
 pub(super) async fn ask(context: &Context, request: Request) -> Result<Answer, ErrorCode> {
+    if context.broker.metadata.quorum().is_forked_from(&request) {
+        if let Request::Begin(begin) = &request {
+            context.broker.note_forked_leader(begin.leader);
+        }
+        return Err(ErrorCode::InconsistentClusterId);
+    }
     let answer = context.broker.metadata.quorum().ask(request).await;
     // An error means that the node is stopping.
     answer.map_err(|_: ApiError| ErrorCode::BrokerNotAvailable)

@@ -232,6 +232,7 @@ impl Broker {
         let address = endpoints.address.clone();
         let handles = components::open(store, &config, endpoints, environment).await?;
         handles.is_seeding.store(has_seed, Ordering::Relaxed);
+        handles.note_start(is_new);
         let leads_alone = handles.metadata.is_active();
         let mut topics = settings.topics;
         // With other controllers, topics are created once this node is serving: only then is the active controller

@@ -180,6 +180,11 @@ pub(super) async fn log_in(
         Err(_) => (state.abandoned("login timed out".to_owned()), None),
     };
     note(connection, broker, &failure, Stage::Frame);
+    if connection.claims_quorum()
+        && matches!(&failure, LoginFailure::Refused(_, refusal) if refusal.user.as_deref() == Some(NODE_USER))
+    {
+        broker.note_foreign_login(connection.peer.ip());
+    }
     // As in Kafka, a frame that gets no response ends the connection at once.
     let is_dropped = matches!(failure, LoginFailure::Protocol(_)) && response.is_none();
     entrance.failed(&failure, if is_dropped { 0 } else { security.failure_delay_ms }).await;

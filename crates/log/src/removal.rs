@@ -81,8 +81,11 @@ impl Removals {
     pub fn permit(&self, partition: &str, removed: Removed<'_>, reason: Reason) -> Permit {
         let tier = if matches!(removed, Removed::Segment(_)) { "remote" } else { "local" };
         *self.0.lock().entry((tier, reason)).or_default() += 1;
-        let reason = reason.name();
+        let (is_compaction, reason) = (reason == Reason::Compaction, reason.name());
         match removed {
+            Removed::Records(offsets) if is_compaction => {
+                klamm_base::info!(partition, ?offsets, reason, "deleting superseded records")
+            }
             Removed::Log(offsets) => klamm_base::info!(partition, ?offsets, reason, "deleting log"),
             Removed::Records(offsets) => klamm_base::info!(partition, ?offsets, reason, "deleting records"),
             Removed::Segment(segment) => {

@@ -1,6 +1,6 @@
 //! Applies metadata images to the logs of this broker.
 
-use std::cell::OnceCell;
+use std::cell::{LazyCell, OnceCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -86,10 +86,14 @@ impl Publisher {
             replicas.before_role_change(image, topics, config);
         }
         let registered = self.is_registered(image);
+        let store = self.logs.store();
+        let directories = LazyCell::new(|| {
+            [vec![store.properties().directory_id], super::imported::directories(store)].concat()
+        });
         let configs = TopicConfigs::new(image, config);
         for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
             if !registered {
-                self.drop_former_replicas(topic, &configs)?;
+                self.drop_former_replicas(&directories, topic, &configs)?;
             }
             self.create_missing(topic, &configs)?;
             for (number, partition) in self.own(topic) {
@@ -106,19 +110,22 @@ impl Publisher {
         Ok(())
     }
 
-    /// Deletes compacted logs that are being added to this broker, but are from before its start and an earlier leader epoch.
-    /// They may have been reassigned away meanwhile, and no tombstone waits for a replica that is not assigned.
+    /// Deletes compacted logs from before this broker's start that were not the replica all along: it has been reassigned away
+    /// and back, or was on another disk than these `directories`. No tombstone has waited for such a log.
     fn drop_former_replicas(
         &self,
+        directories: &[Uuid],
         topic: &TopicImage,
         configs: &TopicConfigs<'_>,
     ) -> Result<(), StorageError> {
         let is_former = |(number, partition): &(i32, &PartitionImage)| {
             let is_older = |log: Arc<Partition>| {
-                log.offsets().log_end > 0 && log.leader_epoch() < partition.leader_epoch
+                let is_added_again = partition.adding_replicas.contains(&self.node_id)
+                    && log.leader_epoch() < partition.leader_epoch;
+                log.offsets().log_end > 0
+                    && (is_added_again || partition.is_outside(self.node_id, directories))
             };
-            partition.adding_replicas.contains(&self.node_id)
-                && partition.serving_leader() >= 0
+            partition.serving_leader() >= 0
                 && ![&partition.isr, &partition.elr, &partition.last_known_elr]
                     .iter()
                     .any(|ids| ids.contains(&self.node_id))

@@ -31,6 +31,8 @@ pub(crate) struct Contact {
     failures: HashMap<NodeId, usize>,
     /// Nodes whose address has answered for another cluster.
     strangers: HashSet<NodeId>,
+    /// Nodes with which TLS or the login has failed since their last response.
+    denied: HashSet<NodeId>,
 }
 
 impl Contact {
@@ -40,6 +42,7 @@ impl Contact {
             last_response_ms: HashMap::new(),
             failures: HashMap::new(),
             strangers: HashSet::new(),
+            denied: HashSet::new(),
         }
     }
 
@@ -59,6 +62,11 @@ impl Contact {
         false
     }
 
+    /// True for the first of a series of failed authentications.
+    pub fn is_new_denial(&mut self, node: NodeId) -> bool {
+        self.denied.insert(node)
+    }
+
     /// Records the result of a request.
     pub fn record(&mut self, node: NodeId, answer: &Result<Response, RequestError>, now_ms: i64) {
         let (is_led, is_found) = match answer {
@@ -76,6 +84,7 @@ impl Contact {
         }
         if is_found && !is_of_other_cluster(answer) {
             self.last_response_ms.insert(node, now_ms);
+            self.denied.remove(&node);
         } else {
             *self.failures.entry(node).or_default() += 1;
         }
@@ -185,7 +194,7 @@ fn log_catching_up(core: &QuorumCore) {
     klamm_base::warn!(
         waits_for,
         advice,
-        "fsynced writes were lost, not participating in elections until caught up"
+        "the disk is new or fsynced writes were lost, not participating in elections until caught up"
     );
 }
 

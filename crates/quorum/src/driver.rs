@@ -266,6 +266,11 @@ impl Executor {
             if shared.contact.lock().is_new_stranger(node, &response) {
                 log_stranger(&peer, &call);
             }
+            if let Some(reason) = call.denial.get()
+                && shared.contact.lock().is_new_denial(node)
+            {
+                error!(reason, "cannot authenticate with controller");
+            }
             shared.contact.lock().record(node, &response, shared.clock.steady_ms());
             shared.step_in(generation, Event::Response(correlation, response));
         });
@@ -303,7 +308,7 @@ impl Executor {
 
     fn call(&self, timeout_ms: i64) -> wire::Call {
         let (cluster_id, listener) = (Arc::clone(&self.cluster_id), self.config.listener.clone());
-        wire::Call { cluster_id, listener, timeout_ms }
+        wire::Call { cluster_id, listener, timeout_ms, denial: std::sync::OnceLock::new() }
     }
 
     async fn reply(&self, token: Token, response: Response) {
@@ -475,6 +480,6 @@ pub(crate) async fn blocking<T: Send + 'static>(
 }
 
 fn log_stranger(peer: &Peer, call: &wire::Call) {
-    let advice = "check its data directory, and this node's --join or controller.quorum.*";
+    let advice = "check its data directory, and this node's --join or controller.quorum.*, and whether `klamm recover` has separated them";
     error!(address = %peer.address(), own_cluster = %call.cluster_id, advice, "controller belongs to another cluster");
 }

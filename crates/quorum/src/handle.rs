@@ -18,7 +18,7 @@ use super::disk::{BATCH_BYTES_MAX, Disk};
 use super::driver::{self, Executor};
 use super::feed::{self, Progress};
 use super::files::{SnapshotFiles, SnapshotReader};
-use super::lineage::Lineage;
+use super::lineage::{Lineage, are_forked};
 use super::meters::{Meters, QuorumRates};
 use klamm_base::clock::Clock;
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
@@ -369,6 +369,25 @@ impl Quorum {
             self.shared.step_with(&mut state, Event::Request(token, request));
         }
         answer.await.map_err(|_| ErrorCode::NotController.into())
+    }
+
+    /// True if `klamm recover` has separated this node from the sender of a request.
+    #[doc(hidden)]
+    pub fn is_forked_from(&self, request: &Request) -> bool {
+        let epoch = match request {
+            Request::Vote(request) => request.epoch,
+            Request::Begin(request) => request.epoch,
+            Request::End(request) => request.epoch,
+            Request::Fetch(request) => request.epoch,
+            Request::FetchSnapshot(request) => request.epoch,
+            Request::UpdateVoter(epoch, _) => *epoch,
+            Request::AddVoter(_)
+            | Request::RemoveVoter(_)
+            | Request::KraftVersions
+            | Request::UpgradeKraftVersion(_)
+            | Request::Describe => return false,
+        };
+        self.shared.with_core(|core| are_forked(core.epoch(), epoch)) == Some(true)
     }
 
     /// Describes the quorum, with times of the wall clock; `None` if this node does not lead.

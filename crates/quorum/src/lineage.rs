@@ -16,6 +16,14 @@ use klamm_base::types::{LeaderEpoch, Offset};
 use klamm_client::Peer;
 use klamm_log::{Partition, ReadUpTo};
 
+/// Epochs that a recovery skips. It keeps the cluster id, which configurations contain, so this tells the two clusters apart.
+pub(crate) const RECOVERY_EPOCHS: LeaderEpoch = 10_000_000;
+
+/// True if a recovery lies between two epochs. A node with epoch 0 belongs to no cluster yet.
+pub(crate) fn are_forked(one: LeaderEpoch, other: LeaderEpoch) -> bool {
+    one > 0 && other > 0 && (one - other).abs() > RECOVERY_EPOCHS / 2
+}
+
 #[derive(Default)]
 pub(crate) struct Lineage {
     /// Epoch whose leader has passed the check, and has served every fetch since.
@@ -90,6 +98,9 @@ async fn batch_before(log: Arc<Partition>, end: Offset) -> Option<Batch> {
 
 /// True if the response of the leader of `epoch` proves that it lacks a committed batch.
 fn contradicts(theirs: &Progress, own: &Batch, epoch: LeaderEpoch) -> bool {
+    if are_forked(own.epoch, epoch) {
+        return true;
+    }
     // An only voter that has lost writes admits it by skipping epochs, counted from the last one that it remembers.
     epoch - own.epoch < FORGOTTEN_EPOCHS / 2
         && match theirs {

@@ -10,6 +10,7 @@ use super::core::message::{SnapshotContents, SnapshotId};
 use super::disk::{Disk, damaged, for_each_batch, local_key};
 use super::election::ReplicaKey;
 use super::files::{SnapshotFiles, SnapshotReader};
+use super::lineage::RECOVERY_EPOCHS;
 use super::voters::{Voter, Voters};
 use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
@@ -109,7 +110,8 @@ impl OfflineLog {
         voter: Voter,
         values: impl Iterator<Item = Bytes>,
     ) -> Result<(), StorageError> {
-        let epoch = durable_state.election.epoch.max(durable_state.log.last_epoch()) + 1;
+        let epoch = durable_state.election.epoch.max(durable_state.log.last_epoch());
+        let epoch = epoch + RECOVERY_EPOCHS.min((LeaderEpoch::MAX - epoch) / 2);
         let id = SnapshotId { epoch, end_offset: durable_state.log.end + 1 };
         let contents = SnapshotContents {
             voters: Some(Voters::only(voter)),

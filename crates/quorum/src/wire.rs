@@ -1,7 +1,7 @@
 //! Requests between quorum nodes in Kafka's messages.
 
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use kafka_protocol::error::ParseResponseErrorCode as _;
 use kafka_protocol::messages::begin_quorum_epoch_request as begin;
@@ -32,6 +32,8 @@ pub(crate) struct Call {
     /// Listener name that the endpoints in responses get.
     pub listener: String,
     pub timeout_ms: i64,
+    /// Why TLS or the login has failed. The core sees only a disconnection.
+    pub denial: OnceLock<String>,
 }
 
 type Answered = Result<Response, RequestError>;
@@ -69,6 +71,9 @@ impl Call {
             Err(ClientError::Unsupported { .. }) => Err(RequestError::UnsupportedVersion),
             Err(problem) => {
                 klamm_base::debug!(%problem, "quorum request failed");
+                if matches!(problem, ClientError::Unreachable { is_denied: true, .. }) {
+                    self.denial.get_or_init(|| problem.to_string());
+                }
                 Err(RequestError::Disconnected)
             }
         }

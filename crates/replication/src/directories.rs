@@ -22,7 +22,7 @@ use super::fetcher::Environment;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
-use klamm_metadata::image::{Image, LOST, MIGRATING, NO_LEADER, PartitionImage, UNASSIGNED};
+use klamm_metadata::image::{Image, LOST, NO_LEADER, PartitionImage};
 use klamm_metadata::recover::ShortList;
 use klamm_protocol::messages::*;
 
@@ -57,10 +57,9 @@ pub enum DirectoryCheck {
 
 impl LocalDisk {
     fn is_empty_and_unled(&self, partition: &PartitionImage) -> bool {
-        let is_other = |known| ![self.directory, MIGRATING, UNASSIGNED, LOST].contains(&known);
         // An eligible leader replica has caught up since the broker registered with this disk.
         partition.leader == NO_LEADER
-            && partition.directory(self.node_id).is_some_and(is_other)
+            && partition.is_outside(self.node_id, &[self.directory])
             && !partition.elr.contains(&self.node_id)
     }
 
@@ -80,8 +79,8 @@ impl LocalDisk {
             return DirectoryCheck::Correct;
         }
         // A replica on a new disk is empty. It follows the leader once there is one. Before that it must not be
-        // reported, as it could be elected, and the other replicas would truncate their records.
-        if self.is_empty_and_unled(partition) && others().any(|id| image.may_have_log(partition, id)) {
+        // reported, as it could be elected, and the other replicas would truncate their records. Their volumes may only be unmounted.
+        if self.is_empty_and_unled(partition) && others().next().is_some() {
             DirectoryCheck::Defer
         } else {
             DirectoryCheck::Report(self.directory)
@@ -125,7 +124,11 @@ impl State {
     }
 
     /// Checks topics until one request is full.
-    fn next(&mut self, local: LocalDisk) -> Vec<ReplicaReport> {
+    fn next(
+        &mut self,
+        local: LocalDisk,
+        has_records: impl Fn(TopicIdPartition) -> bool,
+    ) -> Vec<ReplicaReport> {
         let Self { image, imported, topics, waiting, accepted } = self;
         let (mut reports, mut lost) = (Vec::new(), Vec::new());
         if image.metadata_version() < Some(DIRECTORIES) {
@@ -161,7 +164,7 @@ impl State {
                     DirectoryCheck::Report(directory)
                         if accepted_before == Some((directory, partition_epoch)) => {}
                     DirectoryCheck::Report(directory) => {
-                        if local.is_empty_and_unled(partition) && !is_imported() {
+                        if local.is_empty_and_unled(partition) && !is_imported() && !has_records(key) {
                             lost.push(format!("{}-{number}", topic.name));
                         }
                         reports.push(ReplicaReport { key, directory, partition_epoch })
@@ -221,7 +224,7 @@ impl Directories {
                 directory: self.directory,
                 accepts_records: health.borrow_and_update().is_sound(),
             };
-            let reports = self.next(local);
+            let reports = self.next(local, environment);
             if reports.is_empty() {
                 tokio::select! {
                     () = self.changed.notified() => {}
@@ -242,9 +245,11 @@ impl Directories {
         }
     }
 
-    fn next(&self, local: LocalDisk) -> Vec<ReplicaReport> {
+    fn next(&self, local: LocalDisk, environment: &Environment) -> Vec<ReplicaReport> {
         let mut state = self.state.lock();
-        let reports = state.next(local);
+        let reports = state.next(local, |key| {
+            environment.logs.get(key.topic_id, key.partition).is_some_and(|log| log.offsets().log_end > 0)
+        });
         if reports.is_empty() {
             self.is_complete.send_replace(true);
         }
@@ -342,6 +347,7 @@ mod tests {
     #![expect(clippy::unwrap_used, reason = "a test")]
 
     use super::*;
+    use klamm_metadata::image::{MIGRATING, UNASSIGNED};
     use klamm_records::features::METADATA_VERSION;
     use klamm_records::metadata_record::{
         FeatureLevelRecord, PartitionRecord, Record, RegisterBrokerRecord, TopicRecord,
@@ -397,7 +403,7 @@ mod tests {
         let local = LocalDisk { node_id: 3, directory: disk(3), accepts_records: true };
         assert_eq!(local.check(&waiting, &caught_up), here, "it has every committed record");
         assert_eq!(verdict(true, &leaderless(at(LOST))), here, "the disk was only full");
-        assert_eq!(verdict(true, &leaderless([GONE; 3])), here, "no replica has records");
+        assert_eq!(verdict(true, &leaderless([GONE; 3])), DirectoryCheck::Defer, "the volumes may come back");
     }
 
     #[test]
@@ -408,7 +414,8 @@ mod tests {
             image.apply(&FeatureLevelRecord { name, feature_level, ..Default::default() }.into()).unwrap();
             let mut state = State { image, imported, ..State::default() };
             state.check_all();
-            let reports = state.next(LocalDisk { node_id: 3, directory: disk(3), accepts_records: true });
+            let reports =
+                state.next(LocalDisk { node_id: 3, directory: disk(3), accepts_records: true }, |_| false);
             reports.iter().map(|report| report.directory).collect::<Vec<_>>()
         };
         assert_eq!(reported(vec![disk(3), GONE]), [disk(3)]);

@@ -335,7 +335,7 @@ fn partition_problems(address: &str, topics: &[MetadataResponseTopic]) -> Vec<Pr
         problems.push(Problem {
             fault: format!("Partitions have no leader: {}", shortened(&leaderless)),
             fix: format!(
-                "Start the brokers with their replicas again: {}. {}",
+                "Start these brokers with their original data: {}. {}",
                 join(owners, ", "),
                 unclean_election(address)
             ),
@@ -386,7 +386,7 @@ mod tests {
         assert_eq!(
             shown,
             [
-                "Partitions have no leader: t-0.\n  Start the brokers with their replicas again: 2. If those are gone for \
+                "Partitions have no leader: t-0.\n  Start these brokers with their original data: 2. If those are gone for \
                  good, elect the longest remaining logs, which may lose acknowledged records: `klamm leader-election \
                  --bootstrap-server b:9092 --election-type unclean --all-topic-partitions`. A partition without another replica \
                  restarts empty once a new node has the id of its broker.",

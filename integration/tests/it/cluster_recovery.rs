@@ -41,6 +41,20 @@ fn await_leader(cluster: &mut Cluster, leader: i32) {
         .until("the leader", |cluster| (cluster.routes().partitions("t")?[0].leader == leader).then_some(()));
 }
 
+fn unmount(cluster: &Cluster, id: i32) {
+    let data = cluster.node(id).data();
+    fs::rename(&data, data.with_extension("unmounted")).expect("a directory");
+}
+
+/// Stops a node, and gives it the directory that [`unmount`] took.
+fn remount(cluster: &mut Cluster, id: i32) {
+    cluster.terminate(id);
+    let data = cluster.node(id).data();
+    fs::remove_dir_all(&data)
+        .and_then(|()| fs::rename(data.with_extension("unmounted"), &data))
+        .expect("a directory");
+}
+
 /// Starts a cluster with the records of [`fill`] in a topic `t` on three replicas.
 fn filled(layout: Layout) -> Cluster {
     let mut cluster = Cluster::start(layout);
@@ -163,6 +177,74 @@ fn a_replica_that_was_reassigned_away_and_back_in_its_absence_does_not_revive_a_
 }
 
 #[test]
+fn a_volume_that_is_mounted_again_does_not_revive_a_key() {
+    revives_no_key(|cluster, replicas| {
+        if replicas.contains(&3) {
+            remount(cluster, 3);
+        } else {
+            unmount(cluster, 3);
+            cluster.launch(3);
+            cluster.await_in_sync("t");
+        }
+    });
+}
+
+#[test]
+fn replicas_that_all_start_without_their_volumes_keep_their_records() {
+    let cluster = &mut two_replicas("");
+    fill(cluster, "t", 0, 0);
+    for id in [2, 3] {
+        cluster.terminate(id);
+        unmount(cluster, id);
+    }
+    (2..=3).for_each(|id| cluster.launch(id));
+    cluster.await_brokers();
+    logged(cluster, 1, "partitions have no leader");
+    for id in [2, 3] {
+        remount(cluster, id);
+        cluster.launch(id);
+        cluster.await_brokers();
+    }
+    verify(cluster, "t");
+}
+
+#[test]
+fn a_recovered_node_and_the_running_majority_do_not_mix() {
+    let cluster = &mut filled(layout());
+    cluster.terminate(3);
+    shell(&format!("klamm recover --accept-data-loss --config {}", cluster.node(3).properties().display()));
+    cluster.launch(3);
+    assert!(logged(cluster, 3, "refusing clients").contains("klamm recover"));
+    cluster.terminate(3);
+    cluster.wipe(3);
+    cluster.launch(3);
+    cluster.await_brokers();
+    verify(cluster, "t");
+}
+
+#[test]
+fn a_first_node_that_has_lost_its_secrets_too_refuses_clients() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let secrets = ["old", "new"].map(|name| format!("--secrets-dir={}", scratch.path().join(name).display()));
+    let cluster = &mut Cluster::prepare(Layout { voters: Voters::Founded, ..layout() });
+    cluster
+        .nodes
+        .iter_mut()
+        .for_each(|node| node.options = vec!["--user=a:b".to_owned(), secrets[0].clone()]);
+    cluster.launch(1);
+    logged(cluster, 1, "metadata loaded");
+    cluster.node_mut(2).join = Some(cluster.node(1).address());
+    cluster.launch(2);
+    logged(cluster, 2, "klamm ready");
+    cluster.kill9(1);
+    cluster.wipe(1);
+    cluster.node_mut(1).options[1].clone_from(&secrets[1]);
+    cluster.launch(1);
+    assert!(logged(cluster, 1, "refusing clients").contains("secrets directory"));
+    logged(cluster, 2, "cannot authenticate with controller");
+}
+
+#[test]
 fn a_new_disk_names_the_partitions_that_restart_empty() {
     let cluster = &mut two_replicas("");
     cluster.routes().create_topic("single", 3, 1, &[]);
@@ -174,7 +256,7 @@ fn a_new_disk_names_the_partitions_that_restart_empty() {
 }
 
 /// Deletes a key while node 3 is down, between two calls of `reassign`.
-fn revives_no_key(reassign: fn(&Cluster, &[i32])) {
+fn revives_no_key(reassign: fn(&mut Cluster, &[i32])) {
     let configs =
         ["cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=1", "min.cleanable.dirty.ratio=0"];
     let cluster = &mut two_replicas(&format!("--config {}", configs.join(" --config ")));
@@ -202,8 +284,7 @@ fn a_broker_refuses_a_controller_with_the_same_cluster_id_on_an_empty_disk() {
     let cluster = &mut two_replicas("");
     fill(cluster, "t", 0, 0);
     [3, 2, 1].into_iter().for_each(|id| _ = cluster.terminate(id));
-    let (data, unmounted) = (cluster.node(1).data(), cluster.scratch().join("unmounted"));
-    fs::rename(&data, &unmounted).expect("a directory");
+    unmount(cluster, 1);
     cluster.launch_all(1);
     // The new metadata log has the same epoch. It is shorter than that of broker 2, and longer than that of broker 3.
     for id in [2, 3] {
@@ -212,8 +293,7 @@ fn a_broker_refuses_a_controller_with_the_same_cluster_id_on_an_empty_disk() {
         assert!(page(cluster.node(id), "/readyz").contains("lacks this node's committed metadata"));
         cluster.routes().create_topic(&format!("other-{id}"), 100, 1, &[]);
     }
-    cluster.terminate(1);
-    fs::remove_dir_all(&data).and_then(|()| fs::rename(&unmounted, &data)).expect("a directory");
+    remount(cluster, 1);
     cluster.launch(1);
     cluster.await_brokers();
     verify(cluster, "t");
@@ -309,4 +389,20 @@ fn topics_and_offsets_are_written_while_records_wait_for_a_flush() {
         .zip(routes.each_broker())
         .for_each(|(index, node)| node.create_topic(&format!("later-{index}"), 1, 3, &[]));
     (1..=3).for_each(|id| _ = logged(cluster, id, "the disk does not keep up"));
+}
+
+#[test]
+fn a_controller_with_a_metadata_log_dir_is_formatted_and_found() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let root = scratch.path().display();
+    let properties = format!(
+        "node.id=4\nprocess.roles=controller\nlisteners=C://localhost:9093\ncontroller.listener.names=C\n\
+         controller.quorum.bootstrap.servers=localhost:9093\nlog.dirs={root}/data\nmetadata.log.dir={root}/metadata"
+    );
+    fs::write(scratch.path().join("file"), properties).expect("a file");
+    shell(&format!("klamm storage format --ignore-formatted --standalone --config {root}/file"));
+    let add = format!(
+        "klamm metadata-quorum --bootstrap-controller localhost:0 --command-config {root}/file add-controller --dry-run"
+    );
+    assert!(shell(&add).contains("controller 4"));
 }

@@ -38,6 +38,11 @@ impl Connection {
         &self.observed.first.get_or_init(|| (text::name(client_id), broker.clock.steady_ms())).0
     }
 
+    /// True if the client id is that of a node of a quorum.
+    pub(crate) fn claims_quorum(&self) -> bool {
+        self.observed.first.get().is_some_and(|(client_id, _)| client_id.starts_with("raft-client"))
+    }
+
     /// Notes a request after the login, before it is started.
     pub(crate) fn note_request(&self, broker: &BrokerHandles, request: &Request) {
         let client_id = self.note_client_id(broker, request);

@@ -1,6 +1,7 @@
-//! Detects that this node is a single-node cluster by mistake: it has restarted with an empty disk and without `--join` at
+//! Detects that this node is in a cluster of its own by mistake: it has restarted with an empty disk and without `--join` at
 //! the address of another cluster's voter, or with `--join` and the directory of an earlier run.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -11,6 +12,8 @@ use crate::node::BrokerHandles;
 
 /// Time for which a call of the other cluster counts. Its leader repeats it every second or so.
 const CALLED_MS: i64 = 10_000;
+/// Time after a start on an empty directory in which the cluster that misses this node has called it.
+const NEW_MS: i64 = 30_000;
 const ASK_EVERY_MS: i64 = 2_000;
 const NEVER: i64 = i64::MIN;
 
@@ -18,16 +21,33 @@ pub(crate) struct Identity {
     /// End of the conflict on the monotonic clock.
     until_ms: AtomicI64,
     conflict: Mutex<String>,
+    /// End of the time in which this node counts as new.
+    new_until_ms: AtomicI64,
 }
 
 impl Default for Identity {
     fn default() -> Self {
-        Self { until_ms: AtomicI64::new(NEVER), conflict: Mutex::default() }
+        Self {
+            until_ms: AtomicI64::new(NEVER),
+            conflict: Mutex::default(),
+            new_until_ms: AtomicI64::new(NEVER),
+        }
     }
 }
 
 impl BrokerHandles {
-    /// A cluster with several nodes is no accident, and keeps serving.
+    pub(crate) fn note_start(&self, is_new: bool) {
+        if is_new {
+            self.identity.new_until_ms.store(self.clock.steady_ms() + NEW_MS, Ordering::Relaxed);
+        }
+    }
+
+    /// True if this node has just started empty, or has refused clients since.
+    fn is_new(&self) -> bool {
+        self.clock.steady_ms() < self.identity.new_until_ms.load(Ordering::Relaxed)
+    }
+
+    /// An established cluster with several nodes is no accident, and keeps serving.
     fn is_single(&self) -> bool {
         self.metadata.quorum().is_only_voter() && self.metadata.image().brokers.len() <= 1
     }
@@ -38,12 +58,28 @@ impl BrokerHandles {
             cluster_id.unwrap_or_default().escape_debug(),
             caller.as_deref().unwrap_or("HOST:PORT").escape_debug(),
         );
-        if voter >= 0 && self.is_single() {
+        if voter >= 0 && (self.is_single() || self.is_new()) {
             self.refuse_clients(&format!(
                 "the running cluster {cluster_id} expects its node {voter} at this address. To serve this node's data, use \
                  another address, or stop that cluster. To rejoin it, start with another, empty data directory and --join \
                  {caller} --override node.id={voter}"
 ));
+        }
+    }
+
+    /// Notes that a controller has failed to log in. Anybody can claim that, so it counts only for a node without data.
+    pub(crate) fn note_foreign_login(&self, caller: IpAddr) {
+        if self.is_new() && self.is_single() {
+            self.refuse_clients(&format!("a controller at {caller} with another node secret expects its node at this address. To rejoin that \
+                 cluster, start with a copy of its secrets directory, an empty data directory and --join"));
+        }
+    }
+
+    /// Notes that the cluster from which this node was recovered still has a leader.
+    pub(crate) fn note_forked_leader(&self, leader: i32) {
+        if self.is_single() {
+            self.refuse_clients(&format!("the cluster from before `klamm recover` is running, with node {leader} as its controller. Stop \
+                 its nodes, or keep its data and rejoin it with an empty data directory"));
         }
     }
 
@@ -75,10 +111,11 @@ impl BrokerHandles {
     }
 
     fn refuse_clients(&self, cause: &str) {
-        let conflict = format!("this node is the single-node cluster {}, but {cause}", self.cluster_id);
+        let conflict = format!("this node is in the cluster {}, but {cause}", self.cluster_id);
         if self.identity_conflict().is_none() {
             klamm_base::error!(reason = conflict, "refusing clients");
         }
+        self.note_start(self.is_new());
         *self.identity.conflict.lock() = conflict;
         self.identity.until_ms.store(self.clock.steady_ms() + CALLED_MS, Ordering::Release);
     }

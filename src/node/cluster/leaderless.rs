@@ -26,13 +26,18 @@ pub(crate) async fn run(metadata: Arc<Metadata>, clock: Clock) {
             {
                 found.insert(format!("{}-{number}", topic.name));
                 brokers.extend(
-                    partition.replicas.iter().copied().filter(|id| image.active_broker(*id).is_none()),
+                    partition.replicas.iter().copied().filter(|id| {
+                        image.active_broker(*id).is_none() || !image.may_have_log(partition, *id)
+                    }),
                 );
             }
         }
         let lasting: Vec<String> = found.intersection(&before).cloned().collect();
         if !lasting.is_empty() && (lasting != logged.0 || now_ms >= logged.1) {
-            let advice = format!("Start these brokers. {}", unclean_election(&any_address(&image)));
+            let advice = format!(
+                "Start these brokers with their original data. {}",
+                unclean_election(&any_address(&image))
+            );
             klamm_base::error!(partitions = %ShortList(&lasting), ?brokers, advice, "partitions have no leader");
             logged = (lasting, now_ms + REPEAT_MS);
         }

@@ -58,10 +58,20 @@ fn elect_one(
     if !needed {
         return Err(ErrorCode::ElectionNotNeeded.into());
     }
-    let mut target = Target::of(partition);
-    target.election = election;
+    let target = target(image, partition, election);
     let record = record_of(image, topic, number, target, &Rules::of(image, settings, topic));
     record.ok_or_else(|| unavailable.into())
+}
+
+/// If every log is gone, an unclean election is the consent to restart empty, on the brokers' new disks.
+fn target<'a>(image: &Image, partition: &'a PartitionImage, election: Election) -> Target<'a> {
+    let (mut target, replicas) = (Target::of(partition), || partition.replicas.iter().copied());
+    target.election = election;
+    if election == Election::Unclean && !replicas().any(|id| image.may_have_log(partition, id)) {
+        target.directories =
+            replicas().filter_map(|id| Some((id, image.active_broker(id)?.default_directory()))).collect();
+    }
+    target
 }
 
 fn has_preferred_leader(partition: &PartitionImage) -> bool {
@@ -101,8 +111,7 @@ fn round(
             if records.len() == limit {
                 return (records, true);
             }
-            let mut target = Target::of(partition);
-            target.election = election;
+            let target = target(image, partition, election);
             records.extend(record_of(image, topic, number, target, &rules).map(Record::from));
         }
     }

@@ -44,6 +44,15 @@ pub struct PartitionImage {
 }
 
 impl PartitionImage {
+    /// True if a replica is known to be in a directory that is none of these.
+    #[doc(hidden)]
+    pub fn is_outside(&self, id: NodeId, directories: &[Uuid]) -> bool {
+        self.directory(id).is_some_and(|known| {
+            !directories.contains(&known)
+                && ![super::MIGRATING, super::UNASSIGNED, super::LOST].contains(&known)
+        })
+    }
+
     /// Creates a partition from its record.
     pub fn new(record: &PartitionRecord) -> Self {
         Self {

@@ -1,4 +1,4 @@
-//! Start of a node whose store has lost fsynced writes.
+//! Start of a node whose store has lost fsynced writes, or a fixed voter whose whole store is new.
 //!
 //! Such a node may have forgotten epochs, votes, and records that were committed with its acknowledgement. It makes
 //! up for that in two steps, and neither stands for election nor votes meanwhile:
@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::super::election::ReplicaKey;
 use super::QuorumCore;
-use super::message::{FetchRequest, Header, Request};
+use super::message::{FetchRequest, Header, Request, VoteRequest};
 use super::role::{Role, Unattached};
 use klamm_base::types::{NodeId, Offset};
 
@@ -53,6 +53,16 @@ impl QuorumCore {
     pub(super) fn skip_forgotten_epochs(&mut self) {
         self.epoch = self.epoch.saturating_add(FORGOTTEN_EPOCHS);
         self.role = Role::Unattached(Unattached { leader: None, voted: None, election_at_ms: None });
+    }
+
+    /// A fixed voter has no directory id, so only a candidate's log can tell it that its empty disk may be a replacement. A log
+    /// with more than one record per epoch has had a commit, so a majority of the voters can do without this one.
+    pub(super) fn notice_new_disk(&mut self, request: &VoteRequest) {
+        let is_new = self.log.end == 0 && self.is_voter() && !self.membership.can_change();
+        if is_new && request.end_offset > request.last_epoch.into() && !self.is_catching_up() {
+            self.catch_up = Some(CatchUp::default());
+            self.become_unattached(self.epoch, self.leader());
+        }
     }
 
     /// True until a node that has lost writes has caught up with a leader.

@@ -130,6 +130,7 @@ impl QuorumCore {
         if *end_offset < 0 || *last_epoch < 0 || impossible || candidate.id < 0 {
             return Response::Vote(self.header(Some(ErrorCode::InvalidRequest)), false);
         }
+        self.notice_new_disk(request);
         if *epoch < self.epoch {
             return Response::Vote(self.header(Some(ErrorCode::FencedLeaderEpoch)), false);
         }

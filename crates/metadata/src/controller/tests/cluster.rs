@@ -624,7 +624,7 @@ fn start_unclean(model: &mut Model, id: NodeId, has_disk: bool) {
     model.now_ms += SESSION_MS + 1;
     let mut registration = registration(id, 2);
     if !has_disk {
-        registration.log_dirs = vec![Uuid::from_u128(5_000)];
+        registration.log_dirs = vec![Uuid::from_u128(5_000 + u128::from(id.unsigned_abs()))];
     }
     model.run(|context| brokers::register(context, &registration)).unwrap();
     unfence(model, id);
@@ -692,6 +692,22 @@ fn survivors_need_consent_if_only_the_last_leader_had_to_have_a_record() {
             "{min_isr} {is_unregistered}"
         );
     }
+}
+
+#[test]
+fn replicas_that_all_have_new_disks_lead_only_with_consent() {
+    let mut model = stopped(Model::with_brokers(&[1, 2, 3]), 2);
+    (1..=3).for_each(|id| start_unclean(&mut model, id, false));
+    assert_eq!(partition(&model).leader, -1);
+    let elect = |context: &mut crate::controller::Context<'_>| {
+        crate::controller::elections::elect(
+            context,
+            crate::command::ElectionType::Unclean,
+            &[("t".to_owned(), 0)],
+        )
+    };
+    assert_eq!(model.run(elect), [Ok(())]);
+    assert!(partition(&model).leader > 0 && (1..=3).all(|id| model.image.can_lead(&partition(&model), id)));
 }
 
 #[test]

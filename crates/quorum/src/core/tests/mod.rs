@@ -213,6 +213,28 @@ fn a_controller_with_a_new_disk_replaces_its_former_voter() {
 }
 
 #[test]
+fn a_fixed_voter_with_a_new_disk_does_not_elect_one_that_is_behind() {
+    let fixed = InitialVoters::Fixed(Voters::fixed("C", (1..=3).map(|id| (id.into(), "h".to_owned(), id))));
+    let mut world = World::with(&[1, 2, 3].map(|id| (id, fixed.clone())));
+    assert!(world.run_until(10_000, World::agrees));
+    let leader = world.leader().unwrap();
+    let behind = other(&world, leader);
+    let replaced = 6 - leader - behind;
+    for (value, then_killed) in [("a", behind), ("b", leader)] {
+        (0..5).for_each(|_| _ = world.append(leader, value));
+        world.run(1_000);
+        world.kill(then_killed);
+    }
+    world.add(replaced, fixed);
+    world.start(behind);
+    assert!(!world.run_until(20_000, |world| world.leader().is_some()));
+    world.start(leader);
+    assert!(world.run_until(20_000, |world| world.agrees() && !world.core(replaced).is_catching_up()));
+    let node = &world.nodes[&replaced];
+    assert_eq!(node.disk.values(node.committed).concat(), "aaaaabbbbb");
+}
+
+#[test]
 fn the_upgrade_of_kraft_version_writes_fixed_voters_to_the_log() {
     let addresses = |id: NodeId| (id, "h".to_owned(), u16::try_from(id).unwrap());
     let fixed = Voters::fixed("C", (1..=3).map(addresses));
