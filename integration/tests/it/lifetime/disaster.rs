@@ -83,9 +83,12 @@ impl Life {
         self.perform(cluster, &[Action::Join, Action::Join]);
         self.perform(cluster, &[Action::Replicate, Action::RegisterSchema]);
         let found = within(cluster, ORDERS, |cluster| {
-            Ok(read_all(&mut cluster.routes(), ORDERS).ok_or("a failed read")?.len())
+            Ok(read_all(&mut cluster.routes(), ORDERS).ok_or("a failed read")?)
         });
-        assert!(found as u64 >= records, "{found} of {records} records are left");
+        let distinct: std::collections::BTreeSet<_> =
+            found.iter().map(|record| (record.partition, &record.key, &record.value)).collect();
+        assert_eq!(distinct.len(), found.len(), "duplicates");
+        assert!(found.len() as u64 >= records, "{} of {records} records are left", found.len());
         assert!(compare_transactions(cluster) > 0, "no transaction is left");
     }
 }

@@ -100,13 +100,30 @@ impl Life {
             within(cluster, "a metadata change while a majority of the voters works", |cluster| {
                 write_metadata(cluster, id, "max.message.bytes", &value.to_string())
             });
+            if let [(_, victim)] = faults
+                && is_absent(victim)
+                && self.replicas > 1
+            {
+                note("CheckFailover", format!("from node {victim}"));
+                within(cluster, "a failover", |cluster| {
+                    [ORDERS, "__consumer_offsets", "__transaction_state"].into_iter().try_for_each(|topic| {
+                        let partitions = cluster.routes_to([id]).partitions(topic).ok_or("no metadata")?;
+                        ensure(partitions.iter().all(|one| one.leader >= 0 && one.leader != *victim), || {
+                            format!("{topic}: {partitions:?}")
+                        })
+                    })
+                });
+            }
         } else if !is_majority(controllers.iter().filter(|id| !is_absent(id)).count()) {
             unready.extend(witness);
         }
         for id in unready {
             note("CheckUnready", format!("node {id}"));
             within(cluster, "a node without a quorum or space to say so", |cluster| {
-                ensure(page(cluster, id, "/readyz").is_err(), || format!("node {id} is ready"))
+                let page = page(cluster, id, "/readyz");
+                ensure(page.as_ref().is_err_and(|error| error.contains("error: 503")), || {
+                    format!("node {id}: {page:?}")
+                })
             });
         }
     }

@@ -76,6 +76,7 @@ pub fn all_events() -> impl Iterator<Item = String> {
         "ClockJump",
         "Burst",
         "CheckQuorum",
+        "CheckFailover",
         "CheckUnready",
         "Restore",
         "Recover",

@@ -115,9 +115,16 @@ impl Life {
     }
 
     fn cause(&mut self, cluster: &mut Cluster, trouble: &Trouble) {
-        if trouble.loser.is_some() {
+        if let Some(loser) = trouble.loser {
             self.await_health(cluster);
-            self.model.topics.values_mut().for_each(|topic| topic.is_lost |= topic.replicas == 1);
+            for (name, topic) in self.model.topics.iter_mut().filter(|(_, topic)| topic.replicas == 1) {
+                let partitions = cluster
+                    .routes()
+                    .partitions(name)
+                    .filter(|all| !topic.is_changing && all.len() == topic.partitions.len());
+                topic.is_lost |=
+                    partitions.is_none_or(|all| all.iter().any(|one| one.replicas.contains(&loser)));
+            }
         }
         for (fault, ids) in &trouble.faults {
             note(fault.name(), format!("nodes {ids:?} {}", &format!("{fault:?}")[fault.name().len()..]));
