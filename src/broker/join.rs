@@ -77,7 +77,7 @@ fn other_voters(config: &BrokerConfig, stored: usize) -> Option<String> {
         format!(
             "controller.quorum.voters has no effect: it names {configured} voter(s), but the data directory belongs to \
              a cluster with {stored}. To stay in that cluster, remove the key, and let new nodes --join it. To be part \
-             of the configured cluster, start with an empty data directory"
+             of the configured cluster, start with another, empty data directory, and keep this one"
         )
     })
 }

@@ -72,7 +72,7 @@ pub(super) fn prepare(handles: &BrokerHandles, node: &Node, tasks: &TaskTracker)
     // Schemas are replicated as committed offsets are.
     let replicas = Arc::new(move || {
         metadata.upgrade().map_or(-1, |metadata| {
-            let brokers = metadata.image().brokers.len();
+            let brokers = auto_create::expected_brokers(&metadata);
             auto_create::topic(&metadata.broker_config(), brokers, CONSUMER_OFFSETS_TOPIC).replication_factor
         })
     });

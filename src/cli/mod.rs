@@ -428,7 +428,7 @@ impl Options {
             }
         }
         if values.contains_key("controller.quorum.voters") {
-            return Err(ConfigError("--join and controller.quorum.voters are mutually exclusive".to_owned()));
+            return Err(ConfigError("--join and controller.quorum.voters are mutually exclusive: remove --join for a static voter, or the key after klamm recover or klamm restore".to_owned()));
         }
         values.insert("controller.quorum.bootstrap.servers".to_owned(), servers.join(","));
         let controls = values.get("process.roles").is_none_or(|roles| roles.contains("controller"));

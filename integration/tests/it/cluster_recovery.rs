@@ -406,3 +406,23 @@ fn a_controller_with_a_metadata_log_dir_is_formatted_and_found() {
     );
     assert!(shell(&add).contains("controller 4"));
 }
+
+#[test]
+fn internal_topics_wait_for_a_late_voter() {
+    let mut layout = Layout { voters: Voters::Fixed, ..layout() }.with("default.replication.factor", "3");
+    layout.config.retain(|(key, _)| key != "offsets.topic.replication.factor");
+    let cluster = &mut Cluster::prepare(layout);
+    let find = |cluster: &Cluster| {
+        let request = kafka_protocol::messages::FindCoordinatorRequest::default().with_key("g".into());
+        cluster.routes_to([1]).ask(|broker| Ok(broker.call(3, &request)?.error_code))
+    };
+    (1..=2).for_each(|id| cluster.launch(id));
+    (1..=2).for_each(|id| _ = logged(cluster, id, "klamm ready"));
+    assert_eq!(find(cluster), Some(15), "COORDINATOR_NOT_AVAILABLE");
+    cluster.launch(3);
+    cluster.until("a coordinator", |cluster| find(cluster).filter(|code| *code == 0));
+    assert_eq!(
+        cluster.routes_to([1]).partitions("__consumer_offsets").expect("metadata")[0].replicas.len(),
+        3
+    );
+}

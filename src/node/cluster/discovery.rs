@@ -263,7 +263,7 @@ async fn ask_server(
     } else if brokers(&peer, false).await?.contains(&node_id) {
         // No refusal: the node that this one replaces may be about to be fenced.
         return Err(format!(
-            "node.id {node_id} belongs to a running broker: choose another, or stop that one"
+            "node.id {node_id} belongs to a running broker: choose another, or stop that one. If it has stopped, the quorum needs a majority to notice"
         )
         .into());
     }

@@ -78,8 +78,8 @@ impl BrokerHandles {
     /// Notes that the cluster from which this node was recovered still has a leader.
     pub(crate) fn note_forked_leader(&self, leader: i32) {
         if self.is_single() {
-            self.refuse_clients(&format!("the cluster from before `klamm recover` is running, with node {leader} as its controller. Stop \
-                 its nodes, or keep its data and rejoin it with an empty data directory"));
+            self.refuse_clients(&format!("`klamm recover` has separated it from a running cluster with node {leader} as its controller, which may be empty. \
+                 Keep this data directory. To serve it, stop the other nodes; new ones need --join in place of controller.quorum.voters"));
         }
     }
 

@@ -58,11 +58,18 @@ impl QuorumCore {
     /// A fixed voter has no directory id, so only a candidate's log can tell it that its empty disk may be a replacement. A log
     /// with more than one record per epoch has had a commit, so a majority of the voters can do without this one.
     pub(super) fn notice_new_disk(&mut self, request: &VoteRequest) {
-        let is_new = self.log.end == 0 && self.is_voter() && !self.membership.can_change();
-        if is_new && request.end_offset > request.last_epoch.into() && !self.is_catching_up() {
+        if self.is_empty_fixed_voter()
+            && request.end_offset > request.last_epoch.into()
+            && !self.is_catching_up()
+        {
             self.catch_up = Some(CatchUp::default());
             self.become_unattached(self.epoch, self.leader());
         }
+    }
+
+    /// Such a voter founds a cluster only if no other voter objects within an election timeout: that one may have the data.
+    pub(super) fn is_empty_fixed_voter(&self) -> bool {
+        self.log.end == 0 && self.is_voter() && !self.membership.can_change()
     }
 
     /// True until a node that has lost writes has caught up with a leader.

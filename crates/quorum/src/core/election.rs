@@ -71,7 +71,7 @@ impl QuorumCore {
         self.advance_election();
     }
 
-    fn become_candidate(&mut self) {
+    pub(super) fn become_candidate(&mut self) {
         let tally = Tally::with_own_vote(self.membership.voters(), self.config.local.key.id);
         // There is no epoch after the highest one, which only a faulty node can have sent.
         let Some(epoch) = self.epoch.checked_add(1) else { return };
@@ -98,6 +98,7 @@ impl QuorumCore {
     /// Enters the next role if the votes suffice.
     pub(super) fn advance_election(&mut self) {
         match &self.role {
+            Role::Prospective(role) if self.is_empty_fixed_voter() && !role.tally.missing().is_empty() => {}
             Role::Prospective(role) if role.tally.is_won() => self.become_candidate(),
             Role::Candidate(role) if role.tally.is_won() => {
                 let granting = role.tally.granting();
@@ -201,6 +202,12 @@ impl QuorumCore {
     }
 
     pub(super) fn vote_answered(&mut self, node: NodeId, header: &Header, granted: bool) -> bool {
+        let objects = !granted
+            && (header.error == Some(ErrorCode::InconsistentClusterId)
+                || (header.error.is_none() && header.epoch == self.epoch));
+        if objects && self.is_empty_fixed_voter() {
+            self.give_up_election();
+        }
         if let Some(handled) = self.handle_header(header) {
             return handled;
         }

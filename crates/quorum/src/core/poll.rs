@@ -71,6 +71,10 @@ impl QuorumCore {
         missing: &[ReplicaKey],
     ) -> Option<i64> {
         if (election_at_ms <= self.now_ms && !self.stopping) || !self.is_voter() {
+            // An empty fixed voter has waited for objections.
+            if self.is_voter() && matches!(&self.role, Role::Prospective(role) if role.tally.is_won()) {
+                self.become_candidate();
+            }
             self.give_up_election();
             return None;
         }

@@ -235,6 +235,25 @@ fn a_fixed_voter_with_a_new_disk_does_not_elect_one_that_is_behind() {
 }
 
 #[test]
+fn empty_fixed_voters_found_no_cluster_beside_one_that_has_data() {
+    let fixed = InitialVoters::Fixed(Voters::fixed("C", (1..=3).map(|id| (id.into(), "h".to_owned(), id))));
+    for survivor in 1..=3 {
+        let mut world = World::with(&[1, 2, 3].map(|id| (id, fixed.clone())));
+        assert!(world.run_until(10_000, World::agrees));
+        let leader = world.leader().unwrap();
+        (0..5).for_each(|_| _ = world.append(leader, "a"));
+        world.run(1_000);
+        (1..=3).filter(|id| *id != survivor).for_each(|id| world.add(id, fixed.clone()));
+        let leads_empty = |world: &World| {
+            world
+                .leader()
+                .is_some_and(|id| world.nodes[&id].disk.values(world.core(id).log().end).concat() != "aaaaa")
+        };
+        assert!(!world.run_until(20_000, leads_empty), "{survivor}");
+    }
+}
+
+#[test]
 fn the_upgrade_of_kraft_version_writes_fixed_voters_to_the_log() {
     let addresses = |id: NodeId| (id, "h".to_owned(), u16::try_from(id).unwrap());
     let fixed = Voters::fixed("C", (1..=3).map(addresses));
