@@ -72,8 +72,14 @@ pub(super) fn prepare(handles: &BrokerHandles, node: &Node, tasks: &TaskTracker)
     // Schemas are replicated as committed offsets are.
     let replicas = Arc::new(move || {
         metadata.upgrade().map_or(-1, |metadata| {
-            let brokers = auto_create::expected_brokers(&metadata);
-            auto_create::topic(&metadata.broker_config(), brokers, CONSUMER_OFFSETS_TOPIC).replication_factor
+            let replicas = auto_create::topic(
+                &metadata.broker_config(),
+                metadata.expected_brokers(),
+                CONSUMER_OFFSETS_TOPIC,
+            )
+            .replication_factor;
+            metadata.warn_of_few_replicas(klamm_registry::TOPIC, replicas);
+            replicas
         })
     });
     let host = Host {

@@ -19,6 +19,7 @@ mod follow;
 mod handle;
 pub mod image;
 pub mod imported;
+mod internal_topics;
 pub(crate) mod loader;
 mod publisher;
 pub mod recover;

@@ -251,7 +251,8 @@ impl TopicJournal {
         if image.topics.get(TOPIC).is_some() {
             return Ok(());
         }
-        let (replicas, configs) = self.settings.for_brokers(image.brokers.len());
+        let (replicas, configs) = self.settings.for_brokers(self.host.metadata.expected_brokers());
+        self.host.metadata.warn_of_few_replicas(TOPIC, replicas);
         let unclean = ("unclean.leader.election.enable", "false".to_owned());
         let config = |(key, value): (&str, String)| {
             CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(&value)))

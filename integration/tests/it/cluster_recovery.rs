@@ -409,14 +409,32 @@ fn a_controller_with_a_metadata_log_dir_is_formatted_and_found() {
 
 #[test]
 fn internal_topics_wait_for_a_late_voter() {
-    let mut layout = Layout { voters: Voters::Fixed, ..layout() }.with("default.replication.factor", "3");
+    internal_topics_wait(Layout { voters: Voters::Fixed, ..layout() });
+}
+
+#[test]
+fn internal_topics_wait_for_a_late_broker() {
+    let roles = vec!["broker", "broker", "broker", "controller"];
+    internal_topics_wait(Layout {
+        voters: Voters::Fixed,
+        kinds: vec![Kind::Klamm; 4],
+        roles,
+        voters_at_first: 4,
+        ..layout()
+    });
+}
+
+/// Starts node 3 after the first use of a group.
+fn internal_topics_wait(layout: Layout) {
+    let early = (1..).take(layout.roles.len()).filter(|id| *id != 3);
+    let mut layout = layout.with("default.replication.factor", "3");
     layout.config.retain(|(key, _)| key != "offsets.topic.replication.factor");
     let cluster = &mut Cluster::prepare(layout);
     let find = |cluster: &Cluster| {
         let request = kafka_protocol::messages::FindCoordinatorRequest::default().with_key("g".into());
         cluster.routes_to([1]).ask(|broker| Ok(broker.call(3, &request)?.error_code))
     };
-    (1..=2).for_each(|id| cluster.launch(id));
+    early.for_each(|id| cluster.launch(id));
     (1..=2).for_each(|id| _ = logged(cluster, id, "klamm ready"));
     assert_eq!(find(cluster), Some(15), "COORDINATOR_NOT_AVAILABLE");
     cluster.launch(3);

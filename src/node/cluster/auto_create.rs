@@ -58,20 +58,12 @@ pub(crate) async fn create_named(
     creator: Creator,
 ) -> BTreeMap<String, ApiError> {
     let config = broker.metadata.broker_config();
-    // Brokers that are fenced, stopping or cordoned count too: the topic would keep its fewer replicas for good.
+
     let topics: Vec<NewTopic> =
-        names.iter().map(|name| topic(&config, expected_brokers(&broker.metadata), name)).collect();
-    for NewTopic { name, replication_factor, .. } in &topics {
-        if (1..config.default_replication_factor.min(3)).contains(&(*replication_factor).into()) {
-            let advice = "once all nodes have joined, run klamm rebalance --replication-factor 3";
-            klamm_base::warn!(
-                topic = name,
-                replication_factor,
-                advice,
-                "internal topic has fewer replicas than default.replication.factor"
-            );
-        }
-    }
+        names.iter().map(|name| topic(&config, broker.metadata.expected_brokers(), name)).collect();
+    topics
+        .iter()
+        .for_each(|topic| broker.metadata.warn_of_few_replicas(&topic.name, topic.replication_factor));
     let address = creator.client.as_ref().map_or(Ipv4Addr::UNSPECIFIED.into(), |client| client.address);
     let created = create_by(broker, topics, creator).await;
     let mut failed = BTreeMap::new();
@@ -191,15 +183,6 @@ fn creatable(topic: &NewTopic) -> CreatableTopic {
         .with_num_partitions(topic.partitions)
         .with_replication_factor(topic.replication_factor)
         .with_configs(topic.configs.iter().map(config).collect())
-}
-
-/// The registered brokers, or the voters that `default.replication.factor` counts on. A topic keeps its replicas, so one that
-/// did not wait for a late node would not survive the loss of another.
-pub(crate) fn expected_brokers(metadata: &klamm_metadata::Metadata) -> usize {
-    let config = metadata.broker_config();
-    let voters =
-        metadata.quorum().status().filter(|_| config.roles().controller).map_or(0, |status| status.voters);
-    metadata.image().brokers.len().max(voters.min(config.default_replication_factor.try_into().unwrap_or(0)))
 }
 
 /// Settings for a topic that is created on first use: the broker's defaults or, for a coordinator topic, the

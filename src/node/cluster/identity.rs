@@ -61,7 +61,7 @@ impl BrokerHandles {
         if voter >= 0 && (self.is_single() || self.is_new()) {
             self.refuse_clients(&format!(
                 "the running cluster {cluster_id} expects its node {voter} at this address. To serve this node's data, use \
-                 another address, or stop that cluster. To rejoin it, start with another, empty data directory and --join \
+                 another address, or stop that cluster, which may be empty. To rejoin it, keep this directory, and start with another, empty data directory and --join \
                  {caller} --override node.id={voter}"
 ));
         }
