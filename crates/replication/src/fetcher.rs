@@ -351,6 +351,9 @@ impl Fetcher {
             }
         }
         self.report(stalled);
+        // A partition may be due for several reasons, and a leader refuses one that ListOffsets names twice.
+        offsets_requests.sort_unstable_by_key(|request| request.key);
+        offsets_requests.dedup_by_key(|request| request.key);
         Prepared { has_unflushed: std::mem::take(&mut partitions.has_unflushed), offsets_requests }
     }
 
@@ -679,4 +682,46 @@ fn connect(environment: &Environment, address: Address) -> Arc<Peer> {
     let receive_buffer_bytes = usize::try_from(config.replica_socket_receive_buffer_bytes).ok();
     let connect_timeout_ms = config.socket_connection_setup_timeout_ms;
     Peer::new(address, PeerOptions { receive_buffer_bytes, connect_timeout_ms, ..options })
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests {
+    use super::*;
+    use crate::replica_throttle::Windows;
+    use klamm_config::meta_properties::StoreOptions;
+
+    #[tokio::test]
+    async fn a_partition_that_is_due_twice_is_asked_for_once() {
+        let (directory, clock) = (tempfile::tempdir().unwrap(), Clock::virtual_at(0));
+        let store =
+            klamm_storage::Store::open(directory.path(), &StoreOptions { node_id: 1, cluster_id: None })
+                .unwrap();
+        let logs = LogManager::open(store, clock.clone(), Default::default()).unwrap();
+        let key = TopicIdPartition { topic_id: uuid::Uuid::from_u128(1_000), partition: 0 };
+        let log = logs.create("t", key.topic_id, 0, Arc::default()).unwrap();
+        let environment = Arc::new(Environment {
+            security: Arc::default(),
+            fetched: ReplicationQuota::new(Windows { count: 1, length_ms: 1_000 }),
+            node_id: 1,
+            clock,
+            logs,
+            config: Arc::default(),
+            broker_epoch: 1.into(),
+            metadata_version: 0.into(),
+            stopping: CancellationToken::new(),
+            tasks: TaskTracker::new(),
+        });
+        // Its task never runs, as this test does not yield.
+        let fetcher = Fetcher::start(&environment, 2, Address { host: "localhost".into(), port: 0 }, false);
+        fetcher.add(key, Arc::clone(&log), 0);
+        {
+            let mut partitions = fetcher.partitions.lock();
+            let follower = &mut partitions.by_key.get_mut(&key).unwrap().follower;
+            let Some(LeaderRequest::Fetch(from)) = follower.next_request(0) else { panic!("no fetch") };
+            follower.fetched(from, Fetched::Error(ErrorCode::OffsetOutOfRange), &PartitionLog(&log), 0, 0);
+        }
+        let mut state = FetcherState { to_check: vec![key, key], ..FetcherState::default() };
+        assert_eq!(fetcher.prepare(&mut state, 0).offsets_requests.len(), 1);
+    }
 }
