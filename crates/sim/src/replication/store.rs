@@ -57,6 +57,8 @@ impl Durable for Store {
             }
             Write::DeleteBefore(LogStart { offset, .. }) => {
                 self.log.delete_before(*offset);
+                // The store writes both offsets in one record.
+                self.high_watermark = self.high_watermark.max(*offset);
                 let below = self.epochs.partition_point(|(_, start)| start <= offset);
                 self.epochs.drain(..below.saturating_sub(1));
                 if let Some((_, start)) = self.epochs.first_mut().filter(|(_, start)| start < offset) {
