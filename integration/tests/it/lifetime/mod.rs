@@ -29,6 +29,8 @@ use integration::report;
 use setup::Setup;
 
 const STEPS: u64 = 12;
+/// Steps of the life that CI runs, about two minutes.
+const CI_STEPS: u64 = 6;
 /// Total duration of lives from which everything has to occur.
 const LONG: Duration = Duration::from_secs(3 * 3600);
 /// Variables of a life's process.
@@ -46,7 +48,9 @@ struct Outcome {
 fn selected_steps() -> Vec<u64> {
     let list = env::var(SELECTED).ok().filter(|list| !list.is_empty());
     let parse = |number: &str| number.parse().expect("STEPS is a list of numbers, such as 1,4,7");
-    list.map_or_else(|| (1..=STEPS).collect(), |list| list.split(',').map(parse).collect())
+    let is_ci = variable("KLAMM_LIFETIME_MINUTES").or(variable("KLAMM_SEED")).is_none();
+    let last = if is_ci { CI_STEPS } else { STEPS };
+    list.map_or_else(|| (1..=last).collect(), |list| list.split(',').map(parse).collect())
 }
 
 fn list(steps: &[u64]) -> String {
