@@ -599,6 +599,13 @@ impl Cluster {
             whole.then_some(())
         });
     }
+    /// Like [`Self::await_in_sync`] for every topic, including the internal ones.
+    pub fn await_all_in_sync(&mut self) {
+        let all = kafka_protocol::messages::MetadataRequest::default().with_topics(None);
+        let topics =
+            self.until("metadata", |cluster| cluster.routes().ask(|broker| broker.call(12, &all))).topics;
+        topics.into_iter().filter_map(|topic| topic.name).for_each(|name| self.await_in_sync(&name));
+    }
 }
 
 impl Drop for Cluster {

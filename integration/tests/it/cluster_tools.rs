@@ -64,6 +64,7 @@ fn replicas_that_are_missing_are_seen(cluster: &mut Cluster) {
     let describe = format!("kafka-topics --describe --topic {TOPIC}");
     awaited(cluster, &describe, |output| lines_with(output, &led) == 0);
     let election = "kafka-leader-election --election-type preferred --all-topic-partitions";
+    cluster.await_all_in_sync();
     let elected = cluster.tools().run(election).success();
     elected.contains("Successfully completed leader election (PREFERRED)").contains(TOPIC);
     awaited(cluster, &describe, |output| lines_with(output, &led) == 1);

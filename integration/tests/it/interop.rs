@@ -29,6 +29,9 @@ fn leads(cluster: &Cluster, id: i32) -> bool {
 
 /// Elects the preferred leaders, so that each node leads one of three partitions.
 fn prefer(cluster: &mut Cluster) {
+    // The election fails if any preferred replica is not back in its ISR.
+    cluster.await_all_in_sync();
+
     let elected =
         cluster.tools().run("kafka-leader-election --election-type PREFERRED --all-topic-partitions");
     assert_eq!(elected.code, 0, "{}{}", elected.stdout, elected.stderr);
@@ -37,7 +40,6 @@ fn prefer(cluster: &mut Cluster) {
 /// Stops the node with SIGTERM, then with SIGKILL. Each time the others take over, and the node returns to the ISR.
 fn leave_and_return(cluster: &mut Cluster, progress: &Progress<'_>, id: i32) {
     for asked in [true, false] {
-        cluster.await_in_sync(TOPIC);
         prefer(cluster);
         cluster.until(&format!("node {id} to lead"), |cluster| leads(cluster, id).then_some(()));
         progress.await_batches(cluster, 5);
