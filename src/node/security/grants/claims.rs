@@ -18,6 +18,9 @@ use klamm_security::acl::Acl;
 
 /// Value of a claim while its item is being written, so that a crash leaves nothing unclaimed.
 const PENDING: &str = "pending";
+/// Value for an item that a node's options name, but that none is known to have written. It lets the node revoke the item
+/// once another one proves that, as from the [ledger](super::ledger) of a node that is upgraded later.
+const NAMED: &str = "named";
 
 /// Digest of a user and mechanism, or of an ACL.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,12 +66,18 @@ impl Claims {
         Self { node_id, values, changes: BTreeMap::new() }
     }
 
+    /// Items that this node's options named at its last start.
     pub fn own(&self) -> Vec<Item> {
         self.values
             .iter()
             .filter(|(_, nodes)| nodes.contains_key(&self.node_id))
             .map(|(item, _)| item.clone())
             .collect()
+    }
+
+    /// True if this node has claimed any version of the item.
+    pub fn has_claimed(&self, item: &Item) -> bool {
+        self.values.get(item).and_then(|nodes| nodes.get(&self.node_id)).is_some_and(|value| value != NAMED)
     }
 
     /// True if the item with this salt or id stems from the options of any node.
@@ -90,10 +99,25 @@ impl Claims {
 
     /// Claims the item with this salt or id, or one that is about to be written.
     pub fn claim(&mut self, item: Item, version: Option<&[u8]>) {
-        let (key, value) =
-            (key(self.node_id, &item), version.map_or_else(|| PENDING.to_owned(), fingerprint));
+        self.set(item, version.map_or_else(|| PENDING.to_owned(), fingerprint));
+    }
+
+    /// Notes that this node's options name an item of unknown origin.
+    pub fn name(&mut self, item: Item) {
+        self.set(item, NAMED.to_owned());
+    }
+
+    fn set(&mut self, item: Item, value: String) {
+        let key = key(self.node_id, &item);
         if self.values.entry(item).or_default().insert(self.node_id, value.clone()).as_ref() != Some(&value) {
             self.changes.insert(key, ConfigOp::Set(value));
+        }
+    }
+
+    /// Removes this node's claim to an item.
+    pub fn withdraw(&mut self, item: &Item) {
+        if self.values.get_mut(item).and_then(|nodes| nodes.remove(&self.node_id)).is_some() {
+            self.changes.insert(key(self.node_id, item), ConfigOp::Delete);
         }
     }
 
@@ -131,6 +155,20 @@ mod tests {
             !claims.is_revocable(&bob, b"salt", |_| true)
                 && claims.is_revocable(&bob, b"salt", |node| node == 2)
         );
+    }
+
+    #[test]
+    fn a_node_that_was_upgraded_before_the_granting_one_revokes_too() {
+        let (mut claims, bob) = (Claims::of(&Image::empty(), 2), Item::credential("bob", 1));
+        claims.name(bob.clone());
+        assert!(
+            !claims.has_claimed(&bob) && !claims.is_revocable(&bob, b"salt", |_| true),
+            "it may be an administrator's"
+        );
+        claims.node_id = 1;
+        claims.claim(bob.clone(), Some(b"salt"));
+        claims.node_id = 2;
+        assert!(claims.is_revocable(&bob, b"salt", |_| true));
     }
 
     #[test]

@@ -99,17 +99,19 @@ impl Grants {
     /// Updates the claims after the changes: this node claims what it names and any node has granted.
     fn settle(&self, claims: &mut Claims, changes: &Changes, after: &Image) {
         let (stored, given) = (&after.security, self.acl_list());
-        let mut obsolete: BTreeSet<Item> =
-            claims.own().into_iter().chain(changes.stale_acls.iter().map(Item::acl)).collect();
+        changes.stale_acls.iter().for_each(|acl| claims.release(&Item::acl(acl)));
+        let mut obsolete: BTreeSet<Item> = claims.own().into_iter().collect();
         for (user, _) in &self.users {
             for mechanism in HASHES.map(Hash::code) {
                 let item = Item::credential(user, mechanism);
-                let is_own = obsolete.remove(&item);
+                obsolete.remove(&item);
                 if let Some(known) = stored
                     .credential(mechanism, user)
-                    .filter(|known| is_own || claims.is_granted(&item, &known.salt))
+                    .filter(|known| claims.has_claimed(&item) || claims.is_granted(&item, &known.salt))
                 {
                     claims.claim(item, Some(&known.salt));
+                } else {
+                    claims.name(item);
                 }
             }
         }
@@ -128,9 +130,12 @@ impl Grants {
                 if given.contains(acl) {
                     claims.claim(item, Some(id.as_bytes()));
                 }
+            } else if given.contains(acl) {
+                obsolete.remove(&item);
+                claims.name(item);
             }
         }
-        obsolete.iter().for_each(|item| claims.release(item));
+        obsolete.iter().for_each(|item| claims.withdraw(item));
     }
 
     /// Names the users and ACLs that are in force without being given.
