@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
-use super::fetcher::Environment;
+use super::fetcher::{Environment, holds_state};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
@@ -126,7 +126,7 @@ impl State {
     /// Checks topics until one request is full.
     fn next(
         &mut self,
-        local: LocalDisk,
+        local: impl Fn(&str) -> LocalDisk,
         has_records: impl Fn(TopicIdPartition) -> bool,
     ) -> Vec<ReplicaReport> {
         let Self { image, imported, topics, waiting, accepted } = self;
@@ -141,6 +141,7 @@ impl State {
                 accepted.retain(|key, _| key.topic_id != topic_id);
                 continue;
             };
+            let local = local(&topic.name);
             for (number, partition) in topic.partitions() {
                 let key = TopicIdPartition { topic_id, partition: number };
                 let partition_epoch = partition.partition_epoch;
@@ -219,10 +220,11 @@ impl Directories {
         let mut health = environment.logs.store().health();
         let mut pause_ms = RETRY_MS;
         loop {
-            let local = LocalDisk {
+            let current = health.borrow_and_update().clone();
+            let local = |topic: &str| LocalDisk {
                 node_id: environment.node_id,
                 directory: self.directory,
-                accepts_records: health.borrow_and_update().is_sound(),
+                accepts_records: current.is_sound() || holds_state(topic) && current.for_state().is_sound(),
             };
             let reports = self.next(local, environment);
             if reports.is_empty() {
@@ -245,7 +247,7 @@ impl Directories {
         }
     }
 
-    fn next(&self, local: LocalDisk, environment: &Environment) -> Vec<ReplicaReport> {
+    fn next(&self, local: impl Fn(&str) -> LocalDisk, environment: &Environment) -> Vec<ReplicaReport> {
         let mut state = self.state.lock();
         let reports = state.next(local, |key| {
             environment.logs.get(key.topic_id, key.partition).is_some_and(|log| log.offsets().log_end > 0)
@@ -414,8 +416,8 @@ mod tests {
             image.apply(&FeatureLevelRecord { name, feature_level, ..Default::default() }.into()).unwrap();
             let mut state = State { image, imported, ..State::default() };
             state.check_all();
-            let reports =
-                state.next(LocalDisk { node_id: 3, directory: disk(3), accepts_records: true }, |_| false);
+            let reports = state
+                .next(|_| LocalDisk { node_id: 3, directory: disk(3), accepts_records: true }, |_| false);
             reports.iter().map(|report| report.directory).collect::<Vec<_>>()
         };
         assert_eq!(reported(vec![disk(3), GONE]), [disk(3)]);

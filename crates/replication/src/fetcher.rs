@@ -42,6 +42,11 @@ const URGENT_BYTES_MAX: usize = 256 << 10;
 /// Number of partitions that a warning names.
 const NAMED_PARTITIONS_MAX: usize = 10;
 
+/// True for the topics of coordinators and tiered storage, which wait neither behind other records nor for their disk space.
+pub(crate) fn holds_state(topic: &str) -> bool {
+    klamm_base::types::is_internal_topic(topic) || topic == klamm_log::REMOTE_METADATA_TOPIC
+}
+
 /// State that all fetchers of a broker share.
 pub struct Environment {
     pub node_id: NodeId,
@@ -111,7 +116,7 @@ struct Partitions {
 /// Fetches from one leader.
 pub(crate) struct Fetcher {
     leader: NodeId,
-    /// True if it fetches only the topics of coordinators, which must not wait behind other records.
+    /// True if it fetches only topics that [hold state](holds_state).
     is_urgent: bool,
     environment: Arc<Environment>,
     peer: Mutex<Arc<Peer>>,
@@ -232,14 +237,17 @@ impl Fetcher {
     async fn round(self: &Arc<Self>, state: &mut FetcherState) {
         let environment = &self.environment;
         let mut health = environment.logs.store().health();
-        if !health.borrow().accepts_records() {
+        let can_store = |health: &Health| {
+            health.accepts_records() || self.is_urgent && health.for_state().accepts_records()
+        };
+        if !can_store(&health.borrow()) {
             // A fetch at the log end offset keeps a replica in the ISR, which one that cannot store records must
             // leave.
             state.session.failed();
             klamm_base::info!(leader = self.leader, "fetching paused until the store can write");
             self.record_for_all("the store cannot write");
             // The sender lives as long as the logs.
-            let _ = health.wait_for(Health::accepts_records).await;
+            let _ = health.wait_for(can_store).await;
             return;
         }
         let now_ms = environment.clock.steady_ms();

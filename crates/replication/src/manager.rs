@@ -16,7 +16,7 @@ use super::isr;
 use super::recovery_task::RecoveryTask;
 use super::replica_throttle::{ReplicationQuota, Windows, is_listed};
 use klamm_base::clock::Clock;
-use klamm_base::types::{LeaderEpoch, NodeId, TopicIdPartition, is_internal_topic};
+use klamm_base::types::{LeaderEpoch, NodeId, TopicIdPartition};
 use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, ControllerChannel};
 use klamm_config::BrokerConfig;
@@ -223,7 +223,7 @@ impl ReplicaManager {
     }
 
     fn fetcher_key(count: i32, topic: &TopicImage, number: i32, leader: NodeId) -> FetcherKey {
-        if is_internal_topic(&topic.name) {
+        if super::fetcher::holds_state(&topic.name) {
             return (leader, URGENT);
         }
         let count = i64::from(count.max(1));

@@ -24,7 +24,7 @@ use klamm_base::platform;
 const RESERVE_DIVISOR: u64 = 20;
 const RESERVE_BYTES_MIN: u64 = 64 << 20;
 const RESERVE_BYTES_MAX: u64 = 256 << 20;
-/// Records are accepted again at an eighth above the reserve, because each transition moves leaderships in a cluster.
+/// Writes resume an eighth of the reserve above their limit, because each transition moves leaderships in a cluster.
 const HYSTERESIS_DIVISOR: u64 = 8;
 /// Space that reclamation leaves to metadata.
 const METADATA_BYTES: u64 = 2 << 20;
@@ -167,17 +167,18 @@ impl DiskSpace {
         // Only space that is really free ends a shortage.
         let free = if is_open { credited } else { credited.min(free.max(reserve)) };
         self.reserve.store(reserve, Ordering::Relaxed);
+        let margin = |level: u8| {
+            if self.level.load(Ordering::Acquire) > level { reserve / HYSTERESIS_DIVISOR } else { 0 }
+        };
         let (level, next_level) = match free {
-            free if free >= reserve + if is_open { 0 } else { reserve / HYSTERESIS_DIVISOR } => {
-                (OPEN, Some(reserve))
-            }
-            free if free >= reserve / 2 => (LOW, Some(reserve / 2)),
+            free if free >= reserve + margin(OPEN) => (OPEN, Some(reserve)),
+            free if free >= reserve / 2 + margin(LOW) => (LOW, Some(reserve / 2)),
             _ => (VERY_LOW, None),
         };
         let budget = next_level.and_then(|next_level| i64::try_from((free - next_level) / COPIES).ok());
         self.budget.store(budget.unwrap_or(i64::MAX), Ordering::Relaxed);
         let before = self.level.swap(level, Ordering::AcqRel);
-        self.status.set_full((level > OPEN).then(|| self.shortage()));
+        self.status.set_full((level > OPEN).then(|| self.shortage()), level > LOW);
         if before == OPEN && level > OPEN {
             klamm_base::error!(free, reserve, "disk nearly full, rejecting writes");
         } else if before > OPEN && level == OPEN {

@@ -13,6 +13,9 @@ use klamm_base::error::StorageError;
 pub struct Health {
     /// Reason for refusing records when the disk is nearly full.
     full: Option<String>,
+    /// True when coordinators have used up their share of the reserve too.
+    refuses_state: bool,
+
     /// Reason for refusing records when the disk does not respond.
     stalled: Option<String>,
     /// Corruption in stored data. The store still works, except for the corrupt part.
@@ -27,6 +30,13 @@ impl Health {
     /// True when the store accepts produced records.
     pub fn accepts_records(&self) -> bool {
         self.full.is_none() && self.accepts_metadata()
+    }
+
+    /// Health as the topics of coordinators see it, which may use half of the disk's reserve.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_state(&self) -> Self {
+        Self { full: self.full.clone().filter(|_| self.refuses_state), ..self.clone() }
     }
 
     /// True when the store accepts metadata changes and deletions, which may use the disk's reserve.
@@ -116,9 +126,10 @@ impl Status {
     }
 
     /// Sets or clears the reason for refusing records when the disk is nearly full.
-    pub fn set_full(&self, full: Option<String>) {
+    pub fn set_full(&self, full: Option<String>, refuses_state: bool) {
         self.health.send_if_modified(|health| {
-            let is_other = health.full.is_some() != full.is_some();
+            let is_other = health.full.is_some() != full.is_some() || health.refuses_state != refuses_state;
+            health.refuses_state = refuses_state;
             health.full = full;
             is_other
         });

@@ -5,6 +5,7 @@ use std::os::unix::fs::symlink;
 use std::process::Command;
 use std::time::Duration;
 
+use integration::cluster::client::commit;
 use integration::cluster::work::{Load, Progress, under_load};
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::disk::{Disk, NO_MOUNT};
@@ -136,4 +137,32 @@ fn a_cluster_survives_common_incidents() {
     });
     assert!(summary.records > 0 && summary.commits > 0);
     lost_majority(&mut cluster);
+}
+
+#[test]
+fn offsets_are_committed_while_all_disks_are_full() {
+    let mut cluster =
+        Cluster::prepare(Layout::three(Kind::Klamm, Voters::Fixed).quick().with("min.insync.replicas", "2"));
+    let mut disk = Disk::mount(1 << 30).expect(NO_MOUNT);
+    for id in 1..=3 {
+        let data = disk.path().join(id.to_string());
+        std::fs::create_dir(&data)
+            .and_then(|()| symlink(data, cluster.node(id).data()))
+            .expect("a directory");
+    }
+    cluster.launch_all(3);
+    cluster.routes().create_topic(TOPIC, 1, 3, &[]);
+    let commit = |cluster: &mut Cluster, offset| {
+        cluster.until("a commit", |cluster| {
+            commit(&mut cluster.routes().coordinator("g").ok()?, "g", TOPIC, offset).ok()?.then_some(())
+        });
+    };
+    commit(&mut cluster, 1);
+    // On 256 MB or more, the reserve is 64 MB.
+    std::fs::write(disk.path().join("ballast"), vec![0; 200 << 20]).expect("a file");
+    disk.resize((1 << 30) - disk.free_bytes() + (56 << 20));
+    cluster.until("followers to leave the ISR", |cluster| {
+        (cluster.routes().partitions(TOPIC)?[0].in_sync.len() < 2).then_some(())
+    });
+    (2..10).for_each(|offset| commit(&mut cluster, offset));
 }
