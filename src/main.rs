@@ -200,6 +200,10 @@ fn format(settings: &cli::Settings, how: &FormatOptions) -> Result<(), Box<dyn E
         users: users.iter().map(ToString::to_string).collect(),
     };
     Store::format(directory, &properties)?;
+    if let Err(error) = settings.publish_identity(&properties) {
+        tracing::warn!(%error, "cannot write meta.properties to metadata.log.dir, which Kafka's add-controller needs");
+    }
+
     let (cluster_id, levels) = (properties.cluster_id, levels.join(", "));
     output::stdout()
         .say(&format!("formatted {shown} for node {node_id} of cluster {cluster_id}, with {levels}"));

@@ -24,6 +24,8 @@ mod cordon;
 mod environment;
 mod format;
 mod import;
+mod metadata_dir;
+
 mod invocation;
 mod lab;
 mod logins;
@@ -360,9 +362,12 @@ impl Options {
         }
         let raised = self.protect_listeners(&mut values, environment)?;
         warnings::refuse(&values)?;
-        warnings.extend(warnings::collect(&values));
         let directories = KafkaDirectories::of(&values);
-        let data_dir = self.data_dir(&values, environment, &mut warnings)?;
+        let mut of_directory = Vec::new();
+        let data_dir = self.data_dir(&values, environment, &mut of_directory)?;
+        values.retain(|key, value| key != metadata_dir::KEY || data_dir != std::path::Path::new(value));
+        warnings.extend(warnings::collect(&values).into_iter().chain(of_directory));
+
         warnings.extend(cordon::remove_partial(&mut values, &data_dir, self.data_dir.is_some()));
         if !self.ephemeral {
             warnings.extend(service::check_data_dir(&data_dir, environment)?);
@@ -478,7 +483,14 @@ impl Options {
             }
             return local(key, PathBuf::from(first));
         }
-        environment.data_home().map(|share| share.join("klamm")).ok_or_else(|| {
+        let default = environment.data_home().map(|share| share.join("klamm"));
+        if let Some(directory) =
+            values.get(metadata_dir::KEY).filter(|path| !path.is_empty()).map(PathBuf::from)
+            && metadata_dir::replaces(&directory, default.as_deref())
+        {
+            return local(metadata_dir::KEY, directory);
+        }
+        default.ok_or_else(|| {
             ConfigError("no home directory for the data: set --data-dir or --ephemeral".to_owned())
         })
     }

@@ -17,6 +17,10 @@ pub const FORMAT: u32 = 3;
 /// The version of `meta.properties` that Kafka writes since KRaft.
 const VERSION: &str = "1";
 pub const FILE: &str = "meta.properties";
+/// Property of a copy in `metadata.log.dir`: the directory with the data.
+#[doc(hidden)]
+pub const DATA_DIR: &str = "klamm.data.dir";
+
 /// Properties that only a formatted directory has.
 const CONTROLLERS: &str = "klamm.initial.controllers";
 const FEATURES: &str = "klamm.bootstrap.features";

@@ -62,7 +62,14 @@ pub fn prepare(
         return Err(unfinished(data.parent().unwrap_or(data)));
     }
     // Errors about an unusable directory name it, and not one of the paths below.
-    meta_properties::read_properties(data)?;
+    let text = meta_properties::read_properties(data)?.unwrap_or_default();
+    if let Some(real) = meta_properties::value(&text, meta_properties::DATA_DIR) {
+        return Err(refused(format!(
+            "{} holds only the ids of a node, and its data is in {real}: set log.dirs to that",
+            data.display()
+        )));
+    }
+
     let beside = data.join(BESIDE_KAFKA);
     let directory = if exists(&beside.join(FILE))? { beside } else { data.to_owned() };
     if exists(&directory.join(FILE))?
