@@ -67,11 +67,13 @@ impl BrokerHandles {
         }
     }
 
-    /// Notes that a controller has failed to log in. Anybody can claim that, so it counts only for a node without data.
+    /// Notes that a controller has failed to log in. Anybody can claim that, and without the secret nothing can prove it. So it
+    /// counts only for a node that has just started empty, which would otherwise acknowledge records into the wrong cluster.
     pub(crate) fn note_foreign_login(&self, caller: IpAddr) {
         if self.is_new() && self.is_single() {
             self.refuse_clients(&format!("a controller at {caller} with another node secret expects its node at this address. To rejoin that \
-                 cluster, start with a copy of its secrets directory, an empty data directory and --join"));
+                 cluster, start with a copy of its secrets directory, an empty data directory and --join. If that is no node of yours, \
+                 restart this one"));
         }
     }
 
