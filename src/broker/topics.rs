@@ -5,11 +5,8 @@ use crate::node::{BrokerHandles, StartError};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::CONSUMER_OFFSETS_TOPIC;
 use klamm_config::BrokerConfig;
-use klamm_metadata::Image;
 use klamm_metadata::command::NewTopic;
-
-/// Time that a node waits for the other brokers of a new cluster, which start at about the same time.
-const BROKERS_TIMEOUT_MS: i64 = 30_000;
+use klamm_metadata::{BROKERS_TIMEOUT_MS, Image};
 
 /// Creates the missing topics.
 pub(super) async fn create(handles: &BrokerHandles, mut topics: Vec<NewTopic>) -> Result<(), StartError> {

@@ -6,6 +6,8 @@ use super::BrokerHandles;
 use klamm_activity::Problem;
 use klamm_activity::text::{self, sentence};
 use klamm_base::platform;
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
+
 use klamm_log::Partition;
 use klamm_security::tls::Validity;
 
@@ -29,6 +31,7 @@ pub(crate) fn find(broker: &BrokerHandles) -> Vec<Problem> {
     of_logs(broker, &mut problems);
     of_cluster(broker, &mut problems);
     of_security(broker, &mut problems);
+    problems.extend(few_replicas(broker));
     problems.extend(of_tiered_storage(broker));
     problems.extend(hanging_transactions(broker));
     problems.sort_by_key(|problem| !problem.is_critical);
@@ -112,6 +115,27 @@ fn of_cluster(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
             "Its log has the errors. Remove their cause, and restart the node.",
         ));
     }
+}
+
+/// Internal topics that were created before the other brokers joined.
+fn few_replicas(broker: &BrokerHandles) -> Option<Problem> {
+    let (config, image) = (broker.metadata.broker_config(), broker.metadata.image());
+    let wanted = usize::try_from(config.default_replication_factor.min(3)).ok()?.min(image.brokers.len());
+    let names = [
+        CONSUMER_OFFSETS_TOPIC,
+        TRANSACTION_STATE_TOPIC,
+        SHARE_GROUP_STATE_TOPIC,
+        klamm_registry::TOPIC,
+        klamm_log::REMOTE_METADATA_TOPIC,
+    ];
+    let topics = names.into_iter().filter_map(|name| image.topics.get(name));
+    let count = topics.filter(|topic| topic.partitions().any(|(_, one)| one.replicas.len() < wanted)).count();
+    (count > 0).then(|| {
+        warning(
+            format!("{count} internal topic(s) have fewer than {wanted} replicas: offsets, transactions or schemas are less durable than records."),
+            &format!("Run `klamm rebalance --replication-factor {wanted}`."),
+        )
+    })
 }
 
 fn of_security(broker: &BrokerHandles, problems: &mut Vec<Problem>) {

@@ -112,7 +112,7 @@ config_keys! {
     "compression.zstd.level" compression_zstd_level: i32 = "3", ClusterWide, Between(-131_072, 22), "Compression level for zstd.";
 
     // Logs.
-    "log.dir" log_dir: Option<Vec<String>> = null, ReadOnly, NonEmptyList, "Data directory, if neither log.dirs nor --data-dir is set." differs "/tmp/kafka-logs" "the user's data directory survives a restart of the machine";
+    "log.dir" log_dir: Option<Vec<String>> = null, ReadOnly, NonEmptyList, "Data directory, if neither log.dirs nor --data-dir is set. Without any of them, a new node uses metadata.log.dir." differs "/tmp/kafka-logs" "the user's data directory survives a restart of the machine";
     "log.dirs" log_dirs: Option<Vec<String>> = null, ReadOnly, NonEmptyList, "Data directory; klamm uses only one.";
     "log.retention.ms" log_retention_ms: Option<i64> = null, ClusterWide, Any, "Retention time in milliseconds; -1 means no limit.";
     "log.retention.minutes" log_retention_minutes: Option<i32> = null, ReadOnly, Any, "Retention time in minutes, if log.retention.ms is not set.";
@@ -232,13 +232,13 @@ config_keys! {
     "add.partitions.to.txn.retry.backoff.max.ms" add_partitions_to_txn_retry_backoff_max_ms: i32 = "100", ReadOnly, AtLeast(0), "Maximum time in milliseconds that a request waits for the previous transaction to complete.";
     "transaction.state.log.num.partitions" transaction_state_log_num_partitions: i32 = "50", ReadOnly, AtLeast(1), "Number of partitions of __transaction_state.";
     "transaction.state.log.replication.factor" transaction_state_log_replication_factor: i16 = "1", ReadOnly, AtLeast(1), "Replication factor of __transaction_state. By default three, or as many as there are brokers." differs "3" "a single node can have only one replica";
-    "transaction.state.log.min.isr" transaction_state_log_min_isr: i32 = "1", ReadOnly, AtLeast(1), "min.insync.replicas of __transaction_state. By default 2 as soon as there are three brokers." differs "2" "a single node can have only one replica";
+    "transaction.state.log.min.isr" transaction_state_log_min_isr: i32 = "1", ReadOnly, AtLeast(1), "min.insync.replicas of __transaction_state. By default 2 with three brokers, or with two and min.insync.replicas above 1." differs "2" "a single node can have only one replica";
     "transaction.state.log.segment.bytes" transaction_state_log_segment_bytes: i32 = "104857600", ReadOnly, AtLeast(1), "segment.bytes of __transaction_state.";
 
     // Share groups.
     "share.coordinator.state.topic.num.partitions" share_coordinator_state_topic_num_partitions: i32 = "50", ReadOnly, AtLeast(1), "Number of partitions of __share_group_state.";
     "share.coordinator.state.topic.replication.factor" share_coordinator_state_topic_replication_factor: i16 = "1", ReadOnly, AtLeast(1), "Replication factor of __share_group_state. By default three, or as many as there are brokers." differs "3" "a single node can have only one replica";
-    "share.coordinator.state.topic.min.isr" share_coordinator_state_topic_min_isr: i16 = "1", ReadOnly, AtLeast(1), "min.insync.replicas of __share_group_state. By default 2 as soon as there are three brokers." differs "2" "a single node can have only one replica";
+    "share.coordinator.state.topic.min.isr" share_coordinator_state_topic_min_isr: i16 = "1", ReadOnly, AtLeast(1), "min.insync.replicas of __share_group_state. By default 2 with three brokers, or with two and min.insync.replicas above 1." differs "2" "a single node can have only one replica";
     "share.coordinator.state.topic.segment.bytes" share_coordinator_state_topic_segment_bytes: i32 = "104857600", ReadOnly, AtLeast(1), "segment.bytes of __share_group_state.";
     "share.coordinator.state.topic.prune.interval.ms" share_coordinator_state_topic_prune_interval_ms: i32 = "300000", ReadOnly, AtLeast(1), "Interval in milliseconds at which obsolete records of __share_group_state are deleted.";
     "share.coordinator.cold.partition.snapshot.interval.ms" share_coordinator_cold_partition_snapshot_interval_ms: i32 = "300000", ReadOnly, AtLeast(1), "Time in milliseconds after which an unchanged share partition gets a snapshot, so that older records can be deleted.";

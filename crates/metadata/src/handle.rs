@@ -191,6 +191,8 @@ pub struct Metadata {
     directory_id: Uuid,
     /// Result of the first image, until it was awaited.
     loading: Mutex<Option<Loading>>,
+    /// When the first image was there, on the monotonic clock.
+    loaded_ms: std::sync::OnceLock<i64>,
 }
 
 /// Receiver of the first image's result.
@@ -283,6 +285,7 @@ impl Metadata {
             clock: options.clock,
             directory_id,
             loading: Mutex::new(Some(first)),
+            loaded_ms: std::sync::OnceLock::new(),
         });
         if leads_alone {
             metadata.loaded().await?;
@@ -302,6 +305,7 @@ impl Metadata {
     pub async fn loaded(&self) -> Result<(), StorageError> {
         let Some(first) = self.loading.lock().take() else { return Ok(()) };
         first.await.map_err(|_| StorageError::Write("the metadata log was closed".to_owned()))??;
+        self.loaded_ms.get_or_init(|| self.clock.steady_ms());
         let image = self.shared.image();
         info!(
             epoch = image.epoch,
@@ -311,6 +315,10 @@ impl Metadata {
             "metadata loaded"
         );
         Ok(())
+    }
+
+    pub(crate) fn loaded_for_ms(&self) -> i64 {
+        self.loaded_ms.get().map_or(0, |loaded_ms| self.clock.steady_ms() - loaded_ms)
     }
 
     /// True once this node has applied the metadata log up to a high watermark of the quorum's leader. Before that,

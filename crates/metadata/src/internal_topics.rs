@@ -1,16 +1,29 @@
 //! The replication factor of the topics that nodes create for themselves.
 
 use crate::Metadata;
+use klamm_config::BrokerConfig;
+
+/// Time that a node waits for the other brokers of a new cluster, which start at about the same time.
+#[doc(hidden)]
+pub const BROKERS_TIMEOUT_MS: i64 = 30_000;
+
+/// Brokers that a node still waits for, this long after it has found its quorum.
+fn awaited_brokers(config: &BrokerConfig, waited_ms: i64) -> usize {
+    let waits = config.min_insync_replicas > 1 && waited_ms < BROKERS_TIMEOUT_MS;
+    usize::try_from(config.default_replication_factor).ok().filter(|_| waits).unwrap_or(0)
+}
 
 impl Metadata {
     /// Brokers that an internal topic is sized for. It keeps its replicas for good, so fenced, stopping and cordoned brokers count,
-    /// and in a cluster that is configured to be durable, those that have not registered yet.
+    /// and in a new cluster that is configured to be durable, those that have not registered yet.
     #[doc(hidden)]
     pub fn expected_brokers(&self) -> usize {
-        let config = self.broker_config();
-        let is_durable = config.min_insync_replicas > 1 && !self.quorum().is_only_voter();
-        let configured = usize::try_from(config.default_replication_factor).ok().filter(|_| is_durable);
-        self.image().brokers.len().max(configured.unwrap_or(0))
+        let awaited = if self.quorum().is_only_voter() {
+            0
+        } else {
+            awaited_brokers(&self.broker_config(), self.loaded_for_ms())
+        };
+        self.image().brokers.len().max(awaited)
     }
 
     #[doc(hidden)]
@@ -24,5 +37,17 @@ impl Metadata {
                 "internal topic has fewer replicas than default.replication.factor"
             );
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_that_never_gets_enough_brokers_stops_waiting() {
+        let mut config = BrokerConfig::default();
+        (config.default_replication_factor, config.min_insync_replicas) = (3, 2);
+        assert_eq!([0, 29_999, 30_000].map(|waited_ms| awaited_brokers(&config, waited_ms)), [3, 3, 0]);
     }
 }

@@ -29,6 +29,8 @@ mod status;
 
 pub use handle::{Metadata, MetadataOptions};
 pub use image::{ConfigResource, Image, PartitionImage, ResourceType, TopicImage};
+#[doc(hidden)]
+pub use internal_topics::BROKERS_TIMEOUT_MS;
 pub use publisher::{ImageListener, ReplicaListener};
 pub use status::Status;
 

@@ -120,17 +120,19 @@ impl TopicSettings {
 
     /// Returns the replication factor and the configuration for a cluster with this many brokers. An event on which a
     /// replica relies must outlast a power failure.
-    pub fn for_brokers(&self, brokers: usize) -> (i16, [(&'static str, String); 5]) {
+    pub fn for_brokers(&self, brokers: usize) -> (i16, Vec<(&'static str, String)>) {
         let replicas = self.replicas.unwrap_or_else(|| i16::try_from(brokers.clamp(1, 3)).unwrap_or(1));
-        let min_in_sync = self.min_in_sync.unwrap_or(if replicas < 3 { 1 } else { 2 });
+        // With fewer replicas, it is as durable as the topics whose segments it lists.
+        let min_in_sync = self.min_in_sync.or((replicas > 2).then_some(2));
+
         let configs = [
             ("cleanup.policy", "delete".to_owned()),
             ("retention.ms", self.retention_ms.to_string()),
             ("retention.bytes", "-1".to_owned()),
             ("flush.messages", "1".to_owned()),
-            ("min.insync.replicas", min_in_sync.to_string()),
         ];
-        (replicas, configs)
+        let min_in_sync = min_in_sync.map(|count| ("min.insync.replicas", count.to_string()));
+        (replicas, configs.into_iter().chain(min_in_sync).collect())
     }
 }
 

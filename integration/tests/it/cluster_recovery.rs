@@ -241,7 +241,14 @@ fn a_first_node_that_has_lost_its_secrets_too_refuses_clients() {
     cluster.node_mut(1).options[1].clone_from(&secrets[1]);
     cluster.launch(1);
     assert!(logged(cluster, 1, "refusing clients").contains("secrets directory"));
-    logged(cluster, 2, "cannot authenticate with controller");
+    logged(cluster, 2, "cannot authenticate with controller"); // The claim is not authenticated, so it never stops a node that started with data.
+    cluster.kill9(1);
+    let before = cluster.node(1).log_text().len();
+    cluster.launch(1);
+    cluster.until("another failed login", |cluster| {
+        cluster.node(1).log_text()[before..].contains("__klamm_node").then_some(())
+    });
+    assert!(!cluster.node(1).log_text()[before..].contains("refusing clients"));
 }
 
 #[test]
@@ -404,7 +411,25 @@ fn a_controller_with_a_metadata_log_dir_is_formatted_and_found() {
     let add = format!(
         "klamm metadata-quorum --bootstrap-controller localhost:0 --command-config {root}/file add-controller --dry-run"
     );
-    assert!(shell(&add).contains("controller 4"));
+    assert!(shell(&add).contains("controller 4")); // Kafka's own tool reads the directory id there.
+    let id = |directory| shell(&format!("grep ^directory.id= {root}/{directory}/meta.properties"));
+    assert_eq!(id("metadata"), id("data"));
+    let refusal = shell(&format!("klamm recover --data-dir {root}/metadata"));
+    assert!(refusal.contains(&format!("its data is in {root}/data")), "{refusal}");
+}
+
+#[test]
+fn a_metadata_log_dir_alone_is_the_data_directory_unless_the_default_one_has_the_data() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let root = scratch.path().display();
+    let format = |options: &str| {
+        shell(&format!("export XDG_DATA_HOME={root}; klamm format --ignore-formatted --standalone {options}"))
+    };
+    let in_own = format!("--override metadata.log.dir={root}/own");
+    assert!(format(&in_own).contains(&format!("formatted {root}/own ")));
+    assert!(format("").contains(&format!("formatted {root}/klamm ")));
+    assert!(format(&in_own).contains(&format!("{root}/own is already")));
+    assert!(format(&format!("{in_own}2")).contains(&format!("{root}/klamm is already")));
 }
 
 #[test]
@@ -421,6 +446,17 @@ fn internal_topics_wait_for_a_late_broker() {
         roles,
         voters_at_first: 4,
         ..layout()
+    });
+}
+
+#[test]
+fn the_console_reports_internal_topics_with_too_few_replicas() {
+    let mut layout = layout().with("default.replication.factor", "3");
+    layout.config.retain(|(key, _)| key != "offsets.topic.replication.factor");
+    let cluster = &mut Cluster::start(layout.with("offsets.topic.replication.factor", "1"));
+    cluster.until("a coordinator", |cluster| cluster.routes_to([1]).coordinator("g").ok());
+    cluster.until("the advice", |cluster| {
+        page(cluster.node(1), "/").contains("klamm rebalance --replication-factor 3").then_some(())
     });
 }
 

@@ -58,9 +58,8 @@ pub(crate) async fn create_named(
     creator: Creator,
 ) -> BTreeMap<String, ApiError> {
     let config = broker.metadata.broker_config();
-
-    let topics: Vec<NewTopic> =
-        names.iter().map(|name| topic(&config, broker.metadata.expected_brokers(), name)).collect();
+    let brokers = broker.metadata.expected_brokers();
+    let topics: Vec<NewTopic> = names.iter().map(|name| topic(&config, brokers, name)).collect();
     topics
         .iter()
         .for_each(|topic| broker.metadata.warn_of_few_replicas(&topic.name, topic.replication_factor));
@@ -194,7 +193,8 @@ pub(crate) fn topic(config: &BrokerConfig, brokers: usize, name: &str) -> NewTop
         if as_wished(key) { configured } else { i16::try_from(spread).unwrap_or(configured) }
     };
     let min_isr = |key: &str, configured: i32| {
-        if as_wished(key) || spread < DEFAULT_REPLICAS { configured } else { DEFAULT_MIN_ISR }
+        let is_redundant = spread == DEFAULT_REPLICAS || spread > 1 && config.min_insync_replicas > 1;
+        if as_wished(key) || !is_redundant { configured } else { DEFAULT_MIN_ISR }
     };
     let (partitions, replication_factor, configs) = match name {
         CONSUMER_OFFSETS_TOPIC => (
@@ -302,6 +302,10 @@ mod tests {
         let two = BrokerConfig::from_static(set("transaction.state.log.replication.factor", "2"))
             .expect("invalid configuration");
         assert_eq!(state(&two, 9).0, 2);
+        let durable =
+            BrokerConfig::from_static(set("min.insync.replicas", "2")).expect("invalid configuration");
+        assert_eq!([1, 2].map(|brokers| state(&durable, brokers).1), ["1", "2"]);
+
         let strict = BrokerConfig::from_static(set("transaction.state.log.min.isr", "3"))
             .expect("invalid configuration");
         assert_eq!(state(&strict, 3), (3, "3".to_owned()));

@@ -87,8 +87,7 @@ impl Life {
         let (mut trouble, mut spared) = (Trouble::default(), self.random.shuffled(members.iter().copied()));
         let (other, count) = (spared[0], self.random.pick([1, 1, 2]));
         // With a minimum of 1, a record is on two nodes only until something else has happened.
-        // That is the minimum of `__remote_log_metadata` if it was created on fewer than three brokers.
-        let is_redundant = self.min_isr() > 1 && (!self.setup.tiering || self.setup.brokers > 2);
+        let is_redundant = self.min_isr() > 1;
         let may_lose = is_steady && self.replicas > 1 && (is_redundant || count == 1);
         let loses = |fault| matches!(fault, Fault::PowerCut | Fault::Detached) && !self.setup.fsync;
         for index in 0..count {
