@@ -12,9 +12,6 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
-use kafka_protocol::protocol::StrBytes;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, BufReader};
 use tokio::process::Child;
 use tokio::sync::mpsc;
@@ -30,6 +27,8 @@ use klamm_base::platform;
 use klamm_base::process::temporary::Temporary;
 use klamm_base::process::{output, private, shell};
 use klamm_base::types::{kafka_id, random_kafka_id};
+use klamm_client::admin::topics::{NewTopic, create_request, created};
+use klamm_client::failure::unless;
 use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, Peer, PeerOptions};
 use klamm_config::key::ConfigError;
@@ -351,26 +350,16 @@ async fn create_topics(
     let node = Peer::new(Address { host: host.into(), port }, options);
     for SeedTopic { name, partitions, configs } in topics {
         let refused = |problem: String| ClusterError::Topic { name: name.clone(), problem };
-        let text = |text: &String| StrBytes::from_string(text.clone());
-        let config = |(key, value): (&String, &String)| {
-            CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
-        };
-        let topic = CreatableTopic::default()
-            .with_name(TopicName(text(name)))
-            .with_num_partitions(*partitions)
-            .with_replication_factor(-1)
-            .with_configs(configs.iter().map(config).collect());
-        let request =
-            CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(CREATE_TOPICS_TIMEOUT_MS);
+        let request = create_request(
+            [NewTopic::new(name, *partitions, -1).with_configs(configs)],
+            CREATE_TOPICS_TIMEOUT_MS,
+        );
         let answer = node
             .call(request, 5..=7, CREATE_TOPICS_TIMEOUT_MS.into())
             .await
             .map_err(|error| refused(error.to_string()))?;
-        let code = answer.response.topics.first().map_or(0, |topic| topic.error_code);
-        if code != 0 && code != ErrorCode::TopicAlreadyExists.code() {
-            let said = answer.response.topics.into_iter().next().and_then(|topic| topic.error_message);
-            return Err(refused(said.map_or_else(|| format!("error {code}"), |said| said.to_string())));
-        }
+        unless(ErrorCode::TopicAlreadyExists, created(&answer.response, name))
+            .map_err(|failure| refused(failure.to_string()))?;
     }
     Ok(())
 }

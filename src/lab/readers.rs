@@ -12,11 +12,11 @@ use super::condition::groups::Group;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
 use klamm_client::failure::Failure;
+use klamm_client::groups::share::alter_offsets;
 use klamm_client::groups::{self, Committed, Committer};
 use klamm_coordinator::group::any_group::GroupFilter;
 use klamm_log::Offsets;
 use klamm_metadata::ConfigResource;
-use klamm_tools::share_groups::alter_offsets;
 
 /// Timeout for describing a group. A test may have left its coordinator without enough replicas.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -6,8 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use kafka_protocol::messages::{DescribeTransactionsRequest, TransactionalId};
-use kafka_protocol::protocol::StrBytes;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -18,8 +16,8 @@ use crate::faults::{Faults, Gate};
 use klamm_base::clock::StoryClock;
 use klamm_base::error::{ErrorCode, StorageError};
 use klamm_base::types::NodeId;
-use klamm_client::cluster::Coordinator;
-use klamm_client::failure::check;
+use klamm_client::admin::transactions;
+use klamm_client::failure::unless;
 use klamm_coordinator::transaction::state::Transaction;
 use klamm_metadata::controller::rewind::Known;
 use klamm_storage::Snapshot;
@@ -188,17 +186,8 @@ impl VirtualCluster {
     /// Restores a transactional id for a producer that outlived the reset.
     async fn give_back(&self, id: &Arc<str>, producer: Transaction) -> Result<(), String> {
         // This also creates the coordinator's topic if the snapshot predates it.
-        let request = DescribeTransactionsRequest::default()
-            .with_transactional_ids(vec![TransactionalId(StrBytes::from_string(id.to_string()))]);
-        let client = self.client().await?;
-        let found = client.ask_coordinator(Coordinator::Transaction, id, request, |response| {
-            let code = response.transaction_states.first().map_or(0, |described| described.error_code);
-            match check(code, None) {
-                Err(failure) if failure.code() == Some(ErrorCode::TransactionalIdNotFound) => Ok(()),
-                result => result,
-            }
-        });
-        found.await.map_err(|failure| failure.to_string())?;
+        let found = transactions::describe(&*self.client().await?, id).await;
+        unless(ErrorCode::TransactionalIdNotFound, found).map_err(|failure| failure.to_string())?;
         for broker in self.running().await {
             let (own, known) = (Arc::clone(id), producer.clone());
             let given = broker.transactions.ask(id, move |core, now_ms| core.give_back(now_ms, &own, known));

@@ -4,24 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use kafka_protocol::messages::BrokerId;
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::protocol::StrBytes;
 
 use super::{BrokerHandles, resolve};
-use klamm_base::error::ErrorCode;
+use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::{NodeId, Offset, TopicPartition};
 use klamm_client::Peer;
+use klamm_client::partition::{listed_offsets, offset_at, offsets_request};
 use klamm_log::{Isolation, OffsetQuery};
 use klamm_metadata::Image;
-use klamm_protocol::messages::ListOffsetsRequest;
 
 /// Versions between brokers. Since version 5 all error codes are allowed.
 const VERSIONS: std::ops::RangeInclusive<i16> = 5..=11;
 /// Timestamp that stands for the end.
 const LATEST: i64 = -1;
-/// Requests the offset that consumers see.
-const CONSUMER: BrokerId = BrokerId(-1);
 
 /// End offset of each partition, as consumers see it.
 pub(crate) type EndOffsets = BTreeMap<TopicPartition, Result<Offset, ErrorCode>>;
@@ -72,17 +67,7 @@ async fn ask(
 ) -> EndOffsets {
     let failed = |code: ErrorCode| partitions.iter().map(|of| (of.clone(), Err(code))).collect();
     let Some(peer) = peer else { return failed(ErrorCode::LeaderNotAvailable) };
-    let mut topics = BTreeMap::<&Arc<str>, Vec<ListOffsetsPartition>>::new();
-    for of in &partitions {
-        let asked = ListOffsetsPartition::default().with_partition_index(of.partition).with_timestamp(LATEST);
-        topics.entry(&of.topic).or_default().push(asked);
-    }
-    let topics = topics.into_iter().map(|(topic, partitions)| {
-        ListOffsetsTopic::default()
-            .with_name(StrBytes::from_string(topic.to_string()).into())
-            .with_partitions(partitions)
-    });
-    let request = ListOffsetsRequest::default().with_replica_id(CONSUMER).with_topics(topics.collect());
+    let request = offsets_request(partitions.iter().map(|of| (&*of.topic, offset_at(of.partition, LATEST))));
     let answered = match peer.call(request, VERSIONS, timeout_ms).await {
         Ok(answered) => answered.response,
         Err(error) => {
@@ -91,13 +76,9 @@ async fn ask(
         }
     };
     let mut ends: EndOffsets = failed(ErrorCode::UnknownServerError);
-    for topic in answered.topics {
-        let name = Arc::<str>::from(topic.name.as_str());
-        for found in topic.partitions {
-            let of = TopicPartition { topic: Arc::clone(&name), partition: found.partition_index };
-            let end = ErrorCode::try_from_code(found.error_code).map_or(Ok(found.offset), Err);
-            ends.entry(of).and_modify(|known| *known = end);
-        }
+    for (of, found) in listed_offsets(answered) {
+        let end = found.map(|found| found.offset).map_err(|failure| ApiError::from(failure).code);
+        ends.entry(of).and_modify(|known| *known = end);
     }
     ends
 }

@@ -21,12 +21,12 @@ use klamm_base::error::ErrorCode;
 use klamm_base::platform::Interrupts;
 use klamm_base::process::{descriptors, local_path};
 use klamm_base::types::NodeId;
+use klamm_client::admin::nodes::quorum;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_metadata::recover::ShortList;
 use klamm_protocol::messages::DescribeClusterRequest;
 use klamm_remote::bucket::{Bucket, Location, process_variables};
-use klamm_tools::metadata_quorum::quorum;
 use klamm_tools::{Connect, execute_with, exit_by, size};
 
 const BACKUP: &str = "backup";

@@ -18,12 +18,13 @@ use crate::survey::{self, FETCHES_WITHIN_MS, Survey, about, is_too_new, patientl
 use crate::throttle::Throttle;
 use klamm_base::error::{CONTROLLER_ID_NOT_REGISTERED, ErrorCode};
 use klamm_base::types::NodeId;
+use klamm_client::admin::configs::{Kind, alter};
+use klamm_client::admin::nodes;
+use klamm_client::admin::nodes::remove_voter;
+use klamm_client::admin::nodes::{unregister_broker, unregister_controller};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_tools::cluster_command::{unregister_broker, unregister_controller};
-use klamm_tools::metadata_quorum::remove_voter;
-use klamm_tools::resources::{Kind, alter};
-use klamm_tools::{join, log_dirs};
+use klamm_tools::join;
 
 const CORDON: &str = "cordoned.log.dirs";
 const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
@@ -198,7 +199,7 @@ impl Job<'_> {
             }
         }
         let began = Instant::now();
-        let describe = || log_dirs::describe(self.cluster, node, Some(Vec::new()));
+        let describe = || nodes::log_dirs(self.cluster, node, Some(Vec::new()));
         while !patiently(self.cluster, describe).await?.iter().all(|directory| directory.is_cordoned) {
             if began.elapsed() >= METADATA_DELAY {
                 note(&format!(

@@ -13,9 +13,9 @@ use crate::survey::{self, about, is_too_new, patiently};
 use crate::throttle::Throttle;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
+use klamm_client::admin::reassignments::{alter, ongoing};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_tools::reassign_partitions::{alter, ongoing};
 
 /// Pauses between two looks at the moves: short while they finish quickly.
 const PAUSE_MIN: Duration = Duration::from_millis(25);

@@ -9,9 +9,10 @@ use crate::plan::Move;
 use crate::report::say;
 use crate::survey::sizes;
 use klamm_base::types::NodeId;
+use klamm_client::admin::nodes;
 use klamm_client::cluster::Cluster;
 use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
-use klamm_tools::{log_dirs, progress};
+use klamm_tools::progress;
 
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// Time without progress after which the user is told.
@@ -104,7 +105,7 @@ async fn measure(cluster: &Cluster, running: &[Move]) -> (u64, u64) {
             ..DescribableLogDirTopic::default()
         });
         // The mover reports a broker that is down.
-        let directories = log_dirs::describe(cluster, id, Some(topics.collect())).await.unwrap_or_default();
+        let directories = nodes::log_dirs(cluster, id, Some(topics.collect())).await.unwrap_or_default();
         found.extend(sizes(&directories).map(|(partition, bytes)| ((partition, id), bytes)));
     }
     let (mut copied, mut lag) = (0, 0);

@@ -10,9 +10,9 @@ use crate::survey::{self, Survey, about, patiently, survey};
 use crate::throttle::Throttle;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
+use klamm_client::admin::reassignments::{Election, elect};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
-use klamm_tools::leader_election::{Election, elect};
 
 /// Number of partitions in one ElectLeaders request.
 const ELECTIONS_PER_REQUEST: usize = 1_000;

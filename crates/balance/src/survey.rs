@@ -7,12 +7,12 @@ use crate::plan::{Broker, Move, Partition, Snapshot, State, named};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicPartition};
 use klamm_client::ClientError;
+use klamm_client::admin::configs::{DEFAULT_SOURCE, Kind, describe_many};
+use klamm_client::admin::reassignments::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
+use klamm_client::admin::{nodes, reassignments};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_protocol::messages::describe_log_dirs::DescribeLogDirsResult;
-use klamm_tools::reassign_partitions::throttle::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
-use klamm_tools::resources::{DEFAULT_SOURCE, Kind, describe_many};
-use klamm_tools::{log_dirs, metadata_quorum, reassign_partitions};
 
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 /// Number of topics in one DescribeConfigs request.
@@ -76,7 +76,7 @@ pub async fn survey(cluster: &Cluster) -> Result<Survey, Failure> {
 }
 
 async fn read(cluster: &Cluster) -> Result<Survey, Failure> {
-    let ongoing = reassign_partitions::ongoing(cluster).await?;
+    let ongoing = reassignments::ongoing(cluster).await?;
     let mut snapshot = Snapshot { brokers: BTreeMap::new(), partitions: partitions(cluster, None).await? };
     let live = cluster.node_ids();
     let (described, unlisted) = match cluster.describe(true).await {
@@ -90,7 +90,7 @@ async fn read(cluster: &Cluster) -> Result<Survey, Failure> {
         let rack = node.rack.map(|rack| rack.to_string());
         let mut broker = Broker { rack, state: State::Down, free_bytes: None };
         if !node.is_fenced && live.contains(&id) {
-            let directories = log_dirs::describe(cluster, id, None).await?;
+            let directories = nodes::log_dirs(cluster, id, None).await?;
             for (partition, bytes) in sizes(&directories) {
                 match snapshot.index(&partition) {
                     Some(index) => {
@@ -214,7 +214,7 @@ pub async fn broker_config(cluster: &Cluster, id: NodeId, keys: &[&str]) -> Resu
 
 /// The metadata quorum, and the directory id of each voter.
 pub async fn quorum(cluster: &Cluster) -> Result<(Quorum, BTreeMap<NodeId, uuid::Uuid>), Failure> {
-    let (state, _) = patiently(cluster, || metadata_quorum::quorum(cluster)).await?;
+    let (state, _) = patiently(cluster, || nodes::quorum(cluster)).await?;
     let members = state.current_voters.iter().chain(&state.observers);
     // The leader reports its own clock as its last fetch.
     let now_ms = members.map(|member| member.last_fetch_timestamp).max().unwrap_or(0);
@@ -241,7 +241,7 @@ pub async fn drained(cluster: &Cluster, nodes: &BTreeSet<NodeId>) -> Result<BTre
     cluster.metadata(Some(Vec::new()), false).await?;
     let mut drained = BTreeSet::new();
     for id in cluster.node_ids().into_iter().filter(|id| nodes.contains(id)) {
-        let directories = log_dirs::describe(cluster, id, Some(Vec::new())).await?;
+        let directories = nodes::log_dirs(cluster, id, Some(Vec::new())).await?;
         if !directories.is_empty() && directories.iter().all(|directory| directory.is_cordoned) {
             drained.insert(id);
         }

@@ -12,13 +12,11 @@ use crate::report::say;
 use crate::survey::{self, Config, Survey, about, patiently};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
+use klamm_client::admin::configs::{Kind, alter};
+use klamm_client::admin::reassignments::{FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_tools::join;
-use klamm_tools::reassign_partitions::throttle::{
-    FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS,
-};
-use klamm_tools::resources::{Kind, alter};
 
 const RATES: [&str; 2] = [LEADER_RATE, FOLLOWER_RATE];
 const LISTS: [&str; 2] = [LEADER_REPLICAS, FOLLOWER_REPLICAS];

@@ -63,6 +63,8 @@ pub struct Cluster {
     contact: Mutex<Arc<Peer>>,
     /// True where the requests go to controllers.
     is_of_controllers: bool,
+    /// True if the contact is the own node, which forwards to the controller.
+    is_local: bool,
     nodes: Mutex<Nodes>,
 }
 
@@ -96,6 +98,7 @@ impl Cluster {
                     seeds: Vec::new(),
                     contact: Mutex::new(Arc::clone(peer)),
                     is_of_controllers: matches!(bootstrap, Bootstrap::Controllers(_)),
+                    is_local: false,
                     nodes: Mutex::default(),
                 };
                 match cluster.learn_nodes().await {
@@ -142,6 +145,7 @@ impl Cluster {
             config,
             seeds: vec![address],
             is_of_controllers: false,
+            is_local: true,
             nodes: Mutex::default(),
         };
         cluster.learn_nodes().await?;
@@ -192,6 +196,7 @@ impl Cluster {
             seeds: self.known_addresses(),
             contact: Mutex::new(self.new_peer(self.contact().address().clone())),
             is_of_controllers: self.is_of_controllers,
+            is_local: self.is_local,
             nodes: Mutex::default(),
         })
     }
@@ -207,6 +212,11 @@ impl Cluster {
 
     pub fn config(&self) -> &ClientConfig {
         &self.config
+    }
+
+    /// Time that a broker may take for a request. It ends before the client's, so that the broker's error arrives.
+    pub fn broker_timeout_ms(&self) -> i32 {
+        i32::try_from(self.config.request_timeout_ms / 4 * 3).unwrap_or(i32::MAX)
     }
 
     /// Keeps the address of a node.
@@ -294,7 +304,7 @@ impl Cluster {
         loop {
             let controller = {
                 let nodes = self.nodes.lock();
-                nodes.controller.and_then(|id| nodes.peers.get(&id)).cloned()
+                nodes.controller.filter(|_| !self.is_local).and_then(|id| nodes.peers.get(&id)).cloned()
             };
             match self.call(&controller.unwrap_or_else(|| self.contact()), request.clone()).await {
                 Err(Failure::Client(ClientError::Unreachable { .. })) if Instant::now() < deadline => {

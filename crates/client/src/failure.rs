@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::ClientError;
-use klamm_base::error::{ErrorCode, sentence};
+use klamm_base::error::{ApiError, ErrorCode, sentence};
 use klamm_config::key::ConfigError;
 
 /// Error that ends a tool. The texts are for its user.
@@ -74,6 +74,17 @@ impl From<ClientError> for Failure {
     }
 }
 
+impl From<Failure> for ApiError {
+    fn from(failure: Failure) -> Self {
+        let other = if matches!(failure, Failure::Client(_)) {
+            ErrorCode::NetworkException
+        } else {
+            ErrorCode::UnknownServerError
+        };
+        Self::with(failure.code().unwrap_or(other), failure.to_string())
+    }
+}
+
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
         Self::Io { kind: error.kind(), text: error.to_string() }
@@ -90,4 +101,17 @@ pub fn check(code: i16, message: Option<&str>) -> Result<(), Failure> {
 /// The failure that a broker reports with this code.
 pub fn refuse<T>(code: ErrorCode) -> Result<T, Failure> {
     Err(Failure::Refused { code, message: sentence(code).to_owned() })
+}
+
+/// The only item of a list in a response. `what` names it in the error.
+pub fn only<T>(items: impl IntoIterator<Item = T>, what: impl std::fmt::Display) -> Result<T, Failure> {
+    items.into_iter().next().ok_or_else(|| Failure::Failed(format!("the response does not contain {what}")))
+}
+
+/// Turns one error code into `None`.
+pub fn unless<T>(code: ErrorCode, result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match result {
+        Err(failure) if failure.code() == Some(code) => Ok(None),
+        result => result.map(Some),
+    }
 }

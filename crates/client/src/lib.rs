@@ -1,5 +1,8 @@
-//! Client for requests to other nodes of the cluster.
+//! The Kafka client of the nodes, the tools and the console.
 //!
+//! - [`admin`], [`groups`] and [`offsets`]: typed operations on a [`cluster::Cluster`], which routes and retries them.
+//! - [`reader`]: reads a partition completely, or says why not. [`producer`] and [`consumer`] behave as Kafka's.
+//! - [`partition`]: Fetch, Produce and ListOffsets messages, for callers that choose the node themselves.
 //! - [`Peer`]: one other node over one connection, for replica fetchers, the quorum and transaction markers.
 //! - [`Outbox`]: batches items for other brokers into requests.
 //! - [`ControllerChannel`]: the active controller, which may be this node.
@@ -9,6 +12,7 @@
 //! wait for other requests (heartbeats, elections) use a separate [`Peer`] or [`ControllerChannel`], as Kafka's
 //! brokers do.
 
+pub mod admin;
 mod bearer;
 pub mod client_config;
 pub mod cluster;
@@ -24,9 +28,11 @@ mod login;
 pub mod metrics;
 pub mod offsets;
 mod outbox;
+pub mod partition;
 mod peer;
 pub mod producer;
 mod properties;
+pub mod reader;
 pub mod security;
 #[cfg(test)]
 mod tests;

@@ -2,13 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, TopicName};
-use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 
 use super::cluster::Cluster;
 use super::failure::{Failure, check, refuse};
+use super::partition::{listed_offsets, offset_at, offsets_request};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs, TopicPartition};
 
@@ -55,7 +53,7 @@ pub async fn list_offsets_with(
     let found = cluster.retry(|| async {
         let open: Vec<_> = wanted.iter().filter(|(partition, _)| is_open(partition)).cloned().collect();
         let (by_leader, leaderless) = by_leader(cluster, &open).await?;
-        offsets.lock().extend(leaderless);
+        offsets.lock().extend(leaderless.into_iter().map(|(partition, failure)| (partition, Err(failure))));
         for (leader, partitions) in by_leader {
             let found = ask_leader(cluster, leader, partitions, reads_committed).await?;
             offsets.lock().extend(found);
@@ -112,33 +110,39 @@ fn has_no_leader(failure: &Failure) -> bool {
 type ByLeader = BTreeMap<NodeId, Vec<(TopicPartition, TimestampMs)>>;
 
 /// Sorts partitions by their leaders. Those without one are errors.
-async fn by_leader(
+pub(crate) async fn by_leader(
     cluster: &Cluster,
     wanted: &[(TopicPartition, TimestampMs)],
-) -> Result<(ByLeader, Offsets), Failure> {
+) -> Result<(ByLeader, Vec<(TopicPartition, Failure)>), Failure> {
     let mut names: Vec<_> = wanted.iter().map(|(partition, _)| partition.topic.to_string()).collect();
     names.sort_unstable();
     names.dedup();
-    let mut leaders = HashMap::new();
+    let (mut leaders, mut denied) = (HashMap::new(), Vec::new());
     for topic in cluster.topics(Some(names)).await? {
         let name = topic.name.as_ref().map(|name| name.as_str()).unwrap_or_default();
+        if topic.error_code == ErrorCode::TopicAuthorizationFailed.code() {
+            denied.push(name.to_owned());
+        }
         for partition in &topic.partitions {
             leaders.insert((name.to_owned(), partition.partition_index), partition.leader_id.0);
         }
     }
     let mut by_leader = ByLeader::new();
-    let mut leaderless = Offsets::new();
+    let mut leaderless = Vec::new();
     for (partition, time) in wanted {
         match leaders.get(&(partition.topic.to_string(), partition.partition)) {
             Some(leader) if *leader >= 0 => {
                 by_leader.entry(*leader).or_default().push((partition.clone(), *time));
             }
             found => {
-                let unknown = ErrorCode::UnknownTopicOrPartition;
-                let code = found.map_or(unknown, |_| ErrorCode::LeaderNotAvailable).code();
-                if let Err(failure) = check(code, None) {
-                    leaderless.insert(partition.clone(), Err(failure));
-                }
+                let code = match found {
+                    Some(_) => ErrorCode::LeaderNotAvailable,
+                    None if denied.iter().any(|name| **name == *partition.topic) => {
+                        ErrorCode::TopicAuthorizationFailed
+                    }
+                    None => ErrorCode::UnknownTopicOrPartition,
+                };
+                leaderless.extend(refuse::<()>(code).err().map(|failure| (partition.clone(), failure)));
             }
         }
     }
@@ -151,31 +155,9 @@ async fn ask_leader(
     partitions: Vec<(TopicPartition, TimestampMs)>,
     reads_committed: bool,
 ) -> Result<Offsets, Failure> {
-    let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (partition, time) in partitions {
-        let wanted =
-            ListOffsetsPartition::default().with_partition_index(partition.partition).with_timestamp(time);
-        topics.entry(partition.topic).or_default().push(wanted);
-    }
-    let topics = topics.into_iter().map(|(name, partitions)| {
-        let name = TopicName(StrBytes::from_string(name.to_string()));
-        ListOffsetsTopic::default().with_name(name).with_partitions(partitions)
-    });
-    let request = ListOffsetsRequest::default()
-        .with_replica_id(BrokerId(-1))
-        .with_isolation_level(i8::from(reads_committed))
-        .with_topics(topics.collect())
-        .with_timeout_ms(i32::try_from(cluster.config().request_timeout_ms).unwrap_or(i32::MAX));
-    let response = cluster.ask_node(leader, request).await?;
-    let found = response.topics.into_iter().flat_map(|topic| {
-        let name = topic.name.as_str().into();
-        topic.partitions.into_iter().map(move |found| {
-            let partition =
-                TopicPartition { topic: std::sync::Arc::clone(&name), partition: found.partition_index };
-            let leader_epoch = Some(found.leader_epoch).filter(|epoch| *epoch >= 0);
-            let result = check(found.error_code, None).map(|()| Found { offset: found.offset, leader_epoch });
-            (partition, result)
-        })
-    });
-    Ok(found.collect())
+    let request =
+        offsets_request(partitions.iter().map(|(one, time)| (&*one.topic, offset_at(one.partition, *time))))
+            .with_isolation_level(i8::from(reads_committed))
+            .with_timeout_ms(cluster.broker_timeout_ms());
+    Ok(listed_offsets(cluster.ask_node(leader, request).await?))
 }

@@ -7,16 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest;
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, DescribeConfigsRequest, DescribeTopicPartitionsRequest, FetchRequest,
-    ListGroupsRequest, ListOffsetsRequest, MetadataRequest, ProduceRequest, TopicName,
+    BrokerId, DescribeTopicPartitionsRequest, FetchRequest, ListGroupsRequest, ListOffsetsRequest,
+    MetadataRequest, TopicName,
 };
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
@@ -25,13 +20,19 @@ use crate::leader::{Command, TAG};
 use crate::log::{Log, Position, Reply, Topic, Unavailable};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TimestampMs};
+use klamm_client::admin::configs::{self, Kind};
+use klamm_client::admin::topics::NewTopic;
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check, refuse};
+use klamm_client::failure::{Failure, check, refuse, unless};
 use klamm_client::offsets::{EARLIEST, LATEST};
+use klamm_client::partition::{
+    batches, fetch_at, fetch_request, fetched, listed_offset, offset_at, offsets_request, produce_request,
+    produced,
+};
 use klamm_client::transport::Transport;
 use klamm_client::{Address, text};
-use klamm_protocol::batch::{BatchError, BatchView, batch_length};
+use klamm_protocol::batch::BatchView;
 use klamm_protocol::messages::{Body as _, Request};
 use klamm_registry::TOPIC;
 
@@ -50,8 +51,6 @@ const FENCED_INTERVAL: Duration = Duration::from_millis(700);
 const PRODUCE_VERSION: i16 = 13;
 /// `replica_id` of a ListOffsets request that followers answer too.
 const ANY_REPLICA: NodeId = -2;
-/// `resource_type` of DescribeConfigs.
-const TOPIC_RESOURCE: i8 = 2;
 /// Protocol type of the group in which the instances of Confluent's registry, or of Karapace, elect their leader.
 const ELECTION_PROTOCOL: &str = "sr";
 
@@ -88,7 +87,7 @@ fn name() -> TopicName {
 }
 
 fn only<T>(items: impl IntoIterator<Item = T>) -> Result<T, Failure> {
-    items.into_iter().next().ok_or_else(|| Failure::Failed("the response lacks the topic".to_owned()))
+    klamm_client::failure::only(items, TOPIC)
 }
 
 /// Boxes a request, and puts its purpose before its error.
@@ -112,15 +111,6 @@ fn reply<'a, T>(
             }
         })
     })
-}
-
-fn split(mut records: Bytes) -> Result<Vec<BatchView>, BatchError> {
-    let mut batches = Vec::new();
-    // The last batch may be cut off.
-    while let Some(length) = batch_length(&records)? {
-        batches.push(BatchView::first(&records.split_to(length))?);
-    }
-    Ok(batches)
 }
 
 impl KafkaLog {
@@ -159,30 +149,12 @@ impl KafkaLog {
         }
     }
 
-    /// True if the topic existed before.
-    async fn create_topic(&self, topic: CreatableTopic, validate_only: bool) -> Result<bool, Failure> {
-        let request = CreateTopicsRequest::default()
-            .with_topics(vec![topic.with_name(name()).with_num_partitions(1)])
-            .with_timeout_ms(BROKER_TIMEOUT_MS)
-            .with_validate_only(validate_only);
-        let created = only(self.cluster().await?.ask(request).await?.topics)?;
-        if created.error_code == ErrorCode::TopicAlreadyExists.code() {
-            return Ok(true);
-        }
-        check(created.error_code, created.error_message.as_deref()).map(|()| false)
-    }
-
     /// Asks one replica, which refuses if it knows another leader epoch.
     async fn offset(&self, topic: Topic, node: NodeId, timestamp: TimestampMs) -> Result<Offset, Failure> {
-        let wanted = ListOffsetsPartition::default()
-            .with_current_leader_epoch(topic.leader_epoch)
-            .with_timestamp(timestamp);
-        let request = ListOffsetsRequest::default()
-            .with_replica_id(BrokerId(if node == topic.leader { -1 } else { ANY_REPLICA }))
-            .with_topics(vec![ListOffsetsTopic::default().with_name(name()).with_partitions(vec![wanted])]);
-        let found =
-            only(only(self.ask(node, request, ListOffsetsRequest::VERSIONS).await?.topics)?.partitions)?;
-        check(found.error_code, None).map(|()| found.offset)
+        let request =
+            offsets_request([(TOPIC, offset_at(0, timestamp).with_current_leader_epoch(topic.leader_epoch))])
+                .with_replica_id(BrokerId(if node == topic.leader { -1 } else { ANY_REPLICA }));
+        listed_offset(self.ask(node, request, ListOffsetsRequest::VERSIONS).await?)
     }
 
     /// True if a replica outside the ISR may be elected, which is so while the ISR is below `min.insync.replicas`.
@@ -196,23 +168,19 @@ impl KafkaLog {
 
     /// Returns the base offset of the response.
     async fn command(&self, topic: Topic, command: Command) -> Result<Offset, Failure> {
-        let data = TopicProduceData::default()
-            .with_topic_id(topic.id)
-            .with_partition_data(vec![PartitionProduceData::default().with_records(Some(Bytes::new()))]);
-        let request = ProduceRequest::default()
-            .with_acks(-1)
-            .with_timeout_ms(BROKER_TIMEOUT_MS)
-            .with_topic_data(vec![data])
+        let request = produce_request((TOPIC, topic.id), 0, Some(Bytes::new()), BROKER_TIMEOUT_MS)
             .with_unknown_tagged_field(TAG.into(), command.encode(self.link.node_id));
         let response = self.ask(topic.leader, request, PRODUCE_VERSION..=PRODUCE_VERSION).await?;
-        let answer = only(only(response.responses)?.partition_responses)?;
-        if command == Command::TakeTurn && answer.error_code == ErrorCode::InvalidRecord.code() {
+        let result = produced(response);
+        if command == Command::TakeTurn
+            && result.as_ref().is_err_and(|failure| failure.code() == Some(ErrorCode::InvalidRecord))
+        {
             return Err(Failure::Failed(format!(
                 "its leader, broker {}, runs Apache Kafka or an older klamm. Upgrade it, or move the leadership",
                 topic.leader
             )));
         }
-        check(answer.error_code, answer.error_message.as_deref()).map(|()| answer.base_offset)
+        result
     }
 }
 
@@ -238,7 +206,8 @@ impl Log for KafkaLog {
 
     fn exists(&self) -> Reply<'_, bool> {
         reply("find", async {
-            if self.create_topic(CreatableTopic::default().with_replication_factor(1), true).await? {
+            let validated = NewTopic::new(TOPIC, 1, 1).validate(self.cluster().await?).await;
+            if unless(ErrorCode::TopicAlreadyExists, validated)?.is_none() {
                 return Ok(true);
             }
             // The controller may have been replaced without knowing it.
@@ -258,30 +227,16 @@ impl Log for KafkaLog {
     fn create(&self) -> Reply<'_, ()> {
         reply("create", async {
             let replicas = (self.link.replicas)();
-            let config = |(key, value)| {
-                CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
-            };
-            let topic = CreatableTopic::default()
-                .with_replication_factor(replicas)
-                .with_configs(topic_configs(replicas).map(config).into());
-            self.create_topic(topic, false).await.map(drop)
+            let topic = NewTopic::new(TOPIC, 1, replicas).with_configs(topic_configs(replicas));
+            unless(ErrorCode::TopicAlreadyExists, topic.create(self.cluster().await?).await).map(drop)
         })
     }
 
     fn batch_bytes(&self) -> Reply<'_, usize> {
         reply("use", async {
-            let keys = ["cleanup.policy", "max.message.bytes"];
-            let resource = DescribeConfigsResource::default()
-                .with_resource_type(TOPIC_RESOURCE)
-                .with_resource_name(text(TOPIC))
-                .with_configuration_keys(Some(keys.map(text).into()));
-            let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-            let described = only(self.cluster().await?.ask(request).await?.results)?;
-            check(described.error_code, described.error_message.as_deref())?;
-            let [policy, bytes] = keys.map(|key| {
-                let config = described.configs.iter().find(|config| config.name.as_str() == key);
-                config.and_then(|config| config.value.as_deref()).unwrap_or_default()
-            });
+            let mut values = configs::values(self.cluster().await?, Kind::Topic, TOPIC).await?;
+            let [policy, bytes] =
+                ["cleanup.policy", "max.message.bytes"].map(|key| values.remove(key).unwrap_or_default());
             if policy.trim() != "compact" {
                 return Err(Failure::Failed(format!(
                     "it has cleanup.policy={policy}, with which schemas would expire. Run: klamm configs \
@@ -320,34 +275,17 @@ impl Log for KafkaLog {
 
     fn read(&self, topic: Topic, offset: Offset) -> Reply<'_, Option<Vec<BatchView>>> {
         reply("read", async move {
-            let wanted = FetchPartition::default()
-                .with_current_leader_epoch(topic.leader_epoch)
-                .with_fetch_offset(offset)
-                .with_partition_max_bytes(FETCH_BYTES);
-            let wanted = FetchTopic::default()
-                .with_topic(name())
-                .with_topic_id(topic.id)
-                .with_partitions(vec![wanted]);
-            let request = FetchRequest::default()
-                .with_replica_id(BrokerId(-1))
-                .with_max_wait_ms(FETCH_WAIT_MS)
-                .with_min_bytes(1)
-                .with_max_bytes(FETCH_BYTES)
-                .with_session_epoch(-1)
-                .with_topics(vec![wanted]);
-            let response = self.ask(topic.leader, request, FetchRequest::VERSIONS).await?;
-            check(response.error_code, None)?;
-            // A throttled response has no partitions.
-            let Some(data) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else {
+            let wanted = fetch_at(0, offset).with_current_leader_epoch(topic.leader_epoch);
+            let request = fetch_request([(TOPIC, topic.id, wanted)], FETCH_BYTES, FETCH_WAIT_MS);
+            let Some(data) = fetched(self.ask(topic.leader, request, FetchRequest::VERSIONS).await?)?.pop()
+            else {
                 return Ok(Some(Vec::new()));
             };
             if data.error_code == ErrorCode::OffsetOutOfRange.code() {
                 return Ok(None);
             }
             check(data.error_code, None)?;
-            split(data.records.unwrap_or_default())
-                .map(Some)
-                .map_err(|error| Failure::Failed(error.to_string()))
+            batches(data.records.unwrap_or_default()).map(Some)
         })
     }
 

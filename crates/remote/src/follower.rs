@@ -1,20 +1,20 @@
 //! Start of a follower whose leader has moved its next records to the bucket (Kafka's `TierStateMachine`). It continues
 //! after a remote segment, with that segment's leader epochs and producer state.
 
-use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use kafka_protocol::messages::{BrokerId, OffsetForLeaderEpochRequest, TopicName};
 
-use super::journal::{Journal as _, only};
+use super::journal::Journal as _;
 use super::segment::{Epochs, Segment, with_earlier};
 use super::snapshot::Walk;
 use super::tier::key_of;
 use super::{RemoteError, RemoteStorage};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
-use klamm_client::failure::check;
+use klamm_client::failure::{check, only};
 use klamm_client::offsets::EARLIEST;
+use klamm_client::partition::offset_at;
 use klamm_client::text;
 use klamm_log::{Partition, RemoteStart};
 
@@ -64,10 +64,7 @@ impl Follower<'_> {
     }
 
     async fn offset(&self, timestamp: TimestampMs) -> Result<Offset, RemoteError> {
-        let wanted = ListOffsetsPartition::default()
-            .with_partition_index(self.log.index())
-            .with_current_leader_epoch(self.leader_epoch)
-            .with_timestamp(timestamp);
+        let wanted = offset_at(self.log.index(), timestamp).with_current_leader_epoch(self.leader_epoch);
         Ok(self.storage.journal.list_offset(self.leader, self.log.topic(), wanted).await?)
     }
 
@@ -107,7 +104,8 @@ impl Follower<'_> {
             .with_partitions(vec![partition]);
         let request =
             OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
-        let found = only(only(self.storage.journal.ask(self.leader, request).await?.topics)?.partitions)?;
+        let topics = self.storage.journal.ask(self.leader, request).await?.topics;
+        let found = only(topics.into_iter().flat_map(|topic| topic.partitions), self.log.name())?;
         check(found.error_code, None)?;
         Ok((found.leader_epoch, found.end_offset))
     }

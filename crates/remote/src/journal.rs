@@ -8,15 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_response::PartitionData;
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, DescribeQuorumRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
-    TopicName, describe_quorum_request,
-};
+use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use tokio::sync::{OnceCell, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
@@ -27,15 +21,21 @@ use super::segment::{Event, Segment};
 use super::view::{View, last_copied};
 use super::{Host, RemoteError};
 use klamm_base::error::ErrorCode;
-use klamm_base::types::{CLUSTER_METADATA_TOPIC, LeaderEpoch, NodeId, Offset, TimestampMs, TopicIdPartition};
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs, TopicIdPartition};
+use klamm_client::admin::nodes::{described_quorum, quorum_request};
+use klamm_client::admin::topics::NewTopic;
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check, refuse};
+use klamm_client::failure::{Failure, check, refuse, unless};
 use klamm_client::offsets::{EARLIEST, LATEST};
+use klamm_client::partition::{
+    batches, fetch_at, fetch_request, fetched, listed_offset, offset_at, offsets_request, produce_request,
+    produced,
+};
 use klamm_client::text;
 use klamm_config::{BrokerConfig, ConfigError};
 use klamm_metadata::{Image, TopicImage};
-use klamm_protocol::batch::{BatchBuilder, BatchView, batch_length};
+use klamm_protocol::batch::{BatchBuilder, BatchView};
 use klamm_protocol::messages::{Body as _, Request};
 
 pub const TOPIC: &str = klamm_log::REMOTE_METADATA_TOPIC;
@@ -166,14 +166,6 @@ pub(crate) struct TopicJournal {
     appends: TaskTracker,
 }
 
-fn name() -> TopicName {
-    TopicName(text(TOPIC))
-}
-
-pub(crate) fn only<T>(items: impl IntoIterator<Item = T>) -> Result<T, Failure> {
-    items.into_iter().next().ok_or_else(|| Failure::Failed("the response lacks the partition".to_owned()))
-}
-
 impl TopicJournal {
     pub fn new(host: Arc<Host>, settings: TopicSettings) -> Self {
         Self {
@@ -208,14 +200,7 @@ impl TopicJournal {
 
     /// Returns metadata with all changes that the controller had committed before this call.
     pub async fn current_image(&self) -> Result<Arc<Image>, RemoteError> {
-        let topic = describe_quorum_request::TopicData::default()
-            .with_topic_name(TopicName(text(CLUSTER_METADATA_TOPIC)))
-            .with_partitions(vec![describe_quorum_request::PartitionData::default()]);
-        let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-        let response = self.client().await?.ask(request).await?;
-        check(response.error_code, None)?;
-        let quorum = only(only(response.topics)?.partitions)?;
-        check(quorum.error_code, None)?;
+        let (quorum, _) = described_quorum(self.client().await?.ask(quorum_request()).await?)?;
         let (metadata, end) = (&self.host.metadata, quorum.high_watermark);
         if end < 0
             || !metadata
@@ -256,22 +241,13 @@ impl TopicJournal {
         let (replicas, configs) = self.settings.for_brokers(self.host.metadata.expected_brokers());
         self.host.metadata.warn_of_few_replicas(TOPIC, replicas);
         let unclean = ("unclean.leader.election.enable", "false".to_owned());
-        let config = |(key, value): (&str, String)| {
-            CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(&value)))
-        };
-        let topic = CreatableTopic::default()
-            .with_name(name())
-            .with_num_partitions(self.settings.partitions)
-            .with_replication_factor(replicas)
-            .with_configs(configs.into_iter().chain([unclean]).map(config).collect());
-        let request =
-            CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(BROKER_TIMEOUT_MS);
-        let creating = async {
-            let created = only(self.client().await?.ask(request).await?.topics)?;
-            let exists = created.error_code == ErrorCode::TopicAlreadyExists.code();
-            if exists { Ok(()) } else { check(created.error_code, created.error_message.as_deref()) }
-        };
-        creating.await.map_err(|failure| failed("create", failure))
+        let topic = NewTopic::new(TOPIC, self.settings.partitions, replicas)
+            .with_configs(configs)
+            .with_configs([unclean]);
+        let created = async { topic.create(self.client().await?).await };
+        unless(ErrorCode::TopicAlreadyExists, created.await)
+            .map(drop)
+            .map_err(|failure| failed("create", failure))
     }
 
     /// Returns the partitions that have segments, with their topics.
@@ -345,26 +321,20 @@ impl TopicJournal {
         let asked = self.state.borrow().positions.clone();
         let position = |index: i32| asked.get(&index).copied().unwrap_or_default();
         let wanted = led.iter().map(|(index, leader_epoch)| {
-            FetchPartition::default()
-                .with_partition(*index)
-                .with_current_leader_epoch(*leader_epoch)
-                .with_fetch_offset(position(*index).offset)
-                .with_last_fetched_epoch(position(*index).epoch.unwrap_or(-1))
-                .with_partition_max_bytes(FETCH_BYTES)
+            let Position { offset, epoch, .. } = position(*index);
+            (
+                TOPIC,
+                topic_id,
+                fetch_at(*index, offset)
+                    .with_current_leader_epoch(*leader_epoch)
+                    .with_last_fetched_epoch(epoch.unwrap_or(-1)),
+            )
         });
         let is_loaded = led.iter().all(|(index, _)| position(*index).is_loaded);
-        let wanted = FetchTopic::default().with_topic_id(topic_id).with_partitions(wanted.collect());
-        let request = FetchRequest::default()
-            .with_replica_id(BrokerId(-1))
-            .with_max_wait_ms(if is_loaded { FETCH_WAIT_MS } else { 0 })
-            .with_min_bytes(1)
-            .with_max_bytes(FETCH_BYTES)
-            .with_session_epoch(-1)
-            .with_topics(vec![wanted]);
+        let request = fetch_request(wanted, FETCH_BYTES, if is_loaded { FETCH_WAIT_MS } else { 0 });
         let response = call(&self.clients().await?[1], leader, request, FetchRequest::VERSIONS).await?;
-        check(response.error_code, None)?;
         let mut result = Ok(());
-        for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
+        for data in fetched(response)? {
             let asked = position(data.partition_index);
             result = self.apply(topic_id, leader, asked, data).await.and(result);
         }
@@ -416,8 +386,7 @@ impl TopicJournal {
     }
 
     async fn offset(&self, leader: NodeId, index: i32, timestamp: TimestampMs) -> Result<Offset, Failure> {
-        let wanted = ListOffsetsPartition::default().with_partition_index(index).with_timestamp(timestamp);
-        self.list_offset(leader, TOPIC, wanted).await
+        self.list_offset(leader, TOPIC, offset_at(index, timestamp)).await
     }
 
     /// Asks the leader of any partition for an offset.
@@ -427,11 +396,7 @@ impl TopicJournal {
         topic: &str,
         wanted: ListOffsetsPartition,
     ) -> Result<Offset, Failure> {
-        let topic =
-            ListOffsetsTopic::default().with_name(TopicName(text(topic))).with_partitions(vec![wanted]);
-        let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
-        let found = only(only(self.ask(leader, request).await?.topics)?.partitions)?;
-        check(found.error_code, None).map(|()| found.offset)
+        listed_offset(self.ask(leader, offsets_request([(topic, wanted)])).await?)
     }
 
     /// Returns the offset after the batch.
@@ -443,19 +408,9 @@ impl TopicJournal {
         batch: Bytes,
     ) -> Result<Offset, Failure> {
         let count = BatchView::trusted(batch.clone()).record_count();
-        let data = PartitionProduceData::default().with_index(index).with_records(Some(batch));
-        let data = TopicProduceData::default()
-            .with_name(name())
-            .with_topic_id(topic_id)
-            .with_partition_data(vec![data]);
-        let request = ProduceRequest::default()
-            .with_acks(-1)
-            .with_timeout_ms(BROKER_TIMEOUT_MS)
-            .with_topic_data(vec![data]);
+        let request = produce_request((TOPIC, topic_id), index, Some(batch), BROKER_TIMEOUT_MS);
         let _token = (leader == self.host.metadata.node_id()).then(|| self.appends.token());
-        let answer = only(only(self.ask(leader, request).await?.responses)?.partition_responses)?;
-        check(answer.error_code, answer.error_message.as_deref())
-            .map(|()| answer.base_offset + i64::from(count))
+        Ok(produced(self.ask(leader, request).await?)? + i64::from(count))
     }
 
     /// Repeats a request to the leader of a partition of the topic, and then reads up to the offset that it returns.
@@ -573,12 +528,10 @@ fn failed(purpose: &str, failure: Failure) -> RemoteError {
 }
 
 /// Returns the events from a position on, and the position after them.
-fn parse(mut records: Bytes, mut position: Position) -> Result<(Vec<Event>, Position), Failure> {
+fn parse(records: Bytes, mut position: Position) -> Result<(Vec<Event>, Position), Failure> {
     let corrupt = |error: klamm_protocol::batch::BatchError| Failure::Failed(error.to_string());
     let mut events = Vec::new();
-    // The last batch may be cut off.
-    while let Some(length) = batch_length(&records).map_err(corrupt)? {
-        let batch = BatchView::first(&records.split_to(length)).map_err(corrupt)?;
+    for batch in batches(records)? {
         if !batch.crc_matches() {
             return refuse(ErrorCode::CorruptMessage);
         }

@@ -14,8 +14,8 @@ use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::offsets::{EARLIEST, LATEST, list_offsets_with};
+use klamm_client::reader::{Extent, Scan, check_topic, identify};
 use klamm_protocol::batch::RecordView;
-use klamm_tools::seed::read::{Extent, Scan, check_topic, identify};
 
 /// Time that a partition gets to elect a leader.
 const ELECTION: Duration = Duration::from_secs(3);
@@ -41,7 +41,7 @@ impl Snapshot {
         // The id comes first, but the partitions have the better error.
         let identity = identify(cluster, topic).await;
         let all = partitions(cluster, topic).await?;
-        let (topic_id, epochs) = identity.map_err(|failure| unreadable(topic, &failure))?;
+        let topic_id = identity.map_err(|failure| unreadable(topic, &failure))?;
         if let Some(missing) = range.partitions.iter().find(|partition| !all.contains(partition)) {
             let last = all.last().unwrap_or(&0);
             return Err(Error::Failed(format!(
@@ -61,8 +61,8 @@ impl Snapshot {
         let extents = extents.map(|(((partition, start), stable), end)| {
             // -1 if no record is new enough.
             let start = if start < 0 { end } else { start };
-            let leader_epoch = epochs.get(&partition.partition).copied();
-            Extent { partition, topic_id, leader_epoch, start, stable: stable.min(end), end }
+
+            Extent { partition, topic_id, start, stable: stable.min(end), end }
         });
         Ok(Self { extents: extents.collect(), partition_count: all.len() })
     }
@@ -86,7 +86,7 @@ impl Snapshot {
             let TopicPartition { topic, partition } = &extent.partition;
             context.report(format!("reading topic {topic}, partition {partition}"));
             let failed = |failure| unreadable(topic, &failure);
-            let mut scan = Scan::open(cluster, extent).await.map_err(failed)?;
+            let mut scan = Scan::new(cluster, extent);
             while let Some(record) = scan.next().await.map_err(failed)? {
                 // Timestamps need not rise with the offsets.
                 if range.since_ms.is_some_and(|ms| record.timestamp < ms) {

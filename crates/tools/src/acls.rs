@@ -4,19 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, Write as _};
 
-use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::DeleteAclsRequest;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
-use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
 use super::options::{ConnectAny, join};
 use super::{Output, Tool};
+use klamm_client::admin::access::{self, ANY};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
-use klamm_security::acl::{CLUSTER, Operation, Permission, ResourceType, WILDCARD};
-
-/// Number of `ANY` in filters.
-const ANY: i8 = 1;
+use klamm_security::acl::{self, AclParts, CLUSTER, Operation, Permission, ResourceType, WILDCARD};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 enum PatternType {
@@ -353,18 +350,9 @@ fn print(acls: &Acls, output: Output<'_>) -> Result<(), Failure> {
 
 /// Finds the ACLs of resources, or all.
 async fn find(cluster: &Cluster, resource: Option<&Resource>) -> Result<Acls, Failure> {
-    let request = DescribeAclsRequest::default()
-        .with_resource_type_filter(resource.map_or(ANY, |resource| resource.kind.code()))
-        .with_resource_name_filter(resource.map(|resource| text(&resource.name)))
-        .with_pattern_type_filter(resource.map_or(ANY, |resource| resource.pattern as i8))
-        .with_principal_filter(None)
-        .with_host_filter(None)
-        .with_operation(ANY)
-        .with_permission_type(ANY);
-    let response = cluster.ask(request).await?;
-    check(response.error_code, response.error_message.as_deref())?;
-    let mut acls = Acls::new();
-    for found in response.resources {
+    let (filter, mut acls) =
+        (resource.map(|resource| (resource.kind, &*resource.name, resource.pattern as i8)), Acls::new());
+    for found in access::acls(cluster, filter).await? {
         let kind = ResourceType::from_code(found.resource_type);
         let pattern = if found.pattern_type == PatternType::Prefixed as i8 {
             PatternType::Prefixed
@@ -400,19 +388,18 @@ async fn add(
         return Ok(());
     }
     writeln!(output, "Adding ACLs for resource `{resource}`: \n {} \n", tabbed(&entries))?;
-    let creations = entries.iter().map(|entry| {
-        AclCreation::default()
-            .with_resource_type(resource.kind.code())
-            .with_resource_name(text(&resource.name))
-            .with_resource_pattern_type(resource.pattern as i8)
-            .with_principal(text(&entry.principal))
-            .with_host(text(&entry.host))
-            .with_operation(entry.operation.code())
-            .with_permission_type(entry.permission.code())
+    let pattern_type = acl::PatternType::from_code(resource.pattern as i8)
+        .ok_or_else(|| Failure::Usage("--add needs a literal or prefixed pattern".to_owned()))?;
+    let acls = entries.into_iter().map(|Entry { principal, host, operation, permission }| AclParts {
+        resource_type: resource.kind,
+        pattern_type,
+        resource: resource.name.clone(),
+        principal,
+        host,
+        operation,
+        permission,
     });
-    let request = CreateAclsRequest::default().with_creations(creations.collect());
-    let response = cluster.ask_controller(request).await?;
-    response.results.iter().try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+    access::create_acls(cluster, &acls.collect::<Vec<_>>()).await
 }
 
 /// Removes entries, or all of the resource where there are none.

@@ -3,9 +3,9 @@
 use rand::rng;
 
 use super::options::{Connect, join};
-use super::resources::{self, Kind};
 use super::{Output, Tool};
 use klamm_base::types::{kafka_id, random_kafka_id};
+use klamm_client::admin::configs::{self, Kind};
 use klamm_client::failure::Failure;
 
 #[derive(Debug, clap::Args)]
@@ -77,19 +77,18 @@ impl Options {
                 set("metrics", list(&self.metrics)),
                 set("match", list(&self.matches)),
             ];
-            resources::alter(&cluster, kind, &name, &changes.into_iter().flatten().collect::<Vec<_>>())
-                .await?;
+            configs::alter(&cluster, kind, &name, &changes.into_iter().flatten().collect::<Vec<_>>()).await?;
             writeln!(output, "Altered client metrics config for {name}.")?;
             return Ok(());
         }
         if self.delete {
-            let configs = resources::describe(&cluster, kind, &name).await?;
+            let configs = configs::describe(&cluster, kind, &name).await?;
             let changes: Vec<_> = configs.iter().map(|config| (config.name.to_string(), None)).collect();
-            resources::alter(&cluster, kind, &name, &changes).await?;
+            configs::alter(&cluster, kind, &name, &changes).await?;
             writeln!(output, "Deleted client metrics config for {name}.")?;
             return Ok(());
         }
-        let names = resources::list(&cluster, kind).await?;
+        let names = configs::list(&cluster, kind).await?;
         if self.list {
             writeln!(output, "{}", names.join("\n"))?;
             return Ok(());
@@ -103,7 +102,7 @@ impl Options {
         }
         for name in names.iter().filter(|found| self.name.is_none() || **found == name) {
             writeln!(output, "Client metrics configs for {name} are:")?;
-            for config in resources::describe(&cluster, kind, name).await? {
+            for config in configs::describe(&cluster, kind, name).await? {
                 writeln!(output, "  {}={}", config.name.as_str(), config.value.as_deref().unwrap_or("null"))?;
             }
         }

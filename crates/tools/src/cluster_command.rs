@@ -1,15 +1,13 @@
 //! `kafka-cluster.sh`: the id of a cluster, its endpoints and their APIs, and the removal of a node.
 
-use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
-
 use super::broker_api_versions::print_versions;
 use super::options::ConnectAny;
 use super::table::print_padded;
 use super::{Output, Tool};
 use klamm_base::types::NodeId;
+use klamm_client::admin::nodes::{unregister_broker, unregister_controller};
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check};
-use klamm_protocol::messages::UnregisterControllerRequest;
+use klamm_client::failure::Failure;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -82,18 +80,6 @@ impl Tool for Options {
         }
         Ok(())
     }
-}
-
-pub async fn unregister_broker(cluster: &Cluster, id: NodeId) -> Result<(), Failure> {
-    let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
-    let response = cluster.ask_controller(request).await?;
-    check(response.error_code, response.error_message.as_deref())
-}
-
-pub async fn unregister_controller(cluster: &Cluster, id: NodeId) -> Result<(), Failure> {
-    let request = UnregisterControllerRequest { controller_id: id, ..Default::default() };
-    let response = cluster.ask_controller(request).await?;
-    check(response.error_code, response.error_message.as_deref())
 }
 
 async fn list_endpoints(

@@ -3,15 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use kafka_protocol::messages::{DeleteRecordsRequest, TopicName};
-
 use super::options::{Connect, join, parse_json, read_text};
 use super::partition_list::{partitions_in, whole_number};
 use super::{Output, Tool};
 use klamm_base::types::{Offset, TopicPartition};
-use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check};
+use klamm_client::admin::topics::delete_records;
+use klamm_client::failure::Failure;
 use klamm_client::text;
 
 #[derive(Debug, clap::Args)]
@@ -30,7 +27,7 @@ impl Tool for Options {
         let cluster = self.connect.open().await?;
         let offsets = parse(&read_text(&self.offset_json_file)?)?;
         writeln!(output, "Executing records delete operation")?;
-        let results = delete(&cluster, &offsets).await?;
+        let results = delete_records(&cluster, offsets.into_iter().collect()).await;
         writeln!(output, "Records delete operation completed:")?;
         for (partition, result) in results {
             match result {
@@ -56,37 +53,6 @@ fn parse(json: &str) -> Result<BTreeMap<TopicPartition, Offset>, Failure> {
     }
     let text = format!("Offset json file contains duplicate topic partitions: {}", join(duplicates, ","));
     Err(Failure::Failed(text))
-}
-
-type Results = BTreeMap<TopicPartition, Result<Offset, Failure>>;
-
-/// Asks the leaders to delete. Those that have changed are found again.
-async fn delete(cluster: &Cluster, offsets: &BTreeMap<TopicPartition, Offset>) -> Result<Results, Failure> {
-    let mut results = Results::new();
-    for (partition, offset) in offsets {
-        let request = DeleteRecordsRequest::default()
-            .with_timeout_ms(i32::try_from(cluster.config().request_timeout_ms).unwrap_or(i32::MAX))
-            .with_topics(vec![
-                DeleteRecordsTopic::default().with_name(TopicName(text(&partition.topic))).with_partitions(
-                    vec![
-                        DeleteRecordsPartition::default()
-                            .with_partition_index(partition.partition)
-                            .with_offset(*offset),
-                    ],
-                ),
-            ]);
-        let start = cluster.retry(|| async {
-            let leader = cluster.leader(partition).await?;
-            let response = cluster.ask_node(leader, request.clone()).await?;
-            let result = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-            let result = result
-                .ok_or_else(|| Failure::Failed("the response does not contain the partition".to_owned()))?;
-            check(result.error_code, None)?;
-            Ok(result.low_watermark)
-        });
-        results.insert(partition.clone(), start.await);
-    }
-    Ok(results)
 }
 
 #[cfg(test)]

@@ -6,22 +6,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponseTopic};
-use kafka_protocol::messages::{
-    DescribeConfigsRequest, MetadataRequest, MetadataResponse, SaslHandshakeRequest,
-};
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse, SaslHandshakeRequest};
 use tokio::net::lookup_host;
 
-use super::metadata_quorum::quorum_request;
 use super::options::join;
-use super::resources::Kind;
 use super::{FAILED, Output, Tool};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::error::explain::unclean_election;
 use klamm_base::types::NodeId;
+use klamm_client::admin::configs::{Kind, describe_request};
+use klamm_client::admin::nodes::quorum_request;
 use klamm_client::client_config::{ClientConfig, merged};
 use klamm_client::failure::Failure;
 use klamm_client::security::PeerSecurity;
@@ -190,11 +187,7 @@ impl Visit {
     /// True if this is the broker with the id; `None` if the user may not know. Only the broker itself describes its
     /// configuration.
     async fn has_id(&self, id: NodeId) -> Option<bool> {
-        let resource = DescribeConfigsResource::default()
-            .with_resource_type(Kind::Broker as i8)
-            .with_resource_name(text(&id.to_string()))
-            .with_configuration_keys(Some(vec![text("node.id")]));
-        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+        let request = describe_request(Kind::Broker, &[&id.to_string()], Some(&["node.id"]));
         let code = ask(&self.peer, request).await.ok()?.results.first()?.error_code;
         match ErrorCode::try_from_code(code) {
             None => Some(true),

@@ -12,20 +12,21 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::options::{Connect, TopicPattern, is_shown, json_string};
-use super::resources::{self, Kind};
 use super::seed::limits::{Config, Limits};
-use super::seed::read::{Scan, check_topic, extents};
 use super::seed::record::{Line, Record};
 use super::seed::schemas::is_marker;
 use super::seed::source::LINE_BYTES_MAX;
-use super::seed::{access, warn};
+use super::seed::warn;
 use super::{Output, Tool};
 use klamm_base::clock::Clock;
 use klamm_base::process::local_path;
 use klamm_base::types::{Offset, TopicPartition, invalid_topic_name};
+use klamm_client::admin::access;
+use klamm_client::admin::configs::{self, Kind};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::groups;
+use klamm_client::reader::{Scan, check_topic, extents};
 use klamm_protocol::batch::RecordView;
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 use klamm_security::acl::{AclParts, Operation, PatternType, Permission, ResourceType};
@@ -183,7 +184,7 @@ impl Dumper<'_> {
         if let Some(problem) = invalid_topic_name(name) {
             return Err(Failure::Failed(problem));
         }
-        let configs = resources::describe(self.cluster, Kind::Topic, name).await?.into_iter();
+        let configs = configs::describe(self.cluster, Kind::Topic, name).await?.into_iter();
         let configs = configs.filter(|config| config.config_source == TOPIC_SOURCE);
         let config: Config =
             configs.filter_map(|config| Some((config.name.to_string(), config.value?.to_string()))).collect();
@@ -194,7 +195,7 @@ impl Dumper<'_> {
         let extents = extents(self.cluster, name).await?;
         for extent in &extents {
             let partition = &extent.partition;
-            let (mut scan, mut count) = (Scan::open(self.cluster, extent).await?, 0);
+            let (mut scan, mut count) = (Scan::new(self.cluster, extent), 0);
             while let Some(view) = scan.next().await? {
                 // A seeded marker would pass for a second registry, and block registrations.
                 if name == SCHEMAS_TOPIC && is_marker(view.key.as_deref()) {
@@ -313,7 +314,7 @@ fn config_text(key: &str, config: &Config) -> String {
 /// The ACLs that a seed can express. The others become comments.
 async fn acls_text(cluster: &Cluster) -> Result<String, Failure> {
     let mut lines = Vec::new();
-    for found in access::acls(cluster).await?.unwrap_or_default() {
+    for found in access::all_acls(cluster).await?.unwrap_or_default() {
         for acl in &found.acls {
             let parts = (|| {
                 Some(AclParts {

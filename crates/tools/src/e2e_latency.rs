@@ -4,21 +4,20 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use tokio::time::Instant;
 
 use super::java::double;
 use super::reset_offsets::partitions_of_topics;
 use super::{Output, Tool};
 use klamm_base::error::ErrorCode;
+use klamm_client::admin::topics::NewTopic;
 use klamm_client::client_config::{ClientConfig, merged};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::consumer::{Consumer, ConsumerConfig, StartAt};
-use klamm_client::failure::{Failure, check};
+use klamm_client::failure::Failure;
 use klamm_client::offsets::LATEST;
 use klamm_client::producer::{Producer, ProducerConfig, Record};
-use klamm_client::text;
+use klamm_client::{text};
 
 const POLL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Limit of each size, far above the default `max.request.size`.
@@ -127,12 +126,7 @@ impl Options {
             output,
             "Topic \"{name}\" does not exist. Will create topic with 1 partition(s) and replication factor = 1"
         )?;
-        let topic = CreatableTopic::default()
-            .with_name(TopicName(text(name)))
-            .with_num_partitions(1)
-            .with_replication_factor(1);
-        let created = cluster.ask_controller(CreateTopicsRequest::default().with_topics(vec![topic])).await?;
-        created.topics.iter().try_for_each(|topic| check(topic.error_code, topic.error_message.as_deref()))
+        NewTopic::new(name, 1, 1).create(cluster).await
     }
 
     fn record(&self, letter: char) -> Record {

@@ -7,11 +7,9 @@ use super::options::{Connect, join, json_string};
 use super::{Output, Tool};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
-use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check};
-use klamm_protocol::messages::describe_log_dirs::{
-    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult,
-};
+use klamm_client::admin::nodes::log_dirs;
+use klamm_client::failure::Failure;
+use klamm_protocol::messages::describe_log_dirs::DescribeLogDirsResult;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -54,24 +52,12 @@ impl Tool for Options {
         writeln!(output, "Querying brokers for log directories information")?;
         let mut described = Vec::new();
         for broker in &brokers {
-            described.push((*broker, describe(&cluster, *broker, None).await?));
+            described.push((*broker, log_dirs(&cluster, *broker, None).await?));
         }
         writeln!(output, "Received log directory information from brokers {}", join(&brokers, ","))?;
         writeln!(output, "{}", json(&described, &topics))?;
         Ok(())
     }
-}
-
-/// The log directories of a broker, with these partitions or with all.
-pub async fn describe(
-    cluster: &Cluster,
-    broker: NodeId,
-    topics: Option<Vec<DescribableLogDirTopic>>,
-) -> Result<Vec<DescribeLogDirsResult>, Failure> {
-    let request = DescribeLogDirsRequest { topics, ..DescribeLogDirsRequest::default() };
-    let response = cluster.ask_node(broker, request).await?;
-    check(response.error_code, None)?;
-    Ok(response.results)
 }
 
 /// The directories as JSON, with the fields in Kafka's order.

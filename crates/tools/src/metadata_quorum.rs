@@ -2,16 +2,15 @@
 
 use std::path::Path;
 
-use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as Quorum, ReplicaState};
-use kafka_protocol::messages::{DescribeQuorumRequest, RemoveRaftVoterRequest, TopicName};
 
-use super::cluster_command::unregister_controller;
 use super::options::{ConnectAny, join};
 use super::table::print_tabbed;
 use super::{Output, Tool};
 use klamm_base::clock::Clock;
-use klamm_base::types::{CLUSTER_METADATA_TOPIC, NodeId, kafka_id, parse_kafka_id};
+use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};
+use klamm_client::admin::nodes::unregister_controller;
+use klamm_client::admin::nodes::{quorum, remove_voter};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
@@ -131,40 +130,6 @@ impl Tool for Options {
             }
         }
     }
-}
-
-/// Request for the state of the metadata log.
-pub(crate) fn quorum_request() -> DescribeQuorumRequest {
-    let topic = TopicData::default()
-        .with_topic_name(TopicName(text(CLUSTER_METADATA_TOPIC)))
-        .with_partitions(vec![PartitionData::default().with_partition_index(0)]);
-    DescribeQuorumRequest::default().with_topics(vec![topic])
-}
-
-pub async fn remove_voter(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<(), Failure> {
-    let request = RemoveRaftVoterRequest::default()
-        .with_cluster_id(None)
-        .with_voter_id(id)
-        .with_voter_directory_id(directory);
-    let response = cluster.ask_controller(request).await?;
-    check(response.error_code, response.error_message.as_deref())
-}
-
-/// The state of the metadata log as its leader sees it, and the endpoints of the voters.
-pub async fn quorum(cluster: &Cluster) -> Result<(Quorum, Vec<Node>), Failure> {
-    let request = quorum_request();
-    cluster
-        .retry(|| async {
-            let response = cluster.ask_controller(request.clone()).await?;
-            check(response.error_code, response.error_message.as_deref())?;
-            let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-            let partition = partition.ok_or_else(|| {
-                Failure::Failed("the response does not contain the metadata log".to_owned())
-            })?;
-            check(partition.error_code, partition.error_message.as_deref())?;
-            Ok((partition, response.nodes))
-        })
-        .await
 }
 
 /// The voters, the leader first, and the observers, each with its role.

@@ -3,29 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 
-use kafka_protocol::messages::alter_share_group_offsets_request::{
-    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
-};
 use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use kafka_protocol::messages::share_group_describe_response::{DescribedGroup, Member};
-use kafka_protocol::messages::{
-    AlterShareGroupOffsetsRequest, DeleteGroupsRequest, DeleteShareGroupOffsetsRequest, GroupId,
-    ShareGroupDescribeRequest, TopicName,
-};
+use kafka_protocol::messages::{DeleteShareGroupOffsetsRequest, GroupId, TopicName};
 
 use super::options::{Connect, join};
-use super::reset_offsets::{Plan, Reset, csv, print_plans};
+use super::reset_offsets::{Reset, csv, print_plans};
 use super::table::print_padded;
 use super::{Output, Tool};
 use klamm_base::error::ErrorCode;
-use klamm_base::types::TopicPartition;
 use klamm_client::cluster::{Cluster, Coordinator};
 use klamm_client::failure::{Failure, check};
+use klamm_client::groups::share::{ShareOffset, alter_offsets, describe, offsets};
 use klamm_client::groups::{Committed, list};
 use klamm_client::text;
-use klamm_protocol::messages::describe_share_group_offsets::{
-    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
-};
 
 const STATES: [&str; 3] = ["Stable", "Empty", "Dead"];
 /// Cell without a value.
@@ -207,62 +198,6 @@ fn state(name: &str) -> Result<String, Failure> {
         .ok_or_else(|| Failure::Usage(format!("\"{}\" is not one of: {}", name.trim(), join(STATES, ", "))))
 }
 
-async fn describe(cluster: &Cluster, id: &str) -> Result<DescribedGroup, Failure> {
-    let request = ShareGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(id))]);
-    cluster
-        .ask_coordinator(Coordinator::Group, id, request, |response| {
-            let group = response.groups.into_iter().next();
-            let group =
-                group.ok_or_else(|| Failure::Failed("the response does not contain the group".to_owned()))?;
-            check(group.error_code, group.error_message.as_deref())?;
-            Ok(group)
-        })
-        .await
-}
-
-/// Position of a share group in a partition; unknown numbers are -1.
-struct ShareOffset {
-    start: i64,
-    leader_epoch: i32,
-    lag: i64,
-}
-
-async fn offsets(cluster: &Cluster, id: &str) -> Result<BTreeMap<TopicPartition, ShareOffset>, Failure> {
-    let group = DescribeShareGroupOffsetsRequestGroup {
-        group_id: id.to_owned(),
-        topics: None,
-        ..DescribeShareGroupOffsetsRequestGroup::default()
-    };
-    let request = DescribeShareGroupOffsetsRequest {
-        groups: vec![group],
-        ..DescribeShareGroupOffsetsRequest::default()
-    };
-    cluster
-        .ask_coordinator(Coordinator::Group, id, request, |response| {
-            let mut offsets = BTreeMap::new();
-            for group in response.groups {
-                check(group.error_code, group.error_message.as_deref())?;
-                for topic in group.topics {
-                    for found in topic.partitions {
-                        check(found.error_code, found.error_message.as_deref())?;
-                        let partition = TopicPartition {
-                            topic: topic.topic_name.as_str().into(),
-                            partition: found.partition_index,
-                        };
-                        let offset = ShareOffset {
-                            start: found.start_offset,
-                            leader_epoch: found.leader_epoch,
-                            lag: found.lag,
-                        };
-                        offsets.insert(partition, offset);
-                    }
-                }
-            }
-            Ok(offsets)
-        })
-        .await
-}
-
 fn warn_of_empty_group(group: &DescribedGroup) -> io::Result<()> {
     if group.group_state.as_str() == "Empty" {
         let id = group.group_id.as_str();
@@ -342,13 +277,7 @@ async fn delete(
     for id in ids {
         let result = match known.get(&id).map(String::as_str) {
             None => Err(Failure::Failed(format!("Group '{id}' is not a share group."))),
-            Some("Empty") => {
-                let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(&id))]);
-                let deleted = cluster.ask_coordinator(Coordinator::Group, &id, request, |response| {
-                    response.results.iter().try_for_each(|result| check(result.error_code, None))
-                });
-                deleted.await
-            }
+            Some("Empty") => groups::delete(cluster, &id).await,
             Some(_) => Err(Failure::Failed(format!("Share group '{id}' is not EMPTY."))),
         };
         match result {
@@ -404,31 +333,4 @@ async fn delete_offsets(
     writeln!(output)?;
     print_padded(output, &[("TOPIC", 15), ("STATUS", 0)], &rows.collect::<Vec<_>>())?;
     Ok(())
-}
-
-/// Sets start offsets of a group without members.
-pub async fn alter_offsets(cluster: &Cluster, group: &str, plan: &Plan) -> Result<(), Failure> {
-    let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (partition, new) in plan {
-        let altered = AlterShareGroupOffsetsRequestPartition::default()
-            .with_partition_index(partition.partition)
-            .with_start_offset(new.offset);
-        topics.entry(partition.topic.to_string()).or_default().push(altered);
-    }
-    let topics = topics.into_iter().map(|(name, partitions)| {
-        AlterShareGroupOffsetsRequestTopic::default()
-            .with_topic_name(TopicName(text(&name)))
-            .with_partitions(partitions)
-    });
-    let request = AlterShareGroupOffsetsRequest::default()
-        .with_group_id(GroupId(text(group)))
-        .with_topics(topics.collect());
-    cluster
-        .ask_coordinator(Coordinator::Group, group, request, |response| {
-            check(response.error_code, response.error_message.as_deref())?;
-            let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-            partitions
-                .try_for_each(|partition| check(partition.error_code, partition.error_message.as_deref()))
-        })
-        .await
 }

@@ -9,7 +9,6 @@ use kafka_protocol::messages::{GroupId, LeaveGroupRequest};
 
 use super::options::join;
 use super::reset_offsets::{Target, read_csv};
-use super::topics::delete_topics;
 use super::{FAILED, Output, Tool};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TopicPartition};
@@ -90,7 +89,7 @@ impl Tool for Options {
         };
         writeln!(output, "Deleting {kind} internal topics [{}]", doomed.join(", "))?;
         if !self.dry_run {
-            delete_topics(&cluster, doomed).await?;
+            klamm_client::admin::topics::delete(&cluster, doomed).await?;
         }
         writeln!(output, "Done.")?;
         if is_complete { Ok(()) } else { Err(Failure::Reported(FAILED)) }

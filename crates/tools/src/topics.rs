@@ -3,35 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 
-use kafka_protocol::messages::create_partitions_request::{
-    CreatePartitionsAssignment, CreatePartitionsTopic,
-};
-use kafka_protocol::messages::create_topics_request::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
-};
-use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use kafka_protocol::messages::describe_topic_partitions_response::DescribeTopicPartitionsResponsePartition;
-use kafka_protocol::messages::list_partition_reassignments_response::OngoingPartitionReassignment;
-use kafka_protocol::messages::{
-    BrokerId, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest,
-    DescribeTopicPartitionsRequest, ListPartitionReassignmentsRequest, TopicName,
-};
+use kafka_protocol::messages::{BrokerId, DescribeTopicPartitionsRequest, TopicName};
 use uuid::Uuid;
 
 use super::options::{Connect, TopicPattern, is_shown, join};
 use super::{Output, Tool};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};
+use klamm_client::admin::configs::{Kind, describe_many};
+use klamm_client::admin::reassignments::{Ongoing, ongoing};
+use klamm_client::admin::topics::{self, NewTopic};
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check};
+use klamm_client::failure::{Failure, check, unless};
 use klamm_client::text;
 
-/// Timeout of the controller, in milliseconds.
-const TIMEOUT_MS: i32 = 30_000;
-/// The type of a topic among the resources of configurations (`ConfigResource.Type.TOPIC`).
-const TOPIC_RESOURCE: i8 = 2;
 /// The source of a value that nobody has set (`DescribeConfigsResponse.ConfigSource.DEFAULT_CONFIG`).
 const DEFAULT_SOURCE: i8 = 5;
 /// Partitions in one response, unless it is asked for otherwise.
@@ -176,34 +163,25 @@ async fn create(cluster: &Cluster, options: &Options, output: Output<'_>) -> Res
         let text = "--replica-assignment has a different number of partitions: remove --partitions";
         return Err(Failure::Usage(text.to_owned()));
     }
-    let assignments = (0..).zip(assignment).map(|(partition, brokers)| {
-        CreatableReplicaAssignment::default()
-            .with_partition_index(partition)
-            .with_broker_ids(brokers.into_iter().map(BrokerId).collect())
-    });
-    let topic = CreatableTopic::default()
-        .with_name(topic_name(&name))
-        .with_num_partitions(if assigned { -1 } else { options.partitions.unwrap_or(-1) })
-        .with_replication_factor(if assigned { -1 } else { factor })
-        .with_assignments(assignments.collect())
-        .with_configs(options.config.iter().map(|text| config(text)).collect::<Result<_, _>>()?);
-    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
-    let response = cluster.ask_controller(request).await?;
-    for topic in response.topics {
-        if options.if_not_exists && topic.error_code == ErrorCode::TopicAlreadyExists.code() {
-            return Ok(());
-        }
-        check(topic.error_code, topic.error_message.as_deref())?;
+    let topic = if assigned {
+        NewTopic::assigned(&name, &assignment)
+    } else {
+        NewTopic::new(&name, options.partitions.unwrap_or(-1), factor)
+    };
+    let configs: Vec<_> = options.config.iter().map(|text| config(text)).collect::<Result<_, _>>()?;
+    match topic.with_configs(configs).create(cluster).await {
+        Err(failure) if options.if_not_exists && failure.code() == Some(ErrorCode::TopicAlreadyExists) => {}
+        Err(failure) => return Err(failure),
+        Ok(()) => writeln!(output, "Created topic {name}.")?,
     }
-    writeln!(output, "Created topic {name}.")?;
     Ok(())
 }
 
-fn config(option: &str) -> Result<CreatableTopicConfig, Failure> {
+fn config(option: &str) -> Result<(&str, &str), Failure> {
     let pair = option.split_once('=').filter(|(_, value)| !value.is_empty() && !value.contains('='));
     let (name, value) =
         pair.ok_or_else(|| Failure::Usage(format!("--config {option}: expected NAME=VALUE")))?;
-    Ok(CreatableTopicConfig::default().with_name(text(name.trim())).with_value(Some(text(value.trim()))))
+    Ok((name.trim(), value.trim()))
 }
 
 /// The brokers of each partition.
@@ -244,20 +222,7 @@ async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Fai
 }
 
 async fn delete(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
-    delete_topics(cluster, &chosen(cluster, options).await?).await
-}
-
-pub(crate) async fn delete_topics(cluster: &Cluster, names: &[String]) -> Result<(), Failure> {
-    if names.is_empty() {
-        return Ok(());
-    }
-    let states = names.iter().map(|name| DeleteTopicState::default().with_name(Some(topic_name(name))));
-    let request = DeleteTopicsRequest::default()
-        .with_topics(states.collect())
-        .with_topic_names(names.iter().map(|name| topic_name(name)).collect())
-        .with_timeout_ms(TIMEOUT_MS);
-    let response = cluster.ask_controller(request).await?;
-    response.responses.iter().try_for_each(|topic| check(topic.error_code, topic.error_message.as_deref()))
+    topics::delete(cluster, &chosen(cluster, options).await?).await
 }
 
 async fn alter(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
@@ -268,23 +233,10 @@ async fn alter(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     let assignment = options.replica_assignment.as_deref().map(assignment).transpose()?;
     let sizes = cluster.topics(Some(names)).await?;
     let topics = sizes.iter().map(|topic| {
-        let added = assignment.as_ref().map(|assignment| {
-            let new = assignment.iter().skip(topic.partitions.len());
-            new.map(|brokers| {
-                CreatePartitionsAssignment::default()
-                    .with_broker_ids(brokers.iter().copied().map(BrokerId).collect())
-            })
-            .collect()
-        });
-        CreatePartitionsTopic::default()
-            .with_name(topic.name.clone().unwrap_or_default())
-            .with_count(options.partitions.unwrap_or_default())
-            .with_assignments(added)
+        let added = assignment.as_ref().map(|all| all.get(topic.partitions.len()..).unwrap_or_default());
+        (topic.name.as_ref().map_or("", |name| name.as_str()), added)
     });
-    let request =
-        CreatePartitionsRequest::default().with_topics(topics.collect()).with_timeout_ms(TIMEOUT_MS);
-    let response = cluster.ask_controller(request).await?;
-    response.results.iter().try_for_each(|topic| check(topic.error_code, topic.error_message.as_deref()))
+    topics::add_partitions(cluster, options.partitions.unwrap_or_default(), topics).await
 }
 
 /// A topic as `--describe` prints it.
@@ -358,19 +310,12 @@ async fn describe(cluster: &Cluster, options: &Options, output: Output<'_>) -> R
 }
 
 /// Number of replicas that a partition should have. During a reassignment the added ones do not count yet.
-fn replicas(
-    partition: &DescribeTopicPartitionsResponsePartition,
-    moving: Option<&OngoingPartitionReassignment>,
-) -> usize {
+fn replicas(partition: &DescribeTopicPartitionsResponsePartition, moving: Option<&Ongoing>) -> usize {
     let all = partition.replica_nodes.len();
-    moving.map_or(all, |moving| moving.replicas.len().saturating_sub(moving.adding_replicas.len()))
+    moving.map_or(all, |moving| moving.replicas.len().saturating_sub(moving.adding.len()))
 }
 
-fn write_topic(
-    topic: &Described,
-    moving: Option<&OngoingPartitionReassignment>,
-    output: Output<'_>,
-) -> Result<(), Failure> {
+fn write_topic(topic: &Described, moving: Option<&Ongoing>, output: Output<'_>) -> Result<(), Failure> {
     let own = topic.configs.iter().filter(|config| !config.is_default);
     let own = own.map(|config| format!("{}={}", config.name, config.value));
     writeln!(
@@ -388,7 +333,7 @@ fn write_topic(
 fn write_partition(
     topic: &str,
     partition: &DescribeTopicPartitionsResponsePartition,
-    moving: Option<&OngoingPartitionReassignment>,
+    moving: Option<&Ongoing>,
     output: Output<'_>,
 ) -> Result<(), Failure> {
     let leader = partition.leader_id.0;
@@ -401,7 +346,7 @@ fn write_partition(
         ids(&partition.isr_nodes)
     )?;
     if let Some(moving) = moving {
-        let (adding, removing) = (ids(&moving.adding_replicas), ids(&moving.removing_replicas));
+        let (adding, removing) = (join(&moving.adding, ","), join(&moving.removing, ","));
         write!(output, "\tAdding Replicas: {adding}\tRemoving Replicas: {removing}")?;
     }
     let eligible =
@@ -459,16 +404,8 @@ async fn configurations(
     cluster: &Cluster,
     names: &[String],
 ) -> Result<BTreeMap<String, Vec<Config>>, Failure> {
-    let resource = |name: &String| {
-        DescribeConfigsResource::default()
-            .with_resource_type(TOPIC_RESOURCE)
-            .with_resource_name(text(name))
-            .with_configuration_keys(None)
-    };
-    let request = DescribeConfigsRequest::default().with_resources(names.iter().map(resource).collect());
-    let response = cluster.ask(request).await?;
-    let mut topics = BTreeMap::new();
-    for result in response.results {
+    let (names, mut topics) = (Vec::from_iter(names.iter().map(String::as_str)), BTreeMap::new());
+    for result in describe_many(cluster, Kind::Topic, &names, None).await? {
         check(result.error_code, result.error_message.as_deref())?;
         let values = result.configs.into_iter().map(|config| Config {
             name: config.name.to_string(),
@@ -481,22 +418,9 @@ async fn configurations(
 }
 
 /// Ongoing reassignments; none where the tool may not see them.
-async fn reassignments(
-    cluster: &Cluster,
-) -> Result<BTreeMap<(String, i32), OngoingPartitionReassignment>, Failure> {
-    let request = ListPartitionReassignmentsRequest::default().with_timeout_ms(TIMEOUT_MS).with_topics(None);
-    let response = match cluster.ask_controller(request).await {
-        Ok(response) if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() => {
-            return Ok(BTreeMap::new());
-        }
-        answer => answer?,
-    };
-    check(response.error_code, response.error_message.as_deref())?;
-    let partitions = response.topics.into_iter().flat_map(|topic| {
-        let name = topic.name.to_string();
-        topic.partitions.into_iter().map(move |moving| ((name.clone(), moving.partition_index), moving))
-    });
-    Ok(partitions.collect())
+async fn reassignments(cluster: &Cluster) -> Result<BTreeMap<(String, i32), Ongoing>, Failure> {
+    let all = unless(ErrorCode::ClusterAuthorizationFailed, ongoing(cluster).await)?.unwrap_or_default();
+    Ok(all.into_iter().map(|(key, moving)| ((key.topic.to_string(), key.partition), moving)).collect())
 }
 
 fn topic_name(name: &str) -> TopicName {

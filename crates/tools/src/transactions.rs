@@ -2,13 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::describe_producers_response::ProducerState;
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
-use kafka_protocol::messages::{
-    DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest, ListTransactionsRequest,
-    ProducerId, TopicName, TransactionalId,
-};
+use kafka_protocol::messages::{InitProducerIdRequest, ListTransactionsRequest, ProducerId, TransactionalId};
 
 use super::options::{Connect, join};
 use super::table::print_tabbed;
@@ -16,6 +12,7 @@ use super::{Output, Tool};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TopicPartition};
+use klamm_client::admin::transactions::{describe, producers};
 use klamm_client::cluster::{Cluster, Coordinator};
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
@@ -197,20 +194,6 @@ async fn list(
     Ok(transactions)
 }
 
-async fn describe(cluster: &Cluster, id: &str) -> Result<(NodeId, TransactionState), Failure> {
-    let request =
-        DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(text(id))]);
-    let state = cluster.ask_coordinator(Coordinator::Transaction, id, request, |response| {
-        let state = response.transaction_states.into_iter().next();
-        let state =
-            state.ok_or_else(|| Failure::Failed("the response does not contain the id".to_owned()))?;
-        check(state.error_code, None)?;
-        Ok(state)
-    });
-    let state = state.await?;
-    Ok((cluster.find_coordinator(Coordinator::Transaction, id).await?, state))
-}
-
 fn topic_partitions(state: &TransactionState) -> impl Iterator<Item = TopicPartition> {
     state.topics.iter().flat_map(|topic| {
         let partition = |id: &i32| TopicPartition { topic: topic.topic.as_str().into(), partition: *id };
@@ -249,32 +232,6 @@ fn print_transaction(
     ];
     print_tabbed(output, &headers, &[row])?;
     Ok(())
-}
-
-/// The producers of a partition, as the leader or another replica knows them.
-pub(crate) async fn producers(
-    cluster: &Cluster,
-    partition: &TopicPartition,
-    broker: Option<NodeId>,
-) -> Result<Vec<ProducerState>, Failure> {
-    let topic = TopicRequest::default()
-        .with_name(TopicName(text(&partition.topic)))
-        .with_partition_indexes(vec![partition.partition]);
-    let request = DescribeProducersRequest::default().with_topics(vec![topic]);
-    cluster
-        .retry(|| async {
-            let broker = match broker {
-                Some(broker) => broker,
-                None => cluster.leader(partition).await?,
-            };
-            let response = cluster.ask_node(broker, request.clone()).await?;
-            let found = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-            let found = found
-                .ok_or_else(|| Failure::Failed("the response does not contain the partition".to_owned()))?;
-            check(found.error_code, found.error_message.as_deref())?;
-            Ok(found.active_producers)
-        })
-        .await
 }
 
 fn print_producers(producers: &[ProducerState], output: Output<'_>) -> Result<(), Failure> {

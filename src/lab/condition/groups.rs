@@ -2,16 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest};
-use kafka_protocol::protocol::StrBytes;
-
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TopicPartition};
-use klamm_client::cluster::{Cluster, Coordinator};
-use klamm_client::failure::{Failure, check};
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::Failure;
 use klamm_client::groups;
-use klamm_protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
-use klamm_protocol::messages::{DescribeShareGroupOffsetsRequest, StreamsGroupDescribeRequest};
 
 /// Protocol of a group's members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,13 +34,6 @@ fn is_not_found<T>(result: &Result<T, Failure>) -> bool {
     result.as_ref().is_err_and(|failure| failure.code() == Some(ErrorCode::GroupIdNotFound))
 }
 
-fn only<T>(groups: Vec<T>) -> Result<T, Failure> {
-    groups
-        .into_iter()
-        .next()
-        .ok_or_else(|| Failure::Failed("the response does not contain the group".to_owned()))
-}
-
 impl Group {
     /// Describes a group of any type.
     pub(in crate::lab) async fn find(cluster: &Cluster, id: &str) -> Result<Self, Failure> {
@@ -70,14 +58,7 @@ impl Group {
     }
 
     async fn share(cluster: &Cluster, id: &str) -> Result<Self, Failure> {
-        let request = ShareGroupDescribeRequest::default()
-            .with_group_ids(vec![GroupId(StrBytes::from_string(id.to_owned()))]);
-        let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
-            let group = only(response.groups)?;
-            check(group.error_code, group.error_message.as_deref())?;
-            Ok(group)
-        });
-        let group = described.await?;
+        let group = groups::share::describe(cluster, id).await?;
         let topics = group.members.iter().flat_map(|member| &member.subscribed_topic_names);
         let members = group.members.iter().map(|member| Member {
             id: member.member_id.to_string(),
@@ -92,13 +73,7 @@ impl Group {
     }
 
     async fn streams(cluster: &Cluster, id: &str) -> Result<Self, Failure> {
-        let request = StreamsGroupDescribeRequest { group_ids: vec![id.to_owned()], ..Default::default() };
-        let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
-            let group = only(response.groups)?;
-            check(group.error_code, group.error_message.as_deref())?;
-            Ok(group)
-        });
-        let group = described.await?;
+        let group = groups::describe_streams(cluster, id).await?;
         let subtopologies = group.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
         let topics = subtopologies.into_iter().flat_map(|subtopology| {
             let repartitioned = subtopology.repartition_source_topics.into_iter().map(|topic| topic.name);
@@ -142,30 +117,10 @@ impl Group {
         cluster: &Cluster,
         id: &str,
     ) -> Result<BTreeMap<TopicPartition, Offset>, Failure> {
-        let group = DescribeShareGroupOffsetsRequestGroup {
-            group_id: id.to_owned(),
-            topics: None,
-            ..Default::default()
-        };
-        let request = DescribeShareGroupOffsetsRequest { groups: vec![group], ..Default::default() };
-        let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
-            let group = only(response.groups)?;
-            check(group.error_code, group.error_message.as_deref())?;
-            let mut positions = BTreeMap::new();
-            for topic in group.topics {
-                for found in topic.partitions {
-                    check(found.error_code, found.error_message.as_deref())?;
-                    let partition = TopicPartition {
-                        topic: topic.topic_name.as_str().into(),
-                        partition: found.partition_index,
-                    };
-                    // The stored start offset trails the latest acknowledgements, but the lag includes them.
-                    positions
-                        .insert(partition, if found.lag == 0 { Offset::MAX } else { found.start_offset });
-                }
-            }
-            Ok(positions)
-        });
-        described.await
+        let offsets = groups::share::offsets(cluster, id).await?.into_iter();
+        // The stored start offset trails the latest acknowledgements, but the lag includes them.
+        Ok(offsets
+            .map(|(partition, found)| (partition, if found.lag == 0 { Offset::MAX } else { found.start }))
+            .collect())
     }
 }

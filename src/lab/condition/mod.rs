@@ -14,14 +14,12 @@ pub(super) mod groups;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::{DescribeTransactionsRequest, TransactionalId};
-use kafka_protocol::protocol::StrBytes;
-
 use groups::Group;
 use klamm_base::error::ErrorCode;
-use klamm_client::cluster::{Cluster, Coordinator};
-use klamm_client::failure::{Failure, check};
-use klamm_tools::seed::read::{Extent, Reader, extents};
+use klamm_client::admin::transactions;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::{Failure, unless};
+use klamm_client::reader::{Extent, Reader, extents};
 
 /// Polling interval.
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -160,19 +158,9 @@ impl Condition {
 
 /// State of a transactional id, such as `Ongoing`.
 pub(super) async fn transaction_state(cluster: &Cluster, id: &str) -> Result<String, Failure> {
-    let key = TransactionalId(StrBytes::from_string(id.to_owned()));
-    let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![key]);
-    let described = cluster.ask_coordinator(Coordinator::Transaction, id, request, |response| {
-        let state = response.transaction_states.into_iter().next();
-        let state = state
-            .ok_or_else(|| Failure::Failed("the response does not contain the transaction".to_owned()))?;
-        if state.error_code == ErrorCode::TransactionalIdNotFound.code() {
-            return Err(Failure::Failed(format!("unknown transactional id {id}")));
-        }
-        check(state.error_code, None)?;
-        Ok(state.transaction_state.to_string())
-    });
-    described.await
+    let found = unless(ErrorCode::TransactionalIdNotFound, transactions::describe(cluster, id).await)?;
+    let (_, state) = found.ok_or_else(|| Failure::Failed(format!("unknown transactional id {id}")))?;
+    Ok(state.transaction_state.to_string())
 }
 
 /// Offsets of a topic's partitions; `None` if there is no such topic.
@@ -196,7 +184,7 @@ async fn exact_records(cluster: &Arc<Cluster>, topic: &str, count: usize) -> Res
         if extent.stable < extent.end {
             return Ok(Some(format!("topic {topic} has an open transaction")));
         }
-        let mut reader = Reader::open(cluster, &extent).await?;
+        let mut reader = Reader::new(cluster, &extent);
         while reader.next().await?.is_some() {
             found += 1;
         }
@@ -229,7 +217,7 @@ async fn lag(cluster: &Arc<Cluster>, group: &str) -> Result<Option<String>, Fail
             let rest = Extent { start, ..extent };
             // Transaction markers and aborted records do not count as lag, but an open transaction does.
             if start < rest.end
-                && (rest.stable < rest.end || Reader::open(cluster, &rest).await?.next().await?.is_some())
+                && (rest.stable < rest.end || Reader::new(cluster, &rest).next().await?.is_some())
             {
                 lags.push(format!("{} in {topic}-{}", rest.end - start, rest.partition.partition));
             }

@@ -6,18 +6,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kafka_protocol::messages::alter_partition_reassignments_request::{
-    ReassignablePartition, ReassignableTopic,
-};
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
-use kafka_protocol::messages::elect_leaders_request::TopicPartitions as ElectedTopic;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
-    ElectLeadersRequest, GroupId, InitProducerIdRequest, LeaveGroupRequest, ShareGroupHeartbeatRequest,
-    TopicName, TransactionalId,
+    GroupId, InitProducerIdRequest, LeaveGroupRequest, ShareGroupHeartbeatRequest, TransactionalId,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -27,15 +18,16 @@ use super::condition::{existing, transaction_state};
 use crate::faults::Events;
 use crate::faults::rule::{Event, duration};
 use klamm_base::error::ErrorCode;
-use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, TopicPartition};
+use klamm_client::admin::reassignments::{Election, alter, elect};
+use klamm_client::admin::topics::{self, NewTopic};
 use klamm_client::cluster::{Cluster, Coordinator};
-use klamm_client::failure::{Failure, check};
+use klamm_client::failure::{Failure, check, unless};
 use klamm_client::groups;
+use klamm_client::reader::Extent;
 use klamm_metadata::ConfigResource;
 use klamm_protocol::messages::StreamsGroupHeartbeatRequest;
-use klamm_tools::seed::read::Extent;
 
-const TIMEOUT_MS: i32 = 30_000;
 /// Timeout for compacting one replica.
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of attempts to recreate a deleted topic before a client auto-creates it.
@@ -217,19 +209,9 @@ impl VirtualCluster {
             return Err(format!("topic {topic} has no records before offset {before}"));
         }
         extents.retain(|extent| extent.start < offset(extent));
-        for extent in extents {
-            let leader = client.leader(&extent.partition).await.map_err(told)?;
-            let partition = DeleteRecordsPartition::default()
-                .with_partition_index(extent.partition.partition)
-                .with_offset(offset(&extent));
-            let topic = DeleteRecordsTopic::default()
-                .with_name(TopicName(text(topic)))
-                .with_partitions(vec![partition]);
-            let request =
-                DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
-            let response = client.ask_node(leader, request).await.map_err(told)?;
-            let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-            partitions.try_for_each(|partition| check(partition.error_code, None)).map_err(told)?;
+        let wanted = extents.iter().map(|extent| (extent.partition.clone(), offset(extent))).collect();
+        for result in topics::delete_records(client, wanted).await.into_values() {
+            result.map_err(told)?;
         }
         Ok(())
     }
@@ -310,17 +292,12 @@ impl VirtualCluster {
         let image = self.running().await.first().ok_or("no node is running")?.metadata.image();
         let replicas = image.topics.get(name).and_then(|topic| Some(topic.partition(0)?.replicas.len()));
         let configs = image.config(&ConfigResource::topic(name)).cloned();
-        let configs = configs.iter().flat_map(|values| values.iter()).map(|(key, value)| {
-            CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
-        });
-        let topic = DeleteTopicState::default().with_name(Some(TopicName(text(name))));
-        let delete = DeleteTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
-        let topic = CreatableTopic::default()
-            .with_name(TopicName(text(name)))
-            .with_num_partitions(partitions)
-            .with_replication_factor(replicas.and_then(|count| i16::try_from(count).ok()).unwrap_or(-1))
-            .with_configs(configs.collect());
-        let create = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
+        let topic = NewTopic::new(
+            name,
+            partitions,
+            replicas.and_then(|count| i16::try_from(count).ok()).unwrap_or(-1),
+        )
+        .with_configs(configs.iter().flat_map(|values| values.iter()));
         // Delete nothing that cannot be created again.
         let usable = image.brokers.values().filter(|broker| broker.takes_replicas()).count();
         if let Some(replicas) = replicas.filter(|replicas| *replicas > usable) {
@@ -328,21 +305,10 @@ impl VirtualCluster {
                 "topic {name} has {replicas} replicas, but only {usable} nodes accept new partitions: uncordon the others"
             ));
         }
-        let permitted = client.ask_controller(create.clone().with_validate_only(true)).await.map_err(told)?;
-        for topic in
-            permitted.topics.iter().filter(|topic| topic.error_code != ErrorCode::TopicAlreadyExists.code())
-        {
-            check(topic.error_code, topic.error_message.as_deref()).map_err(told)?;
-        }
+        unless(ErrorCode::TopicAlreadyExists, topic.clone().validate(client).await).map_err(told)?;
         for _ in 0..RECREATE_ATTEMPTS {
-            let deleted = client.ask_controller(delete.clone()).await.map_err(told)?;
-            deleted.responses.iter().try_for_each(|topic| check(topic.error_code, None)).map_err(told)?;
-            let created = client.ask_controller(create.clone()).await.map_err(told)?;
-            match created
-                .topics
-                .iter()
-                .try_for_each(|topic| check(topic.error_code, topic.error_message.as_deref()))
-            {
+            topics::delete(client, &[name.to_owned()]).await.map_err(told)?;
+            match topic.clone().create(client).await {
                 // A client auto-created it in the meantime, with the default partitions and configuration.
                 Err(failure) if failure.code() == Some(ErrorCode::TopicAlreadyExists) => {}
                 result => return result.map_err(told),
@@ -411,29 +377,15 @@ impl VirtualCluster {
         for (partition, next) in moves {
             // The first replica is the preferred leader.
             let others = partition.replica_nodes.iter().copied().filter(|id| *id != next);
-            let replicas: Vec<_> = std::iter::once(next).chain(others).collect();
-            let index = partition.partition_index;
-            let moved =
-                ReassignablePartition::default().with_partition_index(index).with_replicas(Some(replicas));
-            let moved =
-                ReassignableTopic::default().with_name(TopicName(text(name))).with_partitions(vec![moved]);
-            let request = AlterPartitionReassignmentsRequest::default()
-                .with_topics(vec![moved])
-                .with_timeout_ms(TIMEOUT_MS);
-            let response = client.ask_controller(request).await.map_err(told)?;
-            check(response.error_code, response.error_message.as_deref()).map_err(told)?;
-            for result in response.responses.iter().flat_map(|topic| &topic.partitions) {
-                check(result.error_code, result.error_message.as_deref()).map_err(told)?;
+            let replicas: Vec<_> = std::iter::once(next).chain(others).map(|id| id.0).collect();
+            let key = TopicPartition { topic: name.into(), partition: partition.partition_index };
+            if let Some((_, failure)) =
+                alter(client, [(&key, Some(&*replicas))].into_iter(), true).await.map_err(told)?.pop()
+            {
+                return Err(told(failure));
             }
-            let elected =
-                ElectedTopic::default().with_topic(TopicName(text(name))).with_partitions(vec![index]);
-            let request = ElectLeadersRequest::default()
-                .with_election_type(0)
-                .with_topic_partitions(Some(vec![elected]))
-                .with_timeout_ms(TIMEOUT_MS);
-            let response = client.ask_controller(request).await.map_err(told)?;
-            check(response.error_code, None).map_err(told)?;
-            let results = response.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
+            let elected = elect(client, Election::Preferred, Some(vec![key])).await.map_err(told)?;
+            let results = elected.iter().flat_map(|topic| &topic.partition_result);
             for result in results.filter(|result| result.error_code != ErrorCode::ElectionNotNeeded.code()) {
                 check(result.error_code, result.error_message.as_deref()).map_err(told)?;
             }

@@ -8,15 +8,14 @@ use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
-use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::{Answer, Refusal, body, client, find, invalid};
 use crate::lab::{Lab, condition};
 use klamm_client::cluster::Cluster;
+use klamm_client::reader::{Extent, Reader};
 use klamm_security::caller::Caller;
-use klamm_tools::seed::read::{Extent, Reader};
 use klamm_tools::seed::record::{Line, Record};
 use klamm_tools::seed::write;
 
@@ -73,7 +72,7 @@ pub(super) async fn read(
 async fn committed(client: &Arc<Cluster>, topic: &str) -> Result<Vec<u8>, Refusal> {
     let mut json = b"[".to_vec();
     for extent in partitions(client, topic).await? {
-        let mut reader = Reader::open(client, &extent).await.map_err(failed)?;
+        let mut reader = Reader::new(client, &extent);
         while let Some(record) = reader.next().await.map_err(failed)? {
             if json.len() > 1 {
                 json.push(b',');

@@ -4,8 +4,8 @@ use crate::faults::rule::Event;
 use crate::lab::Lab;
 use crate::lab::cluster::Plan;
 use klamm_base::testing::PATIENCE;
+use klamm_client::reader::{Reader, Scan, extents};
 use klamm_metadata::command::NewTopic;
-use klamm_tools::seed::read::{Reader, Scan, extents};
 use klamm_tools::seed::record::Record;
 use klamm_tools::seed::write;
 
@@ -22,7 +22,7 @@ async fn records_that_are_deleted_before_they_are_read_are_not_skipped() {
         let extent = extents(client, "t").await.expect("offsets").remove(0);
         let event = Event::parse(&format!("delete-records topic=t before={before}")).expect("an event");
         cluster.run_event(&event).await.expect("a deletion");
-        let read = Reader::open(client, &extent).await.expect("a reader").next().await;
+        let read = Reader::new(client, &extent).next().await;
         let error = read.map(|record| record.map(|record| record.offset)).expect_err("a gap").to_string();
         assert!(error.contains(&format!("at offset {} of 3: records were deleted", extent.start)), "{error}");
     }
@@ -67,7 +67,7 @@ async fn a_scan_follows_retention_and_compaction_but_not_a_new_topic() {
         before.push(extents(client, topic).await.expect("offsets").remove(0));
         produce(topic, &["b"]).await;
     }
-    let open = async |index: usize| Scan::open(client, &before[index]).await.expect("a scan");
+    let open = async |index: usize| Scan::new(client, &before[index]);
     assert_eq!(offsets(&mut open(1).await).await, Ok(vec![0, 1, 2]));
     run("compact topic=compact").await;
     assert_eq!(offsets(&mut open(1).await).await, Ok(vec![0, 2, 3]));

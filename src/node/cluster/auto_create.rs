@@ -3,15 +3,12 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use kafka_protocol::messages::CreateTopicsRequest;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::protocol::StrBytes;
-
 use super::forwarding::{self, Sender};
 use crate::node::BrokerHandles;
 use crate::node::failure_log::FailureKind;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
+use klamm_client::admin::topics;
 use klamm_config::BrokerConfig;
 use klamm_coordinator::group::streams::configured::InternalTopic;
 use klamm_metadata::Image;
@@ -133,29 +130,19 @@ async fn create_remotely(
     topics: &[NewTopic],
     client: Option<&Sender>,
 ) -> Vec<Result<(), ApiError>> {
-    let request = CreateTopicsRequest::default()
-        .with_topics(topics.iter().map(creatable).collect())
-        .with_timeout_ms(METADATA_TIMEOUT_MS.try_into().unwrap_or(i32::MAX));
+    let request = topics::create_request(
+        topics.iter().map(creatable),
+        METADATA_TIMEOUT_MS.try_into().unwrap_or(i32::MAX),
+    );
     let called = match client {
         Some(client) => forwarding::call(broker, client, &request, VERSION).await,
         None => forwarding::call_as_broker(broker, request, VERSION).await,
     };
     let mut results: Vec<Result<(), ApiError>> = match called {
         Err(error) => return topics.iter().map(|_| Err(error.clone())).collect(),
-        Ok(response) => topics
-            .iter()
-            .map(|topic| {
-                let answered = response.topics.iter().find(|answered| answered.name.as_str() == topic.name);
-                match answered.map(|answered| (answered.error_code, answered.error_message.as_ref())) {
-                    Some((0, _)) => Ok(()),
-                    Some((code, message)) => Err(ApiError {
-                        code: ErrorCode::try_from_code(code).unwrap_or(ErrorCode::UnknownServerError),
-                        message: message.map(ToString::to_string),
-                    }),
-                    None => Err(ErrorCode::UnknownServerError.into()),
-                }
-            })
-            .collect(),
+        Ok(response) => {
+            topics.iter().map(|topic| Ok(topics::created(&response, &topic.name).map(drop)?)).collect()
+        }
     };
     for (topic, result) in topics.iter().zip(&mut results) {
         let exists = match result {
@@ -171,17 +158,9 @@ async fn create_remotely(
     results
 }
 
-fn creatable(topic: &NewTopic) -> CreatableTopic {
-    let config = |(name, value): &(String, Option<String>)| {
-        CreatableTopicConfig::default()
-            .with_name(StrBytes::from_string(name.clone()))
-            .with_value(value.clone().map(StrBytes::from_string))
-    };
-    CreatableTopic::default()
-        .with_name(StrBytes::from_string(topic.name.clone()).into())
-        .with_num_partitions(topic.partitions)
-        .with_replication_factor(topic.replication_factor)
-        .with_configs(topic.configs.iter().map(config).collect())
+fn creatable(topic: &NewTopic) -> topics::NewTopic {
+    let configs = topic.configs.iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
+    topics::NewTopic::new(&topic.name, topic.partitions, topic.replication_factor).with_configs(configs)
 }
 
 /// Settings for a topic that is created on first use: the broker's defaults or, for a coordinator topic, the

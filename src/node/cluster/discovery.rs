@@ -5,11 +5,8 @@ use std::net::UdpSocket;
 use std::ops::Range;
 use std::sync::Arc;
 
-use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::Node;
-use kafka_protocol::messages::{
-    DescribeAclsRequest, DescribeClusterRequest, DescribeQuorumRequest, InitProducerIdRequest, TopicName,
-};
+use kafka_protocol::messages::{DescribeAclsRequest, DescribeClusterRequest, InitProducerIdRequest};
 use kafka_protocol::protocol::StrBytes;
 
 use crate::node::StartError;
@@ -17,7 +14,7 @@ use crate::node::security::outbound;
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::process::network::local_addresses;
-use klamm_base::types::CLUSTER_METADATA_TOPIC;
+use klamm_client::admin::nodes::quorum_request;
 use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, ClientError, Peer, PeerOptions};
 use klamm_config::BrokerConfig;
@@ -309,12 +306,7 @@ async fn ask(peer: &Peer) -> Result<Cluster, Problem> {
         }
     }
     let (id, mut node_ids) = cluster?;
-    let partition = PartitionData::default().with_partition_index(0);
-    let topic = TopicData::default()
-        .with_topic_name(TopicName(StrBytes::from_static_str(CLUSTER_METADATA_TOPIC)))
-        .with_partitions(vec![partition]);
-    let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-    let answer = peer.call(request, 2..=2, RESPONSE_TIMEOUT_MS).await?.response;
+    let answer = peer.call(quorum_request(), 2..=2, RESPONSE_TIMEOUT_MS).await?.response;
     if answer.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
         let text = format!(
             "{} does not authorize this node: its principal has to be in super.users",

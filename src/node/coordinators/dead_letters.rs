@@ -6,9 +6,6 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kafka_protocol::messages::TopicName;
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::protocol::StrBytes;
 use klamm_base::{info, warn};
 
 use crate::node::BrokerHandles;
@@ -16,12 +13,12 @@ use crate::node::cluster::auto_create;
 use crate::node::cluster::peers::Peers;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::Offset;
+use klamm_client::partition::{produce_request, produced};
 use klamm_config::GroupConfig;
 use klamm_log::Partition;
 use klamm_metadata::command::NewTopic;
 use klamm_metadata::image::ConfigResource;
 use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
-use klamm_protocol::messages::ProduceRequest;
 use klamm_share_partition::DeadLetterQueues;
 use klamm_share_partition::in_flight::DeadLetters;
 
@@ -126,22 +123,11 @@ impl DeadLetterTopics {
         let partition = source_partition % topic.partition_count().max(1);
         let leader = topic.partition(partition).map_or(-1, |partition| partition.leader);
         let peer = self.peers.to(&image, leader).ok_or(ErrorCode::LeaderNotAvailable)?;
-        let data = PartitionProduceData::default().with_index(partition).with_records(Some(bytes.clone()));
-        let data = TopicProduceData::default()
-            .with_name(TopicName(StrBytes::from_string((*queue).to_owned())))
-            .with_partition_data(vec![data]);
-        let request =
-            ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![data]);
+        let request = produce_request((queue, topic.id), partition, Some(bytes.clone()), TIMEOUT_MS);
         let called = peer.call(request, 9..=12, i64::from(TIMEOUT_MS)).await;
         let answered =
             called.map_err(|error| ApiError::with(ErrorCode::NetworkException, error.to_string()))?;
-        let mut partitions =
-            answered.response.responses.into_iter().flat_map(|topic| topic.partition_responses);
-        let answer = partitions.next().ok_or(ErrorCode::UnknownServerError)?;
-        match ErrorCode::try_from_code(answer.error_code) {
-            None => Ok(()),
-            Some(code) => Err(ApiError { code, message: answer.error_message.map(|text| text.to_string()) }),
-        }
+        Ok(produced(answered.response).map(drop)?)
     }
 }
 

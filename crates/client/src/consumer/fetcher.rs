@@ -6,9 +6,8 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
-use kafka_protocol::messages::{BrokerId, FetchRequest, TopicName};
+use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::messages::fetch_response::PartitionData;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
@@ -17,10 +16,10 @@ use super::{Consumed, ConsumerConfig, Position, check_topic, reset};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, check};
 use crate::metrics::Sensor;
-use crate::text;
+use crate::partition::{Aborted, batches, check_crc, fetch_at, fetch_request, invalid};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TopicPartition};
-use klamm_protocol::batch::{BatchError, BatchView, Records, batch_length};
+use klamm_protocol::batch::{BatchView, Records};
 
 /// Pause before leaders are looked for again.
 pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -153,31 +152,14 @@ async fn fetch_from(
 }
 
 fn request(config: &ConsumerConfig, wanted: &[Wanted]) -> FetchRequest {
-    let mut topics: Vec<FetchTopic> = Vec::new();
-    for (position, id) in wanted {
-        let partition = FetchPartition::default()
-            .with_partition(position.partition.partition)
-            .with_fetch_offset(position.fetched.load(Ordering::Relaxed))
-            .with_partition_max_bytes(config.partition_bytes_max);
-        let name = &position.partition.topic;
-        match topics.last_mut().filter(|topic| *topic.topic.0 == **name) {
-            Some(topic) => topic.partitions.push(partition),
-            None => topics.push(
-                FetchTopic::default()
-                    .with_topic(TopicName(text(name)))
-                    .with_topic_id(*id)
-                    .with_partitions(vec![partition]),
-            ),
-        }
-    }
-    FetchRequest::default()
-        .with_replica_id(BrokerId(-1))
-        .with_max_wait_ms(config.fetch_wait_max_ms)
+    let partitions = wanted.iter().map(|(position, id)| {
+        let TopicPartition { topic, partition } = &position.partition;
+        (&**topic, *id, fetch_at(*partition, position.fetched.load(Ordering::Relaxed)))
+    });
+    fetch_request(partitions, config.partition_bytes_max, config.fetch_wait_max_ms)
         .with_min_bytes(config.fetch_bytes_min)
         .with_max_bytes(config.fetch_bytes_max)
         .with_isolation_level(i8::from(config.reads_committed))
-        .with_session_epoch(-1)
-        .with_topics(topics)
 }
 
 /// Records of a response, partition by partition.
@@ -206,26 +188,9 @@ struct Partition {
     records: Option<(Records, bool)>,
     /// Offset behind the last batch.
     end: Offset,
-    /// Aborted transactions that begin in later batches, in the order of their first offsets.
-    aborted: VecDeque<AbortedTransaction>,
-    /// Producers whose records belong to an aborted transaction.
-    aborting: BTreeSet<i64>,
+    aborted: Aborted,
     reads_committed: bool,
     checks_crcs: bool,
-}
-
-pub(super) fn check_crc(partition: &TopicPartition, batch: &BatchView) -> Result<(), Failure> {
-    if batch.crc_matches() {
-        return Ok(());
-    }
-    let offset = batch.base_offset();
-    Err(Failure::Failed(format!(
-        "the batch at offset {offset} of {partition} is corrupt: its checksum does not match"
-    )))
-}
-
-pub(super) fn invalid(error: &BatchError) -> Failure {
-    Failure::Failed(format!("the broker sent records that cannot be read: {error}"))
 }
 
 impl Partition {
@@ -235,22 +200,15 @@ impl Partition {
         data: PartitionData,
         config: &ConsumerConfig,
     ) -> Result<Option<Self>, Failure> {
-        let mut rest = data.records.unwrap_or_default();
-        let mut batches = VecDeque::new();
-        while let Some(length) = batch_length(&rest).map_err(|error| invalid(&error))? {
-            batches.push_back(BatchView::first(&rest.split_to(length)).map_err(|error| invalid(&error))?);
-        }
+        let batches = VecDeque::from(batches(data.records.unwrap_or_default())?);
         let Some(last) = batches.back() else { return Ok(None) };
         let end = last.last_offset() + 1;
-        let mut aborted = data.aborted_transactions.unwrap_or_default();
-        aborted.sort_by_key(|transaction| transaction.first_offset);
         Ok(Some(Self {
             position: Arc::clone(position),
             batches,
             records: None,
             end,
-            aborted: aborted.into(),
-            aborting: BTreeSet::new(),
+            aborted: Aborted::new(data.aborted_transactions),
             reads_committed: config.reads_committed,
             checks_crcs: config.checks_crcs,
         }))
@@ -278,25 +236,12 @@ impl Partition {
             if self.checks_crcs {
                 check_crc(&self.position.partition, &batch)?;
             }
-            if self.is_visible(&batch) {
+            let is_hidden = self.aborted.contains(&batch) && self.reads_committed;
+            if !is_hidden && !batch.is_control() {
                 self.position.epoch.store(batch.leader_epoch(), Ordering::Relaxed);
                 let records = batch.records().map_err(|error| invalid(&error))?;
                 self.records = Some((records, batch.is_log_append_time()));
             }
         }
-    }
-
-    /// False for control batches and for records of aborted transactions.
-    fn is_visible(&mut self, batch: &BatchView) -> bool {
-        while self.aborted.front().is_some_and(|aborted| aborted.first_offset <= batch.last_offset()) {
-            self.aborting.extend(self.aborted.pop_front().map(|aborted| aborted.producer_id.0));
-        }
-        if batch.is_control() {
-            // The marker ends the transaction of its producer.
-            self.aborting.remove(&batch.producer_id());
-            return false;
-        }
-        let is_aborted = batch.is_transactional() && self.aborting.contains(&batch.producer_id());
-        !(self.reads_committed && is_aborted)
     }
 }

@@ -242,12 +242,6 @@ impl Consumer {
         self.positions.clear();
     }
 
-    /// True if nothing before this offset of a partition is left.
-    pub fn has_consumed(&self, partition: &TopicPartition, end: Offset) -> bool {
-        let position = self.positions.iter().find(|position| position.partition == *partition);
-        position.is_some_and(|position| position.consumed.load(Ordering::Relaxed) >= end)
-    }
-
     fn start_fetcher(&mut self, positions: Vec<Arc<Position>>) {
         self.stop_fetcher();
         self.assigned_at = Some(Instant::now());

@@ -14,17 +14,17 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::fetcher::{LEADERLESS_INTERVAL, RETRY_BACKOFF, Wanted, by_leader, check_crc, invalid};
+use super::fetcher::{LEADERLESS_INTERVAL, RETRY_BACKOFF, Wanted, by_leader};
 use super::{Consumed, ConsumerConfig, Position, check_topic, wait_until};
 use crate::Peer;
 use crate::client_config::{Properties, number, value};
 use crate::cluster::{Cluster, Coordinator};
 use crate::failure::{Failure, check};
+use crate::partition::{self, check_crc, invalid};
 use crate::text;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TopicPartition, kafka_id, random_kafka_id};
 use klamm_config::key::ConfigError;
-use klamm_protocol::batch::{BatchView, batch_length};
 use klamm_protocol::messages::share_acknowledge::{
     ShareAcknowledgePartition, ShareAcknowledgeRequest, ShareAcknowledgeTopic,
 };
@@ -344,9 +344,7 @@ impl Member {
                 .iter()
                 .find(|(position, _)| position.partition.partition == data.partition_index);
             let Some(wanted) = wanted.filter(|_| !data.acquired_records.is_empty()) else { continue };
-            let mut rest = data.records;
-            while let Some(length) = batch_length(&rest).map_err(|error| invalid(&error))? {
-                let batch = BatchView::first(&rest.split_to(length)).map_err(|error| invalid(&error))?;
+            for batch in partition::batches(data.records)? {
                 if self.config.consumer.checks_crcs {
                     check_crc(&wanted.0.partition, &batch)?;
                 }

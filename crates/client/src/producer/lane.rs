@@ -8,16 +8,14 @@ use std::time::Instant;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, StreamExt as _};
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{ProduceRequest, TopicName};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::{sleep, sleep_until};
 
 use super::{Delivery, Identity, ProducerConfig, Record, Sent, Topic, describe, identity};
 use crate::cluster::{Cluster, leader_of};
-use crate::failure::{Failure, check};
+use crate::failure::Failure;
 use crate::metrics::Sensor;
-use crate::text;
+use crate::partition::{produce_request, produced};
 use crate::{ClientError, Peer, versions_request};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
@@ -339,29 +337,17 @@ impl Lane {
         metrics.record(Sensor::Bytes, records.len());
         metrics.record(Sensor::Records, batch.records.len());
         metrics.record_time(Sensor::QueueTimeMs, batch.began.elapsed());
-        let partition =
-            PartitionProduceData::default().with_index(self.partition).with_records(Some(records));
-        let topic = TopicProduceData::default()
-            .with_name(TopicName(text(&self.topic.name)))
-            .with_topic_id(self.topic.id)
-            .with_partition_data(vec![partition]);
-        let request = ProduceRequest::default()
-            .with_transactional_id(None)
-            .with_acks(self.config.acks)
-            .with_timeout_ms(self.config.request_timeout_ms)
-            .with_topic_data(vec![topic]);
+        let request = produce_request(
+            (&self.topic.name, self.topic.id),
+            self.partition,
+            Some(records),
+            self.config.request_timeout_ms,
+        )
+        .with_acks(self.config.acks);
         let cluster = Arc::clone(&self.cluster);
         Box::pin(async move {
             let start = Instant::now();
-            let result = cluster.call(&leader, request).await.and_then(|response| {
-                let partition =
-                    response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
-                let partition = partition.ok_or_else(|| {
-                    Failure::Failed("the response does not contain the partition".to_owned())
-                })?;
-                check(partition.error_code, partition.error_message.as_deref())?;
-                Ok(partition.base_offset)
-            });
+            let result = cluster.call(&leader, request).await.and_then(produced);
             metrics.record_time(Sensor::LatencyMs, start.elapsed());
             (batch, result)
         })

@@ -2,13 +2,11 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
 
-use super::topic::{TIMEOUT_MS, settle};
+use super::topic::settle;
 use crate::error::{Error, Result};
 use crate::form::topic_path;
 use crate::query::topics::{self, Summary, Topic};
@@ -16,8 +14,7 @@ use crate::ui::format::{bytes, number, optional};
 use crate::ui::layout::{Done, Section};
 use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
-use klamm_client::failure::check;
-use klamm_client::text;
+use klamm_client::admin::topics::NewTopic;
 
 #[derive(Serialize)]
 struct List {
@@ -123,17 +120,15 @@ async fn request_creation(visit: &Visit) -> Result<Response> {
     let configs = pairs(form.text("settings")).map(|(name, value)| {
         let value =
             value.ok_or_else(|| Error::invalid(format!("settings: expected NAME=VALUE, not {name:?}.")))?;
-        Ok(CreatableTopicConfig::default().with_name(text(name.trim())).with_value(Some(text(value.trim()))))
+        Ok((name.trim(), value.trim()))
     });
-    let topic = CreatableTopic::default()
-        .with_name(TopicName(text(name)))
-        .with_num_partitions(form.number("partitions")?.unwrap_or(-1))
-        .with_replication_factor(form.number("replication_factor")?.unwrap_or(-1))
-        .with_configs(configs.collect::<Result<_>>()?);
-    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
-    for result in visit.cluster.ask_controller(request).await?.topics {
-        check(result.error_code, result.error_message.as_deref())?;
-    }
+    let topic = NewTopic::new(
+        name,
+        form.number("partitions")?.unwrap_or(-1),
+        form.number("replication_factor")?.unwrap_or(-1),
+    )
+    .with_configs(configs.collect::<Result<Vec<_>>>()?);
+    topic.create(&visit.cluster).await?;
     settle(visit, name, |topic| topic.is_some()).await;
     Ok(visit.finish(Done::TOPIC_CREATED, &topic_path(name), json!({"name": name})))
 }

@@ -2,9 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use kafka_protocol::messages::{
-    DescribeGroupsRequest, GroupId, ListGroupsRequest, ShareGroupDescribeRequest,
-};
 use serde::Serialize;
 
 use super::nodes::ask_each;
@@ -12,12 +9,10 @@ use super::topics::{self, Topic};
 use crate::visit::Visit;
 use klamm_base::types::{NodeId, Offset, TopicPartition};
 use klamm_client::failure::{Failure, check};
-use klamm_client::{groups, text};
+use klamm_client::groups;
 use klamm_protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
 use klamm_protocol::messages::offset_fetch::OffsetFetchRequestGroup;
-use klamm_protocol::messages::{
-    DescribeShareGroupOffsetsRequest, OffsetFetchRequest, StreamsGroupDescribeRequest,
-};
+use klamm_protocol::messages::{DescribeShareGroupOffsetsRequest, OffsetFetchRequest};
 use klamm_security::acl::{Operation, ResourceType};
 
 /// Groups in one request for offsets.
@@ -53,10 +48,7 @@ impl Group {
 /// The groups that the user may describe, by id.
 pub(crate) async fn list(visit: &Visit) -> Vec<Group> {
     let listed = ask_each(visit, visit.cluster.node_ids(), "the groups", |node| {
-        visit.cluster.retry(move || async move {
-            let response = visit.cluster.ask_node(node, ListGroupsRequest::default()).await?;
-            check(response.error_code, None).map(|()| response.groups)
-        })
+        groups::list_at(&visit.cluster, node, &[], &[])
     });
     let mut groups = BTreeMap::new();
     for (coordinator, listed) in listed.await {
@@ -283,13 +275,8 @@ impl Member {
 
 /// The members of a group, and the name of its assignor.
 pub(crate) async fn members(visit: &Visit, group: &Group) -> Result<(Vec<Member>, String), Failure> {
-    let (node, ids) = (group.coordinator, vec![GroupId(text(&group.id))]);
-    let absent = || Failure::Failed("the response does not contain the group".to_owned());
     if group.is_share() {
-        let mut response =
-            visit.cluster.ask_node(node, ShareGroupDescribeRequest::default().with_group_ids(ids)).await?;
-        let found = response.groups.pop().ok_or_else(absent)?;
-        check(found.error_code, found.error_message.as_deref())?;
+        let found = groups::share::describe(&visit.cluster, &group.id).await?;
         let members = found.members.iter().map(|member| {
             let topics = member.assignment.topic_partitions.iter();
             let partitions =
@@ -298,7 +285,7 @@ pub(crate) async fn members(visit: &Visit, group: &Group) -> Result<(Vec<Member>
         });
         Ok((members.collect(), found.assignor_name.to_string()))
     } else if group.kind == "streams" {
-        streams_members(visit, group).await?.ok_or_else(absent)
+        streams_members(visit, group).await
     } else if group.consumes() {
         let found = groups::describe(&visit.cluster, &group.id).await?;
         let members = found.members.iter().map(|member| {
@@ -311,10 +298,7 @@ pub(crate) async fn members(visit: &Visit, group: &Group) -> Result<(Vec<Member>
         });
         Ok((members.collect(), found.assignor))
     } else {
-        let mut response =
-            visit.cluster.ask_node(node, DescribeGroupsRequest::default().with_groups(ids)).await?;
-        let found = response.groups.pop().ok_or_else(absent)?;
-        check(found.error_code, found.error_message.as_deref())?;
+        let found = groups::describe_any_classic(&visit.cluster, &group.id).await?;
         let members = found.members.iter().map(|member| {
             let ids = (&*member.member_id, member.group_instance_id.as_deref());
             Member::new(ids, (&member.client_id, &member.client_host), std::iter::empty())
@@ -324,12 +308,8 @@ pub(crate) async fn members(visit: &Visit, group: &Group) -> Result<(Vec<Member>
 }
 
 /// A member's partitions are the inputs of its active tasks.
-async fn streams_members(visit: &Visit, group: &Group) -> Result<Option<(Vec<Member>, String)>, Failure> {
-    let request = StreamsGroupDescribeRequest { group_ids: vec![group.id.clone()], ..Default::default() };
-    let Some(found) = visit.cluster.ask_node(group.coordinator, request).await?.groups.pop() else {
-        return Ok(None);
-    };
-    check(found.error_code, found.error_message.as_deref())?;
+async fn streams_members(visit: &Visit, group: &Group) -> Result<(Vec<Member>, String), Failure> {
+    let found = groups::describe_streams(&visit.cluster, &group.id).await?;
     let subtopologies = found.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
     let inputs = subtopologies.map(|one| {
         let repartitioned = one.repartition_source_topics.iter().map(|topic| &topic.name);
@@ -347,5 +327,5 @@ async fn streams_members(visit: &Visit, group: &Group) -> Result<Option<(Vec<Mem
             partitions,
         )
     });
-    Ok(Some((members.collect(), found.assignor_name.clone().unwrap_or_default())))
+    Ok((members.collect(), found.assignor_name.clone().unwrap_or_default()))
 }

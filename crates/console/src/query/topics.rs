@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use kafka_protocol::messages::DescribeConfigsRequest;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 use uuid::Uuid;
@@ -15,16 +13,13 @@ use crate::error::{Error, Result};
 use crate::visit::Visit;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TimestampMs, TopicPartition};
+use klamm_client::admin::configs::{self, Kind};
+use klamm_client::admin::nodes::log_dirs;
 use klamm_client::failure::{Failure, check};
 use klamm_client::offsets::{EARLIEST, LATEST, list_offsets_with};
-use klamm_client::text;
-use klamm_protocol::messages::DescribeLogDirsRequest;
+use klamm_client::reader::Chunks;
 use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
 use klamm_security::acl::{Operation, ResourceType};
-
-/// `resource_type` of the config APIs.
-pub(crate) const TOPIC_RESOURCE: i8 = 2;
-pub(crate) const BROKER_RESOURCE: i8 = 4;
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Partition {
@@ -76,6 +71,12 @@ pub(crate) struct Summary {
 }
 
 impl Topic {
+    pub(crate) fn chunks(&self, visit: &Visit) -> Chunks {
+        let leaders =
+            self.partitions.iter().filter_map(|partition| Some((partition.partition, partition.leader?)));
+        Chunks::new(&visit.cluster, &self.name, self.id, leaders.collect())
+    }
+
     fn new(topic: MetadataResponseTopic) -> Self {
         let partitions = topic.partitions.into_iter().map(|partition| Partition {
             partition: partition.partition_index,
@@ -196,16 +197,13 @@ pub(crate) async fn add_sizes(visit: &Visit, topics: &mut [Topic]) {
         partitions: topic.partitions.iter().map(|partition| partition.partition).collect(),
         ..DescribableLogDirTopic::default()
     });
-    let request =
-        DescribeLogDirsRequest { topics: Some(wanted.collect()), ..DescribeLogDirsRequest::default() };
+    let wanted: Vec<_> = wanted.collect();
     let responses = ask_each(visit, visit.cluster.node_ids(), "the log sizes", |node| {
-        visit.cluster.ask_node(node, request.clone())
+        log_dirs(&visit.cluster, node, Some(wanted.clone()))
     })
     .await;
     let mut sizes: HashMap<(&str, i32), i64> = HashMap::new();
-    for topic in
-        responses.iter().flat_map(|(_, response)| &response.results).flat_map(|result| &result.topics)
-    {
+    for topic in responses.iter().flat_map(|(_, results)| results).flat_map(|result| &result.topics) {
         for partition in &topic.partitions {
             let size = sizes.entry((&topic.name, partition.partition_index)).or_default();
             *size = partition.partition_size.max(*size);
@@ -230,31 +228,24 @@ pub(crate) struct Setting {
 /// Settings of a topic or a broker: those that differ from the default first.
 pub(crate) async fn settings(
     visit: &Visit,
-    node: NodeId,
-    resource: (i8, &str),
+    kind: Kind,
+    name: &str,
 ) -> std::result::Result<Vec<Setting>, Failure> {
-    let wanted = DescribeConfigsResource::default()
-        .with_resource_type(resource.0)
-        .with_resource_name(text(resource.1))
-        .with_configuration_keys(None);
-    let response =
-        visit.cluster.ask_node(node, DescribeConfigsRequest::default().with_resources(vec![wanted])).await?;
-    let mut settings = Vec::new();
-    for result in response.results {
-        check(result.error_code, result.error_message.as_deref())?;
-        settings.extend(result.configs.into_iter().map(|config| Setting {
-            name: config.name.to_string(),
-            value: config.value.map(|value| value.to_string()),
-            is_sensitive: config.is_sensitive,
-            source: match config.config_source {
-                1 => "topic",
-                2 => "broker (dynamic)",
-                3 => "cluster (dynamic)",
-                4 => "broker (static)",
-                _ => "default",
-            },
+    let mut settings =
+        Vec::from_iter(configs::describe(&visit.cluster, kind, name).await?.into_iter().map(|config| {
+            Setting {
+                name: config.name.to_string(),
+                value: config.value.map(|value| value.to_string()),
+                is_sensitive: config.is_sensitive,
+                source: match config.config_source {
+                    1 => "topic",
+                    2 => "broker (dynamic)",
+                    3 => "cluster (dynamic)",
+                    4 => "broker (static)",
+                    _ => "default",
+                },
+            }
         }));
-    }
     settings.sort_by_cached_key(|setting| {
         (setting.source != "topic", setting.source == "default", setting.name.clone())
     });

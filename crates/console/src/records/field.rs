@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 
-use super::reader::Outcome;
 use klamm_base::types::{Offset, TimestampMs};
+use klamm_client::reader::Outcome;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
 use klamm_tools::registry_client::{Client, Decoded, Decoder, Error, Source};

@@ -3,6 +3,5 @@
 pub(crate) mod field;
 pub(crate) mod filter;
 pub(crate) mod progress;
-pub(crate) mod reader;
 pub(crate) mod saved;
 pub(crate) mod search;

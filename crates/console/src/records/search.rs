@@ -9,12 +9,13 @@ use bytes::Bytes;
 use super::field::{Codec, Detail, Row};
 use super::filter::Filter;
 use super::progress::{Progress, Ranges, Scanned};
-use super::reader::{FETCH_BYTES_MAX, Outcome, Reader, unreadable};
 use crate::error::{Error, Result};
 use crate::query::topics::{Topic, offsets_at};
 use crate::ui::format::{count, some};
 use crate::visit::Visit;
 use klamm_base::types::{Offset, TimestampMs};
+use klamm_client::partition::invalid;
+use klamm_client::reader::{Chunks, FETCH_BYTES_MAX, Outcome};
 use klamm_protocol::batch::{BatchView, RecordView, Records};
 use klamm_security::acl::Operation;
 
@@ -124,7 +125,7 @@ pub(crate) fn undecoded_text(records: u64) -> String {
 
 /// Reads and filters the records of a topic.
 pub(crate) struct Scanner {
-    reader: Reader,
+    reader: Chunks,
     codec: Codec,
     filter: Filter,
     /// The unread remainder of the last step's fetch.
@@ -165,7 +166,7 @@ pub(crate) struct Step {
 
 impl Scanner {
     pub(crate) fn new(visit: &Visit, topic: &Topic, filter: Filter) -> Self {
-        let (reader, codec) = (Reader::new(&visit.cluster, topic), Codec::new(&topic.name, visit.registry()));
+        let (reader, codec) = (topic.chunks(visit), Codec::new(&topic.name, visit.registry()));
         Self { reader, codec, filter, rest: None, window: None, throttle: Duration::ZERO, undecoded: 0 }
     }
 
@@ -292,7 +293,7 @@ impl Rest {
             if let Some((records, outcome)) = &mut self.records
                 && let Some(record) = records.next()
             {
-                let record = record.map_err(|error| unreadable(&error))?;
+                let record = record.map_err(|error| invalid(&error))?;
                 return Ok((record.offset < end).then_some((record, *outcome)));
             }
             self.records = None;
@@ -300,7 +301,7 @@ impl Rest {
             else {
                 return Ok(None);
             };
-            self.records = Some((batch.records().map_err(|error| unreadable(&error))?, outcome));
+            self.records = Some((batch.records().map_err(|error| invalid(&error))?, outcome));
         }
     }
 }

@@ -3,12 +3,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::ObjectMeta;
-use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::epochs::{self, Walk};
@@ -18,10 +16,10 @@ use klamm_base::types::{
     CONSUMER_OFFSETS_TOPIC, LeaderEpoch, NodeId, Offset, TimestampMs, TopicPartition, kafka_id,
 };
 use klamm_client::cluster::Cluster;
-use klamm_client::consumer::{Consumer, ConsumerConfig, StartAt};
-use klamm_client::failure::Failure;
+use klamm_client::failure::{Failure, only};
 use klamm_client::groups;
 use klamm_client::offsets::{self, EARLIEST, LATEST};
+use klamm_client::reader::{Extent, Scan, extents};
 use klamm_config::BrokerConfig;
 use klamm_metadata::{ConfigResource, Image, ResourceType, snapshot};
 use klamm_protocol::batch::BatchBuilder;
@@ -32,7 +30,6 @@ use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 const GROUPS_TOGETHER: usize = 8;
 /// Time after which unchanged schemas are written again, as a former leader may have replaced them by older ones.
 const SCHEMAS_MS: i64 = 600_000;
-const SCHEMAS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause after a failure, unless the interval is shorter.
 const RETRY_MS: i64 = 10_000;
 /// Intervals, and least time, for which the snapshot is unchanged before another broker takes over.
@@ -223,11 +220,10 @@ impl RemoteStorage {
         let Some(topic) = image.topics.get(SCHEMAS_TOPIC).filter(|topic| topic.partition_count() == 1) else {
             return Ok(false);
         };
-        let (partition, (_, end)) =
-            crate::journal::only(offsets::ends(client, vec![SCHEMAS_TOPIC.to_owned()]).await?)?;
-        let (version, now_ms) = ((topic.id, end), self.host.clock.steady_ms());
+        let extent = only(extents(client, SCHEMAS_TOPIC).await?, SCHEMAS_TOPIC)?;
+        let (version, now_ms) = ((topic.id, extent.end), self.host.clock.steady_ms());
         if written.is_none_or(|(before, at_ms)| before != version || now_ms - at_ms >= SCHEMAS_MS) {
-            let object = records_until(client, partition, end).await?;
+            let object = records_until(client, &extent).await?;
             self.tier.claim().await?;
             self.tier.bucket.put_whole(SCHEMAS, object).await?;
             *written = Some((version, now_ms));
@@ -296,28 +292,10 @@ async fn committed(client: &Arc<Cluster>) -> Result<BTreeMap<String, ByPartition
 }
 
 /// Returns the records of a partition as one batch, or nothing if it has none.
-async fn records_until(
-    client: &Arc<Cluster>,
-    partition: TopicPartition,
-    end: Offset,
-) -> Result<Bytes, Failure> {
-    let config = ConsumerConfig::new(&BTreeMap::new())?;
-    let mut consumer = Consumer::assign(
-        &client.with_own_connections(),
-        config,
-        vec![(partition.clone(), StartAt::Time(EARLIEST))],
-    )
-    .await?;
-    let (mut batch, deadline) = (BatchBuilder::new(), Instant::now() + SCHEMAS_TIMEOUT);
-    while !consumer.has_consumed(&partition, end) {
-        if Instant::now() >= deadline {
-            return Err(Failure::Failed(format!("cannot read topic {} to its end", partition.topic)));
-        }
-        // The position may also advance without a record, over a gap from compaction.
-        if let Some(found) = consumer.next(Some(Instant::now() + Duration::from_secs(1))).await? {
-            let record = found.record;
-            batch = batch.record(record.timestamp, record.key.as_deref(), record.value.as_deref());
-        }
+async fn records_until(client: &Cluster, extent: &Extent) -> Result<Bytes, Failure> {
+    let (mut scan, mut batch) = (Scan::new(&client.with_own_connections(), extent), BatchBuilder::new());
+    while let Some(record) = scan.next().await? {
+        batch = batch.record(record.timestamp, record.key.as_deref(), record.value.as_deref());
     }
     Ok(if batch.record_count() == 0 { Bytes::new() } else { batch.build() })
 }

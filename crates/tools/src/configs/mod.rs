@@ -7,9 +7,9 @@ pub(crate) mod scram;
 use std::path::PathBuf;
 
 use super::options::{ConnectAny, join};
-use super::resources::{self, Kind, source_name};
 use super::{Output, Tool};
 use changes::Changes;
+use klamm_client::admin::configs::{self, Kind, source_name};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 
@@ -250,7 +250,7 @@ async fn alter(cluster: &Cluster, entities: &[Entity], changes: &Changes) -> Res
         }
         return quotas::alter(cluster, entities, changes).await;
     };
-    resources::alter(cluster, resource, name.as_deref().unwrap_or_default(), &changes.pairs()).await
+    configs::alter(cluster, resource, name.as_deref().unwrap_or_default(), &changes.pairs()).await
 }
 
 async fn describe(
@@ -288,7 +288,7 @@ async fn describe(
             let which = if with_all { "All" } else { "Dynamic" };
             writeln!(output, "{which} configs for {} {name} are:", kind.singular())?;
         }
-        let mut configs = resources::describe(cluster, resource, &name).await?;
+        let mut configs = configs::describe(cluster, resource, &name).await?;
         configs.sort_by(|one, other| one.name.cmp(&other.name));
         let source = dynamic_source(resource, &name);
         for config in configs {
@@ -333,7 +333,7 @@ async fn names(cluster: &Cluster, kind: EntityType) -> Result<Vec<String>, Failu
             Ok(topics.into_iter().filter_map(|topic| topic.name).map(|name| name.to_string()).collect())
         }
         EntityType::Groups => {
-            let mut names = resources::list(cluster, Kind::Group).await?;
+            let mut names = configs::list(cluster, Kind::Group).await?;
             names.extend(
                 klamm_client::groups::list(cluster, &[], &[])
                     .await?
@@ -344,7 +344,7 @@ async fn names(cluster: &Cluster, kind: EntityType) -> Result<Vec<String>, Failu
             names.dedup();
             Ok(names)
         }
-        EntityType::ClientMetrics => resources::list(cluster, Kind::ClientMetrics).await,
+        EntityType::ClientMetrics => configs::list(cluster, Kind::ClientMetrics).await,
         EntityType::Brokers
         | EntityType::BrokerLoggers
         | EntityType::Users

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use kafka_protocol::messages::AlterClientQuotasRequest;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
-use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 
 use super::changes::Changes;
 use super::{Entity, EntityType, usage};
 use crate::Output;
 use crate::java::double;
 use crate::options::join;
+use klamm_client::admin::access;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
@@ -50,19 +51,19 @@ async fn find(cluster: &Cluster, entities: &[Entity]) -> Result<Vec<Quotas>, Fai
             .with_match_type(match_type)
             .with_match(name)
     };
-    let request = DescribeClientQuotasRequest::default()
-        .with_components(entities.iter().map(component).collect())
-        .with_strict(true);
-    let response = cluster.ask(request).await?;
-    check(response.error_code, response.error_message.as_deref())?;
-    let quotas = response.entries.unwrap_or_default().into_iter().map(|entry| Quotas {
-        entity: entry
-            .entity
-            .into_iter()
-            .map(|entity| (entity.entity_type.to_string(), entity.entity_name.map(|name| name.to_string())))
-            .collect(),
-        values: entry.values.into_iter().map(|value| (value.key.to_string(), value.value)).collect(),
-    });
+    let quotas =
+        access::quotas(cluster, entities.iter().map(component).collect()).await?.into_iter().map(|entry| {
+            Quotas {
+                entity: entry
+                    .entity
+                    .into_iter()
+                    .map(|entity| {
+                        (entity.entity_type.to_string(), entity.entity_name.map(|name| name.to_string()))
+                    })
+                    .collect(),
+                values: entry.values.into_iter().map(|value| (value.key.to_string(), value.value)).collect(),
+            }
+        });
     Ok(quotas.collect())
 }
 

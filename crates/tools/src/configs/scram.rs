@@ -1,27 +1,20 @@
 //! SCRAM credentials of users.
 
-use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
-use bytes::Bytes;
-use kafka_protocol::messages::alter_user_scram_credentials_request::{
-    ScramCredentialDeletion, ScramCredentialUpsertion,
-};
-use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
-use kafka_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
+use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialDeletion;
 
 use super::changes::Changes;
 use super::usage;
 use crate::Output;
 use crate::options::join;
 use klamm_base::error::ErrorCode;
+use klamm_client::admin::access::{alter_credentials, credentials, upsertion};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
 use klamm_security::sasl::Mechanism;
 use klamm_security::sasl::scram::{Hash, ITERATIONS_MIN};
-
-const SALT_BYTES: usize = 16;
 
 /// Hash function of a mechanism.
 fn hash(mechanism: &str) -> Result<Hash, Failure> {
@@ -62,43 +55,12 @@ pub(super) async fn alter(cluster: &Cluster, user: &str, changes: &Changes) -> R
         let mechanism = hash(name)?.code();
         Ok(ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(mechanism))
     };
-    store(cluster, upsertions, changes.removed.iter().map(deletion).collect::<Result<_, Failure>>()?).await
-}
-
-/// Credential with a new salt.
-pub(crate) fn upsertion(
-    user: &str,
-    hash: Hash,
-    iterations: NonZeroU32,
-    password: &str,
-) -> ScramCredentialUpsertion {
-    let salt: [u8; SALT_BYTES] = rand::random();
-    ScramCredentialUpsertion::default()
-        .with_name(text(user))
-        .with_mechanism(hash.code())
-        .with_iterations(i32::try_from(iterations.get()).unwrap_or(i32::MAX))
-        .with_salted_password(hash.salt(password, &salt, iterations).into())
-        .with_salt(Bytes::copy_from_slice(&salt))
-}
-
-/// Changes credentials in the cluster.
-pub async fn store(
-    cluster: &Cluster,
-    upsertions: Vec<ScramCredentialUpsertion>,
-    deletions: Vec<ScramCredentialDeletion>,
-) -> Result<(), Failure> {
-    let request =
-        AlterUserScramCredentialsRequest::default().with_upsertions(upsertions).with_deletions(deletions);
-    let response = cluster.ask_controller(request).await?;
-    response.results.iter().try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
-}
-
-/// Users with credentials.
-pub async fn users(cluster: &Cluster) -> Result<BTreeSet<String>, Failure> {
-    let request = DescribeUserScramCredentialsRequest::default().with_users(None);
-    let response = cluster.ask(request).await?;
-    check(response.error_code, response.error_message.as_deref())?;
-    Ok(response.results.iter().map(|result| result.user.to_string()).collect())
+    alter_credentials(
+        cluster,
+        upsertions,
+        changes.removed.iter().map(deletion).collect::<Result<_, Failure>>()?,
+    )
+    .await
 }
 
 pub(super) async fn describe(
@@ -106,11 +68,7 @@ pub(super) async fn describe(
     user: Option<&str>,
     output: Output<'_>,
 ) -> Result<(), Failure> {
-    let users = user.map(|user| vec![UserName::default().with_name(text(user))]);
-    let request = DescribeUserScramCredentialsRequest::default().with_users(users);
-    let response = cluster.ask(request).await?;
-    check(response.error_code, response.error_message.as_deref())?;
-    for result in response.results {
+    for result in credentials(cluster, user).await? {
         let user = result.user.as_str();
         match check(result.error_code, result.error_message.as_deref()) {
             Err(failure) if failure.code() == Some(ErrorCode::ResourceNotFound) => {}

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
-use kafka_protocol::messages::{DeleteGroupsRequest, GroupId, OffsetDeleteRequest, TopicName};
+use kafka_protocol::messages::{GroupId, OffsetDeleteRequest, TopicName};
 
 use super::options::{OptionalConnect, join};
 use super::reset_offsets::{Plans, Reset, partitions_of_topics, print_plans};
@@ -280,11 +280,7 @@ async fn offsets(cluster: &Cluster, group: &Group) -> Result<Vec<Row>, Failure> 
 async fn delete(cluster: &Cluster, ids: BTreeSet<String>, output: Output<'_>) -> Result<(), Failure> {
     let (mut deleted, mut failed) = (Vec::new(), Vec::new());
     for id in ids {
-        let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(&id))]);
-        let result = cluster.ask_coordinator(Coordinator::Group, &id, request, |response| {
-            response.results.iter().try_for_each(|result| check(result.error_code, None))
-        });
-        match result.await {
+        match groups::delete(cluster, &id).await {
             Ok(()) => deleted.push(format!("'{id}'")),
             Err(failure) => failed.push((id, failure)),
         }

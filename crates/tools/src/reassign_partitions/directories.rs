@@ -8,10 +8,11 @@ use kafka_protocol::messages::{AlterReplicaLogDirsRequest, TopicName};
 use tokio::time::sleep;
 
 use super::plan::{Directories, Replicas};
+use crate::Output;
 use crate::options::join;
-use crate::{Output, log_dirs};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicPartition};
+use klamm_client::admin::nodes;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
@@ -35,7 +36,7 @@ async fn locate(
     let brokers: BTreeSet<_> = locations.keys().map(|(_, broker)| *broker).collect();
     let live = cluster.node_ids();
     for broker in brokers.into_iter().filter(|broker| live.contains(broker)) {
-        for directory in log_dirs::describe(cluster, broker, None).await? {
+        for directory in nodes::log_dirs(cluster, broker, None).await? {
             for topic in directory.topics {
                 for partition in topic.partitions {
                     let id = partition.partition_index;

@@ -7,25 +7,16 @@ pub mod throttle;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use kafka_protocol::messages::alter_partition_reassignments_request::{
-    ReassignablePartition, ReassignableTopic,
-};
-use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest, TopicName,
-};
 use serde_json::Value;
 
 use super::options::{ConnectAny, join, read_json};
 use super::partition_list::string;
 use super::{Output, Tool};
 use klamm_base::types::{NodeId, TopicPartition};
+use klamm_client::admin::reassignments::{Ongoing, alter, ongoing};
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check};
-use klamm_client::text;
+use klamm_client::failure::Failure;
 use plan::{Broker, Plan, Replicas};
-
-/// Timeout of the controller, in milliseconds.
-const TIMEOUT_MS: i32 = 30_000;
 
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("action").required(true).args(["generate", "execute", "verify", "cancel", "list"]))]
@@ -270,35 +261,6 @@ impl Options {
     }
 }
 
-/// A reassignment that has not ended.
-#[derive(Clone, Debug)]
-pub struct Ongoing {
-    pub replicas: Vec<NodeId>,
-    pub adding: Vec<NodeId>,
-    pub removing: Vec<NodeId>,
-}
-
-pub async fn ongoing(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Ongoing>, Failure> {
-    let request = ListPartitionReassignmentsRequest::default().with_timeout_ms(TIMEOUT_MS).with_topics(None);
-    let response = cluster.ask_controller(request).await?;
-    check(response.error_code, response.error_message.as_deref())?;
-    let ids = |brokers: Vec<BrokerId>| brokers.into_iter().map(|id| id.0).collect();
-    let mut ongoing = BTreeMap::new();
-    for topic in response.topics {
-        for moving in topic.partitions {
-            let partition =
-                TopicPartition { topic: topic.name.as_str().into(), partition: moving.partition_index };
-            let moving = Ongoing {
-                replicas: ids(moving.replicas),
-                adding: ids(moving.adding_replicas),
-                removing: ids(moving.removing_replicas),
-            };
-            ongoing.insert(partition, moving);
-        }
-    }
-    Ok(ongoing)
-}
-
 async fn list(cluster: &Cluster, output: Output<'_>) -> Result<(), Failure> {
     let ongoing = ongoing(cluster).await?;
     if ongoing.is_empty() {
@@ -330,41 +292,6 @@ async fn current_replicas(cluster: &Cluster, topics: BTreeSet<String>) -> Result
         }
     }
     Ok(replicas)
-}
-
-/// Gives partitions new replicas, or cancels their reassignment where there are none. Returns an error for each partition
-/// that is refused.
-pub async fn alter<'a>(
-    cluster: &Cluster,
-    wanted: impl Iterator<Item = (&'a TopicPartition, Option<&'a [NodeId]>)>,
-    allows_other_factor: bool,
-) -> Result<Vec<(TopicPartition, Failure)>, Failure> {
-    let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (partition, replicas) in wanted {
-        let replicas = replicas.map(|replicas| replicas.iter().copied().map(BrokerId).collect());
-        let wanted = ReassignablePartition::default()
-            .with_partition_index(partition.partition)
-            .with_replicas(replicas);
-        topics.entry(partition.topic.to_string()).or_default().push(wanted);
-    }
-    let topics = topics.into_iter().map(|(name, partitions)| {
-        ReassignableTopic::default().with_name(TopicName(text(&name))).with_partitions(partitions)
-    });
-    let request = AlterPartitionReassignmentsRequest::default()
-        .with_timeout_ms(TIMEOUT_MS)
-        .with_allow_replication_factor_change(allows_other_factor)
-        .with_topics(topics.collect());
-    let response = cluster.ask_controller(request).await?;
-    check(response.error_code, response.error_message.as_deref())?;
-    let results = response
-        .responses
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.as_str(), partition)));
-    let errors = results.filter_map(|(topic, partition)| {
-        let failure = check(partition.error_code, partition.error_message.as_deref()).err()?;
-        Some((TopicPartition { topic: topic.into(), partition: partition.partition_index }, failure))
-    });
-    Ok(errors.collect())
 }
 
 fn lines(errors: &[(TopicPartition, Failure)]) -> String {

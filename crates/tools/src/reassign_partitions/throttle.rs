@@ -6,16 +6,13 @@ use super::Ongoing;
 use super::plan::Replicas;
 use crate::Output;
 use crate::options::join;
-use crate::resources::{Kind, alter};
 use klamm_base::types::{NodeId, TopicPartition};
+use klamm_client::admin::configs::{Kind, alter};
+use klamm_client::admin::reassignments::{FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 
-pub const LEADER_RATE: &str = "leader.replication.throttled.rate";
-pub const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
 const DIRECTORY_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
-pub const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
-pub const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
 
 /// Replicas that send and that receive, by topic.
 #[derive(Debug, Default, PartialEq, Eq)]

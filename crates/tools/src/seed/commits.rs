@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use super::document::{Contents, OffsetSeed, Position};
 use super::plan::TopicPlan;
-use super::read::extents;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TopicPartition};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_client::groups::{self, Committed};
+use klamm_client::reader::extents;
 
 /// Offsets with their metadata.
 type Offsets = BTreeMap<TopicPartition, (Committed, String)>;

@@ -6,12 +6,12 @@
 pub(crate) mod access;
 mod commits;
 mod document;
-mod gaps;
+
 mod inline;
 pub(crate) mod limits;
 mod plan;
 mod progress;
-pub mod read;
+
 pub mod record;
 pub(crate) mod schemas;
 pub(crate) mod source;

@@ -9,7 +9,6 @@ use tokio::time::{Instant, sleep};
 use super::document::TopicSeed;
 use super::limits::{Config, Limits};
 use super::progress::{self, Progress};
-use super::read::extents;
 use super::source::{Records, Source};
 use super::topics::{self, Description};
 use super::write::{Placer, Writer};
@@ -18,6 +17,7 @@ use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TimestampMs};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
+use klamm_client::reader::extents;
 
 /// Pause while the records of another seed are appended but not yet committed.
 const BACKOFF: Duration = Duration::from_millis(100);

@@ -8,11 +8,11 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::read::{Extent, Reader};
 use super::record::Record;
 use klamm_base::types::Offset;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
+use klamm_client::reader::{Extent, Reader};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
@@ -74,7 +74,7 @@ pub(super) async fn compare(
     for (extent, count) in extents.iter().zip(counts) {
         let mut comparison = Comparison::default();
         let mut reader =
-            Reader::open(cluster, &Extent { stable: extent.stable.min(*count), ..extent.clone() }).await?;
+            Reader::new(cluster, &Extent { stable: extent.stable.min(*count), ..extent.clone() });
         while let Some(view) = reader.next().await? {
             comparison.add_from_cluster(view.offset, &Record::from_view(&view));
         }

@@ -4,20 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest, TopicName};
+use kafka_protocol::messages::{MetadataRequest, TopicName};
 
 use super::document::TopicSeed;
 use super::limits::Config;
-use crate::resources::{self, Kind};
 use klamm_base::error::ErrorCode;
+use klamm_client::admin::configs::{self, Kind};
+use klamm_client::admin::topics::{self, NewTopic};
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check, refuse};
+use klamm_client::failure::{Failure, check, refuse, unless};
 use klamm_client::text;
 
-const TIMEOUT_MS: i32 = 30_000;
 /// Time for the other brokers to learn of new topics.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Partitions in one request. A controller refuses to write more than 10,000 metadata records at once.
@@ -43,17 +42,8 @@ pub(super) async fn describe(cluster: &Cluster, name: &str) -> Result<Option<Des
         check(topic.error_code, None).map(|()| Some(topic))
     });
     let Some(topic) = found.await? else { return Ok(None) };
-    let config = match resources::describe(cluster, Kind::Topic, name).await {
-        Err(failure) if failure.code() == Some(ErrorCode::TopicAuthorizationFailed) => None,
-        configs => {
-            let configs = configs?.into_iter();
-            Some(
-                configs
-                    .filter_map(|config| Some((config.name.to_string(), config.value?.to_string())))
-                    .collect(),
-            )
-        }
-    };
+    let config =
+        unless(ErrorCode::TopicAuthorizationFailed, configs::values(cluster, Kind::Topic, name).await)?;
     Ok(Some(Description {
         is_new: false,
         partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
@@ -170,7 +160,7 @@ pub(super) async fn schema_replicas(cluster: &Cluster) -> Result<i16, Failure> {
 pub(super) async fn finish_loading(cluster: &Cluster, topic: &TopicSeed<'_>) -> Result<(), Failure> {
     let changes: Vec<_> =
         topic.load_config.keys().map(|key| (key.clone(), topic.config.get(key).cloned())).collect();
-    resources::alter(cluster, Kind::Topic, topic.name, &changes).await
+    configs::alter(cluster, Kind::Topic, topic.name, &changes).await
 }
 
 /// Configuration of a topic while its records are written.
@@ -205,39 +195,23 @@ async fn request(
         };
         let (chunk, rest) = topics.split_at(topics.iter().take_while(fits).count().max(1));
         topics = rest;
-        let mut creatables: Vec<_> = chunk.iter().map(|topic| creatable(topic, step)).collect();
-        for topic in &mut creatables {
-            if topic.name.as_str() == klamm_registry::TOPIC && topic.replication_factor < 0 {
-                topic.replication_factor = schema_replicas(cluster).await?;
-            }
-        }
-        let request = CreateTopicsRequest::default()
-            .with_topics(creatables)
-            .with_validate_only(step != Step::Create)
-            .with_timeout_ms(TIMEOUT_MS);
-        let mut response = cluster.ask_controller(request).await?.topics;
+        let mut new = Vec::new();
         for topic in chunk {
-            let index = response.iter().position(|result| result.name.as_str() == topic.name);
-            let missing = || refused(topic, &Failure::Failed("the response does not contain it".to_owned()));
-            let result = response.swap_remove(index.ok_or_else(missing)?);
-            if result.error_code != ErrorCode::TopicAlreadyExists.code() {
-                check(result.error_code, result.error_message.as_deref())
-                    .map_err(|failure| refused(topic, &failure))?;
-                results.insert(topic.name.to_owned(), result);
-            }
+            let replicas = match topic.replication_factor.unwrap_or(-1) {
+                ..0 if topic.name == klamm_registry::TOPIC => schema_replicas(cluster).await?,
+                replicas => replicas,
+            };
+            let config =
+                if step == Step::ValidateFinal { topic.config.clone() } else { loading_config(topic) };
+            new.push(
+                NewTopic::new(topic.name, topic.partitions.unwrap_or(-1), replicas).with_configs(config),
+            );
+        }
+        for (topic, result) in chunk.iter().zip(topics::create(cluster, new, step != Step::Create).await?) {
+            let result =
+                unless(ErrorCode::TopicAlreadyExists, result).map_err(|failure| refused(topic, &failure))?;
+            results.extend(result.map(|result| (topic.name.to_owned(), result)));
         }
     }
     Ok(results)
-}
-
-fn creatable(topic: &TopicSeed<'_>, step: Step) -> CreatableTopic {
-    let config = if step == Step::ValidateFinal { topic.config.clone() } else { loading_config(topic) };
-    let configs = config.iter().map(|(key, value)| {
-        CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
-    });
-    CreatableTopic::default()
-        .with_name(TopicName(text(topic.name)))
-        .with_num_partitions(topic.partitions.unwrap_or(-1))
-        .with_replication_factor(topic.replication_factor.unwrap_or(-1))
-        .with_configs(configs.collect())
 }

@@ -5,26 +5,23 @@ pub(crate) mod nodes;
 use std::collections::BTreeMap;
 
 use axum::response::Response;
-use kafka_protocol::messages::{DescribeAclsRequest, DescribeClientQuotasRequest};
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
 
 use super::topic::settings;
 use crate::error::{Error, Result};
-use crate::query::topics::{self, BROKER_RESOURCE};
+use crate::query::topics::{self};
 use crate::query::transactions as query;
 use crate::ui::format::{ago, byte_rate, clipped, duration, some};
 use crate::ui::layout::Section;
 use crate::ui::{self, Paging, Tone};
 use crate::visit::{Visit, to_json};
-use klamm_base::error::ErrorCode;
-use klamm_client::failure::check;
+use klamm_client::admin::access;
+use klamm_client::admin::configs::Kind;
 use klamm_security::acl::{CLUSTER, Operation, PatternType, Permission, ResourceType};
 
 const THE_CLUSTER: (ResourceType, &str) = (ResourceType::Cluster, CLUSTER);
-/// `ANY` in the filter of DescribeAcls.
-const ANY: i8 = 1;
 
 fn frame(tab: &str) -> Markup {
     let tabs = [("", "Nodes"), ("/transactions", "Transactions"), ("/acls", "ACLs"), ("/quotas", "Quotas")];
@@ -87,20 +84,10 @@ struct Acl {
 pub(crate) async fn acls(visit: &Visit) -> Result<Response> {
     visit.form.only(&["q", "page"])?;
     visit.require(Operation::Describe, THE_CLUSTER)?;
-    let request = DescribeAclsRequest::default()
-        .with_resource_type_filter(ANY)
-        .with_resource_name_filter(None)
-        .with_pattern_type_filter(ANY)
-        .with_principal_filter(None)
-        .with_host_filter(None)
-        .with_operation(ANY)
-        .with_permission_type(ANY);
-    let response = visit.cluster.ask(request).await?;
-    let has_authorizer = response.error_code != ErrorCode::SecurityDisabled.code();
-    if has_authorizer {
-        check(response.error_code, response.error_message.as_deref())?;
-    }
-    let acls = response.resources.iter().flat_map(|resource| {
+    let resources = access::all_acls(&visit.cluster).await?;
+    let has_authorizer = resources.is_some();
+    let resources = resources.unwrap_or_default();
+    let acls = resources.iter().flat_map(|resource| {
         resource.acls.iter().map(|acl| Acl {
             principal: acl.principal.to_string(),
             resource_type: ResourceType::from_code(resource.resource_type)
@@ -153,9 +140,7 @@ struct Quota {
 pub(crate) async fn quotas(visit: &Visit) -> Result<Response> {
     visit.form.only(&["page"])?;
     visit.require(Operation::DescribeConfigs, THE_CLUSTER)?;
-    let response = visit.cluster.ask(DescribeClientQuotasRequest::default()).await?;
-    check(response.error_code, response.error_message.as_deref())?;
-    let quotas = response.entries.into_iter().flatten().map(|entry| Quota {
+    let quotas = access::quotas(&visit.cluster, Vec::new()).await?.into_iter().map(|entry| Quota {
         entity: entry
             .entity
             .iter()
@@ -193,7 +178,7 @@ pub(crate) async fn configuration(visit: &Visit, id: &str) -> Result<Response> {
     visit.require(Operation::DescribeConfigs, THE_CLUSTER)?;
     let node = id.parse().ok().filter(|node| visit.cluster.node_ids().contains(node));
     let node = node.ok_or_else(|| Error::not_found(format!("There is no live broker {id:?}.")))?;
-    let mut found = topics::settings(visit, node, (BROKER_RESOURCE, &node.to_string())).await?;
+    let mut found = topics::settings(visit, Kind::Broker, &node.to_string()).await?;
     found.retain(|setting| ui::passes_filter(visit, &[&setting.name]));
     let title = format!("Settings of node {node}");
     Ok(visit.page(Section::Cluster, &title, &json!({"node": node, "settings": found}), || {

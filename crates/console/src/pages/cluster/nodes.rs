@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::response::Response;
-use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::ReplicaState;
-use kafka_protocol::messages::{DescribeQuorumRequest, TopicName};
 use maud::{Markup, html};
 use serde::Serialize;
 
@@ -20,9 +18,8 @@ use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
 use klamm_activity::Query;
 use klamm_base::types::{NodeId, TimestampMs};
+use klamm_client::admin::nodes::{described_quorum, log_dirs, quorum_request};
 use klamm_client::failure::{Failure, check};
-use klamm_client::text;
-use klamm_protocol::messages::DescribeLogDirsRequest;
 use klamm_security::acl::Operation;
 
 /// Time without a fetch after which a member of the quorum is shown as behind.
@@ -85,15 +82,9 @@ struct Page {
 }
 
 async fn quorum(visit: &Visit) -> std::result::Result<Quorum, Failure> {
-    let topic = TopicData::default()
-        .with_topic_name(TopicName(text("__cluster_metadata")))
-        .with_partitions(vec![PartitionData::default()]);
     // A broker waits for a controller, and would hold up the page's other requests meanwhile.
     let cluster = visit.cluster.with_own_connections();
-    let response = cluster.ask(DescribeQuorumRequest::default().with_topics(vec![topic])).await?;
-    check(response.error_code, response.error_message.as_deref())?;
-    let found = response.topics.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
-    check(found.error_code, found.error_message.as_deref())?;
+    let (found, _) = described_quorum(cluster.ask(quorum_request()).await?)?;
     let member = |role: &'static str| {
         move |state: &ReplicaState| Replica {
             id: state.replica_id.0,
@@ -117,11 +108,7 @@ async fn quorum(visit: &Visit) -> std::result::Result<Quorum, Failure> {
 
 async fn disks(visit: &Visit) -> BTreeMap<NodeId, Vec<Disk>> {
     let disks = ask_each(visit, visit.cluster.node_ids(), "the disks", |node| async move {
-        let request =
-            DescribeLogDirsRequest { topics: Some(Vec::new()), ..DescribeLogDirsRequest::default() };
-        let response = visit.cluster.ask_node(node, request).await?;
-        check(response.error_code, None)?;
-        let disks = response.results.into_iter().map(|result| Disk {
+        let disks = log_dirs(&visit.cluster, node, Some(Vec::new())).await?.into_iter().map(|result| Disk {
             directory: result.log_dir,
             total_bytes: result.total_bytes,
             usable_bytes: result.usable_bytes,

@@ -6,7 +6,6 @@ pub(crate) mod reset;
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::response::Response;
-use kafka_protocol::messages::{DeleteGroupsRequest, GroupId};
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
@@ -16,7 +15,6 @@ use crate::error::{Error, Result};
 use crate::form::group_path;
 use crate::query::groups::{self, Commits, Group, Logs, Member, Position, total_lag};
 use crate::query::{nodes, similar, topics, transactions};
-use crate::records::reader::{Outcome, Reader};
 use crate::ui::chart::chart;
 use crate::ui::format::{UNKNOWN, clipped, compact, number, optional, some, time};
 use crate::ui::layout::{Done, Section};
@@ -26,9 +24,8 @@ use diagnosis::{Doubt, Facts, Finding};
 use klamm_activity::{GroupEvent, Query, Refusal};
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_client::cluster::Coordinator;
-use klamm_client::failure::check;
 use klamm_client::offsets::LATEST;
-use klamm_client::text;
+use klamm_client::reader::Outcome;
 use klamm_security::acl::{Operation, ResourceType};
 
 const MEMBERS_SHOWN: usize = 100;
@@ -101,9 +98,7 @@ async fn drained(
     });
     let mut found = BTreeSet::new();
     for (position, topic, gap) in gaps.take(GAPS_MAX) {
-        let Ok(chunk) =
-            Reader::new(&visit.cluster, topic).read(position.partition, gap.start, GAP_BYTES).await
-        else {
+        let Ok(chunk) = topic.chunks(visit).read(position.partition, gap.start, GAP_BYTES).await else {
             continue;
         };
         if chunk.next >= gap.end
@@ -203,14 +198,7 @@ pub(crate) async fn delete(visit: &Visit, id: &str) -> Result<Response> {
     if visit.form.text("confirm") != id {
         return Err(Error::invalid("confirm: type the id of the group. Nothing was deleted."));
     }
-    let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(id))]);
-    let deleted = visit.cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
-        response
-            .results
-            .iter()
-            .try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
-    });
-    deleted.await?;
+    klamm_client::groups::delete(&visit.cluster, id).await?;
     Ok(visit.finish(Done::GROUP_DELETED, "/groups", json!({"id": id})))
 }
 

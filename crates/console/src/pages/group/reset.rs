@@ -19,8 +19,8 @@ use crate::ui::{self, Tone};
 use crate::visit::Visit;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
+use klamm_client::groups::share::alter_offsets;
 use klamm_client::groups::{Committed, Committer, commit};
-use klamm_tools::share_groups::alter_offsets;
 
 const TARGETS: [(&str, &str); 5] = [
     ("earliest", "Earliest"),

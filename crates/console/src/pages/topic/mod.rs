@@ -23,8 +23,6 @@ use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
 use klamm_security::acl::Operation;
 
-/// Time for which the controller or a leader may work on a change.
-pub(super) const TIMEOUT_MS: i32 = 20_000;
 const SETTLE_ATTEMPTS: usize = 100;
 const SETTLE_PAUSE: Duration = Duration::from_millis(20);
 

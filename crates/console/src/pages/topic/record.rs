@@ -9,12 +9,13 @@ use crate::form::{topic_path, url};
 use crate::pages::connect;
 use crate::query::topics::{self, Topic};
 use crate::records::field::{Codec, Detail, Field, Format, Row};
-use crate::records::reader::{Outcome, Reader, unreadable};
 use crate::ui::format::{clipped, count, number, size, time};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone, json};
 use crate::visit::Visit;
 use klamm_base::process::shell::word;
+use klamm_client::partition::invalid;
+use klamm_client::reader::Outcome;
 use klamm_protocol::batch::{BatchView, RecordView, add_sequence};
 use klamm_security::acl::Operation;
 
@@ -50,7 +51,7 @@ pub(super) async fn find(visit: &Visit, [name, partition, offset]: [&str; 3]) ->
         Some((_, end)) if wanted >= end => return Err(absent(&format!("the next record gets offset {end}"))),
         Some(_) => {}
     }
-    let mut reader = Reader::new(&visit.cluster, &topic);
+    let mut reader = topic.chunks(visit);
     let chunk = loop {
         // A fetch returns at least one batch, unless it is throttled.
         let chunk = reader.read(partition, wanted, 1).await?;
@@ -61,9 +62,9 @@ pub(super) async fn find(visit: &Visit, [name, partition, offset]: [&str; 3]) ->
     };
     let read = visit.scan(async move {
         let Some((batch, outcome)) = chunk.batches.into_iter().next() else { return Ok(None) };
-        let mut records = batch.records().map_err(|error| unreadable(&error))?;
+        let mut records = batch.records().map_err(|error| invalid(&error))?;
         let record = records.find(|record| record.as_ref().map_or(true, |record| record.offset == wanted));
-        Ok(record.transpose().map_err(|error| unreadable(&error))?.map(|record| (record, batch, outcome)))
+        Ok(record.transpose().map_err(|error| invalid(&error))?.map(|record| (record, batch, outcome)))
     });
     let (record, batch, outcome) =
         read.await?.ok_or_else(|| absent("it was compacted, or is a transaction marker"))?;

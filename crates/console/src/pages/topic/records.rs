@@ -15,12 +15,12 @@ use crate::form::topic_path;
 use crate::query::topics::{self, Summary, Topic};
 use crate::records::field::Row;
 use crate::records::progress::{Coverage, Progress, Ranges, write_ranges};
-use crate::records::reader::Outcome;
 use crate::records::search::{Scanner, Wanted, unavailable_text, undecoded_text};
 use crate::ui::format::{clipped, count, number, size, time};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
 use crate::visit::{Events, Visit, to_json};
+use klamm_client::reader::Outcome;
 use klamm_security::acl::Operation;
 
 /// Records on a page.

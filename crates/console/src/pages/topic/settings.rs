@@ -2,35 +2,25 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use futures_util::future::join_all;
-use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
-use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::{
-    CreatePartitionsRequest, DeleteRecordsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest,
-    TopicName,
-};
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
 
-use super::{SETTLE_ATTEMPTS, SETTLE_PAUSE, TIMEOUT_MS, frame, load, settle};
+use super::{SETTLE_ATTEMPTS, SETTLE_PAUSE, frame, load, settle};
 use crate::error::{Error, Result};
 use crate::form::topic_path;
-use crate::query::topics::{self, Setting, TOPIC_RESOURCE, Topic};
+use crate::query::topics::{self, Setting, Topic};
 use crate::ui::format::{clipped, count, duration};
 use crate::ui::layout::{Done, Section};
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
 use klamm_base::error::ErrorCode;
-use klamm_client::failure::check;
-use klamm_client::text;
+use klamm_base::types::TopicPartition;
+use klamm_client::admin::configs::{self, Kind};
+use klamm_client::failure::unless;
+use klamm_client::{admin, text};
 use klamm_security::acl::{Operation, ResourceType};
 
-/// `config_operation` of IncrementalAlterConfigs.
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 /// Offset of DeleteRecords for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 
@@ -41,7 +31,7 @@ struct Settings {
 }
 
 async fn describe(visit: &Visit, name: &str) -> Result<Vec<Setting>> {
-    Ok(topics::settings(visit, visit.console.node.id, (TOPIC_RESOURCE, name)).await?)
+    Ok(topics::settings(visit, Kind::Topic, name).await?)
 }
 
 async fn show(visit: &Visit, name: &str, failure: Option<Error>) -> Result<Response> {
@@ -99,18 +89,8 @@ pub(crate) async fn alter(visit: &Visit, topic: &str) -> Result<Response> {
         {
             return Err(Error::invalid(format!("reset: a topic has no setting {name:?}.")));
         }
-        let change = AlterableConfig::default()
-            .with_name(text(name))
-            .with_config_operation(if value.is_some() { SET } else { DELETE })
-            .with_value(value.map(text));
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(TOPIC_RESOURCE)
-            .with_resource_name(text(topic))
-            .with_configs(vec![change]);
-        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        for result in visit.cluster.ask_controller(request).await?.responses {
-            check(result.error_code, result.error_message.as_deref())?;
-        }
+        configs::alter(&visit.cluster, Kind::Topic, topic, &[(name.to_owned(), value.map(str::to_owned))])
+            .await?;
         // As for other changes, the next page should show this one.
         for _ in 0..SETTLE_ATTEMPTS {
             let Ok(settings) = describe(visit, topic).await else { break };
@@ -150,14 +130,7 @@ pub(crate) async fn add_partitions(visit: &Visit, name: &str) -> Result<Response
             .form
             .number("count")?
             .ok_or_else(|| Error::invalid("count: give the new number of partitions."))?;
-        let topic = CreatePartitionsTopic::default()
-            .with_name(TopicName(text(name)))
-            .with_count(count)
-            .with_assignments(None);
-        let request = CreatePartitionsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
-        for result in visit.cluster.ask_controller(request).await?.results {
-            check(result.error_code, result.error_message.as_deref())?;
-        }
+        admin::topics::add_partitions(&visit.cluster, count, [(name, None)]).await?;
         settle(visit, name, |topic| {
             topic.is_none_or(|topic| i32::try_from(topic.partitions.len()).is_ok_and(|has| has >= count))
         })
@@ -185,40 +158,19 @@ async fn delete_records(visit: &Visit, topic: &Topic) -> Result<()> {
             offline.partition
         )));
     }
-    let leaders: std::collections::BTreeSet<_> =
-        topic.partitions.iter().filter_map(|partition| partition.leader).collect();
-    let responses = leaders.into_iter().map(|leader| {
-        let led = topic.partitions.iter().filter(|partition| partition.leader == Some(leader));
-        let led = led.map(|partition| {
-            DeleteRecordsPartition::default()
-                .with_partition_index(partition.partition)
-                .with_offset(HIGH_WATERMARK)
-        });
-        let wanted = DeleteRecordsTopic::default()
-            .with_name(TopicName(text(&topic.name)))
-            .with_partitions(led.collect());
-        visit.cluster.ask_node(
-            leader,
-            DeleteRecordsRequest::default().with_topics(vec![wanted]).with_timeout_ms(TIMEOUT_MS),
-        )
+    let partitions = topic.partitions.iter().map(|one| {
+        (TopicPartition { topic: topic.name.as_str().into(), partition: one.partition }, HIGH_WATERMARK)
     });
+    let results = admin::topics::delete_records(&visit.cluster, partitions.collect()).await;
     let failed = |error: Error| Error {
         message: format!("{} Some partitions may still have their records.", error.message),
         ..error
     };
-    for response in join_all(responses).await {
-        for result in response
-            .map_err(|failure| failed(failure.into()))?
-            .topics
-            .iter()
-            .flat_map(|topic| &topic.partitions)
-        {
-            if result.error_code == ErrorCode::PolicyViolation.code() {
-                return Err(Error::invalid(
-                    "A compacted topic cannot be emptied. Set cleanup.policy to compact,delete first.",
-                ));
-            }
-            check(result.error_code, None).map_err(|failure| failed(failure.into()))?;
+    for result in results.into_values() {
+        if unless(ErrorCode::PolicyViolation, result).map_err(|failure| failed(failure.into()))?.is_none() {
+            return Err(Error::invalid(
+                "A compacted topic cannot be emptied. Set cleanup.policy to compact,delete first.",
+            ));
         }
     }
     Ok(())
@@ -232,11 +184,7 @@ pub(crate) async fn empty(visit: &Visit, name: &str) -> Result<Response> {
 pub(crate) async fn delete(visit: &Visit, name: &str) -> Result<Response> {
     let deleted = async {
         let id = confirmed(visit, name).await?.id;
-        let topic = DeleteTopicState::default().with_name(None).with_topic_id(id);
-        let request = DeleteTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
-        for result in visit.cluster.ask_controller(request).await?.responses {
-            check(result.error_code, result.error_message.as_deref())?;
-        }
+        admin::topics::delete_by_id(&visit.cluster, id).await?;
         settle(visit, name, |topic| topic.is_none_or(|topic| topic.id != id)).await;
         Ok(())
     };

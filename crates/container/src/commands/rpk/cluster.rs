@@ -3,8 +3,6 @@
 use std::io::{self, Write as _};
 use std::time::Duration;
 
-use kafka_protocol::messages::DescribeConfigsRequest;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use serde_json::Value;
 
 use super::connection::{Connection, TIMEOUT};
@@ -12,15 +10,14 @@ use super::{block_on, pair, print_table, topic};
 use crate::commands::http;
 use crate::plan::{Translation, translate_property};
 use crate::status;
-use klamm_client::failure::{Failure, check};
+use klamm_client::admin::configs::{self, Kind};
+use klamm_client::failure::Failure;
 use klamm_client::text;
 use klamm_config::listener::host_port;
 
 /// rpk's exit code for a cluster that is not healthy.
 const UNHEALTHY: i32 = 10;
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// `ConfigResource.Type.BROKER`.
-const BROKER_RESOURCE: i8 = 4;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Action {
@@ -154,15 +151,8 @@ async fn info(connection: &Connection) -> Result<(), Failure> {
 async fn current(connection: &Connection, key: &str) -> Result<(String, bool), Failure> {
     let cluster = connection.open().await?;
     let node = cluster.node_ids().first().copied().unwrap_or_default();
-    let resource = DescribeConfigsResource::default()
-        .with_resource_type(BROKER_RESOURCE)
-        .with_resource_name(text(&node.to_string()))
-        .with_configuration_keys(Some(vec![text(key)]));
-    let response =
-        cluster.ask_node(node, DescribeConfigsRequest::default().with_resources(vec![resource])).await?;
-    let result = response.results.into_iter().next().unwrap_or_default();
-    check(result.error_code, result.error_message.as_deref())?;
-    let config = result.configs.into_iter().next().unwrap_or_default();
+    let configs = configs::describe(&cluster, Kind::Broker, &node.to_string()).await?;
+    let config = configs.into_iter().find(|config| config.name.as_str() == key).unwrap_or_default();
     Ok((config.value.as_deref().unwrap_or("null").to_owned(), config.read_only))
 }
 

@@ -2,20 +2,15 @@
 
 use std::io::{self, BufRead as _, Write as _};
 
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 
 use super::connection::Connection;
 use super::{block_on, pair, print_table};
 use klamm_base::error::ErrorCode;
+use klamm_client::admin::topics::{self, NewTopic};
 use klamm_client::client_config::Properties;
-use klamm_client::failure::{Failure, check};
+use klamm_client::failure::Failure;
 use klamm_client::producer::{Producer, ProducerConfig, Record};
-use klamm_client::text;
-
-/// Timeout of the controller.
-const TIMEOUT_MS: i32 = 30_000;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Action {
@@ -146,32 +141,25 @@ impl Create {
         for (key, _) in self.topic_config.extract_if(.., |(key, _)| is_idle(key)) {
             writeln!(io::stderr(), "Warning: {key} has no effect: klamm has no such setting")?;
         }
-        let config = |(key, value): &(String, String)| {
-            CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
+        let new = |name: &String| {
+            NewTopic::new(name, self.partitions, self.replicas).with_configs(self.topic_config.clone())
         };
-        let topics = self.topics.iter().map(|name| {
-            CreatableTopic::default()
-                .with_name(TopicName(text(name)))
-                .with_num_partitions(self.partitions)
-                .with_replication_factor(self.replicas)
-                .with_configs(self.topic_config.iter().map(config).collect())
-        });
-        let request = CreateTopicsRequest::default()
-            .with_topics(topics.collect())
-            .with_validate_only(self.dry)
-            .with_timeout_ms(TIMEOUT_MS);
+        let results =
+            topics::create(&*connection.open().await?, self.topics.iter().map(new).collect(), self.dry)
+                .await?;
         let (mut rows, mut has_failed) = (Vec::new(), false);
-        for topic in connection.open().await?.ask_controller(request).await?.topics {
-            let exists = topic.error_code == ErrorCode::TopicAlreadyExists.code();
-            let status = match check(topic.error_code, topic.error_message.as_deref()) {
-                Ok(()) => "OK".to_owned(),
+        for (name, result) in self.topics.iter().zip(results) {
+            let exists =
+                result.as_ref().is_err_and(|failure| failure.code() == Some(ErrorCode::TopicAlreadyExists));
+            let status = match &result {
+                Ok(_) => "OK".to_owned(),
                 Err(_) if exists && self.if_not_exists => "OK (topic already exists)".to_owned(),
                 // Scripts look for this code.
                 Err(_) if exists => "TOPIC_ALREADY_EXISTS: Topic with this name already exists.".to_owned(),
                 Err(failure) => failure.to_string(),
             };
-            has_failed |= topic.error_code != 0 && !(exists && self.if_not_exists);
-            rows.push(vec![topic.name.to_string(), status]);
+            has_failed |= result.is_err() && !(exists && self.if_not_exists);
+            rows.push(vec![name.clone(), status]);
         }
         print_table(&["TOPIC", "STATUS"], &rows)?;
         if has_failed { Err(Failure::Reported(1)) } else { Ok(()) }

@@ -1,13 +1,11 @@
 //! Appends to `_schemas` as the registry does: only if the log ends where the records were decided. A plain produce
 //! request could race with a registration, and give one id to two schemas.
 
-use kafka_protocol::messages::ProduceRequest;
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TimestampMs};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check, refuse};
+use klamm_client::partition::{produce_request, produced};
 use klamm_protocol::batch::BatchBuilder;
 use klamm_registry::{Record, TOPIC};
 use klamm_registry_server::leader::{Command, TAG};
@@ -44,18 +42,10 @@ pub(super) async fn append(
         }
         let count = Offset::from(batch.record_count());
         let command = Command::Append { offset, epoch: -1, batch: batch.build() };
-        let data = TopicProduceData::default()
-            .with_topic_id(topic.topic_id)
-            .with_partition_data(vec![PartitionProduceData::default().with_records(None)]);
-        let request = ProduceRequest::default()
-            .with_acks(-1)
-            .with_timeout_ms(TIMEOUT_MS)
-            .with_topic_data(vec![data])
+        let request = produce_request((TOPIC, topic.topic_id), 0, None, TIMEOUT_MS)
             .with_unknown_tagged_field(TAG.into(), command.encode(NO_NODE));
         let response = cluster.call_in(&leader, request, PRODUCE_VERSION..=PRODUCE_VERSION).await?;
-        let answer = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
-        let answer = answer.ok_or_else(|| Failure::Failed("a response is missing partitions".to_owned()))?;
-        check(answer.error_code, answer.error_message.as_deref()).map_err(explained)?;
+        produced(response).map_err(explained)?;
         offset += count;
     }
     Ok(())

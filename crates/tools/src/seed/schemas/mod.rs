@@ -17,7 +17,6 @@ use tokio::time::{Instant, sleep};
 use super::document::{Contents, TopicSeed};
 use super::limits::{Config, Limits};
 use super::plan::TopicPlan;
-use super::read::{Reader, extents};
 use super::topics;
 use super::write::Partitioner;
 use klamm_base::error::ErrorCode;
@@ -25,6 +24,7 @@ use klamm_base::types::{Offset, TimestampMs};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_client::groups;
+use klamm_client::reader::{Reader, extents};
 use klamm_registry::TOPIC;
 pub(crate) use state::is_marker;
 use state::{Ids, State};
@@ -67,7 +67,7 @@ impl Log {
         let Some(description) = topics::describe(cluster, TOPIC).await? else { return Ok(Self::default()) };
         let mut log = Self { description: Some(description), ..Self::default() };
         for extent in extents(cluster, TOPIC).await? {
-            let mut reader = Reader::open(cluster, &extent).await?;
+            let mut reader = Reader::new(cluster, &extent);
             while let Some(record) = reader.next().await? {
                 log.state.apply(record.key.as_deref(), record.value.as_deref());
             }

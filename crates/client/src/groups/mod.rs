@@ -1,27 +1,31 @@
 //! Groups as the tools list and describe them.
 
+pub mod share;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kafka_protocol::messages::consumer_group_describe_response::Assignment;
-use kafka_protocol::messages::describe_groups_response::DescribedGroupMember;
+use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::{
-    ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DescribeGroupsRequest, GroupId,
-    ListGroupsRequest,
+    ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DeleteGroupsRequest, DescribeGroupsRequest,
+    GroupId, ListGroupsRequest,
 };
 use kafka_protocol::protocol::Decodable as _;
 
 use super::cluster::{Cluster, Coordinator};
-use super::failure::{Failure, check};
+use super::failure::{Failure, check, only};
 use super::text;
-use crate::{Address, ClientError};
+use crate::{Address, ClientError, groups};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use klamm_protocol::messages::StreamsGroupDescribeRequest;
 use klamm_protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use klamm_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use klamm_protocol::messages::streams_group_describe::{self};
 
 /// A group of consumers, of either protocol.
 #[derive(Clone, Debug)]
@@ -61,19 +65,34 @@ pub async fn list(
     states: &[String],
     types: &[String],
 ) -> Result<Vec<ListedGroup>, Failure> {
+    let mut groups = BTreeMap::new();
+    for node in cluster.node_ids() {
+        groups.extend(
+            list_at(cluster, node, states, types)
+                .await?
+                .into_iter()
+                .map(|group| (group.group_id.to_string(), group)),
+        );
+    }
+    Ok(groups.into_values().collect())
+}
+
+/// Lists the groups of one coordinator.
+pub async fn list_at(
+    cluster: &Cluster,
+    node: NodeId,
+    states: &[String],
+    types: &[String],
+) -> Result<Vec<ListedGroup>, Failure> {
     let request = ListGroupsRequest::default()
         .with_states_filter(states.iter().map(|state| text(state)).collect())
         .with_types_filter(types.iter().map(|kind| text(kind)).collect());
-    let mut groups = BTreeMap::new();
-    for node in cluster.node_ids() {
-        let listed = cluster.retry(|| async {
+    cluster
+        .retry(|| async {
             let response = cluster.ask_node(node, request.clone()).await?;
-            check(response.error_code, None)?;
-            Ok(response.groups)
-        });
-        groups.extend(listed.await?.into_iter().map(|group| (group.group_id.to_string(), group)));
-    }
-    Ok(groups.into_values().collect())
+            check(response.error_code, None).map(|()| response.groups)
+        })
+        .await
 }
 
 /// Lists the groups that `kafka-consumer-groups.sh` works on.
@@ -94,7 +113,7 @@ pub async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Failure> {
     let group_id = GroupId(text(id));
     let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id.clone()]);
     let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
-        let group = response.groups.into_iter().next().ok_or_else(no_group)?;
+        let group = only(response.groups, id)?;
         check(group.error_code, group.error_message.as_deref())?;
         Ok(group)
     });
@@ -130,10 +149,6 @@ pub async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Failure> {
     })
 }
 
-fn no_group() -> Failure {
-    Failure::Failed("the response does not contain the group".to_owned())
-}
-
 async fn coordinator(cluster: &Cluster, id: &str) -> Result<(NodeId, Option<Address>), Failure> {
     let node = cluster.find_coordinator(Coordinator::Group, id).await?;
     Ok((node, cluster.address(node)))
@@ -149,14 +164,43 @@ fn partitions(assignment: &Assignment) -> Vec<TopicPartition> {
     topics.collect()
 }
 
-async fn describe_classic(cluster: &Cluster, id: &str) -> Result<Group, Failure> {
+/// Describes a classic group of any protocol type, such as that of Kafka Connect.
+pub async fn describe_any_classic(cluster: &Cluster, id: &str) -> Result<DescribedGroup, Failure> {
     let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(text(id))]);
     let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
-        let group = response.groups.into_iter().next().ok_or_else(no_group)?;
+        let group = only(response.groups, id)?;
         check(group.error_code, group.error_message.as_deref())?;
         Ok(group)
     });
-    let group = described.await?;
+    described.await
+}
+
+pub async fn describe_streams(
+    cluster: &Cluster,
+    id: &str,
+) -> Result<streams_group_describe::DescribedGroup, Failure> {
+    let request = StreamsGroupDescribeRequest { group_ids: vec![id.to_owned()], ..Default::default() };
+    cluster
+        .ask_coordinator(Coordinator::Group, id, request, |response| {
+            let group = only(response.groups, id)?;
+            check(group.error_code, group.error_message.as_deref()).map(|()| group)
+        })
+        .await
+}
+
+/// Deletes a group of any type.
+pub async fn delete(cluster: &Cluster, id: &str) -> Result<(), Failure> {
+    let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(id))]);
+    cluster
+        .ask_coordinator(Coordinator::Group, id, request, |response| {
+            let result = only(response.results, id)?;
+            check(result.error_code, result.error_message.as_deref())
+        })
+        .await
+}
+
+async fn describe_classic(cluster: &Cluster, id: &str) -> Result<Group, Failure> {
+    let group = describe_any_classic(cluster, id).await?;
     if !matches!(group.protocol_type.as_str(), "consumer" | "") {
         let text = format!("{id} is a group of {}, not of consumers", group.protocol_type.as_str());
         return Err(Failure::Failed(text));
@@ -221,7 +265,7 @@ pub async fn committed_with_metadata(
             let node = cluster.find_coordinator(Coordinator::Group, group).await?;
             // Version 10 has topic ids in place of names.
             let response = cluster.call_in(&*cluster.elected_peer(node)?, request.clone(), 8..=9).await?;
-            let group = response.groups.into_iter().next().ok_or_else(no_group)?;
+            let group = only(response.groups, group)?;
             check(group.error_code, None)?;
             let mut offsets = BTreeMap::new();
             for topic in group.topics {

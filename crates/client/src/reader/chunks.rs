@@ -4,24 +4,22 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
-use kafka_protocol::messages::{BrokerId, FetchRequest, TopicName};
+use kafka_protocol::messages::fetch_response::PartitionData;
 use serde::Serialize;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use crate::query::topics::Topic;
+use crate::cluster::Cluster;
+use crate::failure::{Failure, check};
+use crate::offsets::{EARLIEST, list_offsets};
+use crate::partition::{Aborted, batches, fetch_at, fetch_request, fetched};
+use crate::text;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TopicPartition};
-use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check};
-use klamm_client::offsets::{EARLIEST, list_offsets};
-use klamm_client::text;
-use klamm_protocol::batch::{BatchError, BatchView, batch_length};
+use klamm_protocol::batch::BatchView;
 
 /// Size of a fetch.
-pub(crate) const FETCH_BYTES_MAX: i32 = 4 << 20;
+pub const FETCH_BYTES_MAX: i32 = 4 << 20;
 /// Empty, throttled fetches after which a batch counts as larger than the quota ever allows.
 const STALLS_MAX: u32 = 4;
 /// Time that a fetch waits for records that are known to exist. A new leader's high watermark may be behind.
@@ -30,7 +28,7 @@ const WAIT_MS: i32 = 1_000;
 /// Outcome of a record's transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Outcome {
+pub enum Outcome {
     Committed,
     Aborted,
     /// At or after the last stable offset: the transaction is open, or follows one that is.
@@ -39,18 +37,20 @@ pub(crate) enum Outcome {
 
 /// Batches from an offset on, without transaction markers.
 #[derive(Default)]
-pub(crate) struct Chunk {
+pub struct Chunk {
     /// `None` outside of a transaction, unless an open one holds the batch back.
-    pub(crate) batches: Vec<(BatchView, Option<Outcome>)>,
+    pub batches: Vec<(BatchView, Option<Outcome>)>,
     /// Offset to continue at. It is greater than the one that was asked for, unless the user is throttled.
-    pub(crate) next: Offset,
+    pub next: Offset,
     /// True if the records before `next` have been deleted.
-    pub(crate) is_deleted: bool,
+    pub is_deleted: bool,
+    /// Offset from which compaction has removed records. Markers and aborted records are no gap.
+    pub first_gap: Option<Offset>,
     /// Time that a quota asks the reader to wait.
-    pub(crate) throttle: Duration,
+    pub throttle: Duration,
 }
 
-pub(crate) struct Reader {
+pub struct Chunks {
     cluster: Arc<Cluster>,
     topic: Arc<str>,
     /// A topic that is created again under the same name has another id, so its records are never mixed in.
@@ -67,44 +67,29 @@ struct Prefetch {
     chunk: AbortOnDropHandle<Result<Chunk, Failure>>,
 }
 
-pub(crate) fn unreadable(error: &BatchError) -> Failure {
-    Failure::Failed(format!("A batch cannot be read: {error}"))
-}
-
-impl Reader {
-    pub(crate) fn new(cluster: &Arc<Cluster>, topic: &Topic) -> Self {
-        let leaders =
-            topic.partitions.iter().filter_map(|partition| Some((partition.partition, partition.leader?)));
-        Self {
-            cluster: Arc::clone(cluster),
-            topic: topic.name.as_str().into(),
-            id: topic.id,
-            leaders: leaders.collect(),
-            stalls: 0,
-            ahead: None,
-        }
+impl Chunks {
+    /// Leaders that the caller does not know are looked up.
+    pub fn new(cluster: &Arc<Cluster>, topic: &str, id: Uuid, leaders: HashMap<i32, NodeId>) -> Self {
+        Self { cluster: Arc::clone(cluster), topic: topic.into(), id, leaders, stalls: 0, ahead: None }
     }
 
     /// Starts the next [`Self::read`] on another thread.
-    pub(crate) fn prefetch(&mut self, partition: i32, from: Offset, bytes: i32) {
-        let mut reader = Self {
-            cluster: Arc::clone(&self.cluster),
-            topic: Arc::clone(&self.topic),
-            id: self.id,
-            leaders: self.leaders.get(&partition).map(|leader| (partition, *leader)).into_iter().collect(),
-            stalls: 0,
-            ahead: None,
-        };
+    pub fn prefetch(&mut self, partition: i32, from: Offset, bytes: i32) {
+        let leaders = self.leaders.get(&partition).map(|leader| (partition, *leader)).into_iter().collect();
+        let mut reader = Self::new(&self.cluster, &self.topic, self.id, leaders);
         let task = tokio::spawn(async move { reader.read_from_leader(partition, from, bytes).await });
         self.ahead = Some(Prefetch { at: (partition, from), chunk: AbortOnDropHandle::new(task) });
     }
 
     /// Reads about `bytes` from an offset below the high watermark. Records that retention has deleted are skipped.
-    pub(crate) async fn read(&mut self, partition: i32, from: Offset, bytes: i32) -> Result<Chunk, Failure> {
-        let chunk = match self.ahead.take().filter(|ahead| ahead.at == (partition, from)) {
-            Some(ahead) => ahead.chunk.await.map_err(|error| Failure::Failed(error.to_string()))??,
-            None => self.read_from_leader(partition, from, bytes).await?,
-        };
+    pub async fn read(&mut self, partition: i32, from: Offset, bytes: i32) -> Result<Chunk, Failure> {
+        let chunk = self.try_read(partition, from, bytes).await?;
+        if chunk.next == from && chunk.throttle.is_zero() {
+            return Err(Failure::Failed(format!(
+                "{}-{partition} returned no records at offset {from}.",
+                self.topic
+            )));
+        }
         self.stalls = if chunk.next > from { 0 } else { self.stalls + 1 };
         if self.stalls > STALLS_MAX {
             let text =
@@ -112,6 +97,19 @@ impl Reader {
             return Err(Failure::Failed(text));
         }
         Ok(chunk)
+    }
+
+    /// Like [`Self::read`], but a chunk may be empty for any reason.
+    pub(super) async fn try_read(
+        &mut self,
+        partition: i32,
+        from: Offset,
+        bytes: i32,
+    ) -> Result<Chunk, Failure> {
+        match self.ahead.take().filter(|ahead| ahead.at == (partition, from)) {
+            Some(ahead) => ahead.chunk.await.map_err(|error| Failure::Failed(error.to_string()))?,
+            None => self.read_from_leader(partition, from, bytes).await,
+        }
     }
 
     async fn read_from_leader(&mut self, partition: i32, from: Offset, bytes: i32) -> Result<Chunk, Failure> {
@@ -153,17 +151,14 @@ impl Reader {
             }
             check(data.error_code, None)?;
             let is_beyond_stable = data.last_stable_offset <= from;
-            if let Some(chunk) = split(data, from, is_stable).map_err(|error| unreadable(&error))? {
+            if let Some(chunk) = split(data, from, is_stable)? {
                 return Ok(Chunk { throttle, ..chunk });
             }
             // The response to a throttled fetch is empty.
             match (!throttle.is_zero(), is_stable && is_beyond_stable, wait_ms) {
-                (true, ..) => return Ok(Chunk { next: from, throttle, ..Chunk::default() }),
                 (false, true, _) => is_stable = false,
                 (false, false, 0) => wait_ms = WAIT_MS,
-                (false, false, _) => {
-                    return Err(Failure::Failed(format!("{key} returned no records at offset {from}.")));
-                }
+                _ => return Ok(Chunk { next: from, throttle, ..Chunk::default() }),
             }
         }
     }
@@ -176,52 +171,32 @@ impl Reader {
         reads_committed: bool,
         wait_ms: i32,
     ) -> Result<(PartitionData, Duration), Failure> {
-        let wanted = FetchPartition::default()
-            .with_partition(partition)
-            .with_fetch_offset(from)
-            .with_partition_max_bytes(bytes);
-        let topic = FetchTopic::default()
-            .with_topic(TopicName(text(&self.topic)))
-            .with_topic_id(self.id)
-            .with_partitions(vec![wanted]);
-        let request = FetchRequest::default()
-            .with_replica_id(BrokerId(-1))
-            .with_max_wait_ms(wait_ms)
-            .with_min_bytes(1)
-            .with_max_bytes(bytes)
-            .with_isolation_level(i8::from(reads_committed))
-            .with_session_epoch(-1)
-            .with_topics(vec![topic]);
-        let response = self.cluster.ask_node(leader, request).await?;
-        check(response.error_code, None)?;
-        let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
-        Ok((
-            data.unwrap_or_else(|| PartitionData::default().with_last_stable_offset(Offset::MAX)),
-            Duration::from_millis(response.throttle_time_ms.try_into().unwrap_or(0)),
-        ))
+        let request = fetch_request([(&*self.topic, self.id, fetch_at(partition, from))], bytes, wait_ms)
+            .with_isolation_level(i8::from(reads_committed));
+        let response = self.cluster.call(&*self.cluster.elected_peer(leader)?, request).await?;
+        let throttle = Duration::from_millis(response.throttle_time_ms.try_into().unwrap_or(0));
+        let data = fetched(response)?
+            .pop()
+            .unwrap_or_else(|| PartitionData::default().with_last_stable_offset(Offset::MAX));
+        Ok((data, throttle))
     }
 }
 
 /// `None` if the response has no whole batch that reaches `from`.
-fn split(data: PartitionData, from: Offset, is_stable: bool) -> Result<Option<Chunk>, BatchError> {
-    let mut rest = data.records.unwrap_or_default();
-    let mut aborted = data.aborted_transactions.unwrap_or_default();
-    aborted.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
-    let mut aborting = std::collections::HashSet::new();
-    let mut chunk = Chunk { next: from, ..Chunk::default() };
-    while let Some(length) = batch_length(&rest)? {
-        let batch = BatchView::first(&rest.split_to(length))?;
+fn split(data: PartitionData, from: Offset, is_stable: bool) -> Result<Option<Chunk>, Failure> {
+    let (mut aborted, mut chunk) =
+        (Aborted::new(data.aborted_transactions), Chunk { next: from, ..Chunk::default() });
+    for batch in batches(data.records.unwrap_or_default())? {
+        // Compaction keeps the first and last offset of a batch.
+        if batch.base_offset() > chunk.next || batch.record_count() <= batch.last_offset_delta() {
+            chunk.first_gap.get_or_insert(chunk.next);
+        }
         chunk.next = chunk.next.max(batch.last_offset().saturating_add(1));
-        let has_begun =
-            |transaction: &mut AbortedTransaction| transaction.first_offset <= batch.last_offset();
-        aborting.extend(
-            std::iter::from_fn(|| aborted.pop_if(has_begun)).map(|transaction| transaction.producer_id.0),
-        );
+        let is_aborted = aborted.contains(&batch);
         if batch.is_control() {
-            aborting.remove(&batch.producer_id());
             continue;
         }
-        let outcome = match (is_stable, aborting.contains(&batch.producer_id())) {
+        let outcome = match (is_stable, is_aborted) {
             (false, _) => Outcome::Pending,
             (true, true) => Outcome::Aborted,
             (true, false) => Outcome::Committed,
@@ -237,6 +212,7 @@ fn split(data: PartitionData, from: Offset, is_stable: bool) -> Result<Option<Ch
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests {
     use kafka_protocol::messages::ProducerId;
+    use kafka_protocol::messages::fetch_response::AbortedTransaction;
 
     use super::*;
     use klamm_protocol::batch::{BatchBuilder, CONTROL_ABORT, TRANSACTIONAL, control_key};
@@ -265,5 +241,25 @@ mod tests {
         assert_eq!(outcomes(true), [committed, committed, Some(Outcome::Aborted), committed, None]);
         assert_eq!(outcomes(false), [pending; 5]);
         assert!(split(data, 6, true).unwrap().is_none());
+    }
+
+    #[test]
+    fn only_removed_records_are_gaps() {
+        let at = |offset| BatchBuilder::new().base_offset(offset).producer(7, 0, 0).attributes(TRANSACTIONAL);
+        let pair = |offset| at(offset).record(0, None, None).record(0, None, None).build();
+        let marker = at(2).control().record(0, Some(&control_key(CONTROL_ABORT)), Some(&[0; 6])).build();
+        let gap = |batches: &[bytes::Bytes], from| {
+            split(PartitionData::default().with_records(Some(batches.concat().into())), from, true)
+                .unwrap()
+                .unwrap()
+                .first_gap
+        };
+        let whole = [pair(0), marker.clone(), pair(3), pair(5).slice(..20)];
+        assert_eq!((gap(&whole, 0), gap(&whole, 1)), (None, None));
+        assert_eq!((gap(&[pair(0), pair(3)], 0), gap(&[pair(3)], 2)), (Some(2), Some(2)));
+        // One record, in a batch whose last offset delta says that it had two.
+        let mut compacted = at(0).record(0, None, None).build().to_vec();
+        compacted[23..27].copy_from_slice(&1_i32.to_be_bytes());
+        assert_eq!(gap(&[compacted.into(), marker], 0), Some(0));
     }
 }

@@ -1,5 +1,7 @@
 //! Configurations of resources: topics, brokers, groups and client metrics.
 
+use std::collections::BTreeMap;
+
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult,
@@ -9,10 +11,10 @@ use kafka_protocol::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
 };
 
+use crate::cluster::Cluster;
+use crate::failure::{Failure, check, only};
+use crate::text;
 use klamm_base::types::NodeId;
-use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check};
-use klamm_client::text;
 
 /// Types of resources with their codes (`ConfigResource.Type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +30,7 @@ pub enum Kind {
 pub const DEFAULT_SOURCE: i8 = 5;
 
 /// Kafka's name for the source of a value.
-pub(crate) fn source_name(source: i8) -> &'static str {
+pub fn source_name(source: i8) -> &'static str {
     match source {
         1 => "DYNAMIC_TOPIC_CONFIG",
         2 => "DYNAMIC_BROKER_CONFIG",
@@ -54,9 +56,10 @@ pub async fn describe(
     kind: Kind,
     name: &str,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
-    let result = describe_many(cluster, kind, &[name], None).await?.into_iter().next();
-    let result =
-        result.ok_or_else(|| Failure::Failed("the response does not contain the resource".to_owned()))?;
+    let result = only(
+        describe_many(cluster, kind, &[name], None).await?,
+        format_args!("the configuration of {name}"),
+    )?;
     check(result.error_code, result.error_message.as_deref())?;
     Ok(result.configs)
 }
@@ -68,19 +71,29 @@ pub async fn describe_many(
     names: &[&str],
     keys: Option<&[&str]>,
 ) -> Result<Vec<DescribeConfigsResult>, Failure> {
+    let request = describe_request(kind, names, keys);
+    let response = match names.first().and_then(|name| broker_of(cluster, kind, name)) {
+        Some(broker) => cluster.ask_node(broker, request).await?,
+        None => cluster.ask(request).await?,
+    };
+    Ok(response.results)
+}
+
+pub fn describe_request(kind: Kind, names: &[&str], keys: Option<&[&str]>) -> DescribeConfigsRequest {
     let resources = names.iter().map(|name| {
         DescribeConfigsResource::default()
             .with_resource_type(kind as i8)
             .with_resource_name(text(name))
             .with_configuration_keys(keys.map(|keys| keys.iter().map(|key| text(key)).collect()))
     });
-    let request =
-        DescribeConfigsRequest::default().with_resources(resources.collect()).with_include_synonyms(true);
-    let response = match names.first().and_then(|name| broker_of(cluster, kind, name)) {
-        Some(broker) => cluster.ask_node(broker, request).await?,
-        None => cluster.ask(request).await?,
-    };
-    Ok(response.results)
+
+    DescribeConfigsRequest::default().with_resources(resources.collect()).with_include_synonyms(true)
+}
+
+/// The effective values of a resource, without the sensitive ones.
+pub async fn values(cluster: &Cluster, kind: Kind, name: &str) -> Result<BTreeMap<String, String>, Failure> {
+    let configs = describe(cluster, kind, name).await?.into_iter();
+    Ok(configs.filter_map(|config| Some((config.name.to_string(), config.value?.to_string()))).collect())
 }
 
 /// Sets the configurations that have a value and removes the others.

@@ -1,0 +1,70 @@
+//! The quorum, the registrations of nodes, and their log directories.
+
+use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as Quorum};
+use kafka_protocol::messages::{
+    BrokerId, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest, TopicName,
+    UnregisterBrokerRequest,
+};
+
+use crate::cluster::Cluster;
+use crate::failure::{Failure, check, only};
+use crate::text;
+use klamm_base::types::{CLUSTER_METADATA_TOPIC, NodeId};
+use klamm_protocol::messages::UnregisterControllerRequest;
+use klamm_protocol::messages::describe_log_dirs::{
+    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult,
+};
+
+/// Request for the state of the metadata log.
+pub fn quorum_request() -> DescribeQuorumRequest {
+    let topic = TopicData::default()
+        .with_topic_name(TopicName(text(CLUSTER_METADATA_TOPIC)))
+        .with_partitions(vec![PartitionData::default().with_partition_index(0)]);
+    DescribeQuorumRequest::default().with_topics(vec![topic])
+}
+
+/// The state of the quorum in a response, with the endpoints of its nodes.
+pub fn described_quorum(response: DescribeQuorumResponse) -> Result<(Quorum, Vec<Node>), Failure> {
+    check(response.error_code, response.error_message.as_deref())?;
+    let log = only(response.topics.into_iter().flat_map(|topic| topic.partitions), "the metadata log")?;
+    check(log.error_code, log.error_message.as_deref()).map(|()| (log, response.nodes))
+}
+
+/// Describes the quorum, and waits for an election.
+pub async fn quorum(cluster: &Cluster) -> Result<(Quorum, Vec<Node>), Failure> {
+    cluster.retry(|| async { described_quorum(cluster.ask_controller(quorum_request()).await?) }).await
+}
+
+pub async fn remove_voter(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<(), Failure> {
+    let request = RemoveRaftVoterRequest::default()
+        .with_cluster_id(None)
+        .with_voter_id(id)
+        .with_voter_directory_id(directory);
+    let response = cluster.ask_controller(request).await?;
+    check(response.error_code, response.error_message.as_deref())
+}
+
+pub async fn unregister_broker(cluster: &Cluster, id: NodeId) -> Result<(), Failure> {
+    let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
+    let response = cluster.ask_controller(request).await?;
+    check(response.error_code, response.error_message.as_deref())
+}
+
+pub async fn unregister_controller(cluster: &Cluster, id: NodeId) -> Result<(), Failure> {
+    let request = UnregisterControllerRequest { controller_id: id, ..Default::default() };
+    let response = cluster.ask_controller(request).await?;
+    check(response.error_code, response.error_message.as_deref())
+}
+
+/// The log directories of a broker, with these partitions or with all.
+pub async fn log_dirs(
+    cluster: &Cluster,
+    broker: NodeId,
+    topics: Option<Vec<DescribableLogDirTopic>>,
+) -> Result<Vec<DescribeLogDirsResult>, Failure> {
+    let request = DescribeLogDirsRequest { topics, ..DescribeLogDirsRequest::default() };
+    let response = cluster.ask_node(broker, request).await?;
+    check(response.error_code, None)?;
+    Ok(response.results)
+}

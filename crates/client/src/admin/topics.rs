@@ -1,0 +1,206 @@
+//! Creates, grows and deletes topics, and deletes their records.
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::create_partitions_request::{
+    CreatePartitionsAssignment, CreatePartitionsTopic,
+};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
+use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::{
+    BrokerId, CreatePartitionsRequest, CreateTopicsRequest, CreateTopicsResponse, DeleteRecordsRequest,
+    DeleteTopicsRequest, TopicName,
+};
+
+use super::by_topic;
+use crate::cluster::Cluster;
+use crate::failure::{Failure, check, only, refuse};
+use crate::offsets::by_leader;
+use crate::text;
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, Offset, TopicPartition};
+
+/// A topic to create.
+#[derive(Clone, Debug)]
+pub struct NewTopic(CreatableTopic);
+
+impl NewTopic {
+    /// -1 stands for the broker's default.
+    pub fn new(name: &str, partitions: i32, replicas: i16) -> Self {
+        Self(
+            CreatableTopic::default()
+                .with_name(TopicName(text(name)))
+                .with_num_partitions(partitions)
+                .with_replication_factor(replicas),
+        )
+    }
+
+    /// A topic with these replicas for each partition.
+    pub fn assigned(name: &str, assignment: &[Vec<NodeId>]) -> Self {
+        let assignments = (0..).zip(assignment).map(|(partition, replicas)| {
+            CreatableReplicaAssignment::default()
+                .with_partition_index(partition)
+                .with_broker_ids(broker_ids(replicas))
+        });
+        Self(Self::new(name, -1, -1).0.with_assignments(assignments.collect()))
+    }
+
+    #[must_use]
+    pub fn with_configs(
+        mut self,
+        configs: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
+    ) -> Self {
+        self.0.configs.extend(configs.into_iter().map(|(key, value)| {
+            CreatableTopicConfig::default()
+                .with_name(text(key.as_ref()))
+                .with_value(Some(text(value.as_ref())))
+        }));
+        self
+    }
+
+    /// Fails with `TOPIC_ALREADY_EXISTS` if it exists.
+    pub async fn create(self, cluster: &Cluster) -> Result<(), Failure> {
+        only(create(cluster, vec![self], false).await?, "the topic")?.map(drop)
+    }
+
+    /// Fails as [`Self::create`] would, but creates nothing.
+    pub async fn validate(self, cluster: &Cluster) -> Result<(), Failure> {
+        only(create(cluster, vec![self], true).await?, "the topic")?.map(drop)
+    }
+}
+
+pub(super) fn broker_ids(ids: &[NodeId]) -> Vec<BrokerId> {
+    ids.iter().copied().map(BrokerId).collect()
+}
+
+pub fn create_request(topics: impl IntoIterator<Item = NewTopic>, timeout_ms: i32) -> CreateTopicsRequest {
+    CreateTopicsRequest::default()
+        .with_topics(topics.into_iter().map(|topic| topic.0).collect())
+        .with_timeout_ms(timeout_ms)
+}
+
+/// The result of one topic in a response.
+pub fn created(response: &CreateTopicsResponse, name: &str) -> Result<CreatableTopicResult, Failure> {
+    let result = only(
+        response.topics.iter().filter(|topic| topic.name.as_str() == name),
+        format_args!("topic {name}"),
+    )?;
+    check(result.error_code, result.error_message.as_deref()).map(|()| result.clone())
+}
+
+/// Returns the result of each topic, in their order.
+pub async fn create(
+    cluster: &Cluster,
+    topics: Vec<NewTopic>,
+    validate_only: bool,
+) -> Result<Vec<Result<CreatableTopicResult, Failure>>, Failure> {
+    let request = create_request(topics, cluster.broker_timeout_ms()).with_validate_only(validate_only);
+    let response = cluster.ask_controller(request.clone()).await?;
+    Ok(request.topics.iter().map(|topic| created(&response, &topic.name)).collect())
+}
+
+pub async fn delete(cluster: &Cluster, names: &[String]) -> Result<(), Failure> {
+    if names.is_empty() {
+        return Ok(());
+    }
+    delete_all(
+        cluster,
+        names.iter().map(|name| DeleteTopicState::default().with_name(Some(TopicName(text(name))))).collect(),
+    )
+    .await
+}
+
+/// Spares a topic that has been created again under the same name.
+pub async fn delete_by_id(cluster: &Cluster, id: uuid::Uuid) -> Result<(), Failure> {
+    delete_all(cluster, vec![DeleteTopicState::default().with_name(None).with_topic_id(id)]).await
+}
+
+async fn delete_all(cluster: &Cluster, topics: Vec<DeleteTopicState>) -> Result<(), Failure> {
+    let request = DeleteTopicsRequest::default()
+        .with_topic_names(topics.iter().filter_map(|topic| topic.name.clone()).collect())
+        .with_topics(topics)
+        .with_timeout_ms(cluster.broker_timeout_ms());
+    let response = cluster.ask_controller(request).await?;
+    response.responses.iter().try_for_each(|topic| check(topic.error_code, topic.error_message.as_deref()))
+}
+
+/// Grows topics to `count` partitions, with the replicas of the new ones where they are given.
+pub async fn add_partitions<'a>(
+    cluster: &Cluster,
+    count: i32,
+    topics: impl IntoIterator<Item = (&'a str, Option<&'a [Vec<NodeId>]>)>,
+) -> Result<(), Failure> {
+    let assignment =
+        |ids: &Vec<NodeId>| CreatePartitionsAssignment::default().with_broker_ids(broker_ids(ids));
+    let topics = topics
+        .into_iter()
+        .map(|(name, added)| {
+            CreatePartitionsTopic::default()
+                .with_name(TopicName(text(name)))
+                .with_count(count)
+                .with_assignments(added.map(|added| added.iter().map(assignment).collect()))
+        })
+        .collect();
+    let request =
+        CreatePartitionsRequest::default().with_topics(topics).with_timeout_ms(cluster.broker_timeout_ms());
+    let response = cluster.ask_controller(request).await?;
+    response.results.iter().try_for_each(|topic| check(topic.error_code, topic.error_message.as_deref()))
+}
+
+/// Deletes the records before these offsets; -1 is the high watermark. Returns each new log start offset.
+pub async fn delete_records(
+    cluster: &Cluster,
+    wanted: Vec<(TopicPartition, Offset)>,
+) -> BTreeMap<TopicPartition, Result<Offset, Failure>> {
+    let results = parking_lot::Mutex::new(BTreeMap::<_, Result<Offset, Failure>>::new());
+    let is_open = |(partition, _): &&(TopicPartition, Offset)| {
+        results.lock().get(partition).is_none_or(|result| result.as_ref().is_err_and(Failure::is_temporary))
+    };
+    let ended = cluster
+        .retry(|| async {
+            let open: Vec<_> = wanted.iter().filter(is_open).cloned().collect();
+            let (leaders, unled) = by_leader(cluster, &open).await?;
+            results.lock().extend(unled.into_iter().map(|(partition, failure)| (partition, Err(failure))));
+            for (leader, led) in leaders {
+                let topics = by_topic(led.iter().map(|(one, offset)| {
+                    (
+                        &*one.topic,
+                        DeleteRecordsPartition::default()
+                            .with_partition_index(one.partition)
+                            .with_offset(*offset),
+                    )
+                }))
+                .map(|(name, partitions)| {
+                    DeleteRecordsTopic::default().with_name(name).with_partitions(partitions)
+                })
+                .collect();
+                let request = DeleteRecordsRequest::default()
+                    .with_topics(topics)
+                    .with_timeout_ms(cluster.broker_timeout_ms());
+                for topic in cluster.ask_node(leader, request).await?.topics {
+                    results.lock().extend(topic.partitions.iter().map(|one| {
+                        (
+                            TopicPartition {
+                                topic: topic.name.as_str().into(),
+                                partition: one.partition_index,
+                            },
+                            check(one.error_code, None).map(|()| one.low_watermark),
+                        )
+                    }));
+                }
+            }
+            wanted.iter().find(is_open).map_or(Ok(()), |_| refuse(ErrorCode::NotLeaderOrFollower))
+        })
+        .await;
+    let mut results = results.into_inner();
+    if let Err(failure) = ended {
+        wanted
+            .into_iter()
+            .for_each(|(partition, _)| _ = results.entry(partition).or_insert_with(|| Err(failure.clone())));
+    }
+    results
+}

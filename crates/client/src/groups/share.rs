@@ -1,0 +1,103 @@
+//! Share groups and their offsets.
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+use kafka_protocol::messages::share_group_describe_response::DescribedGroup;
+use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, GroupId, ShareGroupDescribeRequest};
+
+use super::Committed;
+use crate::admin::by_topic;
+use crate::cluster::{Cluster, Coordinator};
+use crate::failure::{Failure, check, only};
+use crate::text;
+use klamm_base::types::TopicPartition;
+use klamm_protocol::messages::describe_share_group_offsets::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+};
+
+pub async fn describe(cluster: &Cluster, id: &str) -> Result<DescribedGroup, Failure> {
+    let request = ShareGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(id))]);
+    cluster
+        .ask_coordinator(Coordinator::Group, id, request, |response| {
+            let group = only(response.groups, id)?;
+            check(group.error_code, group.error_message.as_deref())?;
+            Ok(group)
+        })
+        .await
+}
+
+/// Position of a share group in a partition; unknown numbers are -1.
+pub struct ShareOffset {
+    pub start: i64,
+    pub leader_epoch: i32,
+    pub lag: i64,
+}
+
+pub async fn offsets(cluster: &Cluster, id: &str) -> Result<BTreeMap<TopicPartition, ShareOffset>, Failure> {
+    let group = DescribeShareGroupOffsetsRequestGroup {
+        group_id: id.to_owned(),
+        topics: None,
+        ..DescribeShareGroupOffsetsRequestGroup::default()
+    };
+    let request = DescribeShareGroupOffsetsRequest {
+        groups: vec![group],
+        ..DescribeShareGroupOffsetsRequest::default()
+    };
+    cluster
+        .ask_coordinator(Coordinator::Group, id, request, |response| {
+            let mut offsets = BTreeMap::new();
+            for group in response.groups {
+                check(group.error_code, group.error_message.as_deref())?;
+                for topic in group.topics {
+                    for found in topic.partitions {
+                        check(found.error_code, found.error_message.as_deref())?;
+                        let partition = TopicPartition {
+                            topic: topic.topic_name.as_str().into(),
+                            partition: found.partition_index,
+                        };
+                        let offset = ShareOffset {
+                            start: found.start_offset,
+                            leader_epoch: found.leader_epoch,
+                            lag: found.lag,
+                        };
+                        offsets.insert(partition, offset);
+                    }
+                }
+            }
+            Ok(offsets)
+        })
+        .await
+}
+
+/// Sets start offsets of a group without members.
+pub async fn alter_offsets(
+    cluster: &Cluster,
+    group: &str,
+    plan: &BTreeMap<TopicPartition, Committed>,
+) -> Result<(), Failure> {
+    let topics = by_topic(plan.iter().map(|(one, new)| {
+        (
+            &*one.topic,
+            AlterShareGroupOffsetsRequestPartition::default()
+                .with_partition_index(one.partition)
+                .with_start_offset(new.offset),
+        )
+    }))
+    .map(|(name, partitions)| {
+        AlterShareGroupOffsetsRequestTopic::default().with_topic_name(name).with_partitions(partitions)
+    })
+    .collect();
+    let request =
+        AlterShareGroupOffsetsRequest::default().with_group_id(GroupId(text(group))).with_topics(topics);
+    cluster
+        .ask_coordinator(Coordinator::Group, group, request, |response| {
+            check(response.error_code, response.error_message.as_deref())?;
+            let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+            partitions
+                .try_for_each(|partition| check(partition.error_code, partition.error_message.as_deref()))
+        })
+        .await
+}
