@@ -45,6 +45,8 @@ SLOTS ?=
 
 # Incremental compilation makes the first build slower, and takes gigabytes. CARGO_INCREMENTAL=1 pays off in an edit loop.
 export CARGO_INCREMENTAL ?= 0
+# For `klamm --version`.
+export KLAMM_COMMIT ?= $(shell git rev-parse --short=8 HEAD 2>/dev/null)
 # Tests always select the whole workspace. Another selection would enable other features of the dependencies, and so compile them again.
 CARGO_TEST := cargo test --workspace --locked
 PROTOCOL_TESTS := $(patsubst %,--test %,$(basename $(notdir $(wildcard protocol-tests/tests/*))))

@@ -9,7 +9,7 @@ check_package() {
   local program="$WORK/$1/$2"
   cmp "$program" "$PROGRAM" || fail "the $1 package has another program than $PROGRAM."
   [ -n "$(find "$WORK/$1" -name THIRD-PARTY-NOTICES -size +1)" ] || fail "the $1 package has no THIRD-PARTY-NOTICES."
-  [ "$(qemu-aarch64 "$program" --version)" = "klamm $VERSION" ] || fail "the program of the $1 package does not run."
+  [ "$(qemu-aarch64 "$program" -V)" = "klamm $VERSION" ] || fail "the program of the $1 package does not run."
   echo "$1: the program runs"
 }
 

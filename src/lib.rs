@@ -30,6 +30,8 @@ mod telemetry;
 pub use released::*;
 
 #[cfg(test)]
+#[path = "../checks/docs/mod.rs"]
 mod docs;
 #[cfg(test)]
+#[path = "../checks/tidy.rs"]
 mod tidy;

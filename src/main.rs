@@ -42,9 +42,9 @@ fn main() {
     if arguments.get(1..3).is_some_and(|words| words == ["storage", "format"]) {
         arguments.remove(1);
     }
-    let tools =
-        [klamm_container::run, klamm_tools::run, klamm_sql::run, klamm_balance::run, klamm_backup::run];
-    if let Some(code) = tools.iter().find_map(|run| run(&arguments)) {
+    // Read here, so that a new commit does not recompile the library.
+    let commit = option_env!("KLAMM_COMMIT").filter(|commit| !commit.is_empty());
+    if let Some(code) = cli::commands::run(&arguments, commit) {
         end(code);
     }
     let invocation = Invocation::parse(&arguments, std::env::vars_os()).unwrap_or_else(|error| error.exit());
@@ -316,6 +316,10 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
     let (service, additions) = (Service::start(), Additions { seed, registry, console });
     match Broker::start_as(&service, stopping.cancelled(), settings, extension, additions, clock).await {
         Err(StartError::Stopped) => {}
+        Err(StartError::Bind { address, error }) if error.kind() == io::ErrorKind::AddrInUse => {
+            return Err(format!("cannot listen on {address}: {error}. Stop the other program, or choose another port with --listen HOST:PORT \
+                 (--admin-listen for the HTTP port)").into());
+        }
         started => {
             let broker = started?;
             if offers_registry && let Err(error) = broker.offer_schema_registry() {

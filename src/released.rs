@@ -442,7 +442,7 @@ pub mod storage {
 pub mod tools {
     pub use klamm_tools::run;
     pub mod seed {
-        pub use klamm_tools::seed::fill_from;
+        pub use klamm_seed::fill_from;
     }
 }
 

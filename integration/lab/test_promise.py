@@ -1,4 +1,4 @@
-"""The lines of src/docs/promise.txt that declarations cannot prove, checked by running klamm."""
+"""The lines of checks/docs/promise.txt that declarations cannot prove, checked by running klamm."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 from klamm import binary
 
 ROOT = Path(__file__).parents[2]
-PROMISE = (ROOT / "src/docs/promise.txt").read_text()
+PROMISE = (ROOT / "checks/docs/promise.txt").read_text()
 # 94646cf stored these without applying them, which feigned a protection.
 REFUSED = {
     "sasl.enabled.mechanisms",

@@ -105,7 +105,7 @@ def test_node_on_several_platforms(machine: Machine, examples: list[Example]) ->
     pack_node(machine, "darwin-arm64")
     machine.run(examples[0].use())
     machine.run("npm ci")
-    assert machine.run("npx klamm --version") == f"klamm {VERSION}\n"
+    assert machine.run("npx klamm -V") == f"klamm {VERSION}\n"
     machine.run("npm ci --os darwin --cpu arm64")
     assert machine.run("ls node_modules/@klamm") == "darwin-arm64\n"
 
@@ -158,7 +158,7 @@ def test_from_git(machine: Machine, repository: Path, examples: list[Example]) -
     program = "import klamm; klamm.Broker().start().stop(); print(klamm.binary())"
     assert machine.run("PYTHONPATH=~/other python", program).strip() == str(machine.path("other/bin/klamm"))
     assert machine.run("python", program).strip() == str(machine.path("venv/bin/klamm"))
-    assert machine.run("npx klamm --version") == f"klamm {VERSION}\n"
+    assert machine.run("npx klamm -V") == f"klamm {VERSION}\n"
     machine.run("node --input-type=commonjs", "require('klamm').startKafka().then((kafka) => kafka.stop())")
     machine.run("node --input-type=module", "import { kafka } from 'klamm/test'; await (await kafka()).close()")
 

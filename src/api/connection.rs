@@ -60,8 +60,8 @@ pub(crate) struct Connection {
     pub(crate) software: OnceLock<(String, String)>,
     /// Dropped with the connection, so that weak references show its end.
     pub(super) alive: Arc<()>,
-    /// Shared with each batch that waits for schema validation.
-    pub(super) validating: Arc<()>,
+    /// Shared with each request that waits for schema validation or for the lab.
+    pub(super) holds: Arc<()>,
     /// Broker whose heartbeats use this connection, with its epoch.
     heartbeat_broker: Mutex<Option<(NodeId, i64)>>,
     session: OnceLock<Session>,
@@ -92,7 +92,7 @@ impl Connection {
             peer,
             software: OnceLock::new(),
             alive: Arc::default(),
-            validating: Arc::default(),
+            holds: Arc::default(),
             heartbeat_broker: Mutex::new(None),
             session: OnceLock::new(),
             impersonated: OnceLock::new(),
@@ -135,9 +135,9 @@ impl Connection {
         self.impersonated.get().is_some()
     }
 
-    /// True while a batch waits for schema validation. Later batches must not overtake it.
-    pub(crate) fn is_validating(&self) -> bool {
-        Arc::strong_count(&self.validating) > 1
+    /// True while a request waits for schema validation or for the lab. Later ones must not overtake it.
+    pub(crate) fn is_held(&self) -> bool {
+        Arc::strong_count(&self.holds) > 1
     }
 
     /// Sets the user of a client that is authenticated otherwise than by SASL.

@@ -10,7 +10,7 @@ use crate::node::StartError;
 use klamm_client::cluster::Cluster;
 use klamm_config::ConfigError;
 use klamm_console::{Console, Listener, Mode, NodeInfo, Settings};
-use klamm_tools::registry_client::Client;
+use klamm_registry_client::Client;
 
 /// The console's settings, with a client of the external registry.
 pub(super) struct Prepared(Settings, Option<Arc<Client>>);

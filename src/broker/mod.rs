@@ -45,8 +45,8 @@ use klamm_console::NodeInfo;
 use klamm_metadata::command::NewTopic;
 use klamm_replication::registration::BrokerLifecycle;
 use klamm_security::caller::Caller;
+use klamm_seed as seed;
 use klamm_storage::Store;
-use klamm_tools::seed;
 use listeners::{Bound, Endpoints};
 use node::HttpSecurity;
 

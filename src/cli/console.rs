@@ -5,7 +5,6 @@ use clap::{Arg, value_parser};
 use super::Environment;
 use klamm_config::key::ConfigError;
 use klamm_console::{Mode, Settings};
-use klamm_tools::registry_client;
 
 pub(super) const MODE: &str = "KLAMM_CONSOLE";
 pub(super) const HOSTS: &str = "KLAMM_CONSOLE_HOST";
@@ -65,7 +64,7 @@ impl Environment {
         // A page does not wait for retries.
         let registry = self.text(REGISTRY)?.map(|url| {
             let properties = [("schema.registry.url", url), ("max.retries", "0")];
-            registry_client::Settings::take(
+            klamm_registry_client::Settings::take(
                 &mut properties.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             )
         });

@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgMatches, CommandFactory as _, FromArgMatches as _, value_parser};
 
 use super::registry::SCHEMA_REGISTRY;
-use super::{Command, Environment, Options, console, import};
+use super::{Command, Environment, Options, commands, console, import};
 
 pub(super) const USERS_FILE: &str = "KLAMM_USERS_FILE";
 pub(super) const SECRETS_DIR: &str = "KLAMM_SECRETS_DIR";
@@ -46,7 +46,7 @@ pub(crate) fn command() -> clap::Command {
     let path = |variable: &'static str, long: &'static str| {
         Arg::new(variable).long(long).value_parser(value_parser!(PathBuf))
     };
-    let command = Options::command()
+    let command = Options::command().help_template(format!("{{about}}\n\n{}\nOptions:\n{{options}}{{after-help}}", commands::overview()))
         .subcommand(import::command())
         .arg(
             path(USERS_FILE, "users-file")
@@ -88,8 +88,10 @@ impl Invocation {
         arguments: &[OsString],
         variables: impl IntoIterator<Item = (OsString, OsString)>,
     ) -> Result<Self, clap::Error> {
-        let matches =
-            command().try_get_matches_from(arguments).map_err(|error| without_password(error, arguments))?;
+        let arguments = &with_registry_address(arguments);
+        let matches = command()
+            .try_get_matches_from(arguments)
+            .map_err(|error| commands::with_hint(without_password(error, arguments), arguments))?;
         let mut options = Options::from_arg_matches(&matches)?;
         let after = matches.subcommand_matches("cluster");
         if let Some(after) = after {
@@ -131,6 +133,20 @@ impl Invocation {
         }
         Ok(Self { options, environment, warnings, import: import::arguments(&matches) })
     }
+}
+
+/// Joins `--schema-registry` and an address after it. The option needs `=`, as a command may follow it too.
+fn with_registry_address(arguments: &[OsString]) -> Vec<OsString> {
+    let mut joined: Vec<OsString> = Vec::new();
+    for word in arguments {
+        let text = word.to_str().filter(|text| !text.starts_with('-')).unwrap_or_default();
+        match joined.last_mut().filter(|last| *last == "--schema-registry") {
+            Some(option) if text.parse::<u16>().is_ok() => option.push(format!("=localhost:{text}")),
+            Some(option) if text.contains(':') || text == "on-demand" => option.push(format!("={text}")),
+            _ => joined.push(word.clone()),
+        }
+    }
+    joined
 }
 
 /// Restores the values of repeatable global options that clap drops if the option also follows the subcommand.

@@ -19,6 +19,7 @@ use klamm_security::acl::AclParts;
 
 mod clients;
 mod cluster;
+pub mod commands;
 mod console;
 mod cordon;
 mod environment;
@@ -76,31 +77,9 @@ Examples:
   klamm cluster --nodes 3                    a cluster on this machine, for development
   klamm cluster --tls --users-file users --allow 'admin: all'
                                              the same with TLS, users and ACLs
-  klamm rebalance --replication-factor 3 --bootstrap-server kafka1:9092
-                                             even out replicas, leaders and bytes
-  klamm decommission 3 --bootstrap-server kafka1:9092
-                                             move everything off node 3 and remove it
-  klamm backup DIR --bootstrap-server kafka1:9092
-                                             a verified copy of a running cluster
-  klamm restore DIR --data-dir NEW           a single-node cluster from that copy
-  klamm export-metadata --data-dir DIR --to OUT
-                                             the metadata log for Kafka's tools
-  klamm doctor kafka1:9092                   diagnose why clients cannot reach a cluster
-  klamm dump DIR --bootstrap-server kafka1:9092
-                                             topics, records and offsets as files, which
-                                             klamm seed writes to another cluster
-  klamm sql 'select count(*) from orders' --bootstrap-server kafka1:9092
-                                             filter, join and aggregate topics with SQL
-  klamm import /var/lib/kafka/data --data-dir DIR
-                                             take over the data of a stopped Kafka node
-  klamm recover --data-dir DIR               continue with one node after the majority of
-                                             the controllers is permanently lost
-
-Kafka's tools:
-  klamm topics --bootstrap-server localhost:9092 --list
-                                             any of Kafka's command-line tools; klamm tools
-                                             lists them, and a link named kafka-topics.sh
-                                             to klamm works too
+  echo hello | klamm produce greetings
+  klamm consume greetings -b kafka1:9092
+  source <(klamm completions bash)
 
 Data:
   In --data-dir, or else log.dirs or log.dir of the configuration, or else
@@ -151,7 +130,7 @@ pub struct Options {
     #[arg(long, value_name = "HOST:PORT")]
     pub admin_listen: Option<String>,
     /// Topic to create at startup if it does not exist: orders, orders:3, orders:3:compact,
-    /// orders:3:retention.ms=60000; repeatable (variable: KLAMM_TOPICS, separated by commas)
+    /// orders:3:retention.ms=60000, or a,b; repeatable (variable: KLAMM_TOPICS, separated by commas)
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:KEY=VALUE…]]", global = true)]
     pub topics: Vec<String>,
     /// Encrypt all listeners with TLS (variable: KLAMM_TLS). Those without a keystore get a development certificate,
@@ -507,7 +486,7 @@ impl Options {
         let listed = variable.as_deref().map(topics::split_list).unwrap_or_default();
         let mut found: Vec<SeedTopic> = Vec::new();
         let (mut factors, default) = (ReplicationFactors::new(), broker.default_replication_factor);
-        for texts in [self.topics.iter().map(String::as_str).collect(), listed] {
+        for texts in [self.topics.iter().flat_map(|text| topics::split_option(text)).collect(), listed] {
             // An option wins over the variable, but neither may contradict itself.
             let overriding = found.len();
             for text in texts {

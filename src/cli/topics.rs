@@ -26,6 +26,15 @@ pub(super) fn split_list(text: &str) -> Vec<&str> {
         .collect()
 }
 
+/// Splits the value of `--topic` at commas, unless they may belong to a setting, as in `cleanup.policy=compact,delete`.
+pub(super) fn split_option(text: &str) -> Vec<&str> {
+    if text.contains('=') || text.contains("compact,delete") || text.contains("delete,compact") {
+        vec![text]
+    } else {
+        text.split(',').collect()
+    }
+}
+
 /// Returns the replication factor of a topic, if it asks for more replicas than `default.replication.factor`.
 pub(super) fn raised_replication(text: &str, default: i32) -> Option<i16> {
     let factor = text.split(':').skip(2).find_map(|part| part.trim().parse::<u16>().ok())?;

@@ -404,8 +404,7 @@ impl Session {
 
     fn may_start(&self, request: &Request) -> bool {
         let before = self.in_flight.back();
-        // With rules of a test, one request follows the other, as in Apache Kafka.
-        let is_ordered = self.broker.faults.is_some() || self.connection.is_validating();
+        let is_ordered = self.connection.is_held();
         before.is_none_or(|before| before.api.pipelined && request.api.pipelined && !is_ordered)
             && !dispatch::is_delayed(request, &self.broker)
             && !self.connection.is_reauthentication(request)

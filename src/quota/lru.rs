@@ -1,49 +1,31 @@
 //! Map that removes its least recently used entry at its limit, in constant time.
 
 use std::borrow::Borrow;
-use std::collections::HashMap;
 use std::hash::Hash;
 
-/// Index of no entry, at both ends of the order.
-const NONE_INDEX: usize = usize::MAX;
+use hashlink::LinkedHashMap;
 
 /// Limit of the total size of the names in the keys.
 const TEXT_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug)]
-struct Entry<K, V> {
-    key: K,
+struct Entry<V> {
     value: V,
     text_bytes: usize,
     used_ms: i64,
-    older: usize,
-    newer: usize,
 }
 
-/// Values by keys, in the order of their last use. All operations take constant time.
+/// Values by keys, in the order of their last use.
 #[derive(Debug)]
 pub(super) struct LruMap<K, V> {
     entries_max: usize,
-    by_key: HashMap<K, usize>,
-    entries: Vec<Option<Entry<K, V>>>,
-    free: Vec<usize>,
-    oldest: usize,
-    newest: usize,
+    entries: LinkedHashMap<K, Entry<V>, std::hash::RandomState>,
     text_bytes: usize,
 }
 
-impl<K: Clone + Eq + Hash, V> LruMap<K, V> {
-    /// Creates a map for this many entries.
+impl<K: Eq + Hash, V> LruMap<K, V> {
     pub(super) fn new(entries_max: usize) -> Self {
-        Self {
-            entries_max,
-            by_key: HashMap::new(),
-            entries: Vec::new(),
-            free: Vec::new(),
-            oldest: NONE_INDEX,
-            newest: NONE_INDEX,
-            text_bytes: 0,
-        }
+        Self { entries_max, entries: LinkedHashMap::default(), text_bytes: 0 }
     }
 
     /// Returns the value of a key and marks it as used.
@@ -51,12 +33,7 @@ impl<K: Clone + Eq + Hash, V> LruMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let index = *self.by_key.get(key)?;
-        if index != self.newest {
-            self.unlink(index);
-            self.link(index);
-        }
-        let entry = self.entries[index].as_mut()?;
+        let entry = self.entries.to_back(key)?;
         entry.used_ms = now_ms;
         Some(&mut entry.value)
     }
@@ -64,80 +41,28 @@ impl<K: Clone + Eq + Hash, V> LruMap<K, V> {
     /// Inserts a value under a new key whose names have `text_bytes` in total. Removes the least recently
     /// used entries if there is no room.
     pub(super) fn insert(&mut self, key: K, value: V, text_bytes: usize, now_ms: i64) {
-        while self.oldest != NONE_INDEX
-            && (self.by_key.len() >= self.entries_max || self.text_bytes + text_bytes > TEXT_BYTES_MAX)
+        while !self.entries.is_empty()
+            && (self.entries.len() >= self.entries_max || self.text_bytes + text_bytes > TEXT_BYTES_MAX)
         {
             self.remove_oldest();
         }
-        let entry = Entry {
-            key: key.clone(),
-            value,
-            text_bytes,
-            used_ms: now_ms,
-            older: NONE_INDEX,
-            newer: NONE_INDEX,
-        };
-        let index = self.free.pop().unwrap_or_else(|| {
-            self.entries.push(None);
-            self.entries.len() - 1
-        });
-        self.entries[index] = Some(entry);
         self.text_bytes += text_bytes;
-        self.by_key.insert(key, index);
-        self.link(index);
+        self.entries.insert(key, Entry { value, text_bytes, used_ms: now_ms });
     }
 
     /// Removes the entries that were last used at or before this time.
     pub(super) fn remove_unused_since(&mut self, since_ms: i64) {
-        while self
-            .entries
-            .get(self.oldest)
-            .and_then(Option::as_ref)
-            .is_some_and(|one| one.used_ms <= since_ms)
-        {
+        while self.entries.front().is_some_and(|(_, oldest)| oldest.used_ms <= since_ms) {
             self.remove_oldest();
         }
     }
 
-    /// Iterates over all entries in any order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        self.entries.iter().flatten().map(|entry| (&entry.key, &entry.value))
+        self.entries.iter().map(|(key, entry)| (key, &entry.value))
     }
 
     fn remove_oldest(&mut self) {
-        let index = self.oldest;
-        self.unlink(index);
-        if let Some(entry) = self.entries.get_mut(index).and_then(Option::take) {
-            self.by_key.remove(&entry.key);
-            self.text_bytes -= entry.text_bytes;
-            self.free.push(index);
-        }
-    }
-
-    /// Appends an entry to the order.
-    fn link(&mut self, index: usize) {
-        let before = std::mem::replace(&mut self.newest, index);
-        if let Some(entry) = &mut self.entries[index] {
-            (entry.older, entry.newer) = (before, NONE_INDEX);
-        }
-        match self.entries.get_mut(before) {
-            Some(entry) => entry.iter_mut().for_each(|entry| entry.newer = index),
-            None => self.oldest = index,
-        }
-    }
-
-    /// Removes an entry from the order.
-    fn unlink(&mut self, index: usize) {
-        let Some(entry) = self.entries.get(index).and_then(Option::as_ref) else { return };
-        let (older, newer) = (entry.older, entry.newer);
-        match self.entries.get_mut(older) {
-            Some(entry) => entry.iter_mut().for_each(|entry| entry.newer = newer),
-            None => self.oldest = newer,
-        }
-        match self.entries.get_mut(newer) {
-            Some(entry) => entry.iter_mut().for_each(|entry| entry.older = older),
-            None => self.newest = older,
-        }
+        self.text_bytes -= self.entries.pop_front().map_or(0, |(_, entry)| entry.text_bytes);
     }
 }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use klamm_base::types::{NodeId, TimestampMs};
 
 /// Tag of the field in DescribeCluster.
-pub const TAG: u16 = u16::from_be_bytes(*b"ka");
+pub const TAG: u16 = klamm_protocol::tags::ACTIVITY;
 /// `client.id` of the console's own requests, which are not reported.
 pub const CONSOLE_CLIENT_ID: &str = "klamm-console";
 /// Maximum size of a query in JSON.

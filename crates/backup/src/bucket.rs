@@ -27,6 +27,7 @@ use klamm_base::types::{
     random_kafka_id,
 };
 use klamm_client::failure::Failure;
+use klamm_command::{join, print_padded};
 use klamm_config::TopicConfig;
 use klamm_config::meta_properties::StoreOptions;
 use klamm_coordinator::group::group_record;
@@ -43,7 +44,6 @@ use klamm_remote::bucket::{Bucket, Owner};
 use klamm_remote::snapshot::{HEARTBEAT_MS, Snapshot, State, heartbeat};
 use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC};
 use klamm_storage::{Durability, Ops, Store};
-use klamm_tools::{join, print_padded};
 
 const COLUMNS: [(&str, usize); 5] = [("TOPIC", 5), ("PARTITION", 9), ("START", 5), ("END", 3), ("LOST", 0)];
 /// Time beyond two intervals after which a cluster that has written no heartbeat counts as stopped.

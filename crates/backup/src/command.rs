@@ -1,6 +1,5 @@
 //! The command lines.
 
-use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use clap::{CommandFactory as _, Parser as _, value_parser};
+use clap::value_parser;
 use tokio::runtime::Handle;
 
 use crate::backup::Terms;
@@ -24,10 +23,10 @@ use klamm_base::types::NodeId;
 use klamm_client::admin::nodes::quorum;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
+use klamm_command::{Connect, Output, Run, Subcommand, exit_by, size};
 use klamm_metadata::recover::ShortList;
 use klamm_protocol::messages::DescribeClusterRequest;
 use klamm_remote::bucket::{Bucket, Location, process_variables};
-use klamm_tools::{Connect, execute_with, exit_by, size};
 
 const BACKUP: &str = "backup";
 const RESTORE: &str = "restore";
@@ -93,31 +92,7 @@ struct Restore {
     copying: Copying,
 }
 
-/// The command lines of `klamm backup` and `klamm restore`.
-pub fn commands() -> [clap::Command; 2] {
-    [Backup::command(), Restore::command()]
-}
-
-/// Runs one of the commands, or `klamm help` for it, and returns the exit code; `None` for any other command line.
-pub fn run(arguments: &[OsString]) -> Option<i32> {
-    let line = arguments.get(1..)?;
-    match line {
-        [name, ..] if name == BACKUP => {
-            let options = Backup::parse_from(line);
-            Some(execute_with(BACKUP, async |output| Ok(writeln!(output, "{}", options.run().await?)?)))
-        }
-        [name, ..] if name == RESTORE => {
-            let options = Restore::parse_from(line);
-            Some(execute_with(RESTORE, async |output| options.run(output).await))
-        }
-        [help, name, ..] if help == "help" => {
-            // A closed standard output has no reader.
-            let _ = commands().into_iter().find(|command| name == command.get_name())?.print_long_help();
-            Some(0)
-        }
-        _ => None,
-    }
-}
+pub const COMMANDS: [Subcommand; 2] = [Subcommand::of::<Backup>(BACKUP), Subcommand::of::<Restore>(RESTORE)];
 
 impl Copying {
     /// Does blocking work until it ends or a signal arrives.
@@ -151,7 +126,7 @@ impl Copying {
     }
 }
 
-impl Restore {
+impl Run for Restore {
     async fn run(self, output: &mut (dyn io::Write + Send)) -> std::result::Result<(), Failure> {
         let Self { backup, remote, instance_credentials, data_dir, copying } = self;
         local_path::check("--data-dir", &data_dir).map_err(Failure::Failed)?;
@@ -177,8 +152,8 @@ impl Restore {
     }
 }
 
-impl Backup {
-    async fn run(self) -> std::result::Result<String, Failure> {
+impl Run for Backup {
+    async fn run(self, output: Output<'_>) -> std::result::Result<(), Failure> {
         let Self { directory, connect, node, allow_incomplete, copying } = self;
         local_path::check("the backup", &directory).map_err(|problem| {
             Failure::Failed(format!(
@@ -206,7 +181,7 @@ impl Backup {
             }
             backup::run(&directory, &nodes, terms, &ask, pace)
         };
-        copying.supervise(work).await
+        Ok(writeln!(output, "{}", copying.supervise(work).await?)?)
     }
 }
 
@@ -231,7 +206,7 @@ async fn brokers(cluster: &Cluster, mut wanted: Vec<NodeId>) -> std::result::Res
         Some(id) => Err(Failure::Failed(format!(
             "broker {id} is not running. Start it, or copy the live brokers with --node {}. If they lack a \
              partition, that needs --allow-incomplete",
-            klamm_tools::join(&live, ",")
+            klamm_command::join(&live, ",")
         ))),
     }
 }

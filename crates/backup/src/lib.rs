@@ -39,5 +39,5 @@ pub mod wire;
 
 pub use access::refusal_without_authorizer;
 pub use checkpoints::Checkpoints;
-pub use command::{commands, run};
+pub use command::COMMANDS;
 pub use error::BackupError;

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::error::{BackupError, Result};
 use crate::wire::CHUNK_BYTES;
-use klamm_tools::progress::Progress;
+use klamm_command::progress::Progress;
 
 /// Longest sleep between two checks for an interruption, and the most time that counts towards later bytes.
 const SLICE: Duration = Duration::from_millis(100);

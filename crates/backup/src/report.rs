@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::ops::Range;
 
 use klamm_base::types::{Offset, TopicPartition, is_internal_topic};
-use klamm_tools::print_padded;
+use klamm_command::print_padded;
 
 const COLUMNS: [(&str, usize); 5] = [("TOPIC", 5), ("PARTITION", 9), ("START", 5), ("END", 3), ("SOURCE", 0)];
 

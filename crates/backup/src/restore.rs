@@ -140,7 +140,7 @@ fn restart_with(directory: &Path, repairs: &Repairs, defaults: &BTreeMap<String,
 impl Outcome {
     pub fn print(&self, output: &mut (dyn Write + Send), data: &Path) -> std::result::Result<(), Failure> {
         let Manifest { cluster_id, created, nodes, .. } = &self.manifest;
-        let nodes = klamm_tools::join(nodes.iter().map(|node| node.id), ", ");
+        let nodes = klamm_command::join(nodes.iter().map(|node| node.id), ", ");
         writeln!(
             output,
             "Backup of cluster {cluster_id} at {created}, with node(s) {nodes}. All checksums match."
@@ -149,7 +149,7 @@ impl Outcome {
         write!(output, "{}", self.repairs)?;
         if !self.defaults.is_empty() {
             let pairs = self.defaults.iter().map(|(name, value)| format!("{name}={value}"));
-            let pairs = klamm_tools::join(pairs, ", ");
+            let pairs = klamm_command::join(pairs, ", ");
             writeln!(
                 output,
                 "The node's defaults for topics become dynamic defaults of the cluster: {pairs}."

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use klamm_base::types::Offset;
 
 /// Tag of the field in the request and in the response. Apache Kafka numbers its tags from 0.
-pub const TAG: u16 = u16::from_be_bytes(*b"kb");
+pub const TAG: u16 = klamm_protocol::tags::BACKUP;
 /// Largest part of a file in one response.
 pub(crate) const CHUNK_BYTES: u64 = 1 << 20;
 

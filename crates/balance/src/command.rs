@@ -1,16 +1,15 @@
 //! The command lines.
 
-use std::ffi::OsString;
 use std::io::{self, Write as _};
 
-use clap::{CommandFactory as _, Parser as _, value_parser};
+use clap::value_parser;
 
 use crate::{decommission, rebalance};
 use klamm_base::error::ErrorCode;
 use klamm_base::platform::Interrupts;
 use klamm_base::types::NodeId;
 use klamm_client::failure::Failure;
-use klamm_tools::{Connect, execute_with, exit_by, size};
+use klamm_command::{Connect, Output, Run, Subcommand, exit_by, size};
 
 const REBALANCE: &str = "rebalance";
 const DECOMMISSION: &str = "decommission";
@@ -89,32 +88,18 @@ pub struct Decommission {
     pub no_wait: bool,
 }
 
-/// The command lines of `klamm rebalance` and `klamm decommission`.
-pub fn commands() -> [clap::Command; 2] {
-    [Rebalance::command(), Decommission::command()]
+pub const COMMANDS: [Subcommand; 2] =
+    [Subcommand::of::<Rebalance>(REBALANCE), Subcommand::of::<Decommission>(DECOMMISSION)];
+
+impl Run for Rebalance {
+    async fn run(self, _: Output<'_>) -> Result<(), Failure> {
+        supervise(&self.moving, rebalance::run(&self)).await
+    }
 }
 
-/// Runs one of the commands, or `klamm help` for it, and returns the exit code; `None` for any other command line.
-pub fn run(arguments: &[OsString]) -> Option<i32> {
-    let line = arguments.get(1..)?;
-    match line {
-        [name, ..] if name == REBALANCE => {
-            let options = Rebalance::parse_from(line);
-            Some(execute_with(REBALANCE, async |_| {
-                supervise(&options.moving, rebalance::run(&options)).await
-            }))
-        }
-        [name, ..] if name == DECOMMISSION => {
-            let options = Decommission::parse_from(line);
-            let command = decommission::run(&options);
-            Some(execute_with(DECOMMISSION, async |_| supervise(&options.moving, command).await))
-        }
-        [help, name, ..] if help == "help" => {
-            // A closed standard output has no reader.
-            let _ = commands().into_iter().find(|command| name == command.get_name())?.print_long_help();
-            Some(0)
-        }
-        _ => None,
+impl Run for Decommission {
+    async fn run(self, _: Output<'_>) -> Result<(), Failure> {
+        supervise(&self.moving, decommission::run(&self)).await
     }
 }
 

@@ -24,7 +24,7 @@ use klamm_client::admin::nodes::remove_voter;
 use klamm_client::admin::nodes::{unregister_broker, unregister_controller};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_tools::join;
+use klamm_command::join;
 
 const CORDON: &str = "cordoned.log.dirs";
 const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";

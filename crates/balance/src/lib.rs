@@ -13,4 +13,4 @@ mod report;
 mod survey;
 mod throttle;
 
-pub use command::{commands, run};
+pub use command::COMMANDS;

@@ -11,8 +11,8 @@ use crate::survey::sizes;
 use klamm_base::types::NodeId;
 use klamm_client::admin::nodes;
 use klamm_client::cluster::Cluster;
+use klamm_command::progress;
 use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
-use klamm_tools::progress;
 
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// Time without progress after which the user is told.

@@ -9,7 +9,7 @@ use crate::survey::{self, Survey};
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_tools::{join, print_padded};
+use klamm_command::{join, print_padded};
 
 /// Keys for the replication factor of topics that are created later, each with its internal topic.
 const FACTORS: [(&str, Option<&str>); 4] = [

@@ -16,7 +16,7 @@ use klamm_client::admin::configs::{Kind, alter};
 use klamm_client::admin::reassignments::{FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_tools::join;
+use klamm_command::join;
 
 const RATES: [&str; 2] = [LEADER_RATE, FOLLOWER_RATE];
 const LISTS: [&str; 2] = [LEADER_REPLICAS, FOLLOWER_REPLICAS];

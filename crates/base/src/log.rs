@@ -15,6 +15,7 @@ const BYTES_MAX: usize = 128;
 /// modules log under `klamm::api`, `klamm::broker` and `klamm::net`.
 const REPLACED: &[(&str, &str)] = &[
     ("klamm_base", "klamm"),
+    ("klamm_seed", "klamm::tools::seed"),
     ("klamm_", "klamm::"),
     ("klamm::api::handlers::", "klamm::api::"),
     ("klamm::node::cluster::auto_create", "klamm::api::auto_create"),

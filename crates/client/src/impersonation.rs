@@ -17,7 +17,7 @@ use klamm_protocol::messages::ApiVersionsRequest;
 use klamm_security::principal::Principal;
 
 /// Tag of the field, far from those that Apache Kafka assigns.
-pub const TAG: u16 = u16::from_be_bytes(*b"kl");
+pub const TAG: u16 = klamm_protocol::tags::IMPERSONATION;
 /// First version of ApiVersions with tagged fields.
 const VERSION: i16 = 3;
 /// Maximum size of the field, as for a string of the protocol.

@@ -96,6 +96,8 @@ pub(crate) fn invalid_length(length: i32, max: usize) -> io::Error {
     const ALERT: [u8; 2] = [21, 3];
     let reason = if length.to_be_bytes().starts_with(&ALERT) {
         "the other node speaks TLS: set security.protocol to SSL or SASL_SSL".to_owned()
+    } else if length.to_be_bytes() == *b"HTTP" {
+        "it is an HTTP port: use the Kafka port, by default 9092".to_owned()
     } else {
         format!("response of {length} bytes, expected 4 to {max}")
     };

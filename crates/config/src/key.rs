@@ -132,26 +132,10 @@ impl fmt::Display for Value {
             Self::Null => f.write_str("null"),
             Self::Boolean(value) => write!(f, "{value}"),
             Self::Integer(value) => write!(f, "{value}"),
-            Self::Double(value) => f.write_str(&java_double(*value)),
+            Self::Double(value) => f.write_str(klamm_schema::json::java_double(*value).trim_matches('"')),
             Self::Text(value) => f.write_str(value),
             Self::List(items) => f.write_str(&items.join(",")),
         }
-    }
-}
-
-/// Formats a number like Java's `Double.toString`, as clients compare the text.
-fn java_double(value: f64) -> String {
-    let size = value.abs();
-    if size.is_infinite() {
-        return if value > 0.0 { "Infinity" } else { "-Infinity" }.to_owned();
-    }
-    if value == 0.0 || !size.is_finite() || (1e-3..1e7).contains(&size) {
-        return format!("{value:?}");
-    }
-    let text = format!("{value:E}");
-    match text.split_once('E') {
-        Some((digits, exponent)) if !digits.contains('.') => format!("{digits}.0E{exponent}"),
-        _ => text,
     }
 }
 

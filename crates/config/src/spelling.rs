@@ -11,23 +11,9 @@ pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
     let edits_max = if name.len() < 12 { 1 } else { 2 };
     let candidates = known.into_iter().filter_map(|key| {
         let other = letters(key);
-        (other.len().abs_diff(name.len()) <= edits_max).then(|| (edit_distance(&name, &other), key))
+        (other.len().abs_diff(name.len()) <= edits_max).then(|| (strsim::levenshtein(&name, &other), key))
     });
     candidates.filter(|(edits, _)| *edits <= edits_max).min_by_key(|(edits, _)| *edits).map(|(_, key)| key)
-}
-
-/// Levenshtein distance.
-fn edit_distance(one: &str, other: &str) -> usize {
-    let mut row: Vec<usize> = (0..=other.len()).collect();
-    for (index, letter) in one.bytes().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], index + 1);
-        for (column, other_letter) in other.bytes().enumerate() {
-            let replaced = diagonal + usize::from(letter != other_letter);
-            diagonal = row[column + 1];
-            row[column + 1] = replaced.min(diagonal + 1).min(row[column] + 1);
-        }
-    }
-    row[other.len()]
 }
 
 #[cfg(test)]

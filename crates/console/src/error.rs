@@ -4,7 +4,6 @@ use axum::http::StatusCode;
 
 use klamm_base::error::ErrorCode;
 use klamm_client::failure::Failure;
-use klamm_tools::registry_client;
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
@@ -73,12 +72,12 @@ impl From<klamm_sql::Error> for Error {
     }
 }
 
-impl From<registry_client::Error> for Error {
-    fn from(error: registry_client::Error) -> Self {
+impl From<klamm_registry_client::Error> for Error {
+    fn from(error: klamm_registry_client::Error) -> Self {
         match error {
-            registry_client::Error::NotFound(text) => Self::not_found(text),
-            registry_client::Error::Invalid(text) => Self::invalid(text),
-            registry_client::Error::Unavailable(text) => Self::unavailable(text),
+            klamm_registry_client::Error::NotFound(text) => Self::not_found(text),
+            klamm_registry_client::Error::Invalid(text) => Self::invalid(text),
+            klamm_registry_client::Error::Unavailable(text) => Self::unavailable(text),
         }
     }
 }

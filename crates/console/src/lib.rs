@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use klamm_tools::registry_client::{self, Client};
+use klamm_registry_client::Client;
 use records::saved::SavedRanges;
 use unsent::Unsent;
 
@@ -46,7 +46,7 @@ pub struct Settings {
     pub mode: Option<Mode>,
     /// Further host names of the machine.
     pub hosts: Vec<String>,
-    pub registry: Option<registry_client::Settings>,
+    pub registry: Option<klamm_registry_client::Settings>,
 }
 
 impl std::fmt::Debug for Settings {

@@ -8,8 +8,8 @@ use klamm_base::types::{NodeId, TimestampMs};
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
+use klamm_registry_client::InProcess;
 use klamm_security::acl::{Operation, ResourceType};
-use klamm_tools::registry_client::InProcess;
 
 /// Facts about the node that do not change.
 #[derive(Clone, Debug, Default)]

@@ -22,8 +22,8 @@ use crate::session::Session;
 use crate::ui::layout::{self, Done, Frame, Section};
 use klamm_base::types::TimestampMs;
 use klamm_client::cluster::Cluster;
+use klamm_registry_client::Client;
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
-use klamm_tools::registry_client::Client;
 
 /// Time that a scan waits for its turn.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);

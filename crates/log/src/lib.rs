@@ -80,7 +80,7 @@ pub use tier::{LocalSegment, REMOTE_METADATA_TOPIC, RemoteLog, RemoteReply, Remo
 pub use transactions::{AbortedTransaction, Marker};
 pub use types::{
     Acks, ActiveProducer, AppendError, Appended, FoundOffset, Isolation, OffsetQuery, Offsets, Origin, Read,
-    ReadUpTo,
+    ReadUpTo, Source,
 };
 pub use verification::{TransactionalBatch, Verification};
 pub use watch::Watch;

@@ -27,6 +27,7 @@ use super::validate::{ValidBatch, into_mut, validate};
 use super::verification::Verification;
 use super::waiters::Waiters;
 use super::watch::{Change, Watch, Watchers};
+use crate::Source;
 use klamm_base::clock::StoryClock;
 use klamm_base::error::{ErrorCode, StorageError};
 use klamm_base::process::end::contain;
@@ -328,7 +329,18 @@ impl Partition {
         extra: Ops,
         verification: Option<&Verification>,
     ) -> Result<PendingAppend, AppendError> {
-        let guard = verification.and_then(Verification::guard);
+        self.append_from(batch, Source { origin, acks, is_own_node: false }, extra, verification)
+    }
+
+    /// Like [`Self::append_with`], with its errors.
+    pub fn append_from(
+        self: &Arc<Self>,
+        batch: Bytes,
+        source: Source,
+        extra: Ops,
+        verification: Option<&Verification>,
+    ) -> Result<PendingAppend, AppendError> {
+        let (origin, guard) = (source.origin, verification.and_then(Verification::guard));
         let with_start =
             |error: AppendError| AppendError { log_start_offset: self.inner.lock().log_start, ..error };
         let config = self.config.load();
@@ -340,8 +352,7 @@ impl Partition {
         let valid = valid.inspect_err(|_| self.expect_resend(producer)).map_err(with_start)?;
         let check =
             |inner: &mut Inner, batch: &BatchView| inner.producers.check(batch, origin, guard, &self.name);
-        let appended =
-            self.enqueue(valid, (origin, acks), extra, &config.1, now_ms, check).map_err(with_start);
+        let appended = self.enqueue_from(valid, source, extra, &config.1, now_ms, check).map_err(with_start);
         self.shared.tails.trim();
         appended
     }
@@ -368,12 +379,24 @@ impl Partition {
         now_ms: TimestampMs,
         check: impl FnOnce(&mut Inner, &BatchView) -> Result<Verdict, AppendError>,
     ) -> Result<PendingAppend, AppendError> {
+        self.enqueue_from(valid, Source { origin, acks, is_own_node: false }, extra, config, now_ms, check)
+    }
+
+    fn enqueue_from(
+        self: &Arc<Self>,
+        valid: ValidBatch,
+        Source { origin, acks, is_own_node }: Source,
+        extra: Ops,
+        config: &LogConfig,
+        now_ms: TimestampMs,
+        check: impl FnOnce(&mut Inner, &BatchView) -> Result<Verdict, AppendError>,
+    ) -> Result<PendingAppend, AppendError> {
         let ValidBatch { batch, log_append_time } = valid;
         let bytes = batch.len() as u64;
         let mut inner = self.inner.lock();
         // Coordinators answer when all in-sync replicas have the batch.
         let acks = if matches!(origin, Origin::Coordinator { .. }) { Acks::InSync } else { acks };
-        let writable = self.check_writable(&inner, self.purpose(origin));
+        let writable = self.check_writable(&inner, self.purpose(origin, is_own_node));
         let open = || inner.role.check_append(acks, config.min_insync_replicas, &self.name);
         if let Err(error) = writable.and_then(|()| open()) {
             inner.producers.clear_early(batch.producer_id());
@@ -477,15 +500,18 @@ impl Partition {
         pending
     }
 
-    fn purpose(&self, origin: Origin) -> Purpose {
+    fn purpose(&self, origin: Origin, is_own_node: bool) -> Purpose {
         match origin {
             Origin::Internal if self.topic_id == CLUSTER_METADATA_TOPIC_ID => Purpose::Metadata,
             // Tiered storage has to write there to free a full disk. Other clients must not use up the reserve.
             Origin::Client
                 if self.shared.remote.get().is_some() && **self.topic() == *REMOTE_METADATA_TOPIC =>
             {
-                let is_own = self.remote().is_ok_and(|remote| remote.is_publishing());
-                if is_own { Purpose::Metadata } else { Purpose::State }
+                if is_own_node {
+                    Purpose::Metadata
+                } else {
+                    Purpose::State
+                }
             }
             Origin::Client => Purpose::Records,
             Origin::Internal | Origin::Coordinator { .. } => Purpose::State,

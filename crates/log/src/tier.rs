@@ -29,8 +29,10 @@ pub trait RemoteLog: Send + Sync {
     /// False while the broker replays metadata at its start, in which a topic may be disabled that is tiered again now.
     fn is_running(&self) -> bool;
 
-    /// True while this broker appends to [`REMOTE_METADATA_TOPIC`].
-    fn is_publishing(&self) -> bool;
+    #[deprecated = "never called: an append carries its `Source`"]
+    fn is_publishing(&self) -> bool {
+        false
+    }
 
     /// Fills `read` with batches as [`Partition::read`] does, without blocking. If they have to be downloaded, it stays
     /// empty, and [`Partition::notify_readers`] follows.

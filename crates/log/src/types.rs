@@ -20,6 +20,15 @@ pub enum Origin {
     Internal,
 }
 
+/// Sender of a batch, and its terms.
+#[derive(Clone, Copy, Debug)]
+pub struct Source {
+    pub origin: Origin,
+    pub acks: crate::Acks,
+    /// True for a client inside this process that acts as the node, such as that of tiered storage.
+    pub is_own_node: bool,
+}
+
 impl Origin {
     /// True when this process built the batch, so that its content needs no check.
     pub(crate) fn is_trusted(self) -> bool {

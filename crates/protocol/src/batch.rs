@@ -111,6 +111,12 @@ impl BatchView {
         Self { bytes }
     }
 
+    /// The header of an unchecked batch; `None` if it is cut off or of an older format. Only its fields may be read.
+    pub fn header(bytes: &Bytes) -> Option<Self> {
+        (bytes.len() >= HEADER_BYTES && bytes[MAGIC_AT].cast_signed() == MAGIC_V2)
+            .then(|| Self { bytes: bytes.slice(..HEADER_BYTES) })
+    }
+
     /// Iterates over the batches in `bytes`, up to the first error.
     pub fn all(bytes: &Bytes) -> impl Iterator<Item = Result<Self, BatchError>> + use<> {
         let mut rest = bytes.clone();

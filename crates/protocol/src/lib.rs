@@ -23,5 +23,6 @@ pub mod pattern;
 pub mod producer_snapshot;
 pub mod schema;
 pub mod shape;
+pub mod tags;
 pub mod varint;
 pub mod wire;

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset};
 
 /// Tag of the field, far from those that Apache Kafka assigns.
-pub const TAG: u16 = u16::from_be_bytes(*b"ks");
+pub const TAG: u16 = klamm_protocol::tags::REGISTRY;
 /// Time after which the turn of a slow or dead writer passes to the next.
 pub(crate) const TURN: Duration = Duration::from_secs(2);
 

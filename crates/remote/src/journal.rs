@@ -13,7 +13,6 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use tokio::sync::{OnceCell, watch};
 use tokio::time::{sleep, timeout};
-use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
 use super::record::{self, metadata_partition};
@@ -32,7 +31,6 @@ use klamm_client::partition::{
     batches, fetch_at, fetch_request, fetched, listed_offset, offset_at, offsets_request, produce_request,
     produced,
 };
-use klamm_client::text;
 use klamm_config::{BrokerConfig, ConfigError};
 use klamm_metadata::{Image, TopicImage};
 use klamm_protocol::batch::{BatchBuilder, BatchView};
@@ -162,24 +160,11 @@ pub(crate) struct TopicJournal {
     /// Clients for requests, and for fetches, which would delay those.
     clients: OnceCell<[Arc<Cluster>; 2]>,
     state: watch::Sender<State>,
-    /// Has a token for each append to a partition that this broker leads.
-    appends: TaskTracker,
 }
 
 impl TopicJournal {
     pub fn new(host: Arc<Host>, settings: TopicSettings) -> Self {
-        Self {
-            host,
-            settings,
-            clients: OnceCell::new(),
-            state: watch::Sender::default(),
-            appends: TaskTracker::new(),
-        }
-    }
-
-    /// True while an append to a partition that this broker leads is in progress.
-    pub fn is_appending(&self) -> bool {
-        !self.appends.is_empty()
+        Self { host, settings, clients: OnceCell::new(), state: watch::Sender::default() }
     }
 
     async fn clients(&self) -> Result<&[Arc<Cluster>; 2], Failure> {
@@ -409,7 +394,6 @@ impl TopicJournal {
     ) -> Result<Offset, Failure> {
         let count = BatchView::trusted(batch.clone()).record_count();
         let request = produce_request((TOPIC, topic_id), index, Some(batch), BROKER_TIMEOUT_MS);
-        let _token = (leader == self.host.metadata.node_id()).then(|| self.appends.token());
         Ok(produced(self.ask(leader, request).await?)? + i64::from(count))
     }
 

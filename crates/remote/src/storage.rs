@@ -137,10 +137,6 @@ impl RemoteLog for RemoteStorage {
         self.is_running.load(Ordering::Acquire)
     }
 
-    fn is_publishing(&self) -> bool {
-        self.journal.is_appending()
-    }
-
     fn read(
         self: Arc<Self>,
         log: &Partition,

@@ -1,7 +1,7 @@
 //! Avro schemas: canonical text, compatibility, and records.
 //!
-//! The reference is Confluent Schema Registry 8.2.0 with Avro Java 1.12.1. `apache-avro` reads and writes the
-//! scalars of a record. Its schema model cannot serve for the rest:
+//! The reference is Confluent Schema Registry 8.2.0 with Avro Java 1.12.1. `apache-avro` is only an oracle
+//! for the tests, as its schema model cannot serve:
 //!
 //! - It drops or reorders properties, so it cannot reproduce the text that identifies a schema.
 //! - It accepts other schemas than Java, and has no lenient mode for those that a registry already stores.

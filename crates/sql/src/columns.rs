@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::table::hex;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
-use klamm_tools::registry_client::{self, Client, Decoder, Source};
+use klamm_registry_client::{Client, Decoder, Source};
 
 /// Declared type of the columns that hold JSON. It has numeric affinity, so a number is stored and compared as one.
 pub(crate) const JSON_TYPE: &str = "JSON";
@@ -146,7 +146,9 @@ impl Contents {
         let source = Source { topic, part, strategy: Strategy::TopicName, header: header.as_deref() };
         Ok(Some(match (decoder.decode(source, bytes).await, text) {
             (Ok(decoded), _) => Content::Decoded(decoded.json),
-            (Err(registry_client::Error::Unavailable(reason)), _) => return Err(Error::Unavailable(reason)),
+            (Err(klamm_registry_client::Error::Unavailable(reason)), _) => {
+                return Err(Error::Unavailable(reason));
+            }
             (Err(_), Some(text)) if header.is_none() => Content::Text(text),
             (Err(error), _) => Content::Undecoded(error.to_string().into()),
         }))

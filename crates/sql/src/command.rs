@@ -7,8 +7,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::{CommandFactory as _, Parser as _};
-
 use crate::engine::{Job, Sink};
 use crate::error::Error;
 use crate::output::{Format, Writer, printable};
@@ -20,8 +18,8 @@ use klamm_base::clock::Clock;
 use klamm_base::types::{TimestampMs, datetime};
 use klamm_client::client_config::merged;
 use klamm_client::failure::Failure;
-use klamm_tools::registry_client::{Client, Settings};
-use klamm_tools::{Connect, size};
+use klamm_command::{Connect, Output, Run, Subcommand, size};
+use klamm_registry_client::{Client, Settings};
 
 const NAME: &str = "sql";
 /// Exit code after a result for which some keys or values could not be decoded.
@@ -38,9 +36,9 @@ Columns:
   latest.TOPIC has the newest record of each key, without tombstones.
 
 Examples:
-  klamm sql --bootstrap-server localhost:9092 \\
+  klamm sql \\
         \"select value->>'country', count(*) from orders group by 1\"
-  klamm sql --bootstrap-server localhost:9092 --since 1h --format jsonl \\
+  klamm sql -b kafka1:9092 --since 1h --format jsonl \\
         'select key, value from latest.\"shop.customers\"'
 
 Exit codes:
@@ -106,32 +104,21 @@ fn memory(text: &str) -> Result<u64, String> {
         .ok_or_else(|| format!("expected at least {}M", MEMORY_MIN >> 20))
 }
 
-/// The command line of `klamm sql`.
-pub fn command() -> clap::Command {
-    Options::command()
+pub const COMMANDS: [Subcommand; 1] = [Subcommand::of::<Options>(NAME)];
+
+/// Runs the worker process of a query and returns its exit code; `None` for any other command line.
+pub fn run_worker(arguments: &[OsString]) -> Option<i32> {
+    (arguments.get(1..)? == [worker::COMMAND]).then(worker::run)?
 }
 
-/// Runs `klamm sql` or `klamm help sql` and returns the exit code, or `None` for any other command line. Also runs
-/// the worker process of a query.
-pub fn run(arguments: &[OsString]) -> Option<i32> {
-    let line = arguments.get(1..)?;
-    match line {
-        [name, ..] if name == NAME => {
-            let options = Options::parse_from(line);
-            Some(klamm_tools::execute_with(NAME, async |_| options.run().await))
-        }
-        [name] if name == worker::COMMAND => worker::run(),
-        [help, name, ..] if help == "help" && name == NAME => {
-            // A closed standard output has no reader.
-            let _ = command().print_long_help();
-            Some(0)
-        }
-        _ => None,
+impl Run for Options {
+    async fn run(self, _: Output<'_>) -> Result<(), Failure> {
+        self.query().await
     }
 }
 
 impl Options {
-    async fn run(self) -> Result<(), Failure> {
+    async fn query(self) -> Result<(), Failure> {
         let registry = self.registry().await?;
         let range = Range {
             since_ms: self.since,

@@ -13,7 +13,7 @@ use crate::read::{Range, Snapshot};
 use crate::supervisor::Context;
 use crate::table::{Cell, Input};
 use klamm_client::cluster::Cluster;
-use klamm_tools::registry_client::Client;
+use klamm_registry_client::Client;
 
 /// Receiver of a result.
 pub(crate) trait Sink {

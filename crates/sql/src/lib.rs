@@ -26,12 +26,12 @@ mod worker;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use command::{command, run};
+pub use command::{COMMANDS, run_worker};
 use engine::Job;
 pub use error::Error;
 use klamm_base::types::TimestampMs;
 use klamm_client::cluster::Cluster;
-use klamm_tools::registry_client::Client;
+use klamm_registry_client::Client;
 pub use output::{write_csv, write_json_lines};
 use read::Range;
 use table::Collector;

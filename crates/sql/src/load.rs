@@ -12,7 +12,7 @@ use crate::table::Input;
 use crate::wire::Frame;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::Part;
-use klamm_tools::registry_client::part_name;
+use klamm_registry_client::part_name;
 
 pub(crate) struct Loader<'a> {
     worker: &'a mut Worker,

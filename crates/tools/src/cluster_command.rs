@@ -2,12 +2,11 @@
 
 use super::broker_api_versions::print_versions;
 use super::options::ConnectAny;
-use super::table::print_padded;
 use super::{Output, Tool};
 use klamm_base::types::NodeId;
 use klamm_client::admin::nodes::{unregister_broker, unregister_controller};
-use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
+use klamm_command::table::print_padded;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {

@@ -8,13 +8,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::console_consumer::format::{DEFAULT_FORMATTER, Format, Formatter};
 use super::console_consumer::{Limits, named_group, warn_of_deprecated};
-use super::signals::supervise;
 use super::{Output, Tool};
 use klamm_client::client_config::{ClientConfig, merged};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::consumer::Consumed;
 use klamm_client::consumer::share::{Acknowledge, ShareConfig, ShareConsumer};
 use klamm_client::failure::Failure;
+use klamm_command::signals::supervise;
 
 /// Default of the group and of the client id.
 const NAME: &str = "console-share-consumer";

@@ -9,7 +9,6 @@ use super::{Output, Tool};
 use klamm_base::types::{Offset, TopicPartition};
 use klamm_client::admin::topics::delete_records;
 use klamm_client::failure::Failure;
-use klamm_client::text;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {

@@ -12,7 +12,7 @@ use kafka_protocol::messages::{MetadataRequest, MetadataResponse, SaslHandshakeR
 use tokio::net::lookup_host;
 
 use super::options::join;
-use super::{FAILED, Output, Tool};
+use super::{FAILED, Output};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::error::explain::unclean_election;
@@ -22,8 +22,8 @@ use klamm_client::admin::nodes::quorum_request;
 use klamm_client::client_config::{ClientConfig, merged};
 use klamm_client::failure::Failure;
 use klamm_client::security::PeerSecurity;
-use klamm_client::text;
 use klamm_client::{Address, ClientError, Peer, PeerOptions, is_refused};
+use klamm_command::Run;
 use klamm_config::key::ConfigError;
 use klamm_config::listener::{SecurityProtocol, parse_host_port};
 use klamm_protocol::messages::Request;
@@ -41,29 +41,33 @@ const NAMES_MAX: usize = 5;
 #[derive(Debug, clap::Parser)]
 #[command(name = "doctor", bin_name = "klamm doctor")]
 pub(crate) struct Doctor {
-    /// Bootstrap address that clients use
-    #[arg(value_name = "HOST:PORT", default_value = "localhost:9092")]
-    address: String,
+    /// Bootstrap address that clients use; the same as --bootstrap-server
+    #[arg(value_name = "HOST:PORT", conflicts_with = "bootstrap_server")]
+    address: Option<String>,
+    #[arg(long, value_name = "HOST:PORT,…", default_value = "localhost:9092")]
+    bootstrap_server: String,
     /// Client properties file, for TLS and SASL
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
 }
 
-impl Tool for Doctor {
+impl Run for Doctor {
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
-        let (host, port) = parse_host_port(klamm_client::cluster::without_protocol(&self.address))?;
-        if host.is_empty() || port == 0 {
-            return Err(ConfigError(format!(
-                "\"{}\" is not a valid address: expected HOST:PORT",
-                self.address
-            ))
-            .into());
-        }
         let config = ClientConfig::new(&merged(self.command_config.as_ref(), &[])?, CLIENT_ID)?;
         let mut options =
             PeerOptions::new(&config.client_id, Clock::system()).with_security(&config.security);
         options.connect_timeout_ms = PATIENCE_MS;
-        let problems = examine(&Address { host: host.into(), port }, &options, output).await?;
+        let mut problems = Vec::new();
+        for address in self.address.unwrap_or(self.bootstrap_server).split(',') {
+            let (host, port) = parse_host_port(klamm_client::cluster::without_protocol(address.trim()))?;
+            if host.is_empty() || port == 0 {
+                return Err(ConfigError(
+                    format!("\"{address}\" is not a valid address: expected HOST:PORT",),
+                )
+                .into());
+            }
+            problems.extend(examine(&Address { host: host.into(), port }, &options, output).await?);
+        }
         if problems.is_empty() {
             return Ok(());
         }
@@ -367,7 +371,7 @@ mod tests {
                 .with_isr_nodes(isr.iter().copied().map(BrokerId).collect())
         };
         let topic = |partitions| {
-            MetadataResponseTopic::default().with_name(Some(TopicName(text("t")))).with_partitions(partitions)
+            MetadataResponseTopic::default().with_name(Some(TopicName("t".into()))).with_partitions(partitions)
         };
         assert_eq!(partition_problems("b:9092", &[topic(vec![partition(0, 1, &[2, 1, 3])])]), []);
         let lagging = (1..=7).map(|index| partition(index, 1, &[1, 3]));

@@ -11,13 +11,9 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use super::Output;
 use super::options::{Connect, TopicPattern, is_shown, json_string};
-use super::seed::limits::{Config, Limits};
-use super::seed::record::{Line, Record};
-use super::seed::schemas::is_marker;
-use super::seed::source::LINE_BYTES_MAX;
 use super::seed::warn;
-use super::{Output, Tool};
 use klamm_base::clock::Clock;
 use klamm_base::process::local_path;
 use klamm_base::types::{Offset, TopicPartition, invalid_topic_name};
@@ -27,10 +23,15 @@ use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::groups;
 use klamm_client::reader::{Scan, check_topic, extents};
+use klamm_command::Run;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 use klamm_security::acl::{AclParts, Operation, PatternType, Permission, ResourceType};
 use klamm_security::grants::{Grant, Right};
+use klamm_seed::limits::{Config, Limits};
+use klamm_seed::record::{Line, Record};
+use klamm_seed::schemas::is_marker;
+use klamm_seed::source::LINE_BYTES_MAX;
 
 /// Source of a value that was set for the topic (`ConfigSource.DYNAMIC_TOPIC_CONFIG`).
 const TOPIC_SOURCE: i8 = 1;
@@ -75,7 +76,7 @@ struct Dumper<'a> {
     records: u64,
 }
 
-impl Tool for Dump {
+impl Run for Dump {
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         local_path::check("the dump", &self.directory).map_err(Failure::Failed)?;
         let pattern = self.topic.as_deref().map(TopicPattern::new).transpose()?;

@@ -17,7 +17,6 @@ use klamm_client::consumer::{Consumer, ConsumerConfig, StartAt};
 use klamm_client::failure::Failure;
 use klamm_client::offsets::LATEST;
 use klamm_client::producer::{Producer, ProducerConfig, Record};
-use klamm_client::{text};
 
 const POLL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Limit of each size, far above the default `max.request.size`.

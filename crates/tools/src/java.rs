@@ -1,30 +1,15 @@
 //! Numbers as Java prints them.
 
-use std::fmt::{Debug, UpperExp};
+use klamm_schema::json::{java_double, java_float};
 
 /// Returns the text of `Double.toString`: 1024.0, 1.0E7.
 pub(crate) fn double(value: f64) -> String {
-    number(value)
+    java_double(value).replace('"', "")
 }
 
 /// Returns the text of `Float.toString`.
 pub(crate) fn float(value: f32) -> String {
-    number(value)
-}
-
-fn number(value: impl Copy + Debug + UpperExp + Into<f64>) -> String {
-    let wide: f64 = value.into();
-    if !wide.is_finite() {
-        return format!("{wide}").replace("inf", "Infinity");
-    }
-    if wide == 0.0 || (1e-3..1e7).contains(&wide.abs()) {
-        return format!("{value:?}");
-    }
-    let text = format!("{value:E}");
-    match text.split_once('E') {
-        Some((digits, exponent)) if !digits.contains('.') => format!("{digits}.0E{exponent}"),
-        _ => text,
-    }
+    java_float(value).replace('"', "")
 }
 
 #[cfg(test)]

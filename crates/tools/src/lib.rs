@@ -1,9 +1,8 @@
 //! Kafka's command-line tools: the options, output and exit codes of the scripts in Kafka's `bin`, without a JVM.
 //!
 //! A tool is called by the name of its script (`kafka-topics.sh --list …`, by a link to klamm) or as `klamm topics
-//! --list …`. Each has a file with its options and a function that writes to the [`Output`] it is given. `cluster` sends
-//! requests to the right node, `producer` and `consumer` are the clients of the tools that write and read records. `doctor`
-//! is a tool of klamm itself.
+//! --list …`. Each has a file with its options and a function that writes to the [`Output`] it is given. Under the script's name it behaves as Kafka's;
+//! as a command of klamm it also has a default cluster. [`OWN`] has the commands that Kafka lacks.
 
 mod acls;
 mod broker_api_versions;
@@ -32,19 +31,19 @@ mod metadata_quorum;
 mod options;
 mod partition_list;
 mod producer_perf;
-pub mod progress;
+
 mod reassign_partitions;
-pub mod registry_client;
+
 mod reset_offsets;
 
 mod schema_tools;
-pub mod seed;
+mod seed;
 mod serde_properties;
 mod share_groups;
-mod signals;
+mod short_forms;
 mod storage;
 mod streams_reset;
-mod table;
+
 pub(crate) mod time;
 mod topics;
 mod transactions;
@@ -54,24 +53,20 @@ use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
 use std::path::Path;
 
-use clap::{Command, Parser as _};
+use clap::Command;
 
 use doctor::Doctor;
 use dump::Dump;
 use klamm_client::failure::Failure;
-pub use options::{Connect, join, size};
+use klamm_command::{
+    FAILED, Output, Subcommand, execute_with, parse_with_default_cluster, report, with_default_cluster,
+};
+
 use schema_tools::{AVRO, JSON, PROTOBUF, SchemaConsumer, SchemaProducer};
 use seed::Seed;
-pub use signals::exit_by;
-pub use table::print_padded;
 
 /// Release of Apache Kafka whose tools these are, which `--version` prints as its scripts do.
 const KAFKA_VERSION: &str = "4.4.0";
-/// Exit code of a tool that fails, as of Kafka's scripts.
-const FAILED: i32 = 1;
-
-/// Standard output, or a buffer in tests.
-type Output<'a> = &'a mut (dyn Write + Send);
 
 /// One of Kafka's tools. The type has its options.
 trait Tool: clap::Args {
@@ -92,8 +87,28 @@ struct Entry {
     about: &'static str,
     command: fn(&Self) -> Command,
     synonyms: &'static [(&'static str, &'static str)],
-    run: fn(&Self, &[OsString]) -> i32,
+    run: fn(&Self, Called, &[OsString]) -> i32,
 }
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Called {
+    AsScript,
+    AsCommand,
+}
+
+impl Called {
+    fn program(self, tool: &str) -> String {
+        if self == Self::AsScript { format!("kafka-{tool}.sh") } else { format!("klamm {tool}") }
+    }
+}
+
+pub const OWN: [Subcommand; 5] = [
+    Subcommand::of::<Doctor>("doctor"),
+    Subcommand::of::<Dump>("dump"),
+    Subcommand::of::<Seed>("seed"),
+    Subcommand::of::<short_forms::Produce>("produce"),
+    Subcommand::of::<short_forms::Consume>("consume"),
+];
 
 const fn tool<T: Tool>(name: &'static str, about: &'static str) -> Entry {
     Entry { name, about, command: command::<T>, synonyms: T::SYNONYMS, run: parse_and_run::<T> }
@@ -196,38 +211,23 @@ pub fn run(arguments: &[OsString]) -> Option<i32> {
         if name == "storage" && arguments.get(1).is_some_and(|command| command == "format") {
             return None;
         }
-        return run_named(name, &arguments[1..]);
+        return run_named(name, Called::AsScript, &arguments[1..]);
     }
     let command = arguments.get(1)?;
     if command == "tools" {
         list();
         return Some(0);
     }
-    if command == "help" {
-        return help(arguments.get(2)?.to_str()?);
+    if let Some(name) = script(command) {
+        return run_named(name, Called::AsScript, &arguments[2..]);
     }
-    if command == "doctor" {
-        return Some(execute("doctor", Doctor::parse_from(&arguments[1..])));
-    }
-    if command == "dump" {
-        return Some(execute("dump", Dump::parse_from(&arguments[1..])));
-    }
-    if command == "seed" {
-        return Some(execute("seed", Seed::parse_from(&arguments[1..])));
-    }
-    let is_of_klamm = COMMANDS_OF_KLAMM.iter().any(|name| command == name);
-    let name = script(command).or_else(|| command.to_str().filter(|_| !is_of_klamm))?;
-    run_named(name, &arguments[2..])
-}
-
-/// Prints the options of a tool for `klamm help NAME`, or returns `None` for any other name.
-fn help(name: &str) -> Option<i32> {
-    let mut commands = commands().into_iter().map(|(command, _)| command);
-    let mut command =
-        commands.find(|command| command.get_name() == name && !COMMANDS_OF_KLAMM.contains(&name))?;
-    // A closed standard output has no reader.
-    let _ = command.print_long_help();
-    Some(0)
+    let help = ["--help".into()];
+    let (name, rest) =
+        if command == "help" { (arguments.get(2)?, &help[..]) } else { (command, &arguments[2..]) };
+    let name = name.to_str().filter(|name| !COMMANDS_OF_KLAMM.contains(name))?;
+    OWN.iter()
+        .find_map(|own| own.try_run(&arguments[1..]))
+        .or_else(|| run_named(name, Called::AsCommand, rest))
 }
 
 /// The tool in `kafka-topics.sh` or `kafka-topics`.
@@ -236,22 +236,25 @@ fn script(name: &OsStr) -> Option<&str> {
     Some(name.strip_suffix(".sh").unwrap_or(name))
 }
 
-fn run_named(name: &str, arguments: &[OsString]) -> Option<i32> {
+fn run_named(name: &str, called: Called, arguments: &[OsString]) -> Option<i32> {
     if name == "run-class" {
         return match legacy::tool_of_class(arguments) {
-            Ok((tool, arguments)) => run_named(tool, arguments),
-            Err(failure) => Some(report(name, &failure)),
+            Ok((tool, arguments)) => run_named(tool, Called::AsScript, arguments),
+            Err(failure) => Some(report(&called.program(name), &failure)),
         };
     }
     if let Some((_, instead)) = MISSING.iter().find(|(missing, _)| *missing == name) {
-        return Some(report(name, &Failure::Failed(format!("kafka-{name} is not part of klamm; {instead}"))));
+        return Some(report(
+            &called.program(name),
+            &Failure::Failed(format!("kafka-{name} is not part of klamm; {instead}")),
+        ));
     }
     let entry = TOOLS.iter().find(|entry| entry.name == name)?;
     let current =
         legacy::reject_zookeeper(name, arguments).and_then(|()| legacy::without_retired(name, arguments));
     Some(match current {
-        Ok(arguments) => (entry.run)(entry, &arguments),
-        Err(failure) => report(name, &failure),
+        Ok(arguments) => (entry.run)(entry, called, &arguments),
+        Err(failure) => report(&called.program(name), &failure),
     })
 }
 
@@ -263,7 +266,7 @@ fn list() {
     let missing = MISSING.iter().copied().map(line).collect::<Vec<_>>().join("\n");
     let text = format!(
         "Kafka's command-line tools, with the options and output of Apache Kafka {KAFKA_VERSION}.\n\
-         Call them as klamm topics --bootstrap-server HOST:PORT --list, or link klamm to kafka-topics.sh.\n\n{tools}\n\n\
+         Call them as klamm topics --list, or link klamm to kafka-topics.sh.\n\n{tools}\n\n\
          Not part of klamm:\n{missing}"
     );
     // A closed standard output has no reader.
@@ -276,11 +279,10 @@ fn command<T: Tool>(entry: &Entry) -> Command {
         .long("version")
         .action(clap::ArgAction::SetTrue)
         .help("Print the Apache Kafka version that this tool matches");
-    T::augment_args(Command::new(entry.name).bin_name(format!("kafka-{}.sh", entry.name)))
+    T::augment_args(Command::new(entry.name))
         .about(entry.about)
         .arg(version)
         .disable_help_subcommand(true)
-        .arg_required_else_help(true)
         .mut_args(accept_hyphens)
         .mut_subcommands(|command| command.mut_args(accept_hyphens))
 }
@@ -303,7 +305,7 @@ fn with_two_hyphens(command: &Command, argument: &OsString) -> OsString {
     if is_long { OsString::from(format!("-{}", argument.display())) } else { argument.clone() }
 }
 
-fn parse_and_run<T: Tool>(entry: &Entry, arguments: &[OsString]) -> i32 {
+fn parse_and_run<T: Tool>(entry: &Entry, called: Called, arguments: &[OsString]) -> i32 {
     if arguments.iter().any(|argument| argument == "--version") {
         // A closed standard output has no reader.
         let _ = writeln!(io::stdout(), "{KAFKA_VERSION}");
@@ -319,7 +321,10 @@ fn parse_and_run<T: Tool>(entry: &Entry, arguments: &[OsString]) -> i32 {
         );
     }
     let arguments = named.as_deref().unwrap_or(arguments);
-    let command = (entry.command)(entry);
+    let (program, is_script) = (called.program(entry.name), called == Called::AsScript);
+    // These two need no argument if the cluster is implied.
+    let needs_arguments = is_script || !["broker-api-versions", "get-offsets"].contains(&entry.name);
+    let command = (entry.command)(entry).bin_name(&program).arg_required_else_help(needs_arguments);
     let has_subcommands = command.has_subcommands();
     let line = arguments.iter().map(|argument| {
         let argument = with_two_hyphens(&command, argument);
@@ -327,14 +332,16 @@ fn parse_and_run<T: Tool>(entry: &Entry, arguments: &[OsString]) -> i32 {
         synonym.map_or(argument, |(_, other)| OsString::from(other))
     });
     let line: Vec<_> = [OsString::from(command.get_name())].into_iter().chain(line).collect();
-    let parsed = options::parse(command, line).and_then(|matches| {
+    let parse = |command| options::parse(command, line.clone());
+    let matches = if is_script { parse(command) } else { parse_with_default_cluster(command, parse) };
+    let parsed = matches.and_then(|matches| {
         options::warn_of_idle(T::MODIFIERS, &matches);
         T::from_arg_matches(&matches)
     });
     match parsed {
-        Ok(tool) => execute(entry.name, tool),
+        Ok(tool) => execute_with(&program, async |output| tool.run(output).await),
         // Kafka's tools with subcommands print their help to standard output; for the others it is an error.
-        Err(error) if has_subcommands && !error.use_stderr() => {
+        Err(error) if (has_subcommands || !is_script) && !error.use_stderr() => {
             let _ = error.print();
             0
         }
@@ -345,45 +352,8 @@ fn parse_and_run<T: Tool>(entry: &Entry, arguments: &[OsString]) -> i32 {
     }
 }
 
-fn execute<T: Tool>(name: &str, tool: T) -> i32 {
-    execute_with(name, async |output| tool.run(output).await)
-}
-
-/// Runs a command in a runtime of its own, reports its failure, and returns its exit code.
-pub fn execute_with(name: &str, command: impl AsyncFnOnce(Output<'_>) -> Result<(), Failure>) -> i32 {
-    // One thread for connections and heartbeats, beside this one, which may wait for whoever reads the output.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-    let runtime = match runtime {
-        Ok(runtime) => runtime,
-        Err(error) => return report(name, &error.into()),
-    };
-    let mut output = io::BufWriter::new(io::stdout());
-    let ended = runtime.block_on(Box::pin(command(&mut output)));
-    let flushed = output.flush().map_err(Failure::from);
-    runtime.shutdown_background();
-    match ended.and(flushed) {
-        Ok(()) => 0,
-        // Whoever read the output has seen enough.
-        Err(Failure::Io { kind: io::ErrorKind::BrokenPipe, .. }) => 0,
-        Err(Failure::Reported(code)) => code,
-        Err(failure) => report(name, &failure),
-    }
-}
-
-fn report(name: &str, failure: &Failure) -> i32 {
-    let is_usage = matches!(failure, Failure::Usage(_));
-    let hint = if is_usage { format!("\nFor the options try kafka-{name}.sh --help") } else { String::new() };
-    // A closed standard error has no reader.
-    let _ = writeln!(io::stderr(), "{failure}{hint}");
-    FAILED
-}
-
-/// Command lines of all tools, each with the arguments that stand for others.
+/// Command lines of Kafka's tools, each with the arguments that stand for others.
 pub fn commands() -> Vec<(Command, Vec<&'static str>)> {
-    use clap::CommandFactory as _;
-
-    let own = [Doctor::command().name("doctor"), Dump::command().name("dump"), Seed::command().name("seed")];
     let synonyms = |entry: &Entry| entry.synonyms.iter().map(|(name, _)| *name).collect();
-    let of_kafka = TOOLS.iter().map(|entry| ((entry.command)(entry), synonyms(entry)));
-    of_kafka.chain(own.map(|command| (command, Vec::new()))).collect()
+    TOOLS.iter().map(|entry| (with_default_cluster((entry.command)(entry)), synonyms(entry))).collect()
 }

@@ -1,10 +1,10 @@
 //! `kafka-groups.sh`: lists groups of all types.
 
 use super::options::Connect;
-use super::table::print_padded;
 use super::{Output, Tool};
 use klamm_client::failure::Failure;
 use klamm_client::groups::list;
+use klamm_command::table::print_padded;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum GroupType {

@@ -5,7 +5,6 @@ use std::path::Path;
 use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as Quorum, ReplicaState};
 
 use super::options::{ConnectAny, join};
-use super::table::print_tabbed;
 use super::{Output, Tool};
 use klamm_base::clock::Clock;
 use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};
@@ -13,7 +12,7 @@ use klamm_client::admin::nodes::unregister_controller;
 use klamm_client::admin::nodes::{quorum, remove_voter};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
-use klamm_client::text;
+use klamm_command::table::print_tabbed;
 use klamm_config::listener::parse_host_port;
 use klamm_config::meta_properties;
 use klamm_protocol::messages::add_raft_voter::{AddRaftVoterListener, AddRaftVoterRequest};

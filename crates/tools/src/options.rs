@@ -5,46 +5,15 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use regex::Regex;
 
+pub(crate) use klamm_command::{Connect, join};
+
 use klamm_base::types::is_internal_topic;
-use klamm_client::client_config::{ClientConfig, merged};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::failure::Failure;
-
-/// Client id of the tools that read no records.
-const CLIENT_ID: &str = "klamm-tools";
-
-/// The cluster to connect to.
-#[derive(Clone, Debug, clap::Args)]
-pub struct Connect {
-    /// Bootstrap brokers, comma-separated
-    #[arg(long, value_name = "HOST:PORT,…")]
-    bootstrap_server: String,
-    /// Client properties file
-    #[arg(long, value_name = "FILE")]
-    command_config: Option<PathBuf>,
-}
-
-impl Connect {
-    pub async fn open(&self) -> Result<Arc<Cluster>, Failure> {
-        self.open_within(None).await
-    }
-
-    /// Connects with another default for `client.id`.
-    pub(crate) async fn open_as(&self, client_id: &str) -> Result<Arc<Cluster>, Failure> {
-        let config = read_config(self.command_config.as_ref(), client_id)?;
-        Cluster::connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), config).await
-    }
-
-    /// Connects with a timeout that overrides `default.api.timeout.ms`.
-    pub(crate) async fn open_within(&self, timeout_ms: Option<u32>) -> Result<Arc<Cluster>, Failure> {
-        connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), self.command_config.as_ref(), timeout_ms)
-            .await
-    }
-}
+use klamm_command::connect;
 
 /// The cluster to connect to, for a tool whose `--validate-regex` needs none.
 #[derive(Clone, Debug, clap::Args)]
@@ -94,23 +63,6 @@ impl ConnectAny {
     pub(crate) fn is_to_controllers(&self) -> bool {
         self.bootstrap_controller.is_some()
     }
-}
-
-fn read_config(file: Option<&PathBuf>, client_id: &str) -> Result<ClientConfig, Failure> {
-    let properties = merged(file, &[])?;
-    ClientConfig::new(&properties, client_id)
-}
-
-async fn connect(
-    bootstrap: &Bootstrap,
-    config: Option<&PathBuf>,
-    timeout_ms: Option<u32>,
-) -> Result<Arc<Cluster>, Failure> {
-    let mut config = read_config(config, CLIENT_ID)?;
-    if let Some(timeout_ms) = timeout_ms {
-        config.api_timeout = Duration::from_millis(timeout_ms.into());
-    }
-    Cluster::connect(bootstrap, config).await
 }
 
 /// Regular expression for names of topics. Like Kafka's tools it takes a list separated by commas too, and ignores quotes
@@ -188,25 +140,7 @@ pub(crate) fn parse_json(text: &str, source: &str) -> Result<serde_json::Value, 
         .map_err(|error| Failure::Failed(format!("{source} is not valid JSON: {error}")))
 }
 
-/// Parses a number of bytes with an optional binary unit.
-pub fn size(text: &str) -> Result<u64, String> {
-    let upper = text.to_ascii_uppercase();
-    let mut units = ["K", "M", "G", "T"].into_iter().zip(1..);
-    let scaled = units.find_map(|(unit, power)| Some((upper.strip_suffix(unit)?, 1024_i64.pow(power))));
-    let (digits, factor) = scaled.unwrap_or((&upper, 1));
-    let bytes =
-        digits.parse::<i64>().ok().and_then(|number| number.checked_mul(factor)).filter(|bytes| *bytes > 0);
-    bytes
-        .map(i64::unsigned_abs)
-        .ok_or_else(|| "expected a positive size such as 4096, 500K, 100M or 2G".to_owned())
-}
-
 /// Text as a JSON string.
 pub(crate) fn json_string(text: &str) -> String {
     serde_json::Value::from(text).to_string()
-}
-
-/// Joins values with a separator.
-pub fn join<T: ToString>(values: impl IntoIterator<Item = T>, separator: &str) -> String {
-    values.into_iter().map(|value| value.to_string()).collect::<Vec<_>>().join(separator)
 }

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use super::Output;
 use super::options::{join, read_text};
-use super::table::print_padded;
 use super::time::{parse_date_time, parse_duration};
 use klamm_base::clock::Clock;
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
@@ -14,6 +13,7 @@ use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::groups::Committed;
 use klamm_client::offsets::{EARLIEST, LATEST, list_offsets};
+use klamm_command::table::print_padded;
 
 /// New offsets of the partitions of a group.
 pub(crate) type Plan = BTreeMap<TopicPartition, Committed>;

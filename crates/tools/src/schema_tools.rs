@@ -1,10 +1,10 @@
 //! Confluent's `kafka-avro-console-producer` and its siblings: Kafka's console tools with another default reader or
 //! formatter. All scripts for them use `--property`, so they print no notices about deprecated options.
 
-use crate::registry_client::Format;
 use crate::serde_properties::class_prefix;
 use crate::{Output, Tool, console_consumer, console_producer};
 use klamm_client::failure::Failure;
+use klamm_registry_client::Format;
 
 /// Positions in [`Format::ALL`].
 pub(crate) const AVRO: usize = 0;

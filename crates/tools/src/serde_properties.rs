@@ -3,10 +3,10 @@
 
 use std::io::{self, Write as _};
 
-use crate::registry_client::{Format, part_name};
 use klamm_client::client_config::{Properties, lenient_flag};
 use klamm_client::failure::Failure;
 use klamm_registry::{Part, Strategy};
+use klamm_registry_client::{Format, part_name};
 
 /// Properties that change no result here: they concern Java classes, of which Confluent's console tools have none.
 const NEUTRAL: [&str; 13] = [

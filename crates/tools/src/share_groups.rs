@@ -9,7 +9,6 @@ use kafka_protocol::messages::{DeleteShareGroupOffsetsRequest, GroupId, TopicNam
 
 use super::options::{Connect, join};
 use super::reset_offsets::{Reset, csv, print_plans};
-use super::table::print_padded;
 use super::{Output, Tool};
 use klamm_base::error::ErrorCode;
 use klamm_client::cluster::{Cluster, Coordinator};
@@ -17,6 +16,7 @@ use klamm_client::failure::{Failure, check};
 use klamm_client::groups::share::{ShareOffset, alter_offsets, describe, offsets};
 use klamm_client::groups::{Committed, list};
 use klamm_client::text;
+use klamm_command::table::print_padded;
 
 const STATES: [&str; 3] = ["Stable", "Empty", "Dead"];
 /// Cell without a value.
@@ -277,7 +277,7 @@ async fn delete(
     for id in ids {
         let result = match known.get(&id).map(String::as_str) {
             None => Err(Failure::Failed(format!("Group '{id}' is not a share group."))),
-            Some("Empty") => groups::delete(cluster, &id).await,
+            Some("Empty") => klamm_client::groups::delete(cluster, &id).await,
             Some(_) => Err(Failure::Failed(format!("Share group '{id}' is not EMPTY."))),
         };
         match result {

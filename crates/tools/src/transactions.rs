@@ -7,7 +7,6 @@ use kafka_protocol::messages::describe_transactions_response::TransactionState;
 use kafka_protocol::messages::{InitProducerIdRequest, ListTransactionsRequest, ProducerId, TransactionalId};
 
 use super::options::{Connect, join};
-use super::table::print_tabbed;
 use super::{Output, Tool};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
@@ -16,6 +15,7 @@ use klamm_client::admin::transactions::{describe, producers};
 use klamm_client::cluster::{Cluster, Coordinator};
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
+use klamm_command::table::print_tabbed;
 use klamm_protocol::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };

@@ -10,7 +10,6 @@ use tokio_util::sync::CancellationToken;
 use super::java::double;
 use super::options::json_string;
 use super::producer_perf::throttle;
-use super::signals::{exit_by, supervise};
 use super::{Output, Tool};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
@@ -18,6 +17,7 @@ use klamm_client::client_config::{ClientConfig, Properties, merged};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::failure::Failure;
 use klamm_client::producer::{Delivery, Producer, ProducerConfig, Record};
+use klamm_command::signals::{exit_by, supervise};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {

@@ -17,10 +17,10 @@ use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_console::{LabApi, Session};
+use klamm_registry_client::InProcess;
 use klamm_registry_server::{Call, Server};
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 use klamm_security::caller::Caller;
-use klamm_tools::registry_client::InProcess;
 
 /// Size of a response of the lab.
 const LAB_BYTES_MAX: usize = 16 << 20;

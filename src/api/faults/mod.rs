@@ -22,6 +22,7 @@ use crate::faults::rules::Decision;
 use crate::faults::{Faults, OWN_CLIENT_ID, is_of_node};
 use crate::node::resolve;
 use entities::{Fails, Faulty, Names, codes, refuse};
+use futures_util::FutureExt as _;
 use klamm_base::error::{ErrorCode, name};
 use klamm_protocol::batch::batch_length;
 use klamm_protocol::header::{RequestHeader, decode_response_header};
@@ -55,11 +56,16 @@ pub(super) fn start(
     faults: Arc<Faults>,
     serve: Serve,
 ) -> Result<Running, Disconnect> {
-    if is_of_client(&context) {
-        Ok(Box::pin(run(request, context, faults, serve)))
-    } else {
-        serve(request, context)
+    if !is_of_client(&context) {
+        return serve(request, context);
     }
+    let is_pipelined = request.api.pipelined;
+    let mut running: Running = Box::pin(run(request, context, faults, serve));
+    // Appends keep the order of their requests, so they begin here.
+    Ok(match is_pipelined.then(|| running.as_mut().now_or_never()).flatten() {
+        Some(done) => Box::pin(std::future::ready(done)),
+        None => running,
+    })
 }
 
 async fn run(
@@ -68,6 +74,8 @@ async fn run(
     faults: Arc<Faults>,
     serve: Serve,
 ) -> Result<Option<Encoded>, Disconnect> {
+    // A request that waits at the gate, or that a rule hits, holds back the next one, as in Apache Kafka.
+    let order = Arc::clone(&context.connection.holds);
     // Nodes say in this request what they are.
     let passes = request.header.api_key == API_VERSIONS || is_of_klamm(&context);
     let renewal = if passes {
@@ -103,7 +111,10 @@ async fn run(
     // A new rule or a jump does not wait for a request that a rule may hold for any time.
     let running = running.or(renewal).filter(|_| decision.is_none());
     let mut outcome = match &decision {
-        None => serve(request, context)?.await,
+        None => {
+            drop(order);
+            serve(request, context)?.await
+        }
         Some(decision) => act(request, context, &faults, decision, &names, serve).await,
     };
     if header.api_key == FETCH

@@ -8,6 +8,7 @@ use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
+use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -16,8 +17,8 @@ use crate::lab::{Lab, condition};
 use klamm_client::cluster::Cluster;
 use klamm_client::reader::{Extent, Reader};
 use klamm_security::caller::Caller;
-use klamm_tools::seed::record::{Line, Record};
-use klamm_tools::seed::write;
+use klamm_seed::record::{Line, Record};
+use klamm_seed::write;
 
 /// Largest body of a request or response, in MiB.
 const MIB_MAX: usize = 16;

@@ -6,8 +6,8 @@ use crate::lab::cluster::Plan;
 use klamm_base::testing::PATIENCE;
 use klamm_client::reader::{Reader, Scan, extents};
 use klamm_metadata::command::NewTopic;
-use klamm_tools::seed::record::Record;
-use klamm_tools::seed::write;
+use klamm_seed::record::Record;
+use klamm_seed::write;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_that_are_deleted_before_they_are_read_are_not_skipped() {

@@ -17,8 +17,8 @@ use klamm_metadata::command::NewTopic;
 use klamm_protocol::messages::streams_group_heartbeat::{
     StreamsGroupHeartbeatRequest, Subtopology, Topology,
 };
-use klamm_tools::seed::record::Record;
-use klamm_tools::seed::write;
+use klamm_seed::record::Record;
+use klamm_seed::write;
 
 /// A cluster with a paused clock, and the topic `in` with two partitions.
 async fn start() -> (Arc<Lab>, Arc<VirtualCluster>) {

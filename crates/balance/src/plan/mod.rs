@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use indicatif::HumanBytes;
 
 use klamm_base::types::{NodeId, TopicPartition};
-use klamm_tools::join;
+use klamm_command::join;
 use layout::Layout;
 
 /// Number of partitions or topics that a message names.

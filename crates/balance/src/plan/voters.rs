@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use klamm_base::types::NodeId;
-use klamm_tools::join;
+use klamm_command::join;
 
 #[derive(Clone, Debug)]
 pub struct Quorum {

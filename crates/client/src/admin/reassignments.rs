@@ -15,7 +15,6 @@ use super::by_topic;
 use super::topics::broker_ids;
 use crate::cluster::Cluster;
 use crate::failure::{Failure, check};
-use klamm_base::error::name;
 use klamm_base::types::{NodeId, TopicPartition};
 
 pub const LEADER_RATE: &str = "leader.replication.throttled.rate";

@@ -17,7 +17,7 @@ use kafka_protocol::protocol::Decodable as _;
 use super::cluster::{Cluster, Coordinator};
 use super::failure::{Failure, check, only};
 use super::text;
-use crate::{Address, ClientError, groups};
+use crate::{Address, ClientError};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use klamm_protocol::messages::StreamsGroupDescribeRequest;

@@ -13,7 +13,6 @@ use crate::cluster::Cluster;
 use crate::failure::{Failure, check};
 use crate::offsets::{EARLIEST, list_offsets};
 use crate::partition::{Aborted, batches, fetch_at, fetch_request, fetched};
-use crate::text;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TopicPartition};
 use klamm_protocol::batch::BatchView;

@@ -15,8 +15,8 @@ use crate::ui::format::{clipped, number, optional};
 use crate::ui::layout::Section;
 use crate::ui::{self, Paging, json};
 use crate::visit::Visit;
+use klamm_registry_client::{Client, Reference};
 use klamm_security::acl::{Operation, ResourceType};
-use klamm_tools::registry_client::{Client, Reference};
 
 /// Characters of a schema on its page.
 const SHOWN_MAX: usize = 20_000;

@@ -10,7 +10,7 @@ use klamm_base::types::{Offset, TimestampMs};
 use klamm_client::reader::Outcome;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
-use klamm_tools::registry_client::{Client, Decoded, Decoder, Error, Source};
+use klamm_registry_client::{Client, Decoded, Decoder, Error, Source};
 
 /// Result of decoding with a schema; `None` for bytes that name none.
 pub(crate) type Decoding = Option<Result<Decoded, Error>>;

@@ -221,7 +221,7 @@ mod tests {
     use super::*;
     use klamm_protocol::batch::{BatchBuilder, BatchView};
     use klamm_registry::SchemaId;
-    use klamm_tools::registry_client::{self, Decoded};
+    use klamm_registry_client::Decoded;
 
     fn accepts(query: &str, value: &str, has_schema: bool) -> bool {
         let headers: [(&str, Option<&[u8]>); 1] = [("trace", Some(b"abc=1"))];
@@ -253,7 +253,7 @@ mod tests {
     fn a_record_might_match_if_a_condition_needs_its_undecoded_part() {
         let batch = BatchBuilder::new().record(0, Some(b"k"), Some(b"v")).build();
         let unknown =
-            |is_unknown: bool| is_unknown.then(|| Err(registry_client::Error::NotFound(String::new())));
+            |is_unknown: bool| is_unknown.then(|| Err(klamm_registry_client::Error::NotFound(String::new())));
         for (query, expected) in [
             ("key=a", [true, false]),
             ("field=a%3Db", [false, true]),

@@ -1,10 +1,5 @@
 //! Checks a binary record in one pass, and prints it as JSON if asked to. A check allocates nothing.
 
-use std::sync::LazyLock;
-
-use apache_avro::Schema;
-use apache_avro::reader::datum::GenericDatumReader;
-use apache_avro::types::Value;
 use klamm_schema::json::{java_double, write_string};
 use klamm_schema::limits::{DEPTH, TOTAL_BYTES};
 
@@ -17,18 +12,6 @@ const EMPTY_VALUES: usize = 10_000;
 const EMPTY_VALUES_PER_BYTE: usize = 8;
 /// The JSON may have [`TOTAL_BYTES`], and so many more for each byte of the record.
 const JSON_BYTES_PER_BYTE: usize = 64;
-
-type Scalar = LazyLock<GenericDatumReader<'static>>;
-
-static BOOLEAN: Scalar = LazyLock::new(|| scalar(&Schema::Boolean));
-static INT: Scalar = LazyLock::new(|| scalar(&Schema::Int));
-static LONG: Scalar = LazyLock::new(|| scalar(&Schema::Long));
-static FLOAT: Scalar = LazyLock::new(|| scalar(&Schema::Float));
-static DOUBLE: Scalar = LazyLock::new(|| scalar(&Schema::Double));
-
-fn scalar(schema: &'static Schema) -> GenericDatumReader<'static> {
-    GenericDatumReader::builder(schema).build().expect("a primitive has no names to resolve")
-}
 
 pub fn read(types: &Types, root: Id, payload: &[u8], out: Option<&mut String>) -> Result<()> {
     let empty_values = payload.len().saturating_mul(EMPTY_VALUES_PER_BYTE).saturating_add(EMPTY_VALUES);
@@ -183,39 +166,57 @@ impl<'a> Reader<'a> {
     }
 
     fn primitive(&mut self, primitive: Primitive) -> Result<()> {
-        let reader = match primitive {
+        let before = self.rest;
+        let read = match primitive {
             Primitive::Null => {
                 self.print("null");
                 return Ok(());
             }
             Primitive::Bytes => return self.length().and_then(|length| self.bytes(length)),
             Primitive::String => return self.string().map(|text| self.print_string(text)),
-            Primitive::Boolean => &BOOLEAN,
-            Primitive::Int => &INT,
-            Primitive::Long => &LONG,
-            Primitive::Float => &FLOAT,
-            Primitive::Double => &DOUBLE,
+            Primitive::Boolean => self
+                .fixed()
+                .filter(|[byte]| *byte < 2)
+                .map(|[byte]| self.print(if byte == 1 { "true" } else { "false" })),
+            Primitive::Int | Primitive::Long => self
+                .varint()
+                .filter(|value| primitive == Primitive::Long || i32::try_from(*value).is_ok())
+                .map(|value| self.print_with(|| value.to_string())),
+            Primitive::Float => {
+                self.fixed().map(|bytes| self.print_with(|| java_double(f32::from_le_bytes(bytes).into())))
+            }
+            Primitive::Double => {
+                self.fixed().map(|bytes| self.print_with(|| java_double(f64::from_le_bytes(bytes))))
+            }
         };
-        let before = self.rest;
-        let text = match reader.read_value(&mut self.rest) {
-            Ok(_) if self.out.is_none() => return Ok(()),
-            Ok(Value::Boolean(value)) => value.to_string(),
-            Ok(Value::Int(value)) => value.to_string(),
-            Ok(Value::Long(value)) => value.to_string(),
-            Ok(Value::Float(value)) => java_double(value.into()),
-            Ok(Value::Double(value)) => java_double(value),
-            _ => return Err(unreadable(&format!("`{}`", primitive.name()), before)),
-        };
-        self.print(&text);
-        Ok(())
+        read.ok_or_else(|| unreadable(&format!("`{}`", primitive.name()), before))
+    }
+
+    /// Validation formats nothing.
+    fn print_with(&mut self, text: impl FnOnce() -> String) {
+        if self.out.is_some() {
+            self.print(&text());
+        }
+    }
+
+    fn fixed<const N: usize>(&mut self) -> Option<[u8; N]> {
+        self.rest.split_off(..N)?.try_into().ok()
+    }
+
+    /// A zigzag integer of at most ten bytes.
+    fn varint(&mut self) -> Option<i64> {
+        let last = self.rest.iter().take(10).position(|byte| *byte < 0x80)?;
+        let zigzag = self
+            .rest
+            .split_off(..=last)?
+            .iter()
+            .rfold(0, |high: u64, byte| high << 7 | u64::from(byte & 0x7f));
+        Some((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed())
     }
 
     fn long(&mut self, what: &str) -> Result<i64> {
         let before = self.rest;
-        match LONG.read_value(&mut self.rest) {
-            Ok(Value::Long(value)) => Ok(value),
-            _ => Err(unreadable(what, before)),
-        }
+        self.varint().ok_or_else(|| unreadable(what, before))
     }
 
     fn length(&mut self) -> Result<usize> {

@@ -3,11 +3,7 @@
 //! Avro Java drops some unknown fields, and replaces characters that are no bytes. Here both are errors.
 
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
-use apache_avro::Schema;
-use apache_avro::types::Value;
-use apache_avro::writer::datum::GenericDatumWriter;
 use klamm_schema::json::{Json, Number, Object};
 use klamm_schema::limits::COMPARISON_STEPS;
 
@@ -18,17 +14,6 @@ use crate::model::{Body, Id, Kind, Primitive, Record, Types};
 const EXACT_INTEGERS: f64 = (1_u64 << 53) as f64;
 /// The cost in steps of trying a branch of a top-level union.
 const STEPS_PER_ATTEMPT: usize = 16;
-
-type Scalar = LazyLock<GenericDatumWriter<'static>>;
-
-static BOOLEAN: Scalar = LazyLock::new(|| scalar(&Schema::Boolean));
-static LONG: Scalar = LazyLock::new(|| scalar(&Schema::Long));
-static FLOAT: Scalar = LazyLock::new(|| scalar(&Schema::Float));
-static DOUBLE: Scalar = LazyLock::new(|| scalar(&Schema::Double));
-
-fn scalar(schema: &'static Schema) -> GenericDatumWriter<'static> {
-    GenericDatumWriter::builder(schema).validate(false).build().expect("a primitive has no names to resolve")
-}
 
 /// Encodes `value`, whose text had `text_bytes`.
 pub fn write(types: &Types, root: Id, value: &Json, text_bytes: usize) -> Result<Vec<u8>> {
@@ -59,12 +44,17 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn put(&mut self, writer: &Scalar, value: Value) {
-        writer.write_value(&mut self.out, value).expect("a vector takes any scalar");
+    fn long(&mut self, value: i64) {
+        let mut zigzag = ((value << 1) ^ (value >> 63)).cast_unsigned();
+        while zigzag >= 0x80 {
+            self.out.push(zigzag.to_le_bytes()[0] | 0x80);
+            zigzag >>= 7;
+        }
+        self.out.push(zigzag.to_le_bytes()[0]);
     }
 
     fn count(&mut self, count: usize) {
-        self.put(&LONG, Value::Long(count as i64));
+        self.long(count as i64);
     }
 
     fn sized(&mut self, bytes: &[u8]) {
@@ -183,27 +173,25 @@ impl Writer<'_> {
         let beyond = |literal| Fault::new(format!("{} does not fit `{}`", quoted(literal), primitive.name()));
         match (primitive, value) {
             (Primitive::Null, Json::Null) => {}
-            (Primitive::Boolean, Json::Bool(value)) => self.put(&BOOLEAN, Value::Boolean(*value)),
+            (Primitive::Boolean, Json::Bool(value)) => self.out.push((*value).into()),
             (Primitive::Int | Primitive::Long, Json::Number(number)) => {
                 let fits = |value: &i64| primitive == Primitive::Long || i32::try_from(*value).is_ok();
                 let value = integer(number).filter(fits).ok_or_else(|| beyond(number.literal()))?;
-                self.put(&LONG, Value::Long(value));
+                self.long(value);
             }
             (Primitive::Float | Primitive::Double, _) => {
                 let is_word = |text: &&str| ["NaN", "Infinity", "-Infinity"].contains(text);
                 let literal = value.as_number().map(Number::literal).or(value.as_str().filter(is_word));
                 let literal = literal.ok_or_else(|| self.mismatch(id, value))?;
-                let (writer, parsed) = if primitive == Primitive::Float {
-                    let parsed = literal.parse::<f32>().ok();
-                    (&FLOAT, parsed.filter(|value| value.is_finite() || is_word(&literal)).map(Value::Float))
+                if primitive == Primitive::Float {
+                    let parsed =
+                        literal.parse::<f32>().ok().filter(|value| value.is_finite() || is_word(&literal));
+                    self.out.extend(parsed.ok_or_else(|| beyond(literal))?.to_le_bytes());
                 } else {
-                    let parsed = literal.parse::<f64>().ok();
-                    (
-                        &DOUBLE,
-                        parsed.filter(|value| value.is_finite() || is_word(&literal)).map(Value::Double),
-                    )
-                };
-                self.put(writer, parsed.ok_or_else(|| beyond(literal))?);
+                    let parsed =
+                        literal.parse::<f64>().ok().filter(|value| value.is_finite() || is_word(&literal));
+                    self.out.extend(parsed.ok_or_else(|| beyond(literal))?.to_le_bytes());
+                }
             }
             (Primitive::Bytes, Json::String(text)) => self.sized(&latin1(text)?),
             (Primitive::String, Json::String(text)) => self.sized(text.as_bytes()),

@@ -11,7 +11,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::signals::supervise;
 use super::{Output, Tool};
 use format::{DEFAULT_FORMATTER, Format, Formatter};
 use klamm_base::types::TopicPartition;
@@ -20,6 +19,7 @@ use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::consumer::{Consumer, ConsumerConfig, StartAt, Subscription};
 use klamm_client::failure::Failure;
 use klamm_client::offsets::{EARLIEST, LATEST};
+use klamm_command::signals::supervise;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -41,6 +41,8 @@ pub(crate) struct Options {
     /// Start at the earliest offset if the group has no committed offset
     #[arg(long)]
     from_beginning: bool,
+    #[arg(skip)]
+    pub defaults_to_earliest: bool,
     #[command(flatten)]
     limits: Limits,
     /// The group to join [default: a generated group id]
@@ -135,7 +137,8 @@ impl Options {
             }
             Some(_) => {}
             None => {
-                let reset = if self.from_beginning { "earliest" } else { "latest" };
+                let reset =
+                    if self.from_beginning || self.defaults_to_earliest { "earliest" } else { "latest" };
                 properties.insert("auto.offset.reset".to_owned(), reset.to_owned());
             }
         }
@@ -158,7 +161,7 @@ impl Options {
     }
 
     fn start(&self) -> Result<StartAt, Failure> {
-        let default = if self.from_beginning { "earliest" } else { "latest" };
+        let default = if self.from_beginning || self.defaults_to_earliest { "earliest" } else { "latest" };
         let offset = self.offset.as_deref().unwrap_or(default);
         match offset.to_ascii_lowercase().as_str() {
             "earliest" => Ok(StartAt::Time(EARLIEST)),

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::registry_client::{Client, Decoder, Settings, Source, part_name};
 use crate::serde_properties::{take_class, take_flag, take_idle, take_others, take_strategy};
 use klamm_client::client_config::{Properties, value};
 use klamm_client::failure::Failure;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, Strategy};
+use klamm_registry_client::{Client, Decoder, Settings, Source, part_name};
 
 /// The settings of keys or of values.
 #[derive(Clone, Copy)]
@@ -118,8 +118,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::registry_client::testing::Mock;
     use klamm_protocol::batch::{BatchBuilder, BatchView};
+    use klamm_registry_client::testing::Mock;
 
     /// The texts of key and value, with `-` for a key that has no schema.
     async fn texts(mock: &Mock, pairs: &[(&str, &str)], batch: BatchBuilder) -> Result<String, Failure> {

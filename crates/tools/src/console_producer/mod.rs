@@ -15,7 +15,6 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::serde_properties::format_of;
-use super::signals::{exit_by, supervise};
 use super::{Output, Tool};
 use input::{Lines, read_chunks};
 use klamm_base::error::ErrorCode;
@@ -23,6 +22,7 @@ use klamm_client::client_config::{ClientConfig, Properties, merged};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::failure::Failure;
 use klamm_client::producer::{Delivery, Producer, ProducerConfig, Record};
+use klamm_command::signals::{exit_by, supervise};
 use lines::LineReader;
 use schemas::Schemas;
 

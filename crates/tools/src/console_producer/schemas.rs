@@ -7,14 +7,14 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use crate::options::read_text;
-use crate::registry_client::{
-    Choice, Client, Definition, Encoded, Encoder, Error, Format, Schema, Settings, Target, part_name,
-};
 use crate::serde_properties::{take_class, take_flag, take_idle, take_others, take_strategy};
 use klamm_client::client_config::{Properties, value};
 use klamm_client::failure::Failure;
 use klamm_client::producer::Record;
 use klamm_registry::Part;
+use klamm_registry_client::{
+    Choice, Client, Definition, Encoded, Encoder, Error, Format, Schema, Settings, Target, part_name,
+};
 
 /// The properties of keys that matter only if those have a schema.
 const OF_KEY_SCHEMA: [&str; 8] = [

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::registry_client::testing::Mock;
+use klamm_registry_client::testing::Mock;
 
 const AVRO: &str = "io.confluent.kafka.formatter.AvroMessageReader";
 const PROTOBUF: &str = "io.confluent.kafka.formatter.protobuf.ProtobufMessageReader";

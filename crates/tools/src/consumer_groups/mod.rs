@@ -280,7 +280,7 @@ async fn offsets(cluster: &Cluster, group: &Group) -> Result<Vec<Row>, Failure> 
 async fn delete(cluster: &Cluster, ids: BTreeSet<String>, output: Output<'_>) -> Result<(), Failure> {
     let (mut deleted, mut failed) = (Vec::new(), Vec::new());
     for id in ids {
-        match groups::delete(cluster, &id).await {
+        match klamm_client::groups::delete(cluster, &id).await {
             Ok(()) => deleted.push(format!("'{id}'")),
             Err(failure) => failed.push((id, failure)),
         }
@@ -350,6 +350,6 @@ async fn delete_offsets(
         })
         .collect();
     writeln!(output)?;
-    super::table::print_padded(output, &[("TOPIC", 15), ("PARTITION", 10), ("STATUS", 15)], &rows)?;
+    klamm_command::print_padded(output, &[("TOPIC", 15), ("PARTITION", 10), ("STATUS", 15)], &rows)?;
     Ok(())
 }

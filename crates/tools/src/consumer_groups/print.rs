@@ -8,9 +8,9 @@ use kafka_protocol::messages::list_groups_response::ListedGroup;
 use super::{Group, Row};
 use crate::Output;
 use crate::options::join;
-use crate::table::print_padded;
 use klamm_base::types::TopicPartition;
 use klamm_client::failure::Failure;
+use klamm_command::table::print_padded;
 
 /// Cell without a value.
 const MISSING: &str = "-";

@@ -15,13 +15,13 @@ use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 
 use super::options::read_text;
-use super::signals::{exit_by, supervise};
 use super::{Output, Tool};
 use klamm_client::client_config::{ClientConfig, Properties, merged, value};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::failure::Failure;
 use klamm_client::metrics::PRODUCER;
 use klamm_client::producer::{Delivery, Producer, ProducerConfig, Record};
+use klamm_command::signals::{exit_by, supervise};
 use stats::Stats;
 
 #[derive(Debug, clap::Args)]

@@ -23,7 +23,6 @@ use crate::visit::Visit;
 use diagnosis::{Doubt, Facts, Finding};
 use klamm_activity::{GroupEvent, Query, Refusal};
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
-use klamm_client::cluster::Coordinator;
 use klamm_client::offsets::LATEST;
 use klamm_client::reader::Outcome;
 use klamm_security::acl::{Operation, ResourceType};

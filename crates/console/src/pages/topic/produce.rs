@@ -17,8 +17,8 @@ use crate::ui::layout::{Done, Section};
 use crate::visit::Visit;
 use klamm_client::producer::{Producer, ProducerConfig, Record};
 use klamm_registry::{Part, Strategy};
+use klamm_registry_client::{Choice, Encoder, Format, Target, part_name};
 use klamm_security::acl::Operation;
-use klamm_tools::registry_client::{Choice, Encoder, Format, Target, part_name};
 
 const ENCODINGS: [(&str, &str); 4] =
     [("text", "Text"), ("schema", "JSON, encoded with the latest schema"), ("hex", "Hex"), ("null", "Null")];

@@ -16,9 +16,9 @@ use crate::ui::{self, Tone};
 use crate::visit::Visit;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
+use klamm_client::admin;
 use klamm_client::admin::configs::{self, Kind};
 use klamm_client::failure::unless;
-use klamm_client::{admin, text};
 use klamm_security::acl::{Operation, ResourceType};
 
 /// Offset of DeleteRecords for the high watermark.

@@ -12,7 +12,6 @@ use crate::plan::{Translation, translate_property};
 use crate::status;
 use klamm_client::admin::configs::{self, Kind};
 use klamm_client::failure::Failure;
-use klamm_client::text;
 use klamm_config::listener::host_port;
 
 /// rpk's exit code for a cluster that is not healthy.

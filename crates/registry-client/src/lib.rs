@@ -1,0 +1,59 @@
+//! Client of any schema registry with Confluent's REST API, and records in Confluent's wire format.
+//!
+//! A [`Decoder`] turns keys and values into JSON, and an [`Encoder`] does the reverse. Both fetch what they need
+//! through a [`Client`].
+
+mod decoder;
+mod encoder;
+mod http;
+mod schema;
+mod settings;
+#[cfg(any(test, feature = "test-util"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+
+pub use decoder::{Decoded, Decoder, Source};
+pub use encoder::{Choice, Encoded, Encoder, Target, part_name};
+pub use http::{Client, InProcess};
+use klamm_client::failure::Failure;
+use klamm_registry::SchemaId;
+pub use schema::{Definition, Format, Reference, Schema};
+pub use settings::Settings;
+
+/// Why a record is not encoded or decoded. The texts name the cause and the fix.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// The registry lacks the subject, version or schema.
+    #[error("{0}")]
+    NotFound(String),
+    /// The record or its schema is wrong.
+    #[error("{0}")]
+    Invalid(String),
+    /// The registry cannot be reached or used. It says nothing about the record, which must not be skipped.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+impl Error {
+    /// The same kind of error, with another text.
+    pub fn map(self, reword: impl FnOnce(String) -> String) -> Self {
+        match self {
+            Self::NotFound(text) => Self::NotFound(reword(text)),
+            Self::Invalid(text) => Self::Invalid(reword(text)),
+            Self::Unavailable(text) => Self::Unavailable(reword(text)),
+        }
+    }
+}
+
+impl From<Error> for Failure {
+    /// Consumers neither skip nor commit a record after [`Failure::Io`].
+    fn from(error: Error) -> Self {
+        match error {
+            Error::NotFound(text) | Error::Invalid(text) => Self::Failed(text),
+            Error::Unavailable(text) => Self::Io { kind: io::ErrorKind::Other, text },
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! A registry for tests: the core of klamm's behind a mock HTTP server.
+
+use std::sync::{Arc, Mutex};
+
+use serde_json::Value;
+
+use super::{Client, Settings};
+use klamm_client::client_config::{Properties, from_pairs};
+use klamm_http_client::testing::{Identity, Server, response};
+use klamm_registry::{Level, Registry, Request, Response};
+
+pub struct Mock {
+    pub server: Server,
+    registry: Arc<Mutex<Registry>>,
+}
+
+/// `line` is the method and the target.
+fn respond(registry: &Mutex<Registry>, line: &str, body: &str) -> Response {
+    let mut registry = registry.lock().expect("no test has panicked");
+    let mut words = line.split(' ');
+    let (method, target) = (words.next().expect("a method"), words.next().expect("a target"));
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let request = Request { method, path, query, body: body.as_bytes(), ..Request::default() };
+    let decision = registry.decide(&registry.operation(&request).expect("a valid request"), &|_| true);
+    for record in decision.records {
+        let offset = registry.next_offset();
+        registry.apply(Some(&record.key), record.value.as_deref(), offset, 0).expect("a valid record");
+    }
+    decision.response
+}
+
+impl Mock {
+    pub async fn start() -> Self {
+        Self::start_with(None, |_, body| body).await
+    }
+
+    /// `edit` gets each request, and may change the body of its response.
+    pub async fn start_with(tls: Option<&Identity>, edit: fn(&str, String) -> String) -> Self {
+        let registry = Arc::new(Mutex::new(Registry::new(klamm_registry::Settings {
+            cluster_id: String::new(),
+            version: String::new(),
+            commit_id: String::new(),
+            level: Level::Backward,
+            record_bytes: 1 << 20,
+        })));
+        let shared = Arc::clone(&registry);
+        let answer = move |request: &str| {
+            let (head, body) = request.split_once("\r\n\r\n").expect("a request");
+            let Response { status, body, .. } = respond(&shared, head, body);
+            response(status, &edit(request, body))
+        };
+        Self { server: Server::start(tls, answer).await, registry }
+    }
+
+    pub fn call(&self, line: &str, body: &Value) -> Value {
+        let Response { status, body, .. } = respond(&self.registry, line, &body.to_string());
+        assert_eq!(status, 200, "{line}: {body}");
+        serde_json::from_str(&body).expect("JSON")
+    }
+
+    pub fn register(&self, subject: &str, schema: &Value) -> Value {
+        self.call(&format!("POST /subjects/{subject}/versions"), schema)
+    }
+
+    pub fn subjects(&self) -> Value {
+        self.call("GET /subjects", &Value::Null)
+    }
+
+    /// The properties of a client of this registry that does not retry.
+    pub fn properties(&self, pairs: &[(&str, &str)]) -> Properties {
+        from_pairs(
+            &[&[("schema.registry.url", self.server.url.as_str()), ("max.retries", "0")], pairs].concat(),
+        )
+    }
+
+    pub async fn client(&self, pairs: &[(&str, &str)]) -> Arc<Client> {
+        let mut properties = self.properties(pairs);
+        let settings = Settings::take(&mut properties).expect("valid settings");
+        assert_eq!(properties, Properties::new());
+        Arc::new(Client::new(settings).await.expect("a client"))
+    }
+}

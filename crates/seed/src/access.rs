@@ -1,0 +1,49 @@
+//! Users and ACLs of a seed.
+
+use std::num::NonZeroU32;
+
+use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
+
+use super::document::Contents;
+use klamm_client::admin::access;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::Failure;
+use klamm_security::acl::AclParts;
+use klamm_security::sasl::scram::{Hash, ITERATIONS_MIN};
+
+/// Users or ACLs in one request. A controller refuses to write more than 10,000 metadata records at once.
+const PER_REQUEST: usize = 1_000;
+
+/// Checks that the cluster has an authorizer for the ACLs, and returns the credentials of the new users. Writes nothing.
+pub(super) async fn plan(
+    cluster: &Cluster,
+    contents: &Contents<'_>,
+) -> Result<Vec<ScramCredentialUpsertion>, Failure> {
+    let of_acls = |failure: Failure| Failure::Failed(format!("acls: {failure}"));
+    if !contents.acls.is_empty() && access::all_acls(cluster).await.map_err(of_acls)?.is_none() {
+        let text = "acls: the cluster has no authorizer: remove them, or start the broker with --allow or authorizer.class.name";
+        return Err(Failure::Failed(text.to_owned()));
+    }
+    if contents.users.is_empty() {
+        return Ok(Vec::new());
+    }
+    let known =
+        access::users(cluster).await.map_err(|failure| Failure::Failed(format!("users: {failure}")))?;
+    let iterations = NonZeroU32::new(ITERATIONS_MIN).unwrap_or(NonZeroU32::MIN);
+    let new = contents.users.iter().filter(|(user, _)| !known.contains(**user));
+    Ok(new.map(|(user, password)| access::upsertion(user, Hash::Sha512, iterations, password)).collect())
+}
+
+pub(super) async fn write(
+    cluster: &Cluster,
+    users: &[ScramCredentialUpsertion],
+    acls: &[AclParts],
+) -> Result<(), Failure> {
+    for users in users.chunks(PER_REQUEST) {
+        access::alter_credentials(cluster, users.to_vec(), Vec::new()).await?;
+    }
+    for acls in acls.chunks(PER_REQUEST) {
+        access::create_acls(cluster, acls).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,149 @@
+//! Fills a cluster with the topics, schemas, records, offsets, users and ACLs of a file. It works with any Kafka.
+//!
+//! A seed first checks the whole file against the cluster, and then writes. It adds only what is missing, so the same file can be
+//! applied at each start, and a second run completes one that was interrupted.
+
+pub(crate) mod access;
+mod commits;
+mod document;
+
+mod inline;
+pub mod limits;
+mod plan;
+mod progress;
+
+pub mod record;
+pub mod schemas;
+pub mod source;
+#[cfg(test)]
+mod tests;
+mod topics;
+pub mod write;
+mod yaml;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use std::path::Path;
+use std::sync::Arc;
+
+use document::Contents;
+use klamm_base::clock::Clock;
+use klamm_base::types::TimestampMs;
+use klamm_client::client_config::ClientConfig;
+use klamm_client::cluster::{Bootstrap, Cluster};
+use klamm_client::failure::Failure;
+use klamm_client::groups::{self, Committer};
+use klamm_registry::TOPIC as SCHEMAS_TOPIC;
+use plan::TopicPlan;
+use schemas::SchemaPlan;
+
+/// Client id of a seed that is applied by a program or at startup.
+pub const CLIENT_ID: &str = "klamm-seed";
+
+/// Fills the cluster of this broker, and returns a summary. Warnings are logged.
+///
+/// # Errors
+/// A message with the line of the file, or the error of the broker.
+pub async fn fill_from(file: &Path, broker: &str) -> Result<String, Box<dyn std::error::Error>> {
+    let config = ClientConfig::new(&BTreeMap::new(), CLIENT_ID)?;
+    Ok(fill(file, Cluster::connect(&Bootstrap::Brokers(broker.to_owned()), config)).await?)
+}
+
+/// Like [`fill_from`], with a client that connects once the file is read.
+pub async fn fill(
+    file: &Path,
+    client: impl Future<Output = Result<Arc<Cluster>, Failure>>,
+) -> Result<String, Failure> {
+    let mut warnings = Vec::new();
+    let summary = fill_at(file, client, None, &mut warnings).await;
+    for warning in warnings {
+        klamm_base::warn!(%warning, "seed not applied as written");
+    }
+    summary
+}
+
+/// Like [`fill`], with the time that relative times refer to, and the warnings.
+pub async fn fill_at(
+    file: &Path,
+    client: impl Future<Output = Result<Arc<Cluster>, Failure>>,
+    now_ms: Option<TimestampMs>,
+    warnings: &mut Vec<String>,
+) -> Result<String, Failure> {
+    let tree = document::read(file)?;
+    let contents = document::contents(&tree, file.parent().unwrap_or_else(|| Path::new(".")))
+        .map_err(Failure::Failed)?;
+    apply(&client.await?, &contents, now_ms.unwrap_or_else(|| Clock::system().now_ms()), warnings).await
+}
+
+/// Checks and writes the contents of a file. Returns a summary.
+async fn apply<'a>(
+    cluster: &Arc<Cluster>,
+    contents: &'a Contents<'a>,
+    now_ms: TimestampMs,
+    warnings: &mut Vec<String>,
+) -> Result<String, Failure> {
+    let users = access::plan(cluster, contents).await?;
+    let mut plans = Vec::new();
+    for (seed, found) in contents.topics.iter().zip(topics::describe_all(cluster, &contents.topics).await?) {
+        plans.push(TopicPlan::new(cluster, seed, found, now_ms, warnings).await?);
+    }
+    let schemas = SchemaPlan::new(cluster, contents, &plans, now_ms, warnings).await?;
+    let commits = commits::plan(cluster, contents, &plans, warnings).await?;
+
+    let new: Vec<_> = plans.iter().filter(|plan| plan.is_new).map(|plan| plan.seed).collect();
+    let mut created = topics::create(cluster, &new).await.map_err(|failure| incomplete("", &failure))?;
+    let mut written = 0;
+    // No record is written before its schema, which a topic may also validate.
+    let (first, rest): (Vec<_>, Vec<_>) = plans.into_iter().partition(|plan| plan.seed.name == SCHEMAS_TOPIC);
+    for plan in first {
+        written += write_topic(cluster, plan, &created, now_ms, warnings).await?;
+    }
+    schemas.write(cluster).await.map_err(|failure| incomplete("schemas: ", &failure))?;
+    for plan in rest {
+        written += write_topic(cluster, plan, &created, now_ms, warnings).await?;
+    }
+    for (group, offsets) in &commits {
+        let result =
+            groups::commit_with_metadata(cluster, group, &Committer::without_member(), offsets).await;
+        result.map_err(|failure| incomplete(&format!("group {group}: "), &failure))?;
+    }
+    created.extend(schemas.has_writes.then(|| SCHEMAS_TOPIC.to_owned()));
+    topics::wait_for_all_brokers(cluster, &created, warnings).await;
+    // ACLs are last, because the first ACL of a resource can lock this client out of it.
+    access::write(cluster, &users, &contents.acls)
+        .await
+        .map_err(|failure| incomplete("users and acls: ", &failure))?;
+    let subjects = match contents.subjects.len() {
+        0 => String::new(),
+        count => format!(", subjects: {count}"),
+    };
+    Ok(format!(
+        "topics: {}, new records: {written}, groups: {}{subjects}",
+        contents.topics.len(),
+        contents.groups.len()
+    ))
+}
+
+fn incomplete(part: &str, failure: &Failure) -> Failure {
+    Failure::Failed(format!("{part}{failure}\nThe seed is incomplete: run it again to write the rest."))
+}
+
+/// Writes the missing records of a topic, and returns their number. `created` has the topics that this seed has created.
+async fn write_topic(
+    cluster: &Arc<Cluster>,
+    mut plan: TopicPlan<'_>,
+    created: &BTreeSet<String>,
+    now_ms: TimestampMs,
+    warnings: &mut Vec<String>,
+) -> Result<usize, Failure> {
+    let name = plan.seed.name;
+    let of_topic = |failure| incomplete(&format!("topic {name}: "), &failure);
+    if plan.is_new {
+        let found = topics::wait_for(cluster, name).await.map_err(of_topic)?;
+        // Another client has created it meanwhile.
+        if !created.contains(name) {
+            plan = TopicPlan::new(cluster, plan.seed, found, now_ms, warnings).await.map_err(of_topic)?;
+        }
+    }
+    plan.write(cluster, warnings).await.map_err(of_topic)
+}

@@ -1,0 +1,251 @@
+//! The state of a registry after some records of `_schemas`, and the records that a file's subjects add to it.
+
+use std::collections::BTreeMap;
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+
+use super::Subject;
+use super::subjects::Version;
+use klamm_registry::{Applied, Level, Record, Registry, Request, Settings};
+
+/// The schemas by context and id.
+pub(super) type Ids = BTreeMap<(String, i64), Identity>;
+
+/// The definition behind an id.
+#[derive(Debug)]
+pub(super) struct Identity {
+    /// The type and the GUID, which covers text, references, metadata and rules.
+    content: (Value, Value),
+    /// One version that has it, for messages.
+    place: String,
+}
+
+pub(super) struct State {
+    registry: Registry,
+}
+
+impl Default for State {
+    fn default() -> Self {
+        let settings = Settings {
+            cluster_id: String::new(),
+            version: String::new(),
+            commit_id: String::new(),
+            level: Level::default(),
+            record_bytes: usize::MAX,
+        };
+        Self { registry: Registry::new(settings) }
+    }
+}
+
+/// True for the key of a record with which Confluent's registry shows that it is active. It holds no state.
+pub fn is_marker(key: Option<&[u8]>) -> bool {
+    State::default().registry.apply(key, None, 0, 0) == Ok(Applied::Marker)
+}
+
+impl State {
+    /// Skips a record that it cannot read, as registries do.
+    pub(super) fn apply(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
+        let _ = self.registry.apply(key, value, self.registry.next_offset(), 0);
+    }
+
+    /// The response to a request of the REST API, or its error message, and the records to store.
+    pub(super) fn decide(
+        &self,
+        method: &str,
+        target: &str,
+        body: &str,
+    ) -> Result<(Value, Vec<Record>), String> {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let request = Request { method, path, query, body: body.as_bytes(), ..Request::default() };
+        let (response, records) = match self.registry.operation(&request) {
+            Ok(operation) => {
+                let decision = self.registry.decide(&operation, &|_| true);
+                (decision.response, decision.records)
+            }
+            Err(response) => (response, Vec::new()),
+        };
+        let body: Value = serde_json::from_str(&response.body).map_err(|error| error.to_string())?;
+        if response.status != 200 {
+            return Err(body["message"].as_str().unwrap_or_default().to_owned());
+        }
+        Ok((body, records))
+    }
+
+    /// Like [`Self::decide`], and applies the records and adds them to `log`.
+    pub(super) fn change(
+        &mut self,
+        method: &str,
+        target: &str,
+        body: &str,
+        log: &mut Vec<Record>,
+    ) -> Result<Value, String> {
+        let (response, records) = self.decide(method, target, body)?;
+        for record in records {
+            self.apply(Some(&record.key), record.value.as_deref());
+            log.push(record);
+        }
+        Ok(response)
+    }
+
+    /// All ids that resolve, which those of soft-deleted versions do too.
+    pub(super) fn ids(&self) -> Result<Ids, String> {
+        let (mut ids, mut offset) = (Ids::new(), 0);
+        loop {
+            let (page, _) =
+                self.decide("GET", &format!("/schemas?subjectPrefix=:*:&deleted=true&offset={offset}"), "")?;
+            let Some(page) = page.as_array().filter(|page| !page.is_empty()) else { return Ok(ids) };
+            for schema in page {
+                let subject = schema["subject"].as_str().unwrap_or_default();
+                let context =
+                    subject.strip_prefix(":.").and_then(|rest| rest.split(':').next()).unwrap_or_default();
+                let id = (context.to_owned(), schema["id"].as_i64().unwrap_or_default());
+                ids.entry(id).or_insert_with(|| Identity {
+                    content: (schema["schemaType"].clone(), schema["guid"].clone()),
+                    place: format!("version {} of subject {subject:?}", schema["version"]),
+                });
+            }
+            offset += page.len();
+        }
+    }
+
+    /// Checks that each of a file's ids means the same here. One that is missing would be given to another schema, unless
+    /// this state `is_continued` from the file's and has deleted it.
+    pub(super) fn check_ids(&self, of_file: &Ids, is_continued: bool) -> Result<(), String> {
+        let own = self.ids()?;
+        for (key @ (_, id), Identity { content, place }) in of_file {
+            if let Some(other) = own.get(key).filter(|other| other.content != *content) {
+                return Err(format!(
+                    "schema id {id} is {place} in the file, but another schema in the cluster ({})",
+                    other.place
+                ));
+            }
+        }
+        let missing = of_file.iter().find(|(key, _)| !is_continued && !own.contains_key(*key));
+        missing.map_or(Ok(()), |((_, id), Identity { place, .. })| {
+            Err(format!("the cluster's registry has other contents, and lacks schema id {id} ({place})"))
+        })
+    }
+
+    /// Adds what is missing of the subjects, and returns its records, none of which exceeds `record_bytes`.
+    pub(super) fn register(
+        &mut self,
+        subjects: &[Subject<'_>],
+        record_bytes: usize,
+        warnings: &mut Vec<String>,
+    ) -> Result<Vec<Record>, String> {
+        self.registry = self.registry.with_record_bytes(record_bytes);
+        let mut log = Vec::new();
+        for Subject { name, node, level, versions } in subjects {
+            let segment = utf8_percent_encode(name, NON_ALPHANUMERIC).to_string();
+            let config = format!("/config/{segment}");
+            match (level.map(Level::name), self.decide("GET", &config, "")) {
+                (Some(level), Err(_)) => {
+                    let changed =
+                        self.change("PUT", &config, &json!({"compatibility": level}).to_string(), &mut log);
+                    changed.map_err(|problem| node.at(format!("subject {name}: {problem}")))?;
+                }
+                (Some(level), Ok((own, _))) if own["compatibilityLevel"] != level => {
+                    warnings.push(node.at(format!(
+                        "subject {name} keeps its compatibility {}, not {level}",
+                        own["compatibilityLevel"]
+                    )))
+                }
+                _ => {}
+            }
+            let (found, first_new) = self.find_all(name, &segment, versions)?;
+            for (index, (version, found)) in versions.iter().zip(found).enumerate() {
+                let added = if found.is_none() && index < first_new {
+                    skip(name, version, warnings)
+                } else {
+                    self.add(name, &segment, version, found, &mut log, warnings)
+                };
+                added.map_err(|problem| version.node.at(format!("subject {name}: {problem}")))?;
+            }
+        }
+        Ok(log)
+    }
+
+    /// Returns the subject's version for each of the file, and the index from which missing ones may be added: after the
+    /// subject's latest. An earlier one would displace it.
+    fn find_all(
+        &self,
+        name: &str,
+        segment: &str,
+        versions: &[Version<'_>],
+    ) -> Result<(Vec<Option<Value>>, usize), String> {
+        let subject = name.trim_start_matches(":.:");
+        let look_up = |state: &Self, query: &str, body: &str| {
+            let (found, _) =
+                state.decide("POST", &format!("/subjects/{segment}?deleted=true{query}"), body).ok()?;
+            // A lookup also searches the other contexts.
+            (found["subject"] == subject).then_some(found)
+        };
+        let bodies = versions.iter().map(body).collect::<Result<Vec<_>, _>>()?;
+        let mut found: Vec<_> = bodies.iter().map(|body| look_up(self, "", body)).collect();
+        // The subject's `normalize` may have changed since a version was registered.
+        let mut verbatim = Self { registry: self.registry.clone() };
+        let key = json!({"keytype": "CONFIG", "subject": subject, "magic": 0});
+        verbatim.apply(Some(key.to_string().as_bytes()), Some(br#"{"normalize":false}"#));
+        let taken: Vec<_> = found.iter().flatten().map(|found| found["version"].clone()).collect();
+        for (found, body) in found.iter_mut().zip(&bodies).filter(|(found, _)| found.is_none()) {
+            let other = look_up(&verbatim, "", body).or_else(|| look_up(self, "&normalize=true", body));
+            *found = other.filter(|other| !taken.contains(&other["version"]));
+        }
+        let listed = self.decide("GET", &format!("/subjects/{segment}/versions"), "").unwrap_or_default().0;
+        let first_new = listed.as_array().and_then(|numbers| numbers.last()).map_or(0, |latest| {
+            let is_latest =
+                |found: &Option<Value>| found.as_ref().is_some_and(|found| found["version"] == *latest);
+            found.iter().position(is_latest).unwrap_or(versions.len())
+        });
+        Ok((found, first_new))
+    }
+
+    fn add(
+        &mut self,
+        name: &str,
+        segment: &str,
+        version: &Version<'_>,
+        found: Option<Value>,
+        log: &mut Vec<Record>,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), String> {
+        let found = match found {
+            // A soft-deleted version would come back as the latest.
+            Some(found) => {
+                let number = &found["version"];
+                if self.decide("GET", &format!("/subjects/{segment}/versions/{number}"), "").is_err() {
+                    warnings.push(version.node.at(format!(
+                        "version {number} of subject {name} stays soft-deleted: register it again through the REST API"
+                    )));
+                }
+                found
+            }
+            None => self.change("POST", &format!("/subjects/{segment}/versions"), &body(version)?, log)?,
+        };
+        version.id.filter(|id| found["id"] != *id).map_or(Ok(()), |id| {
+            Err(format!(
+                "in this cluster the schema has id {}, not {id}: change the id and the records that use it, or seed an \
+                 empty cluster",
+                found["id"]
+            ))
+        })
+    }
+}
+
+/// Warns of a version that is not registered. It fails if records may have its id.
+fn skip(name: &str, version: &Version<'_>, warnings: &mut Vec<String>) -> Result<(), String> {
+    let text = format!(
+        "this schema is not registered, as it would displace the latest version of subject {name}: list it after that \
+         one under versions, or remove it"
+    );
+    if version.id.is_some() {
+        return Err(text);
+    }
+    warnings.push(version.node.at(text));
+    Ok(())
+}
+
+fn body(version: &Version<'_>) -> Result<String, String> {
+    serde_json::to_string(&version.definition).map_err(|error| error.to_string())
+}

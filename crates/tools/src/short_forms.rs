@@ -1,0 +1,47 @@
+//! `klamm produce TOPIC` and `klamm consume TOPIC`: the console producer and consumer with the topic as an argument.
+
+use crate::{Tool as _, console_consumer, console_producer};
+use klamm_client::failure::Failure;
+use klamm_command::{Output, Run};
+
+/// Write each line of standard input as a record
+#[derive(Debug, clap::Parser)]
+#[command(name = "produce", bin_name = "klamm produce", mut_arg("topic", positional))]
+pub(crate) struct Produce {
+    #[command(flatten)]
+    options: console_producer::Options,
+}
+
+/// Print the records of a topic from its beginning, and wait for more
+#[derive(Debug, clap::Parser)]
+#[command(
+    name = "consume",
+    bin_name = "klamm consume",
+    allow_negative_numbers = true,
+    mut_arg("topic", positional)
+)]
+#[command(mut_arg("from_beginning", |option| option.hide(true)), mut_arg("partition", |option| option.help("Read one partition")))]
+pub(crate) struct Consume {
+    /// Print only new records, unless the group has a committed offset
+    #[arg(long, conflicts_with_all = ["from_beginning", "offset"])]
+    from_end: bool,
+    #[command(flatten)]
+    options: console_consumer::Options,
+}
+
+fn positional(topic: clap::Arg) -> clap::Arg {
+    topic.long(None)
+}
+
+impl Run for Produce {
+    async fn run(self, output: Output<'_>) -> Result<(), Failure> {
+        self.options.run(output).await
+    }
+}
+
+impl Run for Consume {
+    async fn run(mut self, output: Output<'_>) -> Result<(), Failure> {
+        self.options.defaults_to_earliest = !self.from_end;
+        self.options.run(output).await
+    }
+}

@@ -1,0 +1,176 @@
+//! Produce (0): appends record batches to partitions.
+//!
+//! - Pipelined: batches are validated and get offsets in the order of the requests. Responses follow when they are
+//!   stored.
+//! - acks=0: no response; an error closes the connection. acks=1: the response is sent once the leader has the
+//!   records. acks=-1: once all in-sync replicas have them. There have to be at least `min.insync.replicas`, and
+//!   `timeout_ms` limits the wait.
+//! - Versions 0 to 2 are advertised but not supported, because librdkafka expects no compression from brokers
+//!   without them (KAFKA-18659). Since version 10 NOT_LEADER_OR_FOLLOWER has the current leader (KIP-951). Version
+//!   13 has topic ids.
+//! - The first batch of a transaction in a partition waits for the transaction coordinator. Since version 12 this
+//!   adds the partition to the transaction; before, it has to be added already (KIP-890).
+//! - A batch may first wait for schema validation. Its connection starts no other request meanwhile.
+
+mod batch;
+mod response;
+
+use std::pin::pin;
+
+use bytes::Bytes;
+use kafka_protocol::messages::TopicName;
+use kafka_protocol::messages::produce_response::TopicProduceResponse;
+
+use crate::api::activity::refusals::{self, Subject};
+use crate::api::context::{Context, Disconnect};
+use crate::api::registry_append::RegistryAppend;
+use crate::api::response::Running;
+use crate::api::text;
+use crate::node::BrokerHandles;
+use crate::node::resolve::TopicRef;
+use batch::{Outcome, Rejection, Writer};
+use klamm_base::clock::Clock;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_log::{Appended, PendingAppend};
+use klamm_protocol::batch::BatchView;
+use klamm_protocol::header::RequestHeader;
+use klamm_protocol::messages::{ProduceRequest, ProduceResponse};
+use klamm_security::acl::Operation;
+
+/// Value of acks for all in-sync replicas.
+const ACKS_ALL: i16 = -1;
+
+/// First version with topic ids.
+const TOPIC_IDS_FROM: i16 = 13;
+
+/// Takes each batch as far as it gets without waiting. The returned future does the rest, and builds the response.
+pub(in crate::api) fn begin(
+    context: Context,
+    request: ProduceRequest,
+    header: RequestHeader,
+) -> Result<Running, Disconnect> {
+    if let Some(command) = RegistryAppend::of(&request) {
+        return Ok(Box::pin(async move {
+            response::encode(&context, &header, command.serve(&context).await).map(Some)
+        }));
+    }
+    let (acks, version) = (request.acks, header.api_version);
+    let deadline_ms = context.broker.clock.steady_ms().saturating_add(request.timeout_ms.into());
+    let transactional_id = request.transactional_id.as_ref().map(|id| text::shared(id));
+    let (mut response, outcomes) = admit_all(&Writer::new(&context, acks, version), request);
+    Ok(Box::pin(async move {
+        let queued =
+            Writer::new(&context, acks, version).queue_all(outcomes, transactional_id.as_ref()).await;
+        let mut failed = None;
+        for ((topic, index), queued) in queued {
+            let stored = match queued {
+                Ok(pending) if acks == ACKS_ALL => {
+                    in_sync(pending, &context.broker.clock, deadline_ms).await.map_err(Rejection::from)
+                }
+                Ok(pending) => pending.await.map_err(Rejection::from),
+                Err(rejection) => Err(rejection),
+            };
+            failed = response::add(&mut response, &context, (topic, index), stored, version).or(failed);
+        }
+        if failed.is_some() {
+            let subject = Subject {
+                transactional_id: transactional_id.as_deref().map(str::to_owned),
+                ..Subject::default()
+            };
+            refusals::note::<ProduceRequest>(&context, &subject, &response);
+        }
+        match (acks, failed) {
+            (0, None) => Ok(None),
+            (0, Some(code)) => Err(Disconnect::FailedUnanswered(format!("Produce, error code {code}"))),
+            _ => response::encode(&context, &header, response).map(Some),
+        }
+    }))
+}
+
+/// Position of a topic in the response, and the index of a partition.
+type Place = (usize, i32);
+
+/// Returns a response with the topics but no partitions, and the outcome of each partition so far.
+fn admit_all(writer: &Writer<'_>, request: ProduceRequest) -> (ProduceResponse, Vec<(Place, Outcome)>) {
+    let (context, has_ids) = (writer.context, writer.version >= TOPIC_IDS_FROM);
+    let (image, transaction) = (context.broker.metadata.image(), check_transaction(context, &request));
+    let acks = if matches!(request.acks, -1..=1) { Ok(()) } else { Err(ErrorCode::InvalidRequiredAcks) };
+    let (mut response, mut outcomes) = (ProduceResponse::default(), Vec::new());
+    for (position, topic) in request.topic_data.into_iter().enumerate() {
+        let named = if has_ids { TopicRef::Id(topic.topic_id) } else { TopicRef::Name(&topic.name) };
+        // The errors have Kafka's precedence.
+        let found = transaction
+            .and(context.topic(&image, named, Operation::Write))
+            .and_then(|found| acks.and(Ok(found)));
+        // Copies the name: the request's frame can be modified in place only when nothing refers to it.
+        response.responses.push(
+            TopicProduceResponse::default()
+                .with_topic_id(topic.topic_id)
+                .with_name(TopicName(text::wire(&topic.name))),
+        );
+        drop(topic.name);
+        outcomes.extend(topic.partition_data.into_iter().map(|data| {
+            let admitted = found
+                .map_err(Rejection::from)
+                .and_then(|found| writer.admit(found, data.index, data.records));
+            ((position, data.index), admitted.unwrap_or_else(Outcome::Rejected))
+        }));
+    }
+    (response, outcomes)
+}
+
+/// Transactional batches need one producer, and the permission for its id.
+fn check_transaction(context: &Context, request: &ProduceRequest) -> Result<(), ErrorCode> {
+    let batches = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    let mut producers = batches.filter_map(|data| Some(batch::producer_of(data.records.as_ref()?)?.0));
+    let Some(first) = producers.next() else { return Ok(()) };
+    if request
+        .transactional_id
+        .as_deref()
+        .is_none_or(|id| context.check_transactional_id(Operation::Write, id).is_err())
+    {
+        return Err(ErrorCode::TransactionalIdAuthorizationFailed);
+    }
+    if producers.all(|producer| producer == first) {
+        Ok(())
+    } else {
+        Err(ErrorCode::InvalidProducerIdMapping)
+    }
+}
+
+/// Reads the number of records from the header of a batch.
+pub(in crate::api) fn record_count(batch: &Bytes) -> u64 {
+    BatchView::header(batch).map_or(0, |header| header.record_count().cast_unsigned().into())
+}
+
+/// Counts an attempt to append, and the bytes and records if it succeeded.
+pub(in crate::api) fn count_append(broker: &BrokerHandles, topic: &str, taken: Option<(usize, u64)>) {
+    if let Some((bytes, records)) = taken {
+        broker.activity.count_produced(records, bytes);
+    }
+    let metrics = &broker.metrics;
+    for counts in [&*metrics.topic(topic), metrics.all_topics()] {
+        counts.produce_requests.increment(1);
+        match taken {
+            Some((bytes, records)) => {
+                counts.bytes_in.increment(bytes as u64);
+                counts.messages_in.increment(records);
+            }
+            None => counts.failed_produce_requests.increment(1),
+        }
+    }
+}
+
+/// Waits for all in-sync replicas until the request times out.
+pub(in crate::api) async fn in_sync(
+    pending: PendingAppend,
+    clock: &Clock,
+    deadline_ms: i64,
+) -> Result<Appended, ApiError> {
+    let mut committed = pin!(pending.committed());
+    tokio::select! {
+        biased;
+        committed = &mut committed => committed,
+        () = clock.sleep_until(deadline_ms) => Err(ErrorCode::RequestTimedOut.into()),
+    }
+}

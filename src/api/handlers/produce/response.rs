@@ -1,0 +1,101 @@
+//! The response to a Produce request.
+
+use kafka_protocol::messages::produce_response::{
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use super::Place;
+use super::batch::Rejection;
+use crate::api::context::{Context, Disconnect};
+use crate::api::nodes;
+use crate::api::response::Encoded;
+use crate::api::text;
+use klamm_base::error::ErrorCode;
+use klamm_log::Appended;
+use klamm_protocol::header::RequestHeader;
+use klamm_protocol::messages::{Body as _, ProduceResponse};
+
+/// First version with tags.
+const FLEXIBLE_FROM: i16 = 9;
+/// First version with the current leader.
+const CURRENT_LEADER_FROM: i16 = 10;
+
+pub(super) fn encode(
+    context: &Context,
+    header: &RequestHeader,
+    mut response: ProduceResponse,
+) -> Result<Encoded, Disconnect> {
+    let encoded = Encoded::response(header, &response)?;
+    if context.metered.is_none() && context.broker.faults.is_none() {
+        return Ok(encoded);
+    }
+    // The node endpoints are in the tags after the throttle time.
+    let size = |response: &ProduceResponse| {
+        let size = response.size(header.api_version);
+        size.map_err(|error| Disconnect::Unencodable(error.to_string()))
+    };
+    let with_endpoints = size(&response)?;
+    response.node_endpoints.clear();
+    let behind = with_endpoints - size(&response)? + usize::from(header.api_version >= FLEXIBLE_FROM);
+    Ok(encoded.with_bytes_after_throttle(behind))
+}
+
+/// Adds the result of a partition. Returns its error code, if it has one.
+pub(super) fn add(
+    response: &mut ProduceResponse,
+    context: &Context,
+    (topic, index): Place,
+    stored: Result<Appended, Rejection>,
+    version: i16,
+) -> Option<i16> {
+    let (partitions, answer) = (
+        &mut response.responses[topic].partition_responses,
+        PartitionProduceResponse::default().with_index(index),
+    );
+    let Rejection { error, leader } = match stored {
+        // The batch is a duplicate whose offset is no longer known.
+        Ok(appended) if appended.base_offset < 0 => ErrorCode::DuplicateSequenceNumber.into(),
+        Ok(appended) => {
+            partitions.push(
+                answer
+                    .with_base_offset(appended.base_offset)
+                    .with_log_append_time_ms(appended.log_append_time_ms)
+                    .with_log_start_offset(appended.log_start_offset),
+            );
+            return None;
+        }
+        Err(rejection) => rejection,
+    };
+    let record_errors = error.record_errors.into_iter().map(|(batch_index, reason)| {
+        BatchIndexAndErrorMessage::default()
+            .with_batch_index(batch_index)
+            .with_batch_index_error_message(Some(StrBytes::from_string(reason)))
+    });
+    let mut answer = answer
+        .with_error_code(error.code.code())
+        .with_base_offset(-1)
+        .with_log_append_time_ms(-1)
+        .with_log_start_offset(error.log_start_offset)
+        .with_record_errors(record_errors.collect())
+        .with_error_message(error.message.map(StrBytes::from_string));
+    if let Some(leader) =
+        leader.filter(|_| version >= CURRENT_LEADER_FROM && error.code == ErrorCode::NotLeaderOrFollower)
+    {
+        answer.current_leader =
+            LeaderIdAndEpoch::default().with_leader_id(leader.id.into()).with_leader_epoch(leader.epoch);
+        if response.node_endpoints.iter().all(|node| node.node_id != leader.id) {
+            response.node_endpoints.extend(
+                nodes::alive_node(context, &context.broker.metadata.image(), leader.id).map(|node| {
+                    NodeEndpoint::default()
+                        .with_node_id(node.id.into())
+                        .with_host(StrBytes::from_string(node.host))
+                        .with_port(node.port.into())
+                        .with_rack(node.rack.as_deref().map(text::wire))
+                }),
+            );
+        }
+    }
+    partitions.push(answer);
+    Some(error.code.code())
+}
