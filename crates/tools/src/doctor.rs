@@ -371,7 +371,9 @@ mod tests {
                 .with_isr_nodes(isr.iter().copied().map(BrokerId).collect())
         };
         let topic = |partitions| {
-            MetadataResponseTopic::default().with_name(Some(TopicName("t".into()))).with_partitions(partitions)
+            MetadataResponseTopic::default()
+                .with_name(Some(TopicName("t".into())))
+                .with_partitions(partitions)
         };
         assert_eq!(partition_problems("b:9092", &[topic(vec![partition(0, 1, &[2, 1, 3])])]), []);
         let lagging = (1..=7).map(|index| partition(index, 1, &[1, 3]));

@@ -14,6 +14,7 @@ mod cluster_shares;
 mod cluster_tools;
 mod cluster_torture;
 mod cluster_transactions;
+mod command_line;
 mod console_tools;
 mod data_dir;
 mod disk_faults;

@@ -1,0 +1,67 @@
+//! klamm's commands as a user types them: how they find their cluster, the short forms, and the hints.
+
+use std::process::Command;
+
+use integration::{Klamm, binary};
+
+/// Runs a line with the broker in the variable and in `$B`. Returns success, standard output and standard error.
+fn run(broker: &Klamm, line: &str) -> (bool, String, String) {
+    let script = format!("klamm() {{ \"$0\" \"$@\"; }}; {line}");
+    let variables = ["B", "KLAMM_BOOTSTRAP_SERVER"].map(|name| (name, broker.bootstrap()));
+    let output =
+        Command::new("bash").args(["-c", &script]).arg(binary()).envs(variables).output().expect("a shell");
+    let text = |bytes| String::from_utf8(bytes).expect("text");
+    (output.status.success(), text(output.stdout), text(output.stderr))
+}
+
+#[test]
+fn only_a_change_to_an_implied_cluster_names_it() {
+    let broker = Klamm::spawn(&["--topic", "a,b:2"]);
+    assert_eq!(run(&broker, "klamm topics --list"), (true, "a\nb\n".to_owned(), String::new()));
+    let named = format!("Using the cluster at {}.\n", broker.bootstrap());
+    assert_eq!(run(&broker, "klamm topics --delete --topic a").2, named);
+    assert_eq!(run(&broker, "klamm topics --delete --topic b -b $B").2, "");
+    assert_eq!(run(&broker, "echo x | klamm produce c").2, named);
+}
+
+#[test]
+fn an_option_or_a_properties_file_wins_over_the_variable() {
+    let (broker, other) = (Klamm::spawn(&[]), Klamm::spawn(&["--topic", "other"]));
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, format!("bootstrap.servers={}", other.bootstrap())).expect("a file");
+    for option in [format!("-b {}", other.bootstrap()), format!("--command-config {}", file.path().display())]
+    {
+        assert_eq!(run(&broker, &format!("klamm topics --list {option}")).1, "other\n");
+    }
+    let (is_ok, _, error) = run(&broker, "exec -a kafka-topics.sh $0 --list");
+    assert!(!is_ok && error.contains("--bootstrap-server"), "Kafka's script has no default: {error}");
+}
+
+#[test]
+fn consume_prints_what_produce_wrote() {
+    let broker = Klamm::spawn(&[]);
+    let read = run(&broker, "printf 'one\\ntwo\\n' | klamm produce t && klamm consume t --max-messages 2");
+    assert_eq!((read.0, &*read.1), (true, "one\ntwo\n"), "{}", read.2);
+    assert!(run(&broker, "klamm sql 'select count(*) * 21 from t'").1.contains("42"));
+}
+
+#[test]
+fn a_wrong_port_is_explained() {
+    let broker = Klamm::spawn(&[]);
+    let taken = run(&broker, "klamm --ephemeral --listen $B");
+    assert!(!taken.0 && taken.2.contains("--listen"), "{taken:?}");
+    let http = run(&broker, &format!("klamm doctor -b {}", broker.admin_url().trim_start_matches("http://")));
+    assert!(!http.0 && format!("{http:?}").contains("HTTP"), "{http:?}");
+}
+
+#[test]
+fn bash_completes_commands_and_their_options() {
+    let broker = Klamm::spawn(&[]);
+    for (words, expected) in [("reb", "rebalance\n"), ("topics --lis", "--list\n")] {
+        let line = format!(
+            "source <(klamm completions bash); COMP_WORDS=(klamm {words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))
+             _klamm klamm ${{COMP_WORDS[-1]}} ${{COMP_WORDS[-2]}}; echo ${{COMPREPLY[@]}}"
+        );
+        assert_eq!(run(&broker, &line).1, expected);
+    }
+}
