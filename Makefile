@@ -246,22 +246,22 @@ frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Conne
 BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)
 BENCH_DIR := $(TARGET_DIR)/bench$(if $(BENCH_PARTIAL),/partial)
 .PHONY: bench
-bench: $(if $(KLAMM_BIN),,dist/klamm) $(if $(NO_PEERS),,setup-bench) ## Compare klamm with Apache Kafka; writes docs/benchmarks.md. QUICK=1, ONLY=produce-12,start, RESUME=1
+bench: $(if $(KLAMM_BIN),,dist/klamm) $(if $(NO_PEERS),,setup-bench) ## Compare klamm with Apache Kafka; writes docs/benchmarks/benchmarks.md. QUICK=1, ONLY=produce-12,start, RESUME=1
 	ulimit -n "$$(ulimit -Hn)"; cargo run --profile dist --locked -p bench --example bench -- compare --klamm $(or $(KLAMM_BIN),dist/klamm) \
-	  --scratch $(BENCH_DIR) --report $(if $(BENCH_PARTIAL),$(BENCH_DIR),docs)/benchmarks.md $(if $(QUICK),--quick) $(if $(FULL),--full) \
+	  --scratch $(BENCH_DIR) --report $(if $(BENCH_PARTIAL),$(BENCH_DIR),docs/benchmarks)/benchmarks.md $(if $(QUICK),--quick) $(if $(FULL),--full) \
 	  $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(REPEATS),--repeats $(REPEATS)) $(if $(RESUME),--resume) \
 	  $(if $(NO_PEERS),--klamm-only)
 
 .PHONY: bench-recovery
-bench-recovery: dist/klamm setup-bench ## Measure how long clusters of klamm and of Apache Kafka take to recover; writes docs/recovery.md
-	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench --example bench -- recovery --report docs/recovery.md --rounds $(or $(ROUNDS),3)
+bench-recovery: dist/klamm setup-bench ## Measure how long clusters of klamm and of Apache Kafka take to recover; writes docs/benchmarks/failover.md
+	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench --example bench -- recovery --report docs/benchmarks/failover.md --rounds $(or $(ROUNDS),3)
 
 # Sizes of the store in megabytes. A run with other sizes does not replace the committed report.
 SIZES ?=
 .PHONY: bench-storage
-bench-storage: dist/klamm ## Measure write amplification and how disk space is reclaimed; writes docs/storage-benchmarks.md. SIZES=100,500 in MB
+bench-storage: dist/klamm ## Measure write amplification and how disk space is reclaimed; writes docs/benchmarks/storage-benchmarks.md. SIZES=100,500 in MB
 	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench --example bench -- storage --scratch $(TARGET_DIR)/bench \
-	  $(if $(SIZES),--sizes $(SIZES) --report $(TARGET_DIR)/bench/storage-benchmarks.md,--report docs/storage-benchmarks.md)
+	  $(if $(SIZES),--sizes $(SIZES) --report $(TARGET_DIR)/bench/storage-benchmarks.md,--report docs/benchmarks/storage-benchmarks.md)
 
 .PHONY: lab-repeat
 lab-repeat: $(if $(KLAMM_BIN),,test-build) ## Run the lab's Python and Go tests TIMES=100 times, JOBS=4 at once. ARGS="…" are pytest's arguments

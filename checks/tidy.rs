@@ -214,8 +214,10 @@ fn a_module_with_a_directory_has_a_mod_rs() {
 #[test]
 fn every_departure_from_kafka_names_a_test() {
     let read = |path| fs::read_to_string(path).expect("the file can be read");
-    let (page, code) =
-        (read(root().join("docs/departures.md")), sources(&root()).into_iter().map(read).collect::<String>());
+    let (page, code) = (
+        read(root().join("docs/internals/departures.md")),
+        sources(&root()).into_iter().map(read).collect::<String>(),
+    );
     let rows = page.lines().filter(|line| line.starts_with("| ") && !line.ends_with("| test |"));
     let tests: Vec<&str> =
         rows.map(|row| row.trim_end_matches("` |").rsplit('`').next().unwrap_or(row)).collect();

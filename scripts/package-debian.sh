@@ -81,7 +81,7 @@ has_record() { [ "$(timeout 60 kcat -b "localhost:$port" -t packages -C -e -q)" 
 
 test_installation() {
   # The line of the manual. The container has no sudo, and apt would ask no question here.
-  inside sh -c "sudo() { \"\$@\"; }; cd /; $(grep '^sudo apt install' docs/packages.md | sed "s/amd64/$DEBIAN_ARCH/")" >/dev/null
+  inside sh -c "sudo() { \"\$@\"; }; cd /; $(grep '^sudo apt install' docs/start/packages.md | sed "s/amd64/$DEBIAN_ARCH/")" >/dev/null
   has_status 'serving on 127.0.0.1:9092'
   [ -z "$(inside systemd-analyze verify klamm.service 2>&1)" ] || fail "systemd-analyze verify has findings"
   config_is_private() {

@@ -1,7 +1,7 @@
 //! Paths that commit 3289e4a exported and 94646cf did not, for the items that the crates still export.
 //!
-//! `CHANGELOG.md` lists what is not here. New code uses the crates. If an item changes or is removed, remove its
-//! alias and add it to that list.
+//! `docs/operate/upgrading.md` lists what is not here. New code uses the crates. If an item changes or is removed,
+//! remove its alias and add it to that list.
 //!
 //! Rust ignores `#[deprecated]` on a re-export, so types, constants and functions are declared again, and inherit
 //! the attribute below. Traits and tuple structs can only be re-exported, and do not warn.

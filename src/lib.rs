@@ -2,7 +2,7 @@
 //!
 //! To run a broker inside a Rust test, see [`embedded`].
 //!
-//! Everything else in this crate is internal. `docs/architecture.md` describes it.
+//! Everything else in this crate is internal. `docs/internals/architecture.md` describes it.
 
 mod admin;
 #[doc(hidden)]

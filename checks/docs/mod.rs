@@ -27,7 +27,7 @@ fn with_section(text: &str, name: &str, table: &str) -> String {
 
 #[test]
 fn docs_tables_are_current() {
-    let docs = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("docs");
+    let docs = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("docs/reference");
     let tags = klamm_protocol::tags::ALL
         .map(|(api, tag, purpose)| format!("| {api} | {tag} | {purpose} |\n"))
         .concat();
@@ -48,7 +48,10 @@ fn docs_tables_are_current() {
         if std::env::var_os(UPDATE).is_some() {
             fs::write(&path, &current).expect("the page can be written");
         } else {
-            assert!(before == current, "the table {name} of docs/{page} is out of date: run `make docs`");
+            assert!(
+                before == current,
+                "the table {name} of docs/reference/{page} is out of date: run `make docs`"
+            );
         }
     }
 }

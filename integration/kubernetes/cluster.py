@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-MANUAL = Path(__file__).resolve().parents[2] / "docs/kubernetes.md"
+MANUAL = Path(__file__).resolve().parents[2] / "docs/operate/kubernetes.md"
 UPGRADE = "helm upgrade kafka dist/klamm-chart-*.tgz --reuse-values"
 PATIENCE = 600
 

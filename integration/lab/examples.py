@@ -16,7 +16,7 @@ from pathlib import Path
 
 from pages import blocks
 
-MANUAL = "docs/lab.md"
+MANUAL = "docs/develop/lab.md"
 PYTHON, NODE, JAVA = (f"packages/{language}/README.md" for language in ("python", "node", "java"))
 
 

@@ -69,7 +69,7 @@ def test_commands_outside_the_main_parser_are_dispatched() -> None:
 
 def valid_values() -> dict[str, str]:
     """Apache Kafka's defaults, and the manual's for klamm's own keys."""
-    manual = (ROOT / "docs/configuration.md").read_text()
+    manual = (ROOT / "docs/reference/configuration.md").read_text()
     kafkas = (ROOT / "crates/config/src/golden/definitions.tsv").read_text()
     values = dict(re.findall(r"^\| `(\S+)` \| \w+ \| `(\S+)` \|", manual, re.MULTILINE))
     return values | dict(re.findall(r"^broker\t(\S+)\t\S+\t(?!null)([^\t]*)", kafkas, re.MULTILINE))

@@ -21,7 +21,7 @@ from klamm import Broker, Kafka, Lab, LabError
 from klamm.binary import binary
 
 HERE = Path(__file__).parent
-DOCS = HERE.resolve().parents[1] / "docs"
+DOCS = HERE.resolve().parents[1] / "docs/develop"
 Result = subprocess.CompletedProcess[str]
 
 
@@ -482,13 +482,13 @@ def test_a_dump_of_release_0_1_0_has_the_same_contents(kafka: Kafka) -> None:
 
 
 def examples(language: str, page: str = "seed.md") -> list[str]:
-    found = [block.text for block in blocks(f"docs/{page}") if block.language == language]
+    found = [block.text for block in blocks(f"docs/develop/{page}") if block.language == language]
     assert found
     return found
 
 
 def test_every_code_block_of_the_manual_is_run() -> None:
-    assert {block.language for block in blocks("docs/seed.md")} == {"yaml", "jsonl", "sh"}
+    assert {block.language for block in blocks("docs/develop/seed.md")} == {"yaml", "jsonl", "sh"}
     assert len(examples("jsonl")) == 1
 
 

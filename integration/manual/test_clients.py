@@ -1,4 +1,4 @@
-"""One broker and its clients: README.md and clients.md."""
+"""One broker and its clients: README.md, clients.md, testing.md, tools.md and troubleshooting.md."""
 
 from __future__ import annotations
 
@@ -32,34 +32,34 @@ $
 """
 
 
-@runs("README/install", "README/ready", "README/kcat")
+@runs("README/ready", "README/records")
 def test_first_steps(machine: Machine, examples: list[Example]) -> None:
-    install, ready, kcat = examples
+    ready, records = examples
     machine.mount_empty("/usr/local/bin")
     machine.path("target/release").mkdir(parents=True)
     machine.path("target/release/klamm").symlink_to(KLAMM)
-    machine.run(install)
-    broker = machine.serve("/usr/local/bin/klamm")
+    broker = machine.serve("target/release/klamm")
     ready.compare(broker.ready().replace(str(machine.home), "/home/you"), MILLISECONDS)
-    assert machine.run(kcat) == "hello\n"
+    machine.environment["PATH"] = f"/usr/local/bin:{machine.environment['PATH']}"
+    assert machine.run(records) == "hello\n"
+    assert machine.run("command -v klamm") == "/usr/local/bin/klamm\n"
     broker.stop()
 
 
-@runs("README/ephemeral", "clients/ephemeral", "clients/ready")
+@runs("testing/ephemeral", "testing/ready")
 def test_ephemeral(machine: Machine, examples: list[Example]) -> None:
-    *commands, ready = examples
-    for command in commands:
-        broker = machine.serve(command)
-        line = broker.ready().replace(str(machine.root), "")
-        ready.compare(line, MILLISECONDS, r"\d+(?= admin)", r"(?<=ephemeral-)\w+")
-        client = Client(machine, re.findall(r"kafka=(\S+)", line)[0])
-        assert client.topics() == {"orders": 6, "customers": 3}
-        assert "cleanup.policy=compact" in client.tool("topics --describe --topic customers")
-        broker.stop()
-        assert not [*machine.path("/tmp").iterdir(), *machine.home.iterdir()]
+    command, ready = examples
+    broker = machine.serve(command)
+    line = broker.ready().replace(str(machine.root), "")
+    ready.compare(line, MILLISECONDS, r"\d+(?= admin)", r"(?<=ephemeral-)\w+")
+    client = Client(machine, re.findall(r"kafka=(\S+)", line)[0])
+    assert client.topics() == {"orders": 6, "customers": 3}
+    assert "cleanup.policy=compact" in client.tool("topics --describe --topic customers")
+    broker.stop()
+    assert not [*machine.path("/tmp").iterdir(), *machine.home.iterdir()]
 
 
-@runs("clients/kcat", "clients/formatter")
+@runs("clients/kcat", "tools/formatter")
 def test_kcat(machine: Machine, examples: list[Example]) -> None:
     kcat, formatter = examples
     metadata, produce, consume, offsets = kcat.parts
@@ -113,7 +113,7 @@ def test_go(machine: Machine, examples: list[Example]) -> None:
     assert Client(machine).consume("t") == ["value"]
 
 
-@runs("clients/tools")
+@runs("tools/tools")
 def test_tools(machine: Machine, examples: list[Example]) -> None:
     tools, topics, link = examples[0].parts
     machine.mount_empty("/usr/local/bin")
@@ -124,7 +124,7 @@ def test_tools(machine: Machine, examples: list[Example]) -> None:
     assert machine.run("/usr/local/bin/kafka-topics.sh --bootstrap-server localhost:9092 --list") == "orders\n"
 
 
-@runs("clients/doctor")
+@runs("troubleshooting/doctor")
 def test_doctor(machine: Machine, examples: list[Example]) -> None:
     command, output = examples[0].parts
     broker = machine.serve("klamm --listen :19092 --advertise kafka:9092")

@@ -1,4 +1,4 @@
-"""Clusters: README.md, cluster.md and migration.md."""
+"""Clusters: cluster.md and migration.md."""
 
 from __future__ import annotations
 
@@ -42,16 +42,6 @@ def assert_local_cluster(machine: Machine, command: Text) -> None:
     cluster = machine.serve(command)
     client.await_record("orders", "round trip")
     cluster.kill()
-
-
-@runs("README/cluster")
-def test_clusters_of_the_readme(network: Network, examples: list[Example]) -> None:
-    local, begin, join = examples[0].parts
-    laptop, first, *others = network.several("laptop", "first", "second", "third")
-    assert_local_cluster(laptop, local)
-    first.serve(begin)
-    serve_all(others, join)
-    assert_three_replicas(Client(laptop, "third:9092"))
 
 
 @runs("cluster/unclean-election")

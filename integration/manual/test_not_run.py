@@ -49,7 +49,7 @@ def test_syntax_and_names(block: Block) -> None:
         name = file.replace(VERSION, "").replace("amd64.deb", "")
         assert name in re.sub(r"\$\{?VERSION\}?", "", read("scripts/package-*.sh")), f"nothing builds {file}"
     for variable in re.findall(r"\bKLAMM_\w+", block.text):
-        assert f'"{variable}"' in read("src/**/*.rs")
+        assert f'"{variable}"' in read("src/**/*.rs", "checks/**/*.rs")
     if block.language == "yaml":
         assert isinstance(yaml.safe_load(block.text), dict)
     for program, *arguments in commands(block) if block.language == "sh" else ():
@@ -109,5 +109,5 @@ def test_the_unit_neither_deletes_nor_hides_a_data_directory() -> None:
 
 
 def test_the_sql_is_the_block_that_the_test_of_flink_takes() -> None:
-    found = [key(block) for block in BLOCKS if block.language == "sql" and block.page == "docs/clients.md"]
+    found = [key(block) for block in BLOCKS if block.language == "sql" and block.page == "docs/start/clients.md"]
     assert found == ["clients/sql"]

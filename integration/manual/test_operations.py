@@ -1,4 +1,4 @@
-"""Running klamm: operations.md, backup.md, configuration.md, metrics.md and quotas.md."""
+"""Running klamm: operations.md, backup.md, configuration.md, monitoring.md, upgrading.md and quotas.md."""
 
 from __future__ import annotations
 
@@ -161,7 +161,7 @@ def test_dead_letters(machine: Machine, examples: list[Example]) -> None:
     client.await_record("dlq.orders", "poison")
 
 
-@runs("operations/skip-batch")
+@runs("upgrading/skip-batch")
 def test_skipping_a_batch(machine: Machine, examples: list[Example]) -> None:
     look, skip = examples[0].parts
     machine.serve()
@@ -211,7 +211,7 @@ def test_quotas(machine: Machine, examples: list[Example]) -> None:
         assert {f"{name}={float(value):.0f}" for name, value in described} == set(quotas.split(","))
 
 
-@runs("metrics/prometheus")
+@runs("monitoring/prometheus")
 def test_prometheus(machine: Machine, examples: list[Example]) -> None:
     machine.serve()
     shutil.copytree(ROOT / "grafana", machine.path("grafana"))
@@ -221,7 +221,7 @@ def test_prometheus(machine: Machine, examples: list[Example]) -> None:
     assert "KafkaOfflineLogDirectory" in machine.run("curl --silent localhost:9090/api/v1/rules")
 
 
-@runs("metrics/client-metrics")
+@runs("monitoring/client-metrics")
 def test_client_metrics(machine: Machine, examples: list[Example]) -> None:
     machine.serve()
     machine.run(examples[0])
@@ -231,7 +231,7 @@ def test_client_metrics(machine: Machine, examples: list[Example]) -> None:
     assert 'client_software_name="apache-kafka-java"' in until("a push", lambda: machine.attempt(pushed).stdout)
 
 
-@runs("metrics/log-levels")
+@runs("monitoring/log-levels")
 def test_log_levels(machine: Machine, examples: list[Example]) -> None:
     describe, alter = examples[0].parts
     machine.serve()

@@ -87,6 +87,19 @@ def test_python(machine: Machine, examples: list[Example]) -> None:
     assert re.fullmatch(r"127\.0\.0\.1:\d+\n", machine.run("python", snippet.use()))
 
 
+@runs("README/pip", "README/fixture")
+def test_the_fixture_of_the_readme(machine: Machine, examples: list[Example]) -> None:
+    install, test = examples
+    copy_package(machine, "python")
+    machine.run("install -D program checkout/target/release/klamm")
+    # Beside the environment of these tests, which has pytest.
+    machine.environment |= dict.fromkeys(("PIP_TARGET", "PYTHONPATH"), str(machine.path("site")))
+    machine.run(f"cd checkout; {install.use()}")
+    machine.serve()
+    machine.write("test_orders.py", test)
+    assert "1 passed" in machine.run("python -m pytest test_orders.py")
+
+
 def pack_node(machine: Machine, *other_platforms: str) -> str:
     """Builds the npm packages into ~/dist, and returns the name of this platform."""
     copy_package(machine, "node")

@@ -1,9 +1,15 @@
-"""The console tools with schemas: tools.md."""
+"""The console tools: tools.md."""
 
 from __future__ import annotations
 
 from machines import Machine
 from manual import Example, runs
+
+
+@runs("tools/records")
+def test_records(machine: Machine, examples: list[Example]) -> None:
+    machine.serve()
+    assert machine.run(examples[0]) == "hello\n"
 
 
 @runs("tools/avro", "tools/avro-output", "tools/keys", "tools/wrong", "tools/protobuf", "tools/protobuf-output")

@@ -1,4 +1,4 @@
-# Values for a cluster with TLS, users and ACLs. docs/kubernetes.md describes the Secrets.
+# Values for a cluster with TLS, users and ACLs. docs/operate/kubernetes.md describes the Secrets.
 replicas: 3
 tls:
   secretName: kafka-tls

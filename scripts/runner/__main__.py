@@ -1,4 +1,4 @@
-"""Runs the tests of this repository: see docs/development.md.
+"""Runs the tests of this repository: see docs/internals/development.md.
 
 cargo runs test binaries in series, without timings or timeouts. cargo-nextest is not in Debian 12, and does not
 schedule the suites in other languages.

@@ -144,7 +144,7 @@ fn partition_of(image: &Image, topic_id: Uuid, number: i32) -> Option<&Partition
 fn tiered(topic: &str) -> ImportError {
     refused(format!(
         "topic {topic} uses tiered storage, which an import does not support: move the cluster by reassignment \
-         instead (docs/migration.md), or give up the remote records in Apache Kafka with \
+         instead (docs/operate/migration.md), or give up the remote records in Apache Kafka with \
          remote.storage.enable=false and remote.log.delete.on.disable=true"
     ))
 }

@@ -19,7 +19,7 @@
 //! - Every write goes through RocksDB's WAL, and `commits` detects when startup finds less than was acknowledged. A
 //!   flush moves record batches to blob files. The `indexer` records where they are, so that the `blob_index` can serve
 //!   them as a [`FilePart`] for sendfile. `reclaim` frees the space of deleted records. `legacy` recovers crashed
-//!   directories of earlier formats. See `docs/storage.md`.
+//!   directories of earlier formats. See `docs/internals/storage.md`.
 //! - Backpressure: `commit` never blocks, because its callers hold locks or run on the threads of the async runtime.
 //!   Records await [`Store::admit_records`] first, and other writes do not. The `pacer` keeps the queue short.
 

@@ -52,7 +52,7 @@ fn counts_are_exactly_once() {
     }
 }
 
-const MANUAL: &str = include_str!("../../../docs/clients.md");
+const MANUAL: &str = include_str!("../../../docs/start/clients.md");
 const SQL_PATIENCE: Duration = Duration::from_secs(240);
 
 /// Orders, and what the job has to make of them: number and sum by country.

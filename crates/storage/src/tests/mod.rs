@@ -547,7 +547,7 @@ fn a_build_without_full_fsync_is_detected() {
     assert!(!options::has_full_fsync(&[None, Some(""), Some("-O2 -UHAVE_FULLFSYNC")]));
 }
 
-/// Recovery and the blob index are tested against this version only. See `docs/storage.md` before changing it.
+/// Recovery and the blob index are tested against this version only. See `docs/internals/storage.md` before changing it.
 #[test]
 fn the_linked_rocksdb_is_the_pinned_version() {
     let directory = tempfile::tempdir().unwrap();

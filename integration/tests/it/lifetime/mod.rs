@@ -3,7 +3,7 @@
 //! A seed chooses a [`setup`] and a number of [`step`]s. In each, the [`operator`] works while faults are active, and then
 //! the cluster must become [`health`]y and agree with the [`model`]. A life may end in a [`disaster`].
 //!
-//! Each life runs in a process of its own, in network, mount and PID namespaces. docs/development.md has the variables.
+//! Each life runs in a process of its own, in network, mount and PID namespaces. docs/internals/development.md has the variables.
 
 mod client;
 mod disaster;
