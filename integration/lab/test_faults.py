@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import socket
 import struct
 import threading
@@ -105,6 +106,17 @@ def test_a_lost_answer_doubles_the_record_of_a_producer_without_idempotence(kafk
     assert send(producer(kafka, acks="all", enable_idempotence=False), "a") is None
     assert fault.hits() == 1
     assert values(kafka, 2) == ["a", "a"]
+
+
+def test_no_pipelined_request_starts_after_a_cut(kafka: Kafka) -> None:
+    fault = kafka.fault("Produce always cut")
+    # Produce version 3 without a client id and without topics.
+    request = struct.pack(">hhihhhii", 0, 3, 1, -1, -1, 1, 1000, 0)
+    host, port = kafka.bootstrap_servers.rsplit(":", 1)
+    with socket.create_connection((host, int(port))) as connection, contextlib.suppress(ConnectionResetError):
+        connection.sendall((struct.pack(">i", len(request)) + request) * 10)
+        assert connection.recv(1) == b""
+    assert fault.hits() == 1
 
 
 def test_a_lost_answer_changes_nothing_for_an_idempotent_producer(kafka: Kafka) -> None:

@@ -203,7 +203,7 @@ impl Faults {
         targets: &[Target],
     ) -> Option<Decision> {
         // Fast path: usually there are no rules.
-        if self.rules.lock().is_empty() {
+        if !self.has_rules() {
             return None;
         }
         self.change(|rules, now_ms| rules.decide_among(is_asked, call, targets, now_ms))
@@ -212,6 +212,10 @@ impl Faults {
     /// True if a rule may still corrupt records.
     pub(crate) fn corrupts(&self) -> bool {
         self.rules.lock().corrupts(self.now_ms())
+    }
+
+    pub(crate) fn has_rules(&self) -> bool {
+        !self.rules.lock().is_empty()
     }
 
     /// Waits for the events of a rule's first `hits` hits to finish. Returns the last failure, if any.

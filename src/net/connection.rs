@@ -404,7 +404,9 @@ impl Session {
 
     fn may_start(&self, request: &Request) -> bool {
         let before = self.in_flight.back();
-        let is_ordered = self.connection.is_held();
+        // With rules of a test, one request follows the other, as in Apache Kafka.
+        let is_ordered =
+            self.connection.is_held() || self.broker.faults.as_ref().is_some_and(|faults| faults.has_rules());
         before.is_none_or(|before| before.api.pipelined && request.api.pipelined && !is_ordered)
             && !dispatch::is_delayed(request, &self.broker)
             && !self.connection.is_reauthentication(request)
