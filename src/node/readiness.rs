@@ -117,7 +117,9 @@ impl Facts {
             }
             Some(BrokerState::Running) if self.fenced.is_none() => "the broker is not registered",
             Some(BrokerState::Running) if self.is_started => return None,
-            Some(BrokerState::Running) => "the broker is creating its initial topics, or loading schemas",
+            Some(BrokerState::Running) => {
+                "the broker is creating its initial topics, or loading schemas, or becoming a voter"
+            }
             None if self.is_started => return None,
             None => "the node is starting: waiting for metadata",
         };

@@ -415,10 +415,7 @@ impl Quorum {
             log_end_epoch: core.log().last_epoch(),
             voters: core.membership().voters().0.len(),
             observers: core.observers(),
-            is_voter_change_uncommitted: core
-                .membership()
-                .voters_offset()
-                .is_some_and(|offset| offset >= core.high_watermark().unwrap_or(0)),
+            is_voter_change_uncommitted: core.is_voter_change_uncommitted(),
         })
     }
 
@@ -428,6 +425,12 @@ impl Quorum {
         self.shared.may_join.store(true, Ordering::Relaxed);
         self.shared.with_core(QuorumCore::allow_join);
         self.shared.step(Event::Tick);
+    }
+
+    /// True while this node tries to become a voter.
+    #[doc(hidden)]
+    pub fn is_joining(&self) -> bool {
+        self.shared.with_core(|core| core.is_joining()).unwrap_or(false)
     }
 
     /// Returns how long this node has had no leader, with the unreachable voters; `None` if it has one, or leads.

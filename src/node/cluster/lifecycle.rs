@@ -174,6 +174,21 @@ pub(crate) async fn unfenced(handles: &BrokerHandles, lifecycle: &BrokerLifecycl
     if serves { Ok(()) } else { Err(not_taken_in(lifecycle)) }
 }
 
+/// Waits until a node that joins is a voter: before that, the cluster does not survive the loss of another one.
+pub(crate) async fn voting(handles: &BrokerHandles) {
+    const TIMEOUT_MS: i64 = 10_000;
+    const POLL_MS: i64 = 5;
+    let (clock, deadline_ms) = (&handles.clock, handles.clock.steady_ms() + TIMEOUT_MS);
+    while handles.metadata.quorum().is_joining() {
+        if clock.steady_ms() >= deadline_ms {
+            return klamm_base::warn!(
+                "this node is not a voter yet: check that the active controller can reach it"
+            );
+        }
+        clock.sleep_until(clock.steady_ms() + POLL_MS).await;
+    }
+}
+
 fn not_taken_in(lifecycle: &BrokerLifecycle) -> StartError {
     match lifecycle.unsupported() {
         Some(features) => StartError::Unsupported(features.to_owned()),

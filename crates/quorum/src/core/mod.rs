@@ -297,6 +297,24 @@ impl QuorumCore {
     /// Allows this node to make itself a voter from now on.
     pub fn allow_join(&mut self) {
         self.config.auto_join = true;
+        if !self.is_voter()
+            && let Role::Follower(role) = &mut self.role
+        {
+            role.update_voter_at_ms = self.now_ms;
+        }
+    }
+
+    fn wants_to_vote(&self) -> bool {
+        self.membership.can_change() && self.config.can_vote && self.config.auto_join
+    }
+
+    /// True until the voter set that a joining node has asked for is committed.
+    pub(crate) fn is_joining(&self) -> bool {
+        self.wants_to_vote() && (!self.is_voter() || self.is_voter_change_uncommitted())
+    }
+
+    pub(crate) fn is_voter_change_uncommitted(&self) -> bool {
+        self.membership.voters_offset().is_some_and(|offset| offset >= self.high_watermark().unwrap_or(0))
     }
 
     /// Processes an event, and returns the actions to execute, in this order. Time must not go back.

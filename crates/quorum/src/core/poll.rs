@@ -160,8 +160,7 @@ impl QuorumCore {
     fn poll_observer(&mut self) -> i64 {
         let Role::Follower(role) = &self.role else { return self.now_ms };
         let update_at_ms = role.update_voter_at_ms;
-        let wants_to_vote = self.membership.can_change() && self.config.can_vote && self.config.auto_join;
-        if !wants_to_vote {
+        if !self.wants_to_vote() {
             return self.fetch_next();
         }
         if update_at_ms > self.now_ms {
