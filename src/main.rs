@@ -200,10 +200,7 @@ fn format(settings: &cli::Settings, how: &FormatOptions) -> Result<(), Box<dyn E
         users: users.iter().map(ToString::to_string).collect(),
     };
     Store::format(directory, &properties)?;
-    if let Err(error) = settings.publish_identity(&properties) {
-        tracing::warn!(%error, "cannot write meta.properties to metadata.log.dir, which Kafka's add-controller needs");
-    }
-
+    cli::publish_identity(&settings.broker, directory, true);
     let (cluster_id, levels) = (properties.cluster_id, levels.join(", "));
     output::stdout()
         .say(&format!("formatted {shown} for node {node_id} of cluster {cluster_id}, with {levels}"));
@@ -300,6 +297,7 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
         None => None,
     };
     let listeners = settings.listeners.clone();
+    let lasting_config = matches!(settings.data, DataDirectory::Kept(_)).then(|| settings.config.clone());
     let (mut extension, clock) = (Extension::default(), Clock::system());
     let lab = if has_lab {
         let (lab, faults) = (Lab::new(settings.levels.clone())?, Arc::new(Faults::new(0)));
@@ -322,6 +320,9 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
         }
         started => {
             let broker = started?;
+            if let Some(config) = lasting_config {
+                cli::publish_identity(&config, broker.data_dir(), false);
+            }
             if offers_registry && let Err(error) = broker.offer_schema_registry() {
                 broker.shutdown().await;
                 return Err(format!("--schema-registry: {error}").into());

@@ -1,34 +1,44 @@
 //! `metadata.log.dir`. klamm has one directory, so the key names it only if nothing else does.
 
+use std::error::Error;
+use std::fs;
 use std::path::Path;
-use std::{fs, io};
 
-use klamm_config::meta_properties::{DATA_DIR, FILE, MetaProperties, owner, read_properties, value};
+use klamm_config::BrokerConfig;
+use klamm_config::meta_properties::{
+    DATA_DIR, FILE, MetaProperties, owner, read_properties, store_path, value,
+};
 
 pub(super) const KEY: &str = "metadata.log.dir";
 
 /// True if the data belongs in `directory`. Earlier releases ignored the key, so data in `default` stays in use.
 pub(super) fn replaces(directory: &Path, default: Option<&Path>) -> bool {
-    owner(directory)
-        .is_ok_and(|found| found.is_some() || default.is_none_or(|default| !default.join(FILE).exists()))
+    match read_properties(directory) {
+        _ if store_path(directory).exists() => true,
+        // Kafka's directory is only a source for an import.
+        Ok(Some(text)) => value(&text, "klamm.format").is_some(),
+        Ok(None) | Err(_) => default.is_none_or(|default| !default.join(FILE).exists()),
+    }
 }
 
-impl super::Settings {
-    /// Copies the node's ids to `metadata.log.dir`, where Kafka's `add-controller` reads them. A data directory stays as it is.
-    #[doc(hidden)]
-    pub fn publish_identity(&self, properties: &MetaProperties) -> io::Result<()> {
-        let Some(directory) = self.broker.layers.get(KEY).map(Path::new) else { return Ok(()) };
-        let text = read_properties(directory).map_err(io::Error::other)?;
-        if text.is_some_and(|text| value(&text, DATA_DIR).is_none()) {
-            return Ok(());
+/// Copies the node's ids to `metadata.log.dir`, where Kafka's `add-controller` reads them. Only formatting creates the copy, and
+/// a start updates it, as the disk may be new.
+#[doc(hidden)]
+pub fn publish_identity(config: &BrokerConfig, data: &Path, creates: bool) {
+    let Some(directory) = config.layers.get(KEY).filter(|path| !path.is_empty()).map(Path::new) else {
+        return;
+    };
+    let write = || -> Result<(), Box<dyn Error>> {
+        let is_copy = read_properties(directory)?.map_or(creates, |text| value(&text, DATA_DIR).is_some());
+        if let Some(properties) = owner(data)?.filter(|_| is_copy) {
+            let ids =
+                MetaProperties { initial_controllers: None, features: None, users: Vec::new(), ..properties };
+            fs::create_dir_all(directory)?;
+            fs::write(directory.join(FILE), format!("{DATA_DIR}={}\n{}", data.display(), ids.render()))?;
         }
-        let ids = MetaProperties {
-            initial_controllers: None,
-            features: None,
-            users: Vec::new(),
-            ..properties.clone()
-        };
-        fs::create_dir_all(directory)?;
-        fs::write(directory.join(FILE), format!("{DATA_DIR}={}\n{}", self.data_dir.display(), ids.render()))
+        Ok(())
+    };
+    if let Err(error) = write() {
+        klamm_base::warn!(%error, "cannot write meta.properties to metadata.log.dir, which add-controller reads");
     }
 }

@@ -49,6 +49,8 @@ pub use invocation::Invocation;
 #[cfg(test)]
 pub(crate) use invocation::command;
 pub use lab::LabOptions;
+#[doc(hidden)]
+pub use metadata_dir::publish_identity;
 pub use security::denied;
 pub(crate) use topics::parse as topic;
 pub use topics::{ReplicationFactors, SeedTopic};
@@ -78,7 +80,8 @@ Examples:
   klamm cluster --tls --users-file users --allow 'admin: all'
                                              the same with TLS, users and ACLs
   echo hello | klamm produce greetings
-  klamm consume greetings -b kafka1:9092
+  klamm consume greetings -b kafka1:9092  klamm sql 'select count(*) from greetings'
+
   source <(klamm completions bash)
 
 Data:

@@ -347,7 +347,7 @@ fn a_second_cluster_is_noticed_although_the_first_has_no_leader() {
     cluster.reconfigure(&[1], |layout| Layout { voters: Voters::Founded, ..layout }.with("node.id", "7"));
     cluster.wipe(1);
     (1..=2).for_each(|id| cluster.launch(id));
-    assert!(logged(cluster, 1, "refusing clients").contains("node.id=1"));
+    assert!(logged(cluster, 1, "refusing clients").contains("node.id=ID"));
 }
 
 #[test]
@@ -416,6 +416,9 @@ fn a_controller_with_a_metadata_log_dir_is_formatted_and_found() {
     assert_eq!(id("metadata"), id("data"));
     let refusal = shell(&format!("klamm recover --data-dir {root}/metadata"));
     assert!(refusal.contains(&format!("its data is in {root}/data")), "{refusal}");
+    let key = format!("metadata.log.dir={root}/metadata");
+    let _replaced = Klamm::spawn_in(&scratch.path().join("new"), &["--override", &key]).expect("a start");
+    assert_eq!(id("metadata"), id("new"));
 }
 
 #[test]
@@ -427,6 +430,13 @@ fn a_metadata_log_dir_alone_is_the_data_directory_unless_the_default_one_has_the
     };
     let in_own = format!("--override metadata.log.dir={root}/own");
     assert!(format(&in_own).contains(&format!("formatted {root}/own ")));
+    let (file, saved) = (scratch.path().join("own/meta.properties"), scratch.path().join("saved"));
+    fs::rename(&file, &saved).and_then(|()| fs::write(&file, "klamm.format=99\nversion=1")).expect("a file");
+    assert!(
+        !format(&in_own).contains("formatted"),
+        "an unreadable directory is not replaced by an empty one"
+    );
+    fs::rename(saved, file).expect("a file");
     assert!(format("").contains(&format!("formatted {root}/klamm ")));
     assert!(format(&in_own).contains(&format!("{root}/own is already")));
     assert!(format(&format!("{in_own}2")).contains(&format!("{root}/klamm is already")));
@@ -458,6 +468,14 @@ fn the_console_reports_internal_topics_with_too_few_replicas() {
     cluster.until("the advice", |cluster| {
         page(cluster.node(1), "/").contains("klamm rebalance --replication-factor 3").then_some(())
     });
+}
+
+#[test]
+fn a_node_that_joins_is_ready_only_as_a_voter() {
+    let first = Klamm::spawn(&[]);
+    let _others = [2, 3].map(|_| Klamm::spawn(&["--join", first.bootstrap()]));
+    let quorum = shell(&format!("klamm metadata-quorum -b {} describe --replication", first.bootstrap()));
+    assert!(quorum.contains("Leader") && !quorum.contains("Observer"), "{quorum}");
 }
 
 /// Starts node 3 after the first use of a group.

@@ -58,11 +58,12 @@ impl BrokerHandles {
             cluster_id.unwrap_or_default().escape_debug(),
             caller.as_deref().unwrap_or("HOST:PORT").escape_debug(),
         );
+        // The id may not be this node's: the caller tries every bootstrap server for a voter that is down.
         if voter >= 0 && (self.is_single() || self.is_new()) {
             self.refuse_clients(&format!(
-                "the running cluster {cluster_id} expects its node {voter} at this address. To serve this node's data, use \
+                "the running cluster {cluster_id} expects one of its nodes at this address. To serve this node's data, use \
                  another address, or stop that cluster, which may be empty. To rejoin it, keep this directory, and start with another, empty data directory and --join \
-                 {caller} --override node.id={voter}"
+                 {caller} --override node.id=ID, with the id that this node had"
 ));
         }
     }
