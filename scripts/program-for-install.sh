@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # program-for-install.sh   Prints the path of the klamm program for an installation from git with pip or npm: KLAMM_BIN, dist/klamm, or else
-# the binary of `make build`, which compiles much faster.
+# the binary of `make build`, which needs no LTO.
 # It installs no system packages, as whoever runs pip or npm does not expect sudo or apt.
 set -euo pipefail
 cd "$(dirname "$0")/.."

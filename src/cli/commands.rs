@@ -122,7 +122,8 @@ pub fn run(arguments: &[OsString], commit: Option<&str>) -> Option<i32> {
             format!("klamm {} (commit {})\n", env!("CARGO_PKG_VERSION"), commit.unwrap_or("unknown"))
                 .into_bytes()
         }
-        ["help", name @ ("completions" | "tools" | "version")] => {
+        ["help", name @ ("completions" | "tools" | "version" | "kafka-cluster")]
+        | [name @ "version", "-h" | "--help"] => {
             tree().find_subcommand_mut(name)?.render_help().to_string().into_bytes()
         }
         ["completions", ..] => {

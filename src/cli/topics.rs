@@ -28,7 +28,8 @@ pub(super) fn split_list(text: &str) -> Vec<&str> {
 
 /// Splits the value of `--topic` at commas, unless they may belong to a setting, as in `cleanup.policy=compact,delete`.
 pub(super) fn split_option(text: &str) -> Vec<&str> {
-    if text.contains('=') || text.contains("compact,delete") || text.contains("delete,compact") {
+    let is_policy = |item: &str| matches!(item.split(':').next().map(str::trim), Some("compact" | "delete"));
+    if text.contains('=') || text.split(',').skip(1).any(is_policy) {
         vec![text]
     } else {
         text.split(',').collect()

@@ -307,28 +307,33 @@ mod tests {
                 .collect();
         let crates = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/crates")).expect("the crates");
         modules.extend(crates.flatten().map(|entry| entry.file_name().to_string_lossy().replace('-', "_")));
-        // These log nothing.
+        // These log nothing, or under another name.
         modules.retain(|module| {
             ![
                 "activity",
                 "assignor",
                 "balance",
                 "base",
+                "command",
                 "container",
                 "deprecated",
+                "docs",
                 "embedded",
                 "exporter",
                 "node",
                 "platform",
                 "records",
                 "registry",
+                "registry_client",
                 "released",
                 "schema",
                 "schema_avro",
                 "schema_json",
                 "schema_protobuf",
+                "seed",
                 "sim",
                 "sql",
+                "tidy",
             ]
             .contains(&module.as_str())
         });

@@ -17,6 +17,9 @@ const SERVER: &str = "bootstrap_server";
 const VARIABLE: &str = "KLAMM_BOOTSTRAP_SERVER";
 const DEFAULT: &str = "localhost:9092";
 const HELP: &str = "Bootstrap brokers, comma-separated [default: bootstrap.servers of --command-config, $KLAMM_BOOTSTRAP_SERVER, or localhost:9092]";
+/// For a command that has always had a default, whatever its properties say.
+const HELP_WITHOUT_PROPERTIES: &str =
+    "Bootstrap brokers, comma-separated [default: $KLAMM_BOOTSTRAP_SERVER, or localhost:9092]";
 /// Commands, subcommands and options that change nothing.
 const READING: &str = "backup broker-api-versions describe describe-producers doctor dry_run dump find-hanging generate get-offsets list sql validate_regex";
 /// Client id of the tools that read no records.
@@ -73,12 +76,17 @@ pub fn with_default_cluster(command: Command) -> Command {
     with_default(command, Some(DEFAULT))
 }
 
+fn has_own_default(command: &Command) -> bool {
+    command.get_arguments().any(|option| option.get_id() == SERVER && !option.get_default_values().is_empty())
+}
+
 fn with_default(command: Command, default: Option<&'static str>) -> Command {
+    let help = if has_own_default(&command) { HELP_WITHOUT_PROPERTIES } else { HELP };
     command.mut_args(|option| match default {
         _ if option.get_id() != SERVER => option,
         Some(default) => option
             .short('b')
-            .help(HELP)
+            .help(help)
             .required(false)
             .required_unless_present(Resettable::Reset)
             .default_value(default)
@@ -98,7 +106,12 @@ pub fn parse_with_default_cluster(
     if source(SERVER) != Some(ValueSource::DefaultValue) || is_given("bootstrap_controller") {
         return Ok(matches);
     }
-    let (server, name) = (implied(&matches), command.get_name());
+    let fallback = std::env::var(VARIABLE)
+        .ok()
+        .filter(|servers| !servers.is_empty())
+        .unwrap_or_else(|| DEFAULT.to_owned());
+    let server = if has_own_default(&command) { Some(fallback) } else { implied(&matches, fallback) };
+    let name = command.get_name();
     let only_reads = READING
         .split(' ')
         .any(|word| name == word || matches.subcommand_name() == Some(word) || is_given(word))
@@ -111,20 +124,20 @@ pub fn parse_with_default_cluster(
 }
 
 /// `None` if the properties are in a pipe, which can be read only once.
-fn implied(matches: &ArgMatches) -> Option<String> {
+fn implied(matches: &ArgMatches, fallback: String) -> Option<String> {
     let values =
         |ids: &'static str| ids.split(' ').filter_map(|id| matches.try_get_raw(id).ok().flatten()).flatten();
     let pairs = values("command_property consumer_property producer_property producer_props");
-    let mut named = pairs
-        .filter_map(|pair| Some(pair.to_str()?.strip_prefix("bootstrap.servers=")?.to_owned()))
-        .next_back();
-    for file in values("command_config consumer_config producer_config config_file").map(PathBuf::from) {
-        if file.exists() && !file.is_file() {
-            return named;
-        }
-        // The command itself reports an unreadable file.
-        named = named.or_else(|| merged(Some(&file), &[]).ok()?.remove("bootstrap.servers"));
+    let pairs: Vec<String> = pairs.map(|pair| pair.display().to_string()).collect();
+    let file = values("command_config consumer_config producer_config").next().map(PathBuf::from);
+    if file.as_ref().is_some_and(|file| file.exists() && !file.is_file()) {
+        return None;
     }
-    let variable = || std::env::var(VARIABLE).ok().filter(|servers| !servers.is_empty());
-    Some(named.or_else(variable).unwrap_or_else(|| DEFAULT.to_owned()))
+    // The command itself reports unreadable properties.
+    Some(
+        merged(file.as_ref(), &[&pairs])
+            .ok()
+            .and_then(|mut all| all.remove("bootstrap.servers"))
+            .unwrap_or(fallback),
+    )
 }

@@ -331,7 +331,14 @@ fn parse_and_run<T: Tool>(entry: &Entry, called: Called, arguments: &[OsString])
         let synonym = entry.synonyms.iter().find(|(name, _)| argument == *name);
         synonym.map_or(argument, |(_, other)| OsString::from(other))
     });
-    let line: Vec<_> = [OsString::from(command.get_name())].into_iter().chain(line).collect();
+    let mut line: Vec<_> = [OsString::from(command.get_name())].into_iter().chain(line).collect();
+    // Kafka wants the cluster before a subcommand, but `-b` may be anywhere.
+    if has_subcommands
+        && !is_script
+        && let Some(at) = line.windows(2).position(|pair| pair[0] == "-b")
+    {
+        line[1..at + 2].rotate_right(2);
+    }
     let parse = |command| options::parse(command, line.clone());
     let matches = if is_script { parse(command) } else { parse_with_default_cluster(command, parse) };
     let parsed = matches.and_then(|matches| {

@@ -8,6 +8,9 @@ use klamm_command::{Output, Run};
 #[derive(Debug, clap::Parser)]
 #[command(name = "produce", bin_name = "klamm produce", mut_arg("topic", positional))]
 pub(crate) struct Produce {
+    /// Lets `--topic NAME` work too.
+    #[arg(long = "topic", hide = true)]
+    _has_prefix: bool,
     #[command(flatten)]
     options: console_producer::Options,
 }
@@ -25,6 +28,9 @@ pub(crate) struct Consume {
     /// Print only new records, unless the group has a committed offset
     #[arg(long, conflicts_with_all = ["from_beginning", "offset"])]
     from_end: bool,
+    /// Lets `--topic NAME` work too.
+    #[arg(long = "topic", hide = true)]
+    _has_prefix: bool,
     #[command(flatten)]
     options: console_consumer::Options,
 }
@@ -41,7 +47,7 @@ impl Run for Produce {
 
 impl Run for Consume {
     async fn run(mut self, output: Output<'_>) -> Result<(), Failure> {
-        self.options.defaults_to_earliest = !self.from_end;
+        (self.options.defaults_to_earliest, self.options.is_short_form) = (!self.from_end, true);
         self.options.run(output).await
     }
 }

@@ -4,20 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use kafka_protocol::messages::leave_group_request::MemberIdentity;
-use kafka_protocol::messages::{GroupId, LeaveGroupRequest};
-
 use super::options::join;
 use super::reset_offsets::{Target, read_csv};
 use super::{FAILED, Output, Tool};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TopicPartition};
 use klamm_client::client_config::{ClientConfig, merged};
-use klamm_client::cluster::{Bootstrap, Cluster, Coordinator};
-use klamm_client::failure::{Failure, check};
+use klamm_client::cluster::{Bootstrap, Cluster};
+use klamm_client::failure::Failure;
 use klamm_client::groups::{Committed, Committer, commit, committed, describe};
 use klamm_client::offsets::{ends, list_offsets};
-use klamm_client::text;
 
 type Offsets = BTreeMap<TopicPartition, Offset>;
 
@@ -123,21 +119,8 @@ impl Options {
         if self.dry_run {
             return Ok(());
         }
-        let identities = members.iter().map(|member| {
-            let instance_id = Some(text(&member.instance_id)).filter(|id| !id.is_empty());
-            MemberIdentity::default().with_member_id(text(&member.id)).with_group_instance_id(instance_id)
-        });
-        let request = LeaveGroupRequest::default()
-            .with_group_id(GroupId(text(group)))
-            .with_members(identities.collect());
-        let removed = cluster.ask_coordinator(Coordinator::Group, group, request, |response| {
-            check(response.error_code, None)?;
-            let codes = response.members.iter().map(|member| member.error_code);
-            codes
-                .filter(|code| *code != ErrorCode::UnknownMemberId.code())
-                .try_for_each(|code| check(code, None))
-        });
-        removed.await
+        let members: Vec<_> = members.iter().map(|member| (&*member.id, &*member.instance_id)).collect();
+        klamm_client::groups::remove_members(cluster, group, &members).await
     }
 
     /// Resets the offsets. Returns false if a topic does not exist.

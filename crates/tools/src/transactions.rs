@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::describe_producers_response::ProducerState;
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
-use kafka_protocol::messages::{InitProducerIdRequest, ListTransactionsRequest, ProducerId, TransactionalId};
+use kafka_protocol::messages::{ListTransactionsRequest, ProducerId};
 
 use super::options::{Connect, join};
 use super::{Output, Tool};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TopicPartition};
-use klamm_client::admin::transactions::{describe, producers};
-use klamm_client::cluster::{Cluster, Coordinator};
+use klamm_client::admin::transactions::{self as admin, describe, producers};
+use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
 use klamm_command::table::print_tabbed;
@@ -162,7 +162,7 @@ impl Tool for Options {
                 print_hanging(&hanging(&cluster, &partitions, broker_id, timeout_ms).await?, output)
             }
             Action::ForceTerminate { transactional_id } => {
-                terminate(&cluster, &transactional_id).await.map_err(|failure| {
+                admin::fence(&cluster, &transactional_id, 1).await.map_err(|failure| {
                     failed(&format!("force terminate transactionalId `{transactional_id}`"), &failure)
                 })
             }
@@ -183,11 +183,7 @@ async fn list(
 ) -> Result<Vec<(NodeId, Listed)>, Failure> {
     let mut transactions = Vec::new();
     for broker in cluster.node_ids() {
-        let listed = cluster.retry(|| async {
-            let response = cluster.ask_node(broker, request.clone()).await?;
-            check(response.error_code, None)?;
-            Ok(response.transaction_states)
-        });
+        let listed = cluster.retry(|| admin::list(cluster, broker, request.clone()));
         transactions.extend(listed.await?.into_iter().map(|transaction| (broker, transaction)));
     }
     transactions.sort_by(|(_, one), (_, other)| one.transactional_id.cmp(&other.transactional_id));
@@ -304,27 +300,6 @@ async fn abort(
             partitions.try_for_each(|partition| check(partition.error_code, None))
         })
         .await
-}
-
-/// A new epoch for the transactional id aborts its open transaction.
-async fn terminate(cluster: &Cluster, id: &str) -> Result<(), Failure> {
-    let request = InitProducerIdRequest::default()
-        .with_transactional_id(Some(TransactionalId(text(id))))
-        .with_transaction_timeout_ms(1)
-        .with_producer_id(ProducerId(-1))
-        .with_producer_epoch(-1);
-    loop {
-        let response = cluster.ask_coordinator(Coordinator::Transaction, id, request.clone(), |response| {
-            check(response.error_code, None)
-        });
-        match response.await {
-            // The transaction is being aborted.
-            Err(failure) if failure.code() == Some(ErrorCode::ConcurrentTransactions) => {
-                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-            }
-            result => return result,
-        }
-    }
 }
 
 /// The partitions to search.

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::{Klamm, binary};
 
 /// Runs a line with the broker in the variable and in `$B`. Returns success, standard output and standard error.
@@ -33,6 +34,11 @@ fn an_option_or_a_properties_file_wins_over_the_variable() {
     {
         assert_eq!(run(&broker, &format!("klamm topics --list {option}")).1, "other\n");
     }
+    let doctor = run(&broker, &format!("klamm doctor --command-config {}", file.path().display())).1;
+    assert_eq!(doctor, run(&broker, "klamm doctor $B").1, "it has never read the address from the file");
+    let provided = "--command-property 'bootstrap.servers=${env:B}' config.providers=env config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider";
+    assert!(run(&broker, &format!("klamm producer-perf-test --topic p --num-records 1 --record-size 1 --throughput -1 {provided}")).0);
+    assert!(run(&broker, "klamm transactions list -b $B && klamm help kafka-cluster").0);
     let (is_ok, _, error) = run(&broker, "exec -a kafka-topics.sh $0 --list");
     assert!(!is_ok && error.contains("--bootstrap-server"), "Kafka's script has no default: {error}");
 }
@@ -42,6 +48,8 @@ fn consume_prints_what_produce_wrote() {
     let broker = Klamm::spawn(&[]);
     let read = run(&broker, "printf 'one\\ntwo\\n' | klamm produce t && klamm consume t --max-messages 2");
     assert_eq!((read.0, &*read.1), (true, "one\ntwo\n"), "{}", read.2);
+    let typo = run(&broker, "klamm consume --topic typo --timeout-ms 300; klamm topics --list");
+    assert!(typo.2.contains("typo does not exist") && !typo.1.contains("typo"), "{typo:?}");
     assert!(run(&broker, "klamm sql 'select count(*) * 21 from t'").1.contains("42"));
 }
 
@@ -64,4 +72,23 @@ fn bash_completes_commands_and_their_options() {
         );
         assert_eq!(run(&broker, &line).1, expected);
     }
+}
+
+#[test]
+fn records_are_deleted_although_another_leader_is_unreachable() {
+    let mut cluster =
+        Cluster::start(Layout::three(Kind::Klamm, Voters::Fixed).with("broker.session.timeout.ms", "600000"));
+    cluster.routes().create_topic("t", 3, 1, &[]);
+    cluster.await_in_sync("t");
+    // Leaders are asked in the order of their ids.
+    let lost = if cluster.controller() == 1 { 2 } else { 1 };
+    cluster.kill9(lost);
+    let partitions =
+        [0, 1, 2].map(|index| format!(r#"{{"topic":"t","partition":{index},"offset":0}}"#)).join(",");
+    let line = format!(
+        r#"klamm delete-records -b {} --command-config <(echo default.api.timeout.ms=5000; echo request.timeout.ms=5000) --offset-json-file <(echo '{{"version":1,"partitions":[{partitions}]}}')"#,
+        cluster.node(3).address()
+    );
+    let output = run(&Klamm::spawn(&[]), &line);
+    assert_eq!(output.1.matches("low_watermark: 0").count(), 2, "{output:?}");
 }

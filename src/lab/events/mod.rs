@@ -6,10 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kafka_protocol::messages::leave_group_request::MemberIdentity;
-use kafka_protocol::messages::{
-    GroupId, InitProducerIdRequest, LeaveGroupRequest, ShareGroupHeartbeatRequest, TransactionalId,
-};
+use kafka_protocol::messages::{GroupId, ShareGroupHeartbeatRequest};
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::VirtualCluster;
@@ -21,6 +18,7 @@ use klamm_base::error::ErrorCode;
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, TopicPartition};
 use klamm_client::admin::reassignments::{Election, alter, elect};
 use klamm_client::admin::topics::{self, NewTopic};
+use klamm_client::admin::transactions;
 use klamm_client::cluster::{Cluster, Coordinator};
 use klamm_client::failure::{Failure, check, unless};
 use klamm_client::groups;
@@ -47,15 +45,7 @@ fn told(failure: Failure) -> String {
 async fn leave(cluster: &Cluster, group: &str, kind: Kind, member: &str) -> Result<(), Failure> {
     let group_id = GroupId(text(group));
     match kind {
-        Kind::Consumer => {
-            let members = vec![MemberIdentity::default().with_member_id(text(member))];
-            let request = LeaveGroupRequest::default().with_group_id(group_id).with_members(members);
-            let left = cluster.ask_coordinator(Coordinator::Group, group, request, |response| {
-                check(response.error_code, None)?;
-                response.members.iter().try_for_each(|member| check(member.error_code, None))
-            });
-            left.await
-        }
+        Kind::Consumer => klamm_client::groups::remove_members(cluster, group, &[(member, "")]).await,
         Kind::Share => {
             let request = ShareGroupHeartbeatRequest::default()
                 .with_group_id(group_id)
@@ -235,24 +225,7 @@ impl VirtualCluster {
     pub(super) async fn fence(&self, client: &Cluster, id: &str) -> Result<(), String> {
         let running = self.running().await;
         let limits = running.iter().map(|broker| broker.metadata.broker_config().transaction_max_timeout_ms);
-        let request = InitProducerIdRequest::default()
-            .with_transactional_id(Some(TransactionalId(text(id))))
-            .with_transaction_timeout_ms(limits.fold(60_000, i32::min))
-            .with_producer_id((-1).into())
-            .with_producer_epoch(-1);
-        // Retry while the open transaction is being aborted.
-        for _ in 0..100 {
-            let fenced = client.ask_coordinator(Coordinator::Transaction, id, request.clone(), |response| {
-                check(response.error_code, None)
-            });
-            match fenced.await {
-                Err(failure) if failure.code() == Some(ErrorCode::ConcurrentTransactions) => {
-                    tokio::time::sleep(Duration::from_millis(10)).await;
-                }
-                result => return result.map_err(told),
-            }
-        }
-        Err(format!("the transaction of {id} did not complete"))
+        transactions::fence(client, id, limits.fold(60_000, i32::min)).await.map_err(told)
     }
 
     /// Makes a classic group rebalance.

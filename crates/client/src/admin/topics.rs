@@ -181,7 +181,12 @@ pub async fn delete_records(
                 let request = DeleteRecordsRequest::default()
                     .with_topics(topics)
                     .with_timeout_ms(cluster.broker_timeout_ms());
-                for topic in cluster.ask_node(leader, request).await?.topics {
+                let answer = cluster.ask_node(leader, request).await;
+                // An unreachable leader does not keep the others from deleting.
+                if let Err(failure) = &answer {
+                    results.lock().extend(led.iter().map(|(one, _)| (one.clone(), Err(failure.clone()))));
+                }
+                for topic in answer.into_iter().flat_map(|answer| answer.topics) {
                     results.lock().extend(topic.partitions.iter().map(|one| {
                         (
                             TopicPartition {

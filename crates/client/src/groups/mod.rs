@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use kafka_protocol::messages::consumer_group_describe_response::Assignment;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
+use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DeleteGroupsRequest, DescribeGroupsRequest,
-    GroupId, ListGroupsRequest,
+    GroupId, LeaveGroupRequest, ListGroupsRequest,
 };
 use kafka_protocol::protocol::Decodable as _;
 
@@ -254,38 +255,60 @@ pub async fn committed_with_metadata(
     cluster: &Cluster,
     group: &str,
 ) -> Result<BTreeMap<TopicPartition, (Committed, String)>, Failure> {
-    let wanted = OffsetFetchRequestGroup {
-        group_id: group.to_owned(),
-        topics: None,
-        ..OffsetFetchRequestGroup::default()
-    };
-    let request = OffsetFetchRequest { groups: vec![wanted], ..OffsetFetchRequest::default() };
     cluster
         .retry(|| async {
             let node = cluster.find_coordinator(Coordinator::Group, group).await?;
-            // Version 10 has topic ids in place of names.
-            let response = cluster.call_in(&*cluster.elected_peer(node)?, request.clone(), 8..=9).await?;
-            let group = only(response.groups, group)?;
-            check(group.error_code, None)?;
-            let mut offsets = BTreeMap::new();
-            for topic in group.topics {
-                for partition in topic.partitions {
-                    check(partition.error_code, None)?;
-                    let committed = Committed {
-                        offset: partition.committed_offset,
-                        leader_epoch: Some(partition.committed_leader_epoch).filter(|epoch| *epoch >= 0),
-                    };
-                    let metadata = partition.metadata.unwrap_or_default();
-                    let topic = topic.name.as_str().into();
-                    let partition = TopicPartition { topic, partition: partition.partition_index };
-                    if committed.offset >= 0 {
-                        offsets.insert(partition, (committed, metadata));
-                    }
-                }
-            }
-            Ok(offsets)
+            only(committed_at(cluster, node, vec![group.to_owned()]).await?, group)?.1
         })
         .await
+}
+
+/// A value per partition for each of several groups, or the group's error.
+pub type ByGroup<T> = Vec<(String, Result<BTreeMap<TopicPartition, T>, Failure>)>;
+
+/// Asks one coordinator once for the offsets of its groups.
+pub async fn committed_at(
+    cluster: &Cluster,
+    node: NodeId,
+    ids: Vec<String>,
+) -> Result<ByGroup<(Committed, String)>, Failure> {
+    let group = |group_id| OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };
+    let request = OffsetFetchRequest { groups: ids.into_iter().map(group).collect(), ..Default::default() };
+    // Version 10 has topic ids in place of names.
+    let response = cluster.call_in(&*cluster.elected_peer(node)?, request, 8..=9).await?;
+    let groups = response.groups.into_iter().map(|group| {
+        let (mut result, mut offsets) = (check(group.error_code, None), BTreeMap::new());
+        for topic in group.topics {
+            for found in topic.partitions {
+                result = result.and(check(found.error_code, None));
+                let leader_epoch = Some(found.committed_leader_epoch).filter(|epoch| *epoch >= 0);
+                let committed = Committed { offset: found.committed_offset, leader_epoch };
+                let partition =
+                    TopicPartition { topic: topic.name.as_str().into(), partition: found.partition_index };
+                if committed.offset >= 0 {
+                    offsets.insert(partition, (committed, found.metadata.unwrap_or_default()));
+                }
+            }
+        }
+        (group.group_id, result.map(|()| offsets))
+    });
+    Ok(groups.collect())
+}
+
+/// Removes members by their id and their instance id, which may be empty. One that has left already is no error.
+pub async fn remove_members(cluster: &Cluster, group: &str, members: &[(&str, &str)]) -> Result<(), Failure> {
+    let members = members.iter().map(|(id, instance)| {
+        let instance = Some(text(instance)).filter(|id| !id.is_empty());
+        MemberIdentity::default().with_member_id(text(id)).with_group_instance_id(instance)
+    });
+    let request =
+        LeaveGroupRequest::default().with_group_id(text(group).into()).with_members(members.collect());
+    let removed = cluster.ask_coordinator(Coordinator::Group, group, request, |response| {
+        check(response.error_code, None)?;
+        let codes = response.members.iter().map(|member| member.error_code);
+        codes.filter(|code| *code != ErrorCode::UnknownMemberId.code()).try_for_each(|code| check(code, None))
+    });
+    removed.await
 }
 
 /// Member that commits offsets.

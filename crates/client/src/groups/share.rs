@@ -37,39 +37,39 @@ pub struct ShareOffset {
 }
 
 pub async fn offsets(cluster: &Cluster, id: &str) -> Result<BTreeMap<TopicPartition, ShareOffset>, Failure> {
-    let group = DescribeShareGroupOffsetsRequestGroup {
-        group_id: id.to_owned(),
-        topics: None,
-        ..DescribeShareGroupOffsetsRequestGroup::default()
-    };
-    let request = DescribeShareGroupOffsetsRequest {
-        groups: vec![group],
-        ..DescribeShareGroupOffsetsRequest::default()
-    };
     cluster
-        .ask_coordinator(Coordinator::Group, id, request, |response| {
-            let mut offsets = BTreeMap::new();
-            for group in response.groups {
-                check(group.error_code, group.error_message.as_deref())?;
-                for topic in group.topics {
-                    for found in topic.partitions {
-                        check(found.error_code, found.error_message.as_deref())?;
-                        let partition = TopicPartition {
-                            topic: topic.topic_name.as_str().into(),
-                            partition: found.partition_index,
-                        };
-                        let offset = ShareOffset {
-                            start: found.start_offset,
-                            leader_epoch: found.leader_epoch,
-                            lag: found.lag,
-                        };
-                        offsets.insert(partition, offset);
-                    }
-                }
-            }
-            Ok(offsets)
+        .retry(|| async {
+            let node = cluster.find_coordinator(Coordinator::Group, id).await?;
+            crate::failure::only(offsets_at(cluster, node, vec![id.to_owned()]).await?, id)?.1
         })
         .await
+}
+
+/// Asks one coordinator once for the offsets of its groups.
+pub async fn offsets_at(
+    cluster: &Cluster,
+    node: klamm_base::types::NodeId,
+    ids: Vec<String>,
+) -> Result<super::ByGroup<ShareOffset>, Failure> {
+    let group =
+        |group_id| DescribeShareGroupOffsetsRequestGroup { group_id, topics: None, ..Default::default() };
+    let groups = ids.into_iter().map(group).collect();
+    let request = DescribeShareGroupOffsetsRequest { groups, ..Default::default() };
+    let response = cluster.call(&*cluster.elected_peer(node)?, request).await?;
+    let groups = response.groups.into_iter().map(|group| {
+        let mut result = check(group.error_code, group.error_message.as_deref());
+        let mut offsets = BTreeMap::new();
+        for topic in group.topics {
+            for found in topic.partitions {
+                result = result.and(check(found.error_code, found.error_message.as_deref()));
+                let (topic, partition) = (topic.topic_name.as_str().into(), found.partition_index);
+                let (start, leader_epoch, lag) = (found.start_offset, found.leader_epoch, found.lag);
+                offsets.insert(TopicPartition { topic, partition }, ShareOffset { start, leader_epoch, lag });
+            }
+        }
+        (group.group_id, result.map(|()| offsets))
+    });
+    Ok(groups.collect())
 }
 
 /// Sets start offsets of a group without members.

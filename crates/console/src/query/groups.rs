@@ -8,11 +8,8 @@ use super::nodes::ask_each;
 use super::topics::{self, Topic};
 use crate::visit::Visit;
 use klamm_base::types::{NodeId, Offset, TopicPartition};
-use klamm_client::failure::{Failure, check};
-use klamm_client::groups;
-use klamm_protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
-use klamm_protocol::messages::offset_fetch::OffsetFetchRequestGroup;
-use klamm_protocol::messages::{DescribeShareGroupOffsetsRequest, OffsetFetchRequest};
+use klamm_client::failure::Failure;
+use klamm_client::groups::{self, ByGroup};
 use klamm_security::acl::{Operation, ResourceType};
 
 /// Groups in one request for offsets.
@@ -90,9 +87,19 @@ pub(crate) async fn commits(visit: &Visit, groups: &[Group]) -> HashMap<String, 
                         .filter(move |group| group.is_share() == is_share)
                         .map(|group| group.id.clone())
                 };
-                let (consumers, shares) = (ids(false).collect(), ids(true).collect());
-                found.extend(consumer_commits(visit, node, consumers).await?);
-                found.extend(share_commits(visit, node, shares).await?);
+                if ids(false).next().is_some() {
+                    let offsets = groups::committed_at(&visit.cluster, node, ids(false).collect()).await?;
+                    found
+                        .extend(to_commits(offsets, |(at, _)| Commit { offset: at.offset, share_lag: None }));
+                }
+                if ids(true).next().is_some() {
+                    let offsets =
+                        groups::share::offsets_at(&visit.cluster, node, ids(true).collect()).await?;
+                    found.extend(to_commits(offsets, |at| Commit {
+                        offset: at.start,
+                        share_lag: Some(at.lag).filter(|lag| *lag >= 0),
+                    }));
+                }
             }
             Ok(found)
         });
@@ -102,70 +109,12 @@ pub(crate) async fn commits(visit: &Visit, groups: &[Group]) -> HashMap<String, 
         .collect()
 }
 
-type ByGroup = Vec<(String, Result<Commits, Failure>)>;
-
-async fn consumer_commits(visit: &Visit, node: NodeId, ids: Vec<String>) -> Result<ByGroup, Failure> {
-    if ids.is_empty() {
-        return Ok(Vec::new());
-    }
-    let groups = ids.into_iter().map(|group_id| OffsetFetchRequestGroup {
-        group_id,
-        topics: None,
-        ..Default::default()
-    });
-    let request = OffsetFetchRequest { groups: groups.collect(), ..Default::default() };
-    // Version 10 has topic ids in place of names.
-    let response = visit.cluster.call_in(&*visit.cluster.peer(node)?, request, 8..=9).await?;
-    let groups = response.groups.into_iter().map(|group| {
-        let partitions = group.topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|found| {
-                let commit = Commit { offset: found.committed_offset, share_lag: None };
-                (&*topic.name, found.partition_index, found.error_code, commit)
-            })
-        });
-        let commits = collect(group.error_code, partitions);
-        (group.group_id, commits)
-    });
-    Ok(groups.collect())
-}
-
-async fn share_commits(visit: &Visit, node: NodeId, ids: Vec<String>) -> Result<ByGroup, Failure> {
-    if ids.is_empty() {
-        return Ok(Vec::new());
-    }
-    let groups = ids.into_iter().map(|group_id| DescribeShareGroupOffsetsRequestGroup {
-        group_id,
-        topics: None,
-        ..Default::default()
-    });
-    let request = DescribeShareGroupOffsetsRequest { groups: groups.collect(), ..Default::default() };
-    let groups = visit.cluster.ask_node(node, request).await?.groups.into_iter().map(|group| {
-        let partitions = group.topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|found| {
-                let commit =
-                    Commit { offset: found.start_offset, share_lag: Some(found.lag).filter(|lag| *lag >= 0) };
-                (&*topic.topic_name, found.partition_index, found.error_code, commit)
-            })
-        });
-        let commits = collect(group.error_code, partitions);
-        (group.group_id, commits)
-    });
-    Ok(groups.collect())
-}
-
-fn collect<'a>(
-    code: i16,
-    partitions: impl Iterator<Item = (&'a str, i32, i16, Commit)>,
-) -> Result<Commits, Failure> {
-    check(code, None)?;
-    let mut commits = Commits::new();
-    for (topic, partition, code, commit) in partitions {
-        check(code, None)?;
-        if commit.offset >= 0 {
-            commits.insert(TopicPartition { topic: topic.into(), partition }, commit);
-        }
-    }
-    Ok(commits)
+fn to_commits<T>(groups: ByGroup<T>, commit: fn(T) -> Commit) -> ByGroup<Commit> {
+    let commits = |offsets: BTreeMap<_, T>| {
+        let all = offsets.into_iter().map(|(partition, found)| (partition, commit(found)));
+        all.filter(|(_, commit)| commit.offset >= 0).collect()
+    };
+    groups.into_iter().map(|(id, offsets)| (id, offsets.map(commits))).collect()
 }
 
 /// Where a group stands in a partition.

@@ -297,5 +297,8 @@ async fn records_until(client: &Cluster, extent: &Extent) -> Result<Bytes, Failu
     while let Some(record) = scan.next().await? {
         batch = batch.record(record.timestamp, record.key.as_deref(), record.value.as_deref());
     }
+    if scan.may_lack_keys {
+        return Err(Failure::Failed(format!("{SCHEMAS_TOPIC} was compacted while it was read")));
+    }
     Ok(if batch.record_count() == 0 { Bytes::new() } else { batch.build() })
 }

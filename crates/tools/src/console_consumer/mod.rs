@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Output, Tool};
 use format::{DEFAULT_FORMATTER, Format, Formatter};
+use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
 use klamm_client::client_config::{ClientConfig, Properties, merged};
 use klamm_client::cluster::{Bootstrap, Cluster};
@@ -43,6 +44,9 @@ pub(crate) struct Options {
     from_beginning: bool,
     #[arg(skip)]
     pub defaults_to_earliest: bool,
+    /// A mistyped topic is then reported instead of created.
+    #[arg(skip)]
+    pub is_short_form: bool,
     #[command(flatten)]
     limits: Limits,
     /// The group to join [default: a generated group id]
@@ -128,6 +132,9 @@ impl Options {
         if let Some(level) = &self.isolation_level {
             properties.insert("isolation.level".to_owned(), level.clone());
         }
+        if self.is_short_form {
+            properties.entry("allow.auto.create.topics".to_owned()).or_insert_with(|| "false".to_owned());
+        }
         let reset = properties.get("auto.offset.reset").cloned();
         match reset.as_deref() {
             Some(reset) if self.from_beginning && reset != "earliest" => {
@@ -182,6 +189,15 @@ impl Options {
         let start = self.start()?;
         let subscription = Subscription::new(self.topic.as_deref(), self.include.as_deref())?;
         let cluster = Cluster::connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), client).await?;
+        if let Some(topic) = self.topic.as_ref().filter(|_| self.is_short_form) {
+            let found = cluster.topics(Some(vec![topic.clone()])).await?;
+            if found.iter().any(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()) {
+                writeln!(
+                    io::stderr(),
+                    "Topic {topic} does not exist yet. klamm topics --list shows those that do."
+                )?;
+            }
+        }
         match (&self.topic, self.partition) {
             (Some(topic), Some(partition)) => {
                 let partition = TopicPartition { topic: topic.as_str().into(), partition };
