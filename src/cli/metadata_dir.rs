@@ -16,8 +16,8 @@ pub(super) fn replaces(directory: &Path, default: Option<&Path>) -> bool {
     match read_properties(directory) {
         _ if store_path(directory).exists() => true,
         // Kafka's directory is only a source for an import.
-        Ok(Some(text)) => value(&text, "klamm.format").is_some(),
-        Ok(None) | Err(_) => default.is_none_or(|default| !default.join(FILE).exists()),
+        Ok(Some(text)) if value(&text, DATA_DIR).is_none() => value(&text, "klamm.format").is_some(),
+        Ok(_) | Err(_) => default.is_none_or(|default| !default.join(FILE).exists()),
     }
 }
 

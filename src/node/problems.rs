@@ -100,6 +100,11 @@ fn of_cluster(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
             "Unless it is starting or stopping, check that a majority of the controllers runs, and that it can reach them.",
         ));
     }
+    if broker.metadata.quorum().is_joining() {
+        let cause = "The node is not a voter yet, so the quorum survives fewer failures.".to_owned();
+        problems
+            .push(warning(cause, "If that lasts, check that the other nodes reach its advertised address."));
+    }
     let failed = broker.replicas.followers().failed;
     if failed > 0 {
         problems.push(warning(

@@ -437,7 +437,9 @@ fn a_metadata_log_dir_alone_is_the_data_directory_unless_the_default_one_has_the
         "an unreadable directory is not replaced by an empty one"
     );
     fs::rename(saved, file).expect("a file");
-    assert!(format("").contains(&format!("formatted {root}/klamm ")));
+    assert!(
+        format(&format!("{in_own}2 --data-dir {root}/klamm")).contains(&format!("formatted {root}/klamm "))
+    );
     assert!(format(&in_own).contains(&format!("{root}/own is already")));
     assert!(format(&format!("{in_own}2")).contains(&format!("{root}/klamm is already")));
 }
