@@ -248,8 +248,23 @@ impl Options {
             Some(temporary) => temporary.path().to_owned(),
             None => self.cluster_directory(environment, cluster)?,
         };
-        let topics: Vec<SeedTopic> =
-            self.topics.iter().map(|topic| topics::parse(topic)).collect::<Result<_, _>>()?;
+        if directory.join(klamm_config::meta_properties::FILE).exists()
+            && !node_directory(&directory, 1).exists()
+        {
+            let advice =
+                "start it with klamm --data-dir and let other nodes --join it, or choose another directory";
+            return Err(ConfigError(format!(
+                "{} has the data of a single node: {advice}",
+                directory.display()
+            ))
+            .into());
+        }
+        let topics: Vec<SeedTopic> = self
+            .topics
+            .iter()
+            .flat_map(|list| topics::split_option(list))
+            .map(topics::parse)
+            .collect::<Result<_, _>>()?;
         let (security, _users_file) = self.security_arguments(environment)?;
         let ports = ports(cluster)?;
         let mut node_commands = node_commands(self, cluster, &directory, &ports, &security);

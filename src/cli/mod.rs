@@ -80,8 +80,8 @@ Examples:
   klamm cluster --tls --users-file users --allow 'admin: all'
                                              the same with TLS, users and ACLs
   echo hello | klamm produce greetings
-  klamm consume greetings -b kafka1:9092  klamm sql 'select count(*) from greetings'
-
+  klamm consume greetings -b kafka1:9092
+  klamm sql 'select count(*) from greetings'
   source <(klamm completions bash)
 
 Data:
@@ -204,7 +204,7 @@ pub enum Command {
         #[arg(long, value_name = "FILE")]
         ca: Option<PathBuf>,
     },
-    /// Run a cluster on this machine, for development
+    /// Run a cluster on this machine, for development, by default in ~/.local/share/klamm-cluster
     ///
     /// Each node is a process with its own directory. The first node creates the cluster, and the others join it.
     /// Running the same command again continues with the data in the directories.

@@ -232,6 +232,7 @@ async fn check_current(cluster: &Cluster, nodes: &[NodeId]) -> std::result::Resu
             let is_denied = failure.code() == Some(ErrorCode::ClusterAuthorizationFailed);
             if let Some(node) = nodes.first().filter(|_| is_denied) {
                 // The broker refuses this too, unless its ACLs are outdated, and names the missing permission.
+                cluster.describe(false).await?;
                 ask(cluster, *node, Request::Begin).await?;
             }
             failure.to_string().trim_end_matches('.').to_owned()

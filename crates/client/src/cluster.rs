@@ -168,7 +168,7 @@ impl Cluster {
             self.learn_nodes().await.err().filter(is_closed)?;
             let protocol = SecurityProtocol::of(has_tls, true).name();
             format!(
-                "requires authentication: set security.protocol={protocol}, sasl.mechanism and sasl.jaas.config"
+                "requires authentication: set security.protocol={protocol}, sasl.mechanism and sasl.jaas.config in the file of --command-config"
             )
         } else if matches!(failure, Failure::Client(ClientError::Unreachable { .. })) && has_tls {
             self.answers_versions(&Arc::default()).await.then_some(())?;

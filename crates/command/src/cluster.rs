@@ -100,7 +100,8 @@ pub fn parse_with_default_cluster(
     command: Command,
     parse: impl Fn(Command) -> Result<ArgMatches, clap::Error>,
 ) -> Result<ArgMatches, clap::Error> {
-    let matches = parse(with_default_cluster(command.clone()))?;
+    let matches =
+        parse(with_default_cluster(command.clone())).map_err(|error| crate::tips::add(error, &command))?;
     let source = |id: &str| matches.try_get_raw(id).ok().flatten().and_then(|_| matches.value_source(id));
     let is_given = |id: &str| source(id) == Some(ValueSource::CommandLine);
     if source(SERVER) != Some(ValueSource::DefaultValue) || is_given("bootstrap_controller") {

@@ -4,6 +4,7 @@ mod cluster;
 pub mod progress;
 pub mod signals;
 pub mod table;
+mod tips;
 
 use std::ffi::OsString;
 use std::io::{self, Write};

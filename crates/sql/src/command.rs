@@ -49,7 +49,7 @@ Exit codes:
 /// Runs one SELECT statement in SQLite's dialect, in which each topic is a table. It reads the committed records up to the end
 /// offsets at its start, and reports on standard error what it has read. Works with Apache Kafka too.
 #[derive(Debug, clap::Parser)]
-#[command(name = NAME, bin_name = "klamm sql", after_long_help = EXAMPLES)]
+#[command(name = NAME, bin_name = "klamm sql", after_help = EXAMPLES)]
 struct Options {
     /// A SELECT statement. Topic names with dots or hyphens need double quotes
     #[arg(value_name = "QUERY")]
@@ -153,7 +153,12 @@ impl Options {
     async fn registry(&self) -> Result<Option<Arc<Client>>, Failure> {
         let Some(url) = &self.schema_registry else { return Ok(None) };
         let mut properties = merged(self.registry_config.as_ref(), &[])?;
-        properties.insert("schema.registry.url".to_owned(), url.clone());
+        let scheme = if url.contains("://") || self.registry_config.is_some() || url.contains('@') {
+            ""
+        } else {
+            "http://"
+        };
+        properties.insert("schema.registry.url".to_owned(), format!("{scheme}{url}"));
         let settings = Settings::take(&mut properties)?;
         if let Some(name) = properties.keys().next() {
             return Err(Failure::Failed(format!(

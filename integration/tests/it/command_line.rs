@@ -50,6 +50,8 @@ fn consume_prints_what_produce_wrote() {
     assert_eq!((read.0, &*read.1), (true, "one\ntwo\n"), "{}", read.2);
     let typo = run(&broker, "klamm consume --topic typo --timeout-ms 300; klamm topics --list");
     assert!(typo.2.contains("typo does not exist") && !typo.1.contains("typo"), "{typo:?}");
+    let late = "exec 3< <(klamm consume late --from-end --max-messages 1 --timeout-ms 60000 2>&1); read -u 3; echo first | klamm produce late; cat <&3";
+    assert!(run(&broker, late).1.contains("first"));
     assert!(run(&broker, "klamm sql 'select count(*) * 21 from t'").1.contains("42"));
 }
 
@@ -91,4 +93,21 @@ fn records_are_deleted_although_another_leader_is_unreachable() {
     );
     let output = run(&Klamm::spawn(&[]), &line);
     assert_eq!(output.1.matches("low_watermark: 0").count(), 2, "{output:?}");
+}
+
+#[test]
+fn likely_mistakes_are_refused_with_the_right_form() {
+    let broker = Klamm::spawn(&[]);
+    for (line, tip) in [
+        ("topics create t", "use --create"),
+        ("produce t --command-property max.request.size=100 < <(seq -s x 100)", "max.request.size"),
+        ("topics --describe t", "such as --topic"),
+        ("topics --list --user a:b", "file of --command-config"),
+        ("consume t --print-key", "print.key=true"),
+        ("produce t --reader-property value.schema.file=a.avsc", "--line-reader"),
+        (&format!("cluster --data-dir {}", broker.data_dir().display()), "data of a single node"),
+    ] {
+        let (is_ok, _, error) = run(&broker, &format!("klamm {line}"));
+        assert!(!is_ok && error.contains(tip), "{line}: {error}");
+    }
 }

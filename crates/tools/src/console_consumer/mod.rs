@@ -184,9 +184,9 @@ impl Options {
     }
 
     async fn open(&self, properties: &Properties, group: &str) -> Result<Consumer, Failure> {
-        let config = ConsumerConfig::new(properties)?;
+        let mut config = ConsumerConfig::new(properties)?;
         let client = ClientConfig::new(properties, "console-consumer")?;
-        let start = self.start()?;
+        let mut start = self.start()?;
         let subscription = Subscription::new(self.topic.as_deref(), self.include.as_deref())?;
         let cluster = Cluster::connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), client).await?;
         if let Some(topic) = self.topic.as_ref().filter(|_| self.is_short_form) {
@@ -196,6 +196,13 @@ impl Options {
                     io::stderr(),
                     "Topic {topic} does not exist yet. klamm topics --list shows those that do."
                 )?;
+                // All of its records are new.
+                let mut properties = properties.clone();
+                properties.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
+                config = ConsumerConfig::new(&properties)?;
+                if matches!(start, StartAt::Time(LATEST)) {
+                    start = StartAt::Time(EARLIEST);
+                }
             }
         }
         match (&self.topic, self.partition) {

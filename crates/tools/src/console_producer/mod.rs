@@ -79,13 +79,16 @@ pub(crate) struct Options {
     /// Reader of the lines: LineMessageReader, or with a schema AvroMessageReader, ProtobufMessageReader or
     /// JsonSchemaMessageReader
     #[arg(long, value_name = "CLASS")]
-    line_reader: Option<String>,
+    pub line_reader: Option<String>,
+    /// True if a record that was not written ends the tool with an error.
+    #[arg(skip)]
+    pub is_strict: bool,
     /// Format of the lines: parse.key=true, key.separator=\t, parse.headers=true, headers.delimiter=\t,
     /// headers.separator=, headers.key.separator=:, null.marker=NULL, ignore.error=true; with a schema
     /// also schema.registry.url=, value.schema=, value.schema.file=, value.schema.id=, value.refs=, key.schema=,
     /// key.serializer=, auto.register=false, use.latest.version=true; repeatable
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "property")]
-    reader_property: Vec<String>,
+    pub reader_property: Vec<String>,
     /// Deprecated alias of --reader-property
     #[arg(long, value_name = "KEY=VALUE", hide = true)]
     property: Vec<String>,
@@ -315,7 +318,7 @@ impl Options {
 
     /// Reports a record that was not written.
     fn lose(&self, key: Option<&Bytes>, value: Option<&Bytes>, failure: &Failure) -> Result<(), Failure> {
-        if self.sync {
+        if self.sync || self.is_strict {
             return Err(failure.clone());
         }
         let shown = |bytes: Option<&Bytes>| {
