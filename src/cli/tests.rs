@@ -232,6 +232,8 @@ fn a_topic_cannot_be_named_twice_with_different_settings() {
 
 #[test]
 fn join_sets_the_bootstrap_servers() {
+    let beside = settings(&["--join", "127.0.0.1:9092", "--listen", "127.0.0.2:9092"]);
+    assert_eq!(beside.controllers, Controllers::Bootstrap(vec![("127.0.0.1".to_owned(), 9092)]));
     let settings = settings(&["--join", "localhost:9092", "--listen", "localhost:0"]);
     assert_eq!(settings.controllers, Controllers::Bootstrap(vec![("localhost".to_owned(), 9092)]));
     assert!(settings.broker.controller_quorum_auto_join_enable);

@@ -175,9 +175,13 @@ impl BrokerConfig {
         let servers = self.quorum_bootstrap_servers();
         let own = |(host, port): &(String, u16)| {
             let mut controllers = listeners.iter().filter(|listener| listener.kind.serves_controller());
-            let local = ["localhost", "127.0.0.1", "::1"].contains(&host.as_str());
+            let is_local = |host: &str| ["localhost", "127.0.0.1", "::1"].contains(&host);
             controllers.any(|listener| {
                 let advertised = listener.advertised.as_ref().is_some_and(|(h, p)| (h, p) == (host, port));
+                // Kafka's default file names localhost whatever the listener is, but `--join` means the address that it names.
+                let is_reached =
+                    is_local(&listener.host) || ["", "0.0.0.0", "::"].contains(&listener.host.as_str());
+                let local = is_local(host) && (is_reached || !self.controller_quorum_auto_join_enable);
                 advertised || listener.port == *port && (local || listener.host == *host)
             })
         };
