@@ -34,7 +34,10 @@ pub fn publish_identity(config: &BrokerConfig, data: &Path, creates: bool) {
             let ids =
                 MetaProperties { initial_controllers: None, features: None, users: Vec::new(), ..properties };
             fs::create_dir_all(directory)?;
-            fs::write(directory.join(FILE), format!("{DATA_DIR}={}\n{}", data.display(), ids.render()))?;
+            fs::write(
+                directory.join(FILE),
+                format!("{DATA_DIR}={}\n{}", std::path::absolute(data)?.display(), ids.render()),
+            )?;
         }
         Ok(())
     };

@@ -132,7 +132,7 @@ fn implied(matches: &ArgMatches, fallback: String) -> Option<String> {
     let pairs: Vec<String> = pairs.map(|pair| pair.display().to_string()).collect();
     let file = values("command_config consumer_config producer_config").next().map(PathBuf::from);
     if file.as_ref().is_some_and(|file| file.exists() && !file.is_file()) {
-        return None;
+        return merged(None, &[&pairs]).ok()?.remove("bootstrap.servers");
     }
     // The command itself reports unreadable properties.
     Some(

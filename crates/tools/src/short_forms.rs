@@ -42,12 +42,6 @@ fn positional(topic: clap::Arg) -> clap::Arg {
 impl Run for Produce {
     async fn run(mut self, output: Output<'_>) -> Result<(), Failure> {
         self.options.is_strict = true;
-        let is_schema = |pair: &String| pair.starts_with("value.schema") || pair.starts_with("key.schema");
-        if self.options.line_reader.is_none() && self.options.reader_property.iter().any(is_schema) {
-            return Err(Failure::Usage(
-                "a schema needs its reader, such as --line-reader AvroMessageReader".to_owned(),
-            ));
-        }
         self.options.run(output).await
     }
 }

@@ -79,8 +79,8 @@ pub(crate) struct Options {
     /// Reader of the lines: LineMessageReader, or with a schema AvroMessageReader, ProtobufMessageReader or
     /// JsonSchemaMessageReader
     #[arg(long, value_name = "CLASS")]
-    pub line_reader: Option<String>,
-    /// True if a record that was not written ends the tool with an error.
+    line_reader: Option<String>,
+    /// True if a lost record or an unused schema is an error.
     #[arg(skip)]
     pub is_strict: bool,
     /// Format of the lines: parse.key=true, key.separator=\t, parse.headers=true, headers.delimiter=\t,
@@ -88,7 +88,7 @@ pub(crate) struct Options {
     /// also schema.registry.url=, value.schema=, value.schema.file=, value.schema.id=, value.refs=, key.schema=,
     /// key.serializer=, auto.register=false, use.latest.version=true; repeatable
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "property")]
-    pub reader_property: Vec<String>,
+    reader_property: Vec<String>,
     /// Deprecated alias of --reader-property
     #[arg(long, value_name = "KEY=VALUE", hide = true)]
     property: Vec<String>,
@@ -161,6 +161,10 @@ impl Options {
     /// Runs the tool, with this reader unless `--line-reader` names another.
     pub(crate) async fn produce(self, reader: &str) -> Result<(), Failure> {
         let of_reader = merged(self.reader_config.as_ref(), &[&self.reader_property, &self.property])?;
+        let is_schema = |key: &String| key.starts_with("value.schema") || key.starts_with("key.schema");
+        if self.is_strict && self.line_reader.is_none() && of_reader.keys().any(is_schema) {
+            return Err(Failure::Usage("a schema needs --line-reader, such as AvroMessageReader".to_owned()));
+        }
         let reader =
             Reader::new(self.line_reader.as_deref().unwrap_or(reader), of_reader, &self.topic).await?;
         let properties = self.properties()?;
