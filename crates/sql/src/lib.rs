@@ -1,4 +1,4 @@
-//! SQL over topics, with SQLite: `klamm sql` ([`run`]) and queries inside a server ([`query`]).
+//! SQL over topics, with SQLite: `klamm sql` ([`COMMANDS`]) and queries inside a server ([`query`]).
 //!
 //! A query runs on a thread of its own (`supervisor`, `engine`), and SQLite in a child process (`process`, `wire`,
 //! `worker`). There `plan` finds the topics and columns that the statement uses. The query reads and decodes those
@@ -72,7 +72,7 @@ impl Default for Bounds {
 /// The queries of a process share 256 MiB of memory and 2 GiB of temporary files, and four run at a time. One that
 /// needs more than a quarter is repeated alone. Waiting counts against [`Bounds::time`].
 ///
-/// It starts the program again as its worker, so `main` has to call [`run`].
+/// It starts the program again as its worker, so `main` has to call [`run_worker`].
 ///
 /// # Errors
 /// The statement is invalid or exceeds a limit, or a topic, a partition or the registry cannot be read.
