@@ -10,7 +10,8 @@ tools=""
 cc=cc cxx="${CXX:-c++}"
 build=(cargo rustc --profile dist --locked --bin klamm)
 # Fat LTO merges the copies that crates have of the same generic code. The profile's other users keep the quicker thin LTO.
-flags=(-C lto=fat)
+# Its passes take their level from the binary, while each function keeps that of its crate.
+flags=(-C lto=fat -C opt-level=3)
 
 # works_with LINK_ARGUMENT: true if a static program that is linked with it runs here
 works_with() {
