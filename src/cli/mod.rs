@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand, ValueEnum};
+use klamm_config::meta_properties::FILE;
 
 use klamm_base::process::local_path;
-use klamm_config::cluster::Controllers;
+use klamm_config::cluster::{Controllers, is_localhost};
 use klamm_config::draft::Draft;
 use klamm_config::dynamic::{self, ConfigResource};
 use klamm_config::key::ConfigError;
@@ -373,8 +374,12 @@ impl Options {
         let listeners = listener::listeners(&broker)?;
         security::check_inter_broker(&broker, &listeners)?;
         let (topics, factors) = self.seed_topics(environment, &broker, is_alone, &mut warnings)?;
+        let controllers = broker.controllers(&listeners);
+        if given(&self.join) && controllers == Controllers::ThisNode && !data_dir.join(FILE).exists() {
+            warnings.push("--join names this node itself, so it founds a new cluster. To join an existing one, name another node, with an empty data directory".to_owned());
+        }
         let settings = Settings {
-            controllers: broker.controllers(&listeners),
+            controllers,
             seed: self.seed.clone().or(environment.text("KLAMM_SEED_FILE")?.map(PathBuf::from)),
             listeners,
             topics,
@@ -407,8 +412,7 @@ impl Options {
                 .ok_or_else(|| {
                     ConfigError(format!("--join: invalid address \"{server}\": expected HOST:PORT"))
                 })?;
-            let is_local = ["localhost", "127.0.0.1", "::1"].contains(&host.as_str());
-            if !is_local && !values.contains_key("listeners") {
+            if !is_localhost(&host) && !values.contains_key("listeners") {
                 return Err(ConfigError(format!(
                     "--join {server}: other machines cannot reach this node: add --listen 0.0.0.0:9092"
                 )));

@@ -103,6 +103,11 @@ fn fnv1a(bytes: &[u8]) -> u128 {
     bytes.iter().fold(BASIS, |hash, byte| (hash ^ u128::from(*byte)).wrapping_mul(PRIME))
 }
 
+/// True for `localhost` and its two addresses.
+pub fn is_localhost(host: &str) -> bool {
+    ["localhost", "127.0.0.1", "::1"].contains(&host)
+}
+
 fn list(value: &Value) -> &[String] {
     let Value::List(items) = value else { return &[] };
     items
@@ -175,13 +180,12 @@ impl BrokerConfig {
         let servers = self.quorum_bootstrap_servers();
         let own = |(host, port): &(String, u16)| {
             let mut controllers = listeners.iter().filter(|listener| listener.kind.serves_controller());
-            let is_local = |host: &str| ["localhost", "127.0.0.1", "::1"].contains(&host);
+
             controllers.any(|listener| {
                 let advertised = listener.advertised.as_ref().is_some_and(|(h, p)| (h, p) == (host, port));
-                // Kafka's default file names localhost whatever the listener is, but `--join` means the address that it names.
-                let is_reached =
-                    is_local(&listener.host) || ["", "0.0.0.0", "::"].contains(&listener.host.as_str());
-                let local = is_local(host) && (is_reached || !self.controller_quorum_auto_join_enable);
+                // Kafka's default file names localhost whatever the listener is, but 127.0.0.2 is a second node on this machine.
+                let local = is_localhost(host)
+                    && (is_localhost(&listener.host) || !listener.host.starts_with("127."));
                 advertised || listener.port == *port && (local || listener.host == *host)
             })
         };
@@ -295,6 +299,11 @@ mod tests {
             ("controller.listener.names", "CONTROLLER"),
         ];
         assert_eq!(controllers(stock), Controllers::ThisNode);
+        let named = [
+            ("listeners", "PLAINTEXT://h:9092,CONTROLLER://h:9093"),
+            ("controller.quorum.auto.join.enable", "true"),
+        ];
+        assert_eq!(controllers(&[stock, &named].concat()), Controllers::ThisNode);
         let other = Controllers::Bootstrap(vec![("h".to_owned(), 9)]);
         assert_eq!(controllers(&[("controller.quorum.bootstrap.servers", "h:9")]), other);
         let broker = [("controller.quorum.bootstrap.servers", "h:9"), ("process.roles", "broker")];
