@@ -310,7 +310,9 @@ impl QuorumCore {
 
     /// True until the voter set that a joining node has asked for is committed.
     pub(crate) fn is_joining(&self) -> bool {
-        self.wants_to_vote() && (!self.is_voter() || self.is_voter_change_uncommitted())
+        let committed = self.high_watermark().and_then(|end| self.membership.contents_before(end).voters);
+        let is_pending = committed.is_some_and(|voters| !voters.contains(self.config.local.key));
+        self.wants_to_vote() && (!self.is_voter() || is_pending)
     }
 
     pub(crate) fn is_voter_change_uncommitted(&self) -> bool {

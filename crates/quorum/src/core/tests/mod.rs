@@ -190,7 +190,16 @@ fn nodes_that_join_together_are_voters_before_a_second_fetch_timeout() {
         (config.auto_join, config.bootstrap) = (true, vec![("h".to_owned(), 1)]);
         world.start(id);
     }
-    world.run(2 * world.nodes[&2].config.timing.fetch_timeout_ms - 1);
+    let mut has_joined = [false; 2];
+    for _ in 1..2 * world.nodes[&2].config.timing.fetch_timeout_ms {
+        world.run(1);
+        for (id, has_joined) in (2..).zip(&mut has_joined) {
+            let core = world.core(id);
+            assert!(!(*has_joined && core.is_joining()), "the other node's change unsettled voter {id}");
+            *has_joined = core.is_voter() && !core.is_joining();
+        }
+    }
+    assert_eq!(has_joined, [true; 2]);
     assert_eq!(world.core(leader).membership().voters(), &voters(&[1, 2, 3]));
 }
 
