@@ -87,14 +87,25 @@ fn bare(code: ErrorCode) -> AppendError {
 pub(super) struct Writer<'a> {
     pub context: &'a Context,
     pub version: i16,
-    acks: Acks,
+    source: Source,
+    /// True if the sender declares that its timestamps are on the lab's clock already, as a seed does.
+    is_dated: bool,
     supports: Supports,
 }
 
 impl<'a> Writer<'a> {
     pub fn new(context: &'a Context, acks: i16, version: i16) -> Self {
         let acks = if acks == ACKS_ALL { Acks::InSync } else { Acks::Leader };
-        Self { context, version, acks, supports: Supports::of(version, ABORTABLE_FROM, EPOCH_BUMP_FROM) }
+        let is_own_node = context.connection.is_in_process() && !context.connection.is_impersonating();
+        let is_dated = [OWN_CLIENT_ID, DATED_CLIENT_ID].contains(&context.client_id());
+        let supports = Supports::of(version, ABORTABLE_FROM, EPOCH_BUMP_FROM);
+        Self {
+            context,
+            version,
+            source: Source { origin: Origin::Client, acks, is_own_node },
+            is_dated,
+            supports,
+        }
     }
 
     /// Checks a batch, and queues it unless it has to wait.
@@ -104,8 +115,7 @@ impl<'a> Writer<'a> {
         index: i32,
         records: Option<Bytes>,
     ) -> Result<Outcome, Rejection> {
-        let (Context { broker, connection, request_bytes, .. }, client_id) =
-            (self.context, self.context.client_id());
+        let Context { broker, connection, request_bytes, .. } = self.context;
         // The partition is looked up before the records are checked, as in Kafka.
         topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let records = records.filter(|records| !records.is_empty()).ok_or_else(|| {
@@ -116,18 +126,13 @@ impl<'a> Writer<'a> {
         {
             return Err(ErrorCode::UnsupportedCompressionType.into());
         }
-        if is_internal_topic(&topic.name) && client_id != ADMIN_CLIENT_ID {
+        if is_internal_topic(&topic.name) && self.context.client_id() != ADMIN_CLIENT_ID {
             return Err(ErrorCode::InvalidTopicException.into());
         }
         let partition = resolve::partition(broker, topic, index)
             .map_err(|code| Rejection { error: bare(code), leader: resolve::current_leader(topic, index) })?;
         let records = compact(records, *request_bytes);
-        // With these ids, any client declares that its timestamps are on the lab's clock already.
-        let records = if [OWN_CLIENT_ID, DATED_CLIENT_ID].contains(&client_id) {
-            records
-        } else {
-            partition.dated(records)
-        };
+        let records = if self.is_dated { records } else { partition.dated(records) };
         let batch = Batch { partition, records };
         if broker.schemas.owns(&topic.name) {
             schemas::topic::check_keys(&batch.records).map_err(|error| self.invalid(&batch, error))?;
@@ -223,13 +228,8 @@ impl<'a> Writer<'a> {
         Batch { partition, records }: Batch,
         verification: Option<&Verification>,
     ) -> Result<PendingAppend, Rejection> {
-        let (counts, connection) = ((records.len(), record_count(&records)), &self.context.connection);
-        let source = Source {
-            origin: Origin::Client,
-            acks: self.acks,
-            is_own_node: connection.is_in_process() && !connection.is_impersonating(),
-        };
-        let queued = partition.append_from(records, source, Ops::new(), verification);
+        let counts = (records.len(), record_count(&records));
+        let queued = partition.append_from(records, self.source, Ops::new(), verification);
         count_append(&self.context.broker, partition.topic(), queued.is_ok().then_some(counts));
         Ok(queued?)
     }
