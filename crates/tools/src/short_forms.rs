@@ -8,9 +8,8 @@ use klamm_command::{Output, Run};
 #[derive(Debug, clap::Parser)]
 #[command(name = "produce", bin_name = "klamm produce", mut_arg("topic", positional))]
 pub(crate) struct Produce {
-    /// Lets `--topic NAME` work too.
-    #[arg(long = "topic", hide = true)]
-    _has_prefix: bool,
+    #[arg(long = "topic", hide = true, conflicts_with = "topic")]
+    named: Option<String>,
     #[command(flatten)]
     options: console_producer::Options,
 }
@@ -21,27 +20,28 @@ pub(crate) struct Produce {
     name = "consume",
     bin_name = "klamm consume",
     allow_negative_numbers = true,
-    mut_arg("topic", positional)
+    mut_arg("topic", |topic| positional(topic).required_unless_present("named")),
+    mut_arg("named", |topic| topic.conflicts_with("include"))
 )]
 #[command(mut_arg("from_beginning", |option| option.hide(true)), mut_arg("partition", |option| option.help("Read one partition")))]
 pub(crate) struct Consume {
     /// Print only new records, unless the group has a committed offset
     #[arg(long, conflicts_with_all = ["from_beginning", "offset"])]
     from_end: bool,
-    /// Lets `--topic NAME` work too.
-    #[arg(long = "topic", hide = true)]
-    _has_prefix: bool,
+    #[arg(long = "topic", hide = true, conflicts_with = "topic")]
+    named: Option<String>,
     #[command(flatten)]
     options: console_consumer::Options,
 }
 
 fn positional(topic: clap::Arg) -> clap::Arg {
-    topic.long(None)
+    topic.long(None).default_value_if("named", clap::builder::ArgPredicate::IsPresent, "")
 }
 
 impl Run for Produce {
     async fn run(mut self, output: Output<'_>) -> Result<(), Failure> {
         self.options.is_strict = true;
+        self.options.topic = self.named.unwrap_or(self.options.topic);
         self.options.run(output).await
     }
 }
@@ -49,6 +49,7 @@ impl Run for Produce {
 impl Run for Consume {
     async fn run(mut self, output: Output<'_>) -> Result<(), Failure> {
         (self.options.defaults_to_earliest, self.options.is_short_form) = (!self.from_end, true);
+        self.options.topic = self.named.or(self.options.topic);
         self.options.run(output).await
     }
 }

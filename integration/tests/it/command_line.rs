@@ -48,6 +48,8 @@ fn consume_prints_what_produce_wrote() {
     let broker = Klamm::spawn(&[]);
     let read = run(&broker, "printf 'one\\ntwo\\n' | klamm produce t && klamm consume t --max-messages 2");
     assert_eq!((read.0, &*read.1), (true, "one\ntwo\n"), "{}", read.2);
+    let named = "echo x | klamm produce --topic=u && klamm consume --topic=u --partition 0 --max-messages 1";
+    assert_eq!(run(&broker, named).1, "x\n");
     let typo = run(&broker, "klamm consume --topic typo --timeout-ms 300; klamm topics --list");
     assert!(typo.2.contains("typo does not exist") && !typo.1.contains("typo"), "{typo:?}");
     let late = "exec 3< <(klamm consume late --from-end --max-messages 1 --timeout-ms 60000 2>&1); read -u 3; echo first | klamm produce late; cat <&3";

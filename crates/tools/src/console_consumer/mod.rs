@@ -29,7 +29,7 @@ pub(crate) struct Options {
     bootstrap_server: String,
     /// The topic to read
     #[arg(long, required_unless_present = "include", conflicts_with = "include")]
-    topic: Option<String>,
+    pub topic: Option<String>,
     /// Regular expression for the topics to read
     #[arg(long, alias = "whitelist", value_name = "REGEX")]
     include: Option<String>,
@@ -186,10 +186,10 @@ impl Options {
     async fn open(&self, properties: &Properties, group: &str) -> Result<Consumer, Failure> {
         let mut config = ConsumerConfig::new(properties)?;
         let client = ClientConfig::new(properties, "console-consumer")?;
-        let mut start = self.start()?;
+        let start = self.start()?;
         let subscription = Subscription::new(self.topic.as_deref(), self.include.as_deref())?;
         let cluster = Cluster::connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), client).await?;
-        if let Some(topic) = self.topic.as_ref().filter(|_| self.is_short_form) {
+        if let Some(topic) = self.topic.as_ref().filter(|_| self.is_short_form && self.partition.is_none()) {
             let found = cluster.topics(Some(vec![topic.clone()])).await?;
             if found.iter().any(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()) {
                 writeln!(
@@ -200,9 +200,6 @@ impl Options {
                 let mut properties = properties.clone();
                 properties.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
                 config = ConsumerConfig::new(&properties)?;
-                if matches!(start, StartAt::Time(LATEST)) {
-                    start = StartAt::Time(EARLIEST);
-                }
             }
         }
         match (&self.topic, self.partition) {

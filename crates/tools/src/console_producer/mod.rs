@@ -36,7 +36,7 @@ pub(crate) struct Options {
     bootstrap_server: String,
     /// The topic to write to
     #[arg(long)]
-    topic: String,
+    pub topic: String,
     /// Send synchronously: wait for each response before sending the next record
     #[arg(long)]
     sync: bool,
