@@ -14,6 +14,7 @@ pub mod reason {
         "klamm's controller writes at once, and batches the records that arrive during a write";
     pub const LISTENERS: &str = "klamm opens each listener as soon as its components are ready";
     pub const LZ4_LEVELS: &str = "klamm's lz4 library has only one level";
+    pub const METADATA_DIR: &str = "klamm has one directory, which this key names only if nothing else does";
     pub const METADATA_IDLE: &str =
         "klamm's controller needs no no-op records: other nodes get the high watermark with their fetches";
     pub const METADATA_RETENTION: &str =
@@ -143,7 +144,7 @@ static WITHOUT_EFFECT: &[ConfigKey] = &[
     row("internal.metadata.delete.delay.millis", Long, Some("60000"), ReadOnly, reason::SEGMENTS),
     row("internal.metadata.log.segment.bytes", Int, None, ReadOnly, reason::SEGMENTS),
     row("internal.metadata.max.batch.size.in.bytes", Int, Some("8388608"), ReadOnly, reason::BATCHES),
-    row("metadata.log.dir", String, None, ReadOnly, reason::DIRECTORIES),
+    row("metadata.log.dir", String, None, ReadOnly, reason::METADATA_DIR),
     row("metadata.log.segment.bytes", Int, Some("1073741824"), ReadOnly, reason::SEGMENTS)
         .valid(AtLeast(8388608)),
     row("metadata.log.segment.ms", Long, Some("604800000"), ReadOnly, reason::SEGMENTS),
