@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
-use super::{Client, Error, Schema, SchemaId};
-use klamm_registry::{Part, Strategy};
+use super::{Client, Error, Notation, Schema, SchemaId};
+use klamm_registry::{AnySchema, Part, Strategy};
 use klamm_schema::Origin;
 
 /// Schemas that are kept. When there are more, all are fetched again.
@@ -30,6 +30,13 @@ pub struct Source<'a> {
 pub struct Decoded {
     pub id: SchemaId,
     pub json: String,
+}
+
+/// The type that a record was written with.
+pub struct Writer<'a> {
+    pub schema: &'a Schema,
+    /// Full name of a Protobuf message.
+    pub message: Option<String>,
 }
 
 /// Decodes records of any format, each with the schema that it was written with.
@@ -74,7 +81,17 @@ impl Decoder {
         Self { unusable: Some(HashMap::new()), ..Self::new(client, false) }
     }
 
+    /// In Confluent's notation.
     pub async fn decode(&mut self, source: Source<'_>, bytes: &[u8]) -> Result<Decoded, Error> {
+        Ok(self.decode_as(source, bytes, Notation::Confluent).await?.0)
+    }
+
+    pub async fn decode_as(
+        &mut self,
+        source: Source<'_>,
+        bytes: &[u8],
+        notation: Notation,
+    ) -> Result<(Decoded, Writer<'_>), Error> {
         let Source { topic, part, strategy, header } = source;
         let (id, rest) = SchemaId::split(header.unwrap_or(bytes)).ok_or_else(|| {
             Error::Invalid(match (header, part) {
@@ -105,10 +122,12 @@ impl Decoder {
                     )));
                 }
                 let schema = fetch(&self.client, id, entry.key().1.as_deref()).await;
-                if let (Some(unusable), Err(error @ (Error::NotFound(_) | Error::Invalid(_)))) =
-                    (&mut self.unusable, &schema)
+                if let (
+                    Some(unusable),
+                    Err(error @ (Error::NotFound(_) | Error::Invalid(_) | Error::Denied(_))),
+                ) = (&mut self.unusable, &schema)
                 {
-                    guesses.unknown += usize::from(matches!(error, Error::NotFound(_)));
+                    guesses.unknown += usize::from(!matches!(error, Error::Invalid(_)));
                     if unusable.len() > CACHED_SCHEMAS {
                         unusable.clear();
                     }
@@ -119,11 +138,15 @@ impl Decoder {
         };
         schema.check_rules("READ")?;
         let payload = header.map_or(Ok(rest.into()), |_| schema.parsed.join_indexes(part, rest, bytes));
-        let json = payload.and_then(|payload| schema.decode(&payload, self.validates));
-        guesses.has_decoded |= json.is_ok();
-        Ok(Decoded {
-            id,
-            json: json.map_err(|error| Error::Invalid(format!("it does not match schema {id}: {error}")))?,
-        })
+        let mismatch = |error| Error::Invalid(format!("it does not match schema {id}: {error}"));
+        let payload = payload.map_err(mismatch)?;
+        let json = schema.decode(&payload, self.validates, notation).map_err(mismatch)?;
+        guesses.has_decoded = true;
+        let message = if let AnySchema::Protobuf(file) = &schema.parsed {
+            file.message_name(&payload).ok()
+        } else {
+            None
+        };
+        Ok((Decoded { id, json }, Writer { schema, message }))
     }
 }

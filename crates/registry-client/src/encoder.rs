@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Client, Error, Format, Schema, SchemaId};
+use super::{Client, Error, Format, Notation, Schema, SchemaId};
 use klamm_registry::{Part, Strategy};
 use klamm_schema::{Origin, RecordError};
 
@@ -34,6 +34,25 @@ pub struct Target {
     pub uses_header: bool,
     /// Full name of a Protobuf message. The default is the first of the schema.
     pub message: Option<String>,
+    pub notation: Notation,
+}
+
+impl Target {
+    /// The latest schema of the topic's subject, which has this format, in the plain notation.
+    pub fn latest(topic: &str, part: Part, format: Format) -> Self {
+        Self {
+            topic: topic.to_owned(),
+            part,
+            format,
+            strategy: Strategy::TopicName,
+            choice: Choice::Latest { is_strict: false },
+            normalizes: false,
+            validates: true,
+            uses_header: false,
+            message: None,
+            notation: Notation::Plain,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -105,9 +124,9 @@ impl Encoder {
     }
 
     pub async fn encode(&mut self, json: &str) -> Result<Encoded, Error> {
-        let Target { format, choice, validates, uses_header, ref message, .. } = self.target;
+        let Target { format, choice, validates, uses_header, notation, ref message, .. } = self.target;
         let encode = |schema: &Schema| {
-            schema.encode(json, message.as_deref(), validates).map_err(|error| mismatch(&error))
+            schema.encode(json, message.as_deref(), validates, notation).map_err(|error| mismatch(&error))
         };
         let (id, schema) = match self.chosen.take() {
             Some(chosen) => self.chosen.insert(chosen),

@@ -71,6 +71,13 @@ struct Call<'a> {
     body: Option<&'a Definition>,
 }
 
+impl std::fmt::Debug for Client {
+    /// The settings have credentials.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Client").finish_non_exhaustive()
+    }
+}
+
 impl Client {
     /// Connects with the first request.
     ///
@@ -275,7 +282,7 @@ fn interpret<T: DeserializeOwned>(url: &Url, status: StatusCode, body: &[u8]) ->
             "{url} refuses the login: {text}. Give a valid user, as USER:PASSWORD@ in the URL or in a client's \
              basic.auth.user.info"
         )),
-        (403, _) => Error::Unavailable(format!("{url} denies access: {text}")),
+        (403, _) => Error::Denied(format!("{url} denies access: {text}")),
         // A plain 404 is an unknown path.
         (404, Ok(40_400..)) => Error::NotFound(text),
         (400 | 409 | 413 | 422, Ok(_)) => Error::Invalid(text),

@@ -6,6 +6,7 @@
 mod decoder;
 mod encoder;
 mod http;
+mod options;
 mod schema;
 mod settings;
 #[cfg(any(test, feature = "test-util"))]
@@ -15,11 +16,13 @@ mod tests;
 
 use std::io;
 
-pub use decoder::{Decoded, Decoder, Source};
+pub use decoder::{Decoded, Decoder, Source, Writer};
 pub use encoder::{Choice, Encoded, Encoder, Target, part_name};
 pub use http::{Client, InProcess};
 use klamm_client::failure::Failure;
 use klamm_registry::SchemaId;
+pub use klamm_schema::value::Notation;
+pub use options::RegistryOptions;
 pub use schema::{Definition, Format, Reference, Schema};
 pub use settings::Settings;
 
@@ -35,6 +38,9 @@ pub enum Error {
     /// The registry cannot be reached or used. It says nothing about the record, which must not be skipped.
     #[error("{0}")]
     Unavailable(String),
+    /// The user may not read or write the schema.
+    #[error("{0}")]
+    Denied(String),
 }
 
 impl Error {
@@ -44,6 +50,7 @@ impl Error {
             Self::NotFound(text) => Self::NotFound(reword(text)),
             Self::Invalid(text) => Self::Invalid(reword(text)),
             Self::Unavailable(text) => Self::Unavailable(reword(text)),
+            Self::Denied(text) => Self::Denied(reword(text)),
         }
     }
 }
@@ -53,7 +60,7 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         match error {
             Error::NotFound(text) | Error::Invalid(text) => Self::Failed(text),
-            Error::Unavailable(text) => Self::Io { kind: io::ErrorKind::Other, text },
+            Error::Unavailable(text) | Error::Denied(text) => Self::Io { kind: io::ErrorKind::Other, text },
         }
     }
 }

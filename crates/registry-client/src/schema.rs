@@ -2,11 +2,12 @@
 
 use std::collections::HashSet;
 
+use klamm_schema::value::{Notation, Shape, connect};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Client, Error};
-use klamm_registry::AnySchema;
+use klamm_registry::{AnySchema, Part};
 use klamm_schema::json::{Dialect, Json};
 use klamm_schema::limits::{DEPENDENCIES, TOTAL_BYTES};
 use klamm_schema::{Dependency, Origin, Policy, RecordError, Schema as _, SchemaError};
@@ -63,6 +64,8 @@ pub struct Definition {
 pub struct Schema {
     pub(super) definition: Definition,
     pub(super) parsed: AnySchema,
+    /// The shape of a JSON Schema, which converts its records.
+    json_shape: Shape,
 }
 
 impl Client {
@@ -75,6 +78,18 @@ impl Client {
     pub async fn schema(&self, id: i32) -> Result<Schema, Error> {
         let found = self.by_id(super::SchemaId::Id(id), None).await?;
         self.resolve(found.definition, found.subject.as_deref(), Origin::Stored).await
+    }
+
+    /// Fetches and parses a version of the subject `TOPIC-key` or `TOPIC-value`; -1 is the latest. `None` if there is none.
+    pub async fn schema_of(&self, topic: &str, part: Part, version: i32) -> Result<Option<Schema>, Error> {
+        let subject = super::encoder::topic_subject(topic, part);
+        let found = match self.version(&subject, version).await {
+            Err(Error::NotFound(_)) => return Ok(None),
+            found => found?,
+        };
+        self.resolve(found.definition, Some(found.subject.as_deref().unwrap_or(&subject)), Origin::Stored)
+            .await
+            .map(Some)
     }
 
     /// Parses a schema of the subject `home`, in whose context its references are.
@@ -108,7 +123,14 @@ impl Client {
         let parsed = parse().map_err(|error: SchemaError| {
             Error::Invalid(format!("invalid {} schema: {error}", name.escape_debug()))
         })?;
-        Ok(Schema { definition, parsed })
+        let tree = |text| Json::parse(text, Dialect::JsonSchema).unwrap_or(Json::Null);
+        let json_shape = (format == Some(Format::Json)).then(|| {
+            Shape::of_json_schema(
+                &tree(text),
+                &texts.iter().map(|(name, text)| (&**name, tree(text))).collect::<Vec<_>>(),
+            )
+        });
+        Ok(Schema { definition, parsed, json_shape: json_shape.unwrap_or_default() })
     }
 
     /// Names and texts of the direct and indirect references, each after those that it refers to. The first use of a
@@ -157,13 +179,9 @@ fn references(definition: &Definition, home: &str) -> std::vec::IntoIter<Referen
     references.into_iter()
 }
 
-/// A JSON text without its whitespace, as Confluent's tools write it.
-fn compact(json: &str) -> Result<String, RecordError> {
-    let tree = Json::parse(json, Dialect::Standard).map_err(|error| RecordError {
-        path: "$".to_owned(),
-        description: format!("the record is {error}"),
-    })?;
-    Ok(tree.to_text(Dialect::JsonSchema))
+fn tree(json: &str) -> Result<Json, RecordError> {
+    Json::parse(json, Dialect::Standard)
+        .map_err(|error| RecordError { path: "$".to_owned(), description: format!("the record is {error}") })
 }
 
 impl Schema {
@@ -206,13 +224,32 @@ impl Schema {
         })
     }
 
-    /// Only JSON can be read without being `validated`.
-    pub(super) fn decode(&self, payload: &[u8], validated: bool) -> Result<String, RecordError> {
-        match (&self.parsed, str::from_utf8(payload)) {
-            (AnySchema::Avro(schema), _) => schema.decode(payload),
-            (AnySchema::Protobuf(schema), _) => schema.decode(payload),
-            (AnySchema::Json(_), Ok(json)) if !validated => compact(json),
-            (AnySchema::Json(schema), _) => schema.decode(payload),
+    /// The types of its records in the plain notation. `None` if a Protobuf schema lacks the message, by default its first.
+    pub fn shape(&self, message: Option<&str>) -> Option<Shape> {
+        match &self.parsed {
+            AnySchema::Avro(schema) => Some(schema.shape()),
+            AnySchema::Protobuf(schema) => schema.shape(message).ok(),
+            AnySchema::Json(_) => Some(self.json_shape.clone()),
+        }
+    }
+
+    /// Only JSON can be read without being `validated`. The plain notation shows it as it is, valid or not.
+    pub(super) fn decode(
+        &self,
+        payload: &[u8],
+        validated: bool,
+        notation: Notation,
+    ) -> Result<String, RecordError> {
+        match &self.parsed {
+            AnySchema::Avro(schema) => schema.decode_as(payload, notation),
+            AnySchema::Protobuf(schema) => schema.decode_as(payload, notation),
+            AnySchema::Json(schema) => match str::from_utf8(payload) {
+                Ok(json) if notation == Notation::Plain => {
+                    Ok(connect::to_plain(&self.json_shape, &tree(json)?)?.to_text(Dialect::Standard))
+                }
+                Ok(json) if !validated => Ok(tree(json)?.to_text(Dialect::JsonSchema)),
+                _ => schema.decode(payload),
+            },
         }
     }
 
@@ -222,13 +259,17 @@ impl Schema {
         json: &str,
         message: Option<&str>,
         validated: bool,
+        notation: Notation,
     ) -> Result<Vec<u8>, RecordError> {
-        match (&self.parsed, message) {
-            (AnySchema::Avro(schema), _) => schema.encode(json),
-            (AnySchema::Protobuf(schema), Some(message)) => schema.encode_message(message, json),
-            (AnySchema::Protobuf(schema), None) => schema.encode(json),
-            (AnySchema::Json(schema), _) if validated => schema.encode(json),
-            (AnySchema::Json(_), _) => compact(json).map(String::into_bytes),
+        match &self.parsed {
+            AnySchema::Avro(schema) => schema.encode_as(json, notation),
+            AnySchema::Protobuf(schema) => schema.encode_as(message, json, notation),
+            AnySchema::Json(_) if notation == Notation::Plain => {
+                let stored = connect::from_plain(&self.json_shape, &tree(json)?)?.to_text(Dialect::Standard);
+                self.encode(&stored, message, validated, Notation::Confluent)
+            }
+            AnySchema::Json(schema) if validated => schema.encode(json),
+            AnySchema::Json(_) => Ok(tree(json)?.to_text(Dialect::JsonSchema).into_bytes()),
         }
     }
 }

@@ -22,6 +22,7 @@ mod tests;
 
 use klamm_schema::json::{Dialect, Json};
 use klamm_schema::limits::{DEPENDENCIES, SCHEMA_BYTES, TOTAL_BYTES};
+use klamm_schema::value::{Notation, Shape};
 use klamm_schema::{Dependency, Incompatibility, Origin, Policy, RecordError, Schema, SchemaError};
 
 use crate::fault::{Fault, quoted};
@@ -43,6 +44,22 @@ pub struct AvroSchema {
 }
 
 impl AvroSchema {
+    pub fn shape(&self) -> Shape {
+        record::shape(&self.types, self.root)
+    }
+
+    pub fn decode_as(&self, payload: &[u8], notation: Notation) -> Result<String, RecordError> {
+        let mut json = String::new();
+        record::read(&self.types, self.root, payload, Some((&mut json, notation)))?;
+        Ok(json)
+    }
+
+    pub fn encode_as(&self, json: &str, notation: Notation) -> Result<Vec<u8>, RecordError> {
+        let value = Json::parse(json, Dialect::Standard);
+        let value = value.map_err(|error| Fault::new(format!("the record is {error}")))?;
+        Ok(record::write(&self.types, self.root, &value, json.len(), notation)?)
+    }
+
     /// The text with the definitions of all referenced types, for `format=resolved`.
     pub fn resolved(&self) -> Result<String, SchemaError> {
         Ok(print::text(&self.types, self.root, &[], TOTAL_BYTES)?)
@@ -92,15 +109,11 @@ impl Schema for AvroSchema {
     }
 
     fn decode(&self, payload: &[u8]) -> Result<String, RecordError> {
-        let mut json = String::new();
-        record::read(&self.types, self.root, payload, Some(&mut json))?;
-        Ok(json)
+        self.decode_as(payload, Notation::Confluent)
     }
 
     fn encode(&self, json: &str) -> Result<Vec<u8>, RecordError> {
-        let value = Json::parse(json, Dialect::Standard);
-        let value = value.map_err(|error| Fault::new(format!("the record is {error}")))?;
-        Ok(record::write(&self.types, self.root, &value, json.len())?)
+        self.encode_as(json, Notation::Confluent)
     }
 }
 

@@ -23,6 +23,7 @@ use std::sync::OnceLock;
 use base64::Engine;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use klamm_schema::limits::{DEPENDENCIES, SCHEMA_BYTES, TOTAL_BYTES};
+use klamm_schema::value::{Notation, Shape};
 use klamm_schema::{Dependency, Incompatibility, Origin, Policy, RecordError, Schema, SchemaError};
 
 use crate::record::{Fault, Records, indexes};
@@ -92,19 +93,43 @@ impl ProtobufSchema {
         Ok(payload.split_at(payload.len() - message.len()))
     }
 
-    /// Like [`Schema::encode`], which takes the first message, for the message with this full name.
-    pub fn encode_message(&self, name: &str, json: &str) -> Result<Vec<u8>, RecordError> {
-        let name = name.strip_prefix('.').unwrap_or(name);
+    /// Encodes the message with this full name, or else the first.
+    pub fn encode_as(
+        &self,
+        message: Option<&str>,
+        json: &str,
+        notation: Notation,
+    ) -> Result<Vec<u8>, RecordError> {
+        let name = &self.named_or_first(message)?;
         let encode = || {
             let mut payload = indexes::write(&self.file, name).ok_or_else(|| {
                 Fault::new(format!(
                     "the schema declares no message `{name}`; give a full name, with the package"
                 ))
             })?;
-            payload.extend(self.records()?.encode(name, json)?);
+            payload.extend(self.records()?.encode(name, json, notation)?);
             Ok(payload)
         };
         encode().map_err(Fault::into_error)
+    }
+
+    pub fn decode_as(&self, payload: &[u8], notation: Notation) -> Result<String, RecordError> {
+        self.with_message(payload, |records, name, bytes| records.decode(name, bytes, notation))
+    }
+
+    /// The shape of the message with this full name, or else of the first.
+    pub fn shape(&self, message: Option<&str>) -> Result<Shape, RecordError> {
+        let name = self.named_or_first(message)?;
+        self.records().and_then(|records| records.shape(&name)).map_err(Fault::into_error)
+    }
+
+    fn named_or_first(&self, message: Option<&str>) -> Result<String, RecordError> {
+        match message {
+            Some(name) => Ok(name.strip_prefix('.').unwrap_or(name).to_owned()),
+            None => {
+                self.message_name(&[0]).map_err(|_| Fault::new("the schema declares no message").into_error())
+            }
+        }
     }
 
     fn symbols(&self) -> Result<Symbols<'_>> {
@@ -218,14 +243,10 @@ impl Schema for ProtobufSchema {
     }
 
     fn decode(&self, payload: &[u8]) -> Result<String, RecordError> {
-        self.with_message(payload, Records::decode)
+        self.decode_as(payload, Notation::Confluent)
     }
 
     fn encode(&self, json: &str) -> Result<Vec<u8>, RecordError> {
-        let first = self.message_name(&[0]);
-        self.encode_message(
-            &first.map_err(|_| Fault::new("the schema declares no message").into_error())?,
-            json,
-        )
+        self.encode_as(None, json, Notation::Confluent)
     }
 }

@@ -2,6 +2,7 @@
 
 pub mod json;
 pub mod limits;
+pub mod value;
 
 /// A schema that another one refers to.
 #[derive(Clone, Copy, Debug)]

@@ -3,13 +3,17 @@
 use crate::{Tool as _, console_consumer, console_producer};
 use klamm_client::failure::Failure;
 use klamm_command::{Output, Run};
+use klamm_registry_client::RegistryOptions;
 
 /// Write each line of standard input as a record
 #[derive(Debug, clap::Parser)]
 #[command(name = "produce", bin_name = "klamm produce", mut_arg("topic", positional))]
+#[command(mut_arg("schema_registry", |option| option.conflicts_with("line_reader")))]
 pub(crate) struct Produce {
-    #[arg(long = "topic", hide = true, conflicts_with = "topic")]
+    #[arg(long = "topic", value_name = "TOPIC", hide = true, conflicts_with = "topic")]
     named: Option<String>,
+    #[command(flatten)]
+    registry: RegistryOptions,
     #[command(flatten)]
     options: console_producer::Options,
 }
@@ -24,12 +28,15 @@ pub(crate) struct Produce {
     mut_arg("named", |topic| topic.conflicts_with("include"))
 )]
 #[command(mut_arg("from_beginning", |option| option.hide(true)), mut_arg("partition", |option| option.help("Read one partition")))]
+#[command(mut_arg("schema_registry", |option| option.conflicts_with_all(["formatter", "value_deserializer"])))]
 pub(crate) struct Consume {
     /// Print only new records, unless the group has a committed offset
     #[arg(long, conflicts_with_all = ["from_beginning", "offset"])]
     from_end: bool,
-    #[arg(long = "topic", hide = true, conflicts_with = "topic")]
+    #[arg(long = "topic", value_name = "TOPIC", hide = true, conflicts_with = "topic")]
     named: Option<String>,
+    #[command(flatten)]
+    registry: RegistryOptions,
     #[command(flatten)]
     options: console_consumer::Options,
 }
@@ -41,6 +48,7 @@ fn positional(topic: clap::Arg) -> clap::Arg {
 impl Run for Produce {
     async fn run(mut self, output: Output<'_>) -> Result<(), Failure> {
         self.options.is_strict = true;
+        self.options.registry = self.registry.open().await?;
         self.options.topic = self.named.unwrap_or(self.options.topic);
         self.options.run(output).await
     }
@@ -49,6 +57,7 @@ impl Run for Produce {
 impl Run for Consume {
     async fn run(mut self, output: Output<'_>) -> Result<(), Failure> {
         (self.options.defaults_to_earliest, self.options.is_short_form) = (!self.from_end, true);
+        self.options.format.registry = self.registry.open().await?;
         self.options.topic = self.named.or(self.options.topic);
         self.options.run(output).await
     }

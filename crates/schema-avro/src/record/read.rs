@@ -1,8 +1,11 @@
 //! Checks a binary record in one pass, and prints it as JSON if asked to. A check allocates nothing.
 
-use klamm_schema::json::{java_double, write_string};
+use klamm_schema::json::{java_double, java_float, write_string};
 use klamm_schema::limits::{DEPTH, TOTAL_BYTES};
+use klamm_schema::value::{Notation, decimal};
+use uuid::Uuid;
 
+use super::logical::Logical;
 use crate::fault::{Fault, Result};
 use crate::model::{Body, Id, Kind, Primitive, Record, Types};
 
@@ -13,12 +16,22 @@ const EMPTY_VALUES_PER_BYTE: usize = 8;
 /// The JSON may have [`TOTAL_BYTES`], and so many more for each byte of the record.
 const JSON_BYTES_PER_BYTE: usize = 64;
 
-pub fn read(types: &Types, root: Id, payload: &[u8], out: Option<&mut String>) -> Result<()> {
-    let empty_values = payload.len().saturating_mul(EMPTY_VALUES_PER_BYTE).saturating_add(EMPTY_VALUES);
-    let json_bytes = payload.len().saturating_mul(JSON_BYTES_PER_BYTE).saturating_add(TOTAL_BYTES);
-    let mut reader = Reader { types, rest: payload, out, empty_values, json_bytes };
+/// The plain notation of a field's bytes.
+pub fn field(types: &Types, id: Id, bytes: &[u8]) -> Result<String> {
+    let mut json = String::new();
+    Reader::new(types, bytes, Some((&mut json, Notation::Plain))).value(id, 0)?;
+    Ok(json)
+}
+
+pub fn read(types: &Types, root: Id, payload: &[u8], out: Option<(&mut String, Notation)>) -> Result<()> {
+    let mut reader = Reader::new(types, payload, out);
     match types.kind(root) {
-        Kind::Primitive(Primitive::Bytes) => reader.bytes(payload.len())?,
+        Kind::Primitive(Primitive::Bytes) => match types.logical(root).filter(|_| reader.is_plain) {
+            Some(Logical::Decimal { scale, precision, .. }) => {
+                reader.logical(Logical::Decimal { scale, precision, size: Some(payload.len()) })?
+            }
+            _ => reader.bytes(payload.len())?,
+        },
         Kind::Union(branches) => {
             let branch = reader.branch(branches)?;
             reader.value(branch, 0)?;
@@ -39,12 +52,27 @@ struct Reader<'a> {
     types: &'a Types,
     rest: &'a [u8],
     out: Option<&'a mut String>,
+    is_plain: bool,
     /// How many more are allowed.
     empty_values: usize,
     json_bytes: usize,
 }
 
 impl<'a> Reader<'a> {
+    fn new(types: &'a Types, payload: &'a [u8], out: Option<(&'a mut String, Notation)>) -> Self {
+        let empty_values = payload.len().saturating_mul(EMPTY_VALUES_PER_BYTE).saturating_add(EMPTY_VALUES);
+        let json_bytes = payload.len().saturating_mul(JSON_BYTES_PER_BYTE).saturating_add(TOTAL_BYTES);
+        let (out, notation) = out.unzip();
+        Self {
+            types,
+            rest: payload,
+            out,
+            is_plain: notation == Some(Notation::Plain),
+            empty_values,
+            json_bytes,
+        }
+    }
+
     fn print(&mut self, text: &str) {
         if let Some(out) = &mut self.out {
             out.push_str(text);
@@ -56,7 +84,7 @@ impl<'a> Reader<'a> {
         let start = out.len();
         write_string(text, out);
         // On a byte stream, Jackson escapes the characters that need surrogates.
-        if text.bytes().any(|byte| byte >= 0xF0) {
+        if !self.is_plain && text.bytes().any(|byte| byte >= 0xF0) {
             for character in out.split_off(start).chars() {
                 match character.encode_utf16(&mut [0; 2]) {
                     [high, low] => out.push_str(&format!("\\u{high:04X}\\u{low:04X}")),
@@ -86,6 +114,11 @@ impl<'a> Reader<'a> {
         }
         let before = self.rest.len();
         match self.types.kind(id) {
+            _ if self.is_plain
+                && let Some(logical) = self.types.logical(id) =>
+            {
+                self.logical(logical)?
+            }
             Kind::Primitive(primitive) => self.primitive(*primitive)?,
             Kind::Array(item) => self.blocks(*item, false, depth)?,
             Kind::Map(item) => self.blocks(*item, true, depth)?,
@@ -110,6 +143,35 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
+    fn logical(&mut self, logical: Logical) -> Result<()> {
+        let (bytes, scale) = match logical {
+            Logical::Ticks(time) => {
+                let ticks = self.long("a time")?;
+                self.print(
+                    &time.format(ticks).map_or_else(|| ticks.to_string(), |text| format!("\"{text}\"")),
+                );
+                return Ok(());
+            }
+            Logical::Uuid => {
+                let bytes = self.fixed().ok_or_else(|| unreadable("a UUID", self.rest))?;
+                self.print_string(&Uuid::from_bytes(bytes).to_string());
+                return Ok(());
+            }
+            Logical::Decimal { scale, size: Some(size), .. } => (self.take(size)?, scale),
+            Logical::Decimal { scale, size: None, .. } => (self.sized()?, scale),
+            Logical::BigDecimal => {
+                let mut inner = Reader::new(self.types, self.sized()?, None);
+                (inner.sized()?, inner.long("a scale")?)
+            }
+            Logical::VariableDecimal => {
+                let scale = self.long("a scale")?;
+                (self.sized()?, scale)
+            }
+        };
+        self.print(&decimal::format(&decimal::from_bytes(bytes, scale).map_err(Fault::new)?));
+        Ok(())
+    }
+
     fn record(&mut self, record: &Record, depth: usize) -> Result<()> {
         self.open("{", depth)?;
         for (position, field) in record.fields.iter().enumerate() {
@@ -126,6 +188,9 @@ impl<'a> Reader<'a> {
         if self.types.primitive(branch) == Some(Primitive::Null) {
             self.print("null");
             return Ok(());
+        }
+        if self.is_plain && self.types.nullable(branches).is_some() {
+            return self.value(branch, depth + 1);
         }
         self.open("{", depth)?;
         self.print_key(self.types.label(branch));
@@ -182,6 +247,9 @@ impl<'a> Reader<'a> {
                 .varint()
                 .filter(|value| primitive == Primitive::Long || i32::try_from(*value).is_ok())
                 .map(|value| self.print_with(|| value.to_string())),
+            Primitive::Float if self.is_plain => {
+                self.fixed().map(|bytes| self.print(&java_float(f32::from_le_bytes(bytes))))
+            }
             Primitive::Float => {
                 self.fixed().map(|bytes| self.print_with(|| java_double(f32::from_le_bytes(bytes).into())))
             }
@@ -241,9 +309,12 @@ impl<'a> Reader<'a> {
         taken.ok_or_else(|| Fault::new(format!("the value needs {length} bytes, but only {left} are left")))
     }
 
+    fn sized(&mut self) -> Result<&'a [u8]> {
+        self.length().and_then(|length| self.take(length))
+    }
+
     fn string(&mut self) -> Result<&'a str> {
-        let length = self.length()?;
-        str::from_utf8(self.take(length)?).map_err(|_| Fault::new("the string is not valid UTF-8"))
+        str::from_utf8(self.sized()?).map_err(|_| Fault::new("the string is not valid UTF-8"))
     }
 
     fn bytes(&mut self, length: usize) -> Result<()> {

@@ -6,7 +6,10 @@ use std::collections::BTreeSet;
 
 use klamm_schema::json::{Json, Number, Object};
 use klamm_schema::limits::COMPARISON_STEPS;
+use klamm_schema::value::{Notation, decimal};
+use uuid::Uuid;
 
+use super::logical::Logical;
 use crate::fault::{Fault, Result, listed, quoted};
 use crate::model::{Body, Id, Kind, Primitive, Record, Types};
 
@@ -14,15 +17,41 @@ use crate::model::{Body, Id, Kind, Primitive, Record, Types};
 const EXACT_INTEGERS: f64 = (1_u64 << 53) as f64;
 /// The cost in steps of trying a branch of a top-level union.
 const STEPS_PER_ATTEMPT: usize = 16;
+/// Defaults that leave out fields with defaults. A record can be its own default.
+const NESTED_DEFAULTS_MAX: usize = 4;
+
+/// Encodes the default of a field.
+pub fn default(types: &Types, id: Id, value: &Json) -> Result<Vec<u8>> {
+    const STEPS: usize = 10_000;
+    let mut writer = Writer::new(types, Notation::Plain, STEPS);
+    writer.default(id, value).map(|()| writer.out)
+}
 
 /// Encodes `value`, whose text had `text_bytes`.
-pub fn write(types: &Types, root: Id, value: &Json, text_bytes: usize) -> Result<Vec<u8>> {
+pub fn write(
+    types: &Types,
+    root: Id,
+    value: &Json,
+    text_bytes: usize,
+    notation: Notation,
+) -> Result<Vec<u8>> {
     let steps = text_bytes.saturating_mul(64).saturating_add(COMPARISON_STEPS);
-    let mut writer = Writer { types, out: Vec::new(), steps };
+    let mut writer = Writer::new(types, notation, steps);
     match (types.kind(root), value) {
+        (Kind::Primitive(Primitive::Bytes), _)
+            if writer.is_plain
+                && let Some(Logical::Decimal { scale, precision, .. }) = types.logical(root) =>
+        {
+            return unscaled(value, scale, precision);
+        }
         (Kind::Primitive(Primitive::Bytes), Json::String(text)) => return latin1(text),
         (Kind::Union(branches), _) if writer.branch(branches, value)?.is_none() => {
-            writer.bare(branches, value)?
+            // A record that has all fields of one branch is of that branch.
+            writer.fills = false;
+            if writer.bare(branches, value).is_err() {
+                writer.fills = writer.is_plain;
+                writer.bare(branches, value)?;
+            }
         }
         _ => writer.value(root, value)?,
     }
@@ -34,9 +63,88 @@ struct Writer<'a> {
     out: Vec<u8>,
     /// The remaining step budget for values, and for searches among branches and aliases.
     steps: usize,
+    is_plain: bool,
+    /// True if a missing field gets its default, or null.
+    fills: bool,
+    /// Defaults around the current value. They have underlying types, and unions without labels.
+    defaults: usize,
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    fn new(types: &'a Types, notation: Notation, steps: usize) -> Self {
+        let is_plain = notation == Notation::Plain;
+        Self { types, out: Vec::new(), steps, is_plain, fills: is_plain, defaults: 0 }
+    }
+
+    fn default(&mut self, id: Id, value: &Json) -> Result<()> {
+        if self.defaults == NESTED_DEFAULTS_MAX {
+            return Err(Fault::limit("the default contains itself; give the field".to_owned()));
+        }
+        self.defaults += 1;
+        let written = self.value(id, value);
+        self.defaults -= 1;
+        written
+    }
+
+    /// Returns false for a value of the underlying type, which is accepted where it cannot be mistaken.
+    fn logical(&mut self, logical: Logical, value: &Json) -> Result<bool> {
+        let with_scale = || decimal::store(value, None).map_err(Fault::new);
+        match (logical, value) {
+            (Logical::Ticks(time), Json::String(text)) => self.long(time.parse(text).map_err(Fault::new)?),
+            (Logical::Uuid, Json::String(text)) if text.chars().count() != 16 => {
+                self.out.extend(Uuid::try_parse(text).map_err(|_| Fault::new("expected a UUID"))?.as_bytes());
+            }
+            (Logical::Ticks(_) | Logical::Uuid, _) | (Logical::VariableDecimal, Json::Object(_)) => {
+                return Ok(false);
+            }
+            (Logical::Decimal { scale, precision, size: None }, _) => {
+                self.sized(&unscaled(value, scale, precision)?)
+            }
+            (Logical::Decimal { scale, precision, size: Some(size) }, _) => {
+                let bytes = unscaled(value, scale, precision)?;
+                let padding = size
+                    .checked_sub(bytes.len())
+                    .ok_or_else(|| Fault::new(format!("the number does not fit {size} bytes")))?;
+                self.spend(padding)?;
+                self.out.extend(
+                    std::iter::repeat_n(if bytes[0] < 0x80 { 0 } else { 0xff }, padding).chain(bytes),
+                );
+            }
+            (Logical::BigDecimal, _) => {
+                let (stored, mut inner) = (with_scale()?, Self::new(self.types, Notation::Plain, 0));
+                inner.sized(&stored.bytes);
+                inner.long(stored.scale);
+                self.sized(&inner.out);
+            }
+            (Logical::VariableDecimal, _) => {
+                let stored = with_scale()?;
+                self.long(stored.scale);
+                self.sized(&stored.bytes);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Writes the first reading of the value that fits.
+    fn union(&mut self, branches: &[Id], value: &Json) -> Result<()> {
+        let readings: Vec<_> = if self.defaults > 0 {
+            (0..branches.len()).map(|index| (index, value)).collect()
+        } else {
+            let bare = self.types.nullable(branches).filter(|_| self.is_plain && *value != Json::Null);
+            bare.map(|index| (index, value)).into_iter().chain(self.branch(branches, value)?).collect()
+        };
+        let (start, mut last) = (self.out.len(), None);
+        for (index, value) in readings {
+            self.out.truncate(start);
+            self.count(index);
+            match self.value(branches[index], value) {
+                Err(fault) if !fault.exceeds_limit() => last = Some(fault),
+                written => return written,
+            }
+        }
+        Err(last.unwrap_or_else(|| self.no_branch(branches)))
+    }
+
     fn spend(&mut self, steps: usize) -> Result<()> {
         let exhausted =
             || Fault::limit("too many branches and aliases to search; use smaller unions".to_owned());
@@ -64,6 +172,13 @@ impl Writer<'_> {
 
     fn value(&mut self, id: Id, value: &Json) -> Result<()> {
         self.spend(1 + value.as_str().map_or(0, str::len))?;
+        if self.is_plain
+            && self.defaults == 0
+            && let Some(logical) = self.types.logical(id)
+            && self.logical(logical, value)?
+        {
+            return Ok(());
+        }
         match (self.types.kind(id), value) {
             (Kind::Primitive(primitive), _) => self.primitive(*primitive, id, value)?,
             (Kind::Array(item), Json::Array(items)) => {
@@ -82,11 +197,7 @@ impl Writer<'_> {
                 }
                 self.out.extend((!entries.is_empty()).then_some(0));
             }
-            (Kind::Union(branches), _) => {
-                let (index, value) = self.branch(branches, value)?.ok_or_else(|| self.no_branch(branches))?;
-                self.count(index);
-                self.value(branches[index], value)?;
-            }
+            (Kind::Union(branches), _) => self.union(branches, value)?,
             (Kind::Named(named), _) => self.named(&named.body, id, value)?,
             _ => return Err(self.mismatch(id, value)),
         }
@@ -125,8 +236,20 @@ impl Writer<'_> {
                     break;
                 }
             }
-            let missing = || Fault::new("the field is missing; give all fields, also those with a default");
-            let written = found.ok_or_else(missing).and_then(|value| self.value(field.type_id, value));
+            let written = match found {
+                Some(value) => self.value(field.type_id, value),
+                None if self.fills => {
+                    let written = self.default(field.type_id, field.default.as_ref().unwrap_or(&Json::Null));
+                    written.map_err(|fault| {
+                        if fault.exceeds_limit() {
+                            fault
+                        } else {
+                            Fault::new("the field is missing, and has no default")
+                        }
+                    })
+                }
+                None => Err(Fault::new("the field is missing; give all fields, also those with a default")),
+            };
             written.map_err(|fault| fault.in_field(&field.name))?;
         }
         match object.iter().find(|(key, _)| !used.contains(key)) {
@@ -217,6 +340,16 @@ fn integer(number: &Number) -> Option<i64> {
         let value = number.as_f64();
         (value.fract() == 0.0 && value.abs() < EXACT_INTEGERS).then_some(value as i64)
     })
+}
+
+fn unscaled(value: &Json, scale: i64, precision: Option<i64>) -> Result<Vec<u8>> {
+    let stored = decimal::store(value, Some(scale)).map_err(Fault::new)?;
+    match precision.filter(|precision| stored.digits > precision.unsigned_abs()) {
+        Some(precision) => Err(Fault::new(format!(
+            "the field has at most {precision} digits, {scale} of them after the point"
+        ))),
+        None => Ok(stored.bytes),
+    }
 }
 
 fn latin1(text: &str) -> Result<Vec<u8>> {

@@ -2,6 +2,7 @@
 
 mod limits;
 mod messages;
+mod plain;
 mod properties;
 mod recorded;
 

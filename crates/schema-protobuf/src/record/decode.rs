@@ -5,16 +5,28 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use klamm_schema::json::{java_double, java_float, write_string};
+use klamm_schema::value::Notation;
 use prost_reflect::{
     DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value,
 };
 
 use super::pool::declared_name;
-use super::{ANY, Fault, Records, any_name};
+use super::{ANY, Fault, Records, any_name, plain};
 use crate::limits::DECODED_BYTES;
 
-pub fn to_json(records: &Records, descriptor: MessageDescriptor, bytes: &[u8]) -> Result<String, Fault> {
-    let mut writer = Writer { records, json: String::new(), decoded_bytes: 0, depth: 0 };
+pub fn to_json(
+    records: &Records,
+    descriptor: MessageDescriptor,
+    bytes: &[u8],
+    notation: Notation,
+) -> Result<String, Fault> {
+    let mut writer = Writer {
+        records,
+        is_plain: notation == Notation::Plain,
+        json: String::new(),
+        decoded_bytes: 0,
+        depth: 0,
+    };
     let message = writer.decode(descriptor, bytes)?;
     writer.message(&message)?;
     Ok(writer.json)
@@ -22,7 +34,7 @@ pub fn to_json(records: &Records, descriptor: MessageDescriptor, bytes: &[u8]) -
 
 /// How a message appears in JSON.
 #[derive(PartialEq)]
-enum Form {
+pub enum Form {
     Object,
     /// A string that prost-reflect makes.
     Formatted,
@@ -33,7 +45,7 @@ enum Form {
     Any,
 }
 
-fn form(message: &MessageDescriptor) -> Form {
+pub fn form(message: &MessageDescriptor) -> Form {
     match message.full_name().strip_prefix("google.protobuf.") {
         _ if message.full_name() == ANY => Form::Any,
         Some("Timestamp" | "Duration" | "FieldMask") => Form::Formatted,
@@ -48,6 +60,7 @@ fn form(message: &MessageDescriptor) -> Form {
 
 struct Writer<'a> {
     records: &'a Records,
+    is_plain: bool,
     json: String,
     decoded_bytes: usize,
     depth: usize,
@@ -67,6 +80,11 @@ impl Writer<'_> {
         self.depth += 1;
         let descriptor = message.descriptor();
         match (form(&descriptor), descriptor.get_field(1)) {
+            _ if self.is_plain
+                && let Some(text) = plain::scalar(message) =>
+            {
+                self.json += &text
+            }
             (Form::Formatted, _) => {
                 self.json +=
                     &serde_json::to_string(message).map_err(|error| Fault::new(error.to_string()))?;
@@ -129,7 +147,7 @@ impl Writer<'_> {
             message.has_field(field) || !(field.supports_presence() || is_extension)
         };
         for field in message.descriptor().fields().filter(is_shown) {
-            self.key(field.json_name());
+            self.key(if self.is_plain { declared_name(&field) } else { field.json_name() });
             self.value(&message.get_field(&field), &field.kind())
                 .map_err(|fault| fault.in_field(declared_name(&field)))?;
         }
@@ -152,6 +170,8 @@ impl Writer<'_> {
             Value::Bool(flag) => flag.to_string(),
             Value::I32(number) => number.to_string(),
             Value::U32(number) => number.to_string(),
+            Value::I64(number) if self.is_plain => number.to_string(),
+            Value::U64(number) if self.is_plain => number.to_string(),
             Value::I64(number) => format!("\"{number}\""),
             Value::U64(number) => format!("\"{number}\""),
             Value::F32(number) => java_float(*number),

@@ -3,15 +3,21 @@
 use std::cell::RefCell;
 
 use klamm_schema::json::{Dialect, Json};
+use klamm_schema::value::Notation;
 use prost_reflect::{DynamicMessage, MessageDescriptor};
 use serde::de::value::{Error, StrDeserializer};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 
-use super::Fault;
+use super::{Fault, plain};
 
-pub fn from_json(descriptor: MessageDescriptor, text: &str) -> Result<DynamicMessage, Fault> {
+pub fn from_json(
+    descriptor: MessageDescriptor,
+    text: &str,
+    notation: Notation,
+) -> Result<DynamicMessage, Fault> {
     let json =
         Json::parse(text, Dialect::Standard).map_err(|error| Fault::new(format!("the record is {error}")))?;
+    let json = if notation == Notation::Plain { plain::expand(&descriptor, &json)? } else { json };
     let path = RefCell::new(Vec::new());
     let message = DynamicMessage::deserialize(descriptor, Input { json: &json, path: &path });
     message.map_err(|error| {

@@ -4,12 +4,14 @@ mod decode;
 mod encode;
 pub mod indexes;
 mod layout;
+mod plain;
 mod pool;
 mod wire;
 
 use std::collections::HashMap;
 
 use klamm_schema::RecordError;
+use klamm_schema::value::{Notation, Shape};
 pub use layout::Layout;
 use prost::Message;
 use prost_reflect::{DescriptorPool, EnumDescriptor, MessageDescriptor};
@@ -100,12 +102,16 @@ impl Records {
         self.layout.check(&self.descriptor(name)?, bytes, 0).map(drop)
     }
 
-    pub fn decode(&self, name: &str, bytes: &[u8]) -> Result<String, Fault> {
-        decode::to_json(self, self.descriptor(name)?, bytes)
+    pub fn shape(&self, name: &str) -> Result<Shape, Fault> {
+        Ok(plain::shape(&self.descriptor(name)?, &mut Default::default()))
     }
 
-    pub fn encode(&self, name: &str, json: &str) -> Result<Vec<u8>, Fault> {
-        let mut bytes = encode::from_json(self.descriptor(name)?, json)?.encode_to_vec();
+    pub fn decode(&self, name: &str, bytes: &[u8], notation: Notation) -> Result<String, Fault> {
+        decode::to_json(self, self.descriptor(name)?, bytes, notation)
+    }
+
+    pub fn encode(&self, name: &str, json: &str, notation: Notation) -> Result<Vec<u8>, Fault> {
+        let mut bytes = encode::from_json(self.descriptor(name)?, json, notation)?.encode_to_vec();
         self.validate(name, &bytes)?;
         self.layout.sort_maps(name, &mut bytes);
         Ok(bytes)

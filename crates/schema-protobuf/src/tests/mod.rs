@@ -1,4 +1,5 @@
 mod limits;
+mod plain;
 mod properties;
 mod recorded;
 mod records;

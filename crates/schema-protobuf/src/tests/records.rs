@@ -21,7 +21,10 @@ fn indexes_select_the_message() {
     );
     for (name, indexes) in [("p.M", &[0][..]), ("p.N", &[2, 2]), ("p.N.I", &[4, 2, 0]), ("p.N.K", &[4, 2, 2])]
     {
-        assert_eq!(schema.encode_message(name, "{}").unwrap(), indexes);
+        assert_eq!(
+            schema.encode_as(Some(name), "{}", klamm_schema::value::Notation::Confluent).unwrap(),
+            indexes
+        );
         assert_eq!(schema.message_name(indexes).unwrap(), name);
         assert_eq!(schema.split_indexes(&[indexes, &[8, 1]].concat()).unwrap(), (indexes, &[8, 1][..]));
     }
@@ -33,7 +36,11 @@ fn indexes_select_the_message() {
         assert_error(schema.validate(payload), "$", "select no message");
     }
     assert_error(schema.validate(&[]), "$", "missing or cut off");
-    assert_error(schema.encode_message("N", "{}"), "$", "give a full name");
+    assert_error(
+        schema.encode_as(Some("N"), "{}", klamm_schema::value::Notation::Confluent),
+        "$",
+        "give a full name",
+    );
     assert_error(super::schema("enum E { A = 0; }").encode("{}"), "$", "declares no message");
 }
 

@@ -52,6 +52,12 @@ impl From<i64> for Number {
     }
 }
 
+impl From<&bigdecimal::BigDecimal> for Number {
+    fn from(value: &bigdecimal::BigDecimal) -> Self {
+        Self(crate::value::decimal::format(value).into())
+    }
+}
+
 impl From<f64> for Number {
     fn from(value: f64) -> Self {
         Self(java_double(value).trim_matches('"').into())

@@ -2,8 +2,10 @@
 
 use std::borrow::Cow;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_registry_client::Client;
 
 use super::deserializer::{self, Deserializer};
 use super::schemas::Schemas;
@@ -57,6 +59,9 @@ pub(crate) struct Format {
     /// Deserializer of values
     #[arg(long, value_name = "CLASS")]
     value_deserializer: Option<String>,
+    /// Prints records that have a schema in the plain notation.
+    #[arg(skip)]
+    pub registry: Option<Arc<Client>>,
 }
 
 impl Format {
@@ -74,7 +79,8 @@ impl Format {
         }
         extend(&mut properties, &self.formatter_property);
         extend(&mut properties, &self.property);
-        Formatter::new(self.formatter.as_deref().unwrap_or(default), properties).await
+        let plain = self.registry.clone().map(|client| Schemas::plain(client, &properties));
+        Formatter::new(self.formatter.as_deref().unwrap_or(default), properties, plain).await
     }
 }
 
@@ -109,11 +115,11 @@ pub(crate) struct Columns {
 }
 
 impl Formatter {
-    async fn new(class: &str, mut properties: Properties) -> Result<Self, Failure> {
+    async fn new(class: &str, mut properties: Properties, plain: Option<Schemas>) -> Result<Self, Failure> {
         let name = PACKAGES.iter().fold(class, |name, package| name.strip_prefix(package).unwrap_or(name));
         let formatter = match name {
             DEFAULT_FORMATTER | "LoggingMessageFormatter" => {
-                Self::Default(Box::new(Columns::new(&properties, None)?))
+                Self::Default(Box::new(Columns::new(&properties, plain)?))
             }
             _ if format_of(class, "MessageFormatter").is_some() => {
                 let schemas = Schemas::take(&mut properties).await?;

@@ -56,7 +56,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "LEVEL")]
     isolation_level: Option<String>,
     #[command(flatten)]
-    format: Format,
+    pub format: Format,
     /// Skip records that cannot be printed
     #[arg(long)]
     skip_message_on_error: bool,

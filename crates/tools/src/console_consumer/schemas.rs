@@ -9,8 +9,8 @@ use crate::serde_properties::{take_class, take_flag, take_idle, take_others, tak
 use klamm_client::client_config::{Properties, value};
 use klamm_client::failure::Failure;
 use klamm_protocol::batch::RecordView;
-use klamm_registry::{Part, Strategy};
-use klamm_registry_client::{Client, Decoder, Settings, Source, part_name};
+use klamm_registry::{Part, SchemaId, Strategy};
+use klamm_registry_client::{Client, Decoder, Notation, Settings, Source, part_name};
 
 /// The settings of keys or of values.
 #[derive(Clone, Copy)]
@@ -36,6 +36,7 @@ impl Side {
 
 pub(super) struct Schemas {
     decoder: Decoder,
+    notation: Notation,
     /// `None` if keys have a `key.deserializer`.
     key: Option<Side>,
     value: Side,
@@ -47,6 +48,20 @@ pub(super) struct Schemas {
 }
 
 impl Schemas {
+    /// Decodes what has a schema id, and leaves the rest as it is.
+    pub(super) fn plain(client: Arc<Client>, properties: &Properties) -> Self {
+        let side = Side { strategy: Strategy::TopicName, ignores_header: false };
+        Self {
+            decoder: Decoder::new(client, false),
+            notation: Notation::Plain,
+            key: value(properties, "key.deserializer").is_none().then_some(side),
+            value: side,
+            id_separator: None,
+            prints_header_values: true,
+            skips_errors: false,
+        }
+    }
+
     /// Takes the properties that Kafka's formatter does not have.
     pub(super) async fn take(properties: &mut Properties) -> Result<Self, Failure> {
         let settings = Settings::take(properties)?;
@@ -75,6 +90,7 @@ impl Schemas {
             id_separator: take_flag(properties, "print.schema.ids", false)?.then_some(id_separator),
             prints_header_values,
             skips_errors: take_flag(properties, "skip.message.on.error", false)?,
+            notation: Notation::Confluent,
             decoder: Decoder::new(Arc::new(Client::new(settings).await?), validates),
         })
     }
@@ -99,9 +115,15 @@ impl Schemas {
                 let named =
                     record.headers().filter(|(name, _)| !side.ignores_header && name == part.header());
                 let header: Option<Bytes> = named.last().and_then(|(_, value)| value);
+                if self.notation == Notation::Plain
+                    && header.is_none()
+                    && matches!(SchemaId::split(bytes), None | Some((SchemaId::Id(..=0), _)))
+                {
+                    return Ok(None);
+                }
                 let source = Source { topic, part, strategy: side.strategy, header: header.as_deref() };
-                let decoded = self.decoder.decode(source, bytes).await;
-                let decoded =
+                let decoded = self.decoder.decode_as(source, bytes, self.notation).await;
+                let (decoded, _) =
                     decoded.map_err(|error| error.map(|text| format!("{}: {text}", part_name(part))))?;
                 (decoded.json.into_bytes(), decoded.id.to_string().into_bytes())
             }

@@ -85,6 +85,13 @@ impl LineReader {
         self.line_number
     }
 
+    /// Counts a line instead of parsing it, unless it stands for a tombstone.
+    pub(super) fn skip(&mut self, line: &[u8]) -> bool {
+        let is_skipped = self.null_marker.as_ref().is_none_or(|marker| marker.as_bytes() != line);
+        self.line_number += u64::from(is_skipped);
+        is_skipped
+    }
+
     pub(super) fn parse(&mut self, line: &str) -> Result<Record, Failure> {
         self.line_number += 1;
         let (headers, rest) =

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_registry_client::Client;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -83,6 +84,9 @@ pub(crate) struct Options {
     /// True if a lost record or an unused schema is an error.
     #[arg(skip)]
     pub is_strict: bool,
+    /// Encodes the plain notation with the topic's schemas.
+    #[arg(skip)]
+    pub registry: Option<Arc<Client>>,
     /// Format of the lines: parse.key=true, key.separator=\t, parse.headers=true, headers.delimiter=\t,
     /// headers.separator=, headers.key.separator=:, null.marker=NULL, ignore.error=true; with a schema
     /// also schema.registry.url=, value.schema=, value.schema.file=, value.schema.id=, value.refs=, key.schema=,
@@ -165,8 +169,11 @@ impl Options {
         if self.is_strict && self.line_reader.is_none() && of_reader.keys().any(is_schema) {
             return Err(Failure::Usage("a schema needs --line-reader, such as AvroMessageReader".to_owned()));
         }
-        let reader =
+        let mut reader =
             Reader::new(self.line_reader.as_deref().unwrap_or(reader), of_reader, &self.topic).await?;
+        if let Some(registry) = &self.registry {
+            reader.schemas = Some(Schemas::latest(registry, &self.topic).await?);
+        }
         let properties = self.properties()?;
         let client = ClientConfig::new(&properties, "console-producer")?;
         let config = ProducerConfig::new(&properties)?;
@@ -202,6 +209,12 @@ impl Reader {
             }
         };
         Ok(Self { lines: LineReader::new(&properties)?, schemas })
+    }
+
+    /// A blank line is no JSON, so no record is lost.
+    fn skips(&mut self, line: &[u8]) -> bool {
+        let is_blank = self.schemas.is_some() && line.iter().all(|byte| *byte == b' ');
+        is_blank && self.lines.skip(line)
     }
 
     async fn read(&mut self, line: &[u8]) -> Result<Record, Failure> {
@@ -280,6 +293,9 @@ impl Writer<'_> {
 
     async fn send_lines(&mut self) -> Result<(), Failure> {
         while let Some(line) = self.lines.pop() {
+            if self.reader.skips(&line) {
+                continue;
+            }
             let record = self.reader.read(&line).await?;
             let (producer, _) = match &mut self.open {
                 Some(open) => open,

@@ -13,7 +13,8 @@ use klamm_client::failure::Failure;
 use klamm_client::producer::Record;
 use klamm_registry::Part;
 use klamm_registry_client::{
-    Choice, Client, Definition, Encoded, Encoder, Error, Format, Schema, Settings, Target, part_name,
+    Choice, Client, Definition, Encoded, Encoder, Error, Format, Notation, Schema, Settings, Target,
+    part_name,
 };
 
 /// The properties of keys that matter only if those have a schema.
@@ -52,6 +53,28 @@ struct Common<'a> {
 }
 
 impl Schemas {
+    /// Encodes the plain notation with the topic's latest schemas. Keys without one are text.
+    pub(super) async fn latest(client: &Arc<Client>, topic: &str) -> Result<Self, Failure> {
+        let encoder = async |part| {
+            let schema = client.schema_of(topic, part, -1).await?;
+            schema
+                .map(|schema| {
+                    Encoder::new(Arc::clone(client), Target::latest(topic, part, schema.format()), None)
+                })
+                .transpose()
+        };
+        let missing = || {
+            Failure::Failed(format!(
+                "the registry has no subject {topic}-value: register a schema, or leave out --schema-registry"
+            ))
+        };
+        let values = encoder(Part::Value).await?.ok_or_else(missing)?;
+        Ok(Self {
+            values,
+            keys: encoder(Part::Key).await?.map_or(Keys::Text, |keys| Keys::Encoded(Box::new(keys))),
+        })
+    }
+
     /// Takes the properties that Kafka's reader does not have, and parses the schemas. It registers nothing.
     pub(super) async fn take(
         properties: &mut Properties,
@@ -191,6 +214,7 @@ impl Common<'_> {
             topic: self.topic.to_owned(),
             part,
             format: self.format,
+            notation: Notation::Confluent,
             strategy: take_strategy(properties, part)?,
             choice: self.choice,
             normalizes: self.normalizes,

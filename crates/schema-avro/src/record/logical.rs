@@ -1,0 +1,81 @@
+//! The types that the plain notation converts. As in Avro Java, an invalid logical type is ignored.
+
+use klamm_schema::json::Json;
+use klamm_schema::value::time::{Kind, Temporal};
+use klamm_schema::value::{Shape, connect};
+
+use crate::model::{Body, Id, Primitive, Types};
+
+#[derive(Clone, Copy)]
+pub enum Logical {
+    /// In `bytes`, or in a fixed type of this size.
+    Decimal {
+        scale: i64,
+        precision: Option<i64>,
+        size: Option<usize>,
+    },
+    /// `bytes` that contain the unscaled `bytes` and the scale.
+    BigDecimal,
+    /// Debezium's record of the scale and the unscaled `bytes`.
+    VariableDecimal,
+    Ticks(Temporal),
+    /// In 16 fixed bytes.
+    Uuid,
+}
+
+impl Types {
+    /// The index of the other branch, in a union of null and one type.
+    pub fn nullable(&self, branches: &[Id]) -> Option<usize> {
+        let mut others =
+            (0..branches.len()).filter(|index| self.primitive(branches[*index]) != Some(Primitive::Null));
+        others.next().filter(|_| others.next().is_none())
+    }
+
+    /// The type that a converter of Kafka Connect has named.
+    pub fn connect_type(&self, id: Id) -> Option<Shape> {
+        let properties = &self.nodes[id].properties;
+        connect::logical(properties.get("connect.name")?.as_str()?, properties.get("connect.parameters"))
+    }
+
+    pub fn logical(&self, id: Id) -> Option<Logical> {
+        let properties = Some(&self.nodes[id].properties).filter(|properties| !properties.is_empty())?;
+        let number = |key| properties.get(key)?.as_number()?.as_i64();
+        let size = self
+            .named(id)
+            .and_then(|named| if let Body::Fixed(size) = named.body { Some(size) } else { None });
+        let ticks = |kind: Kind, digits| Some(Logical::Ticks(kind.with_digits(digits)));
+        let primitive = self.primitive(id);
+        let is_binary = size.is_some() || primitive == Some(Primitive::Bytes);
+        match (properties.get("logicalType").and_then(Json::as_str).unwrap_or_default(), primitive) {
+            ("decimal", _) if is_binary => Some(Logical::Decimal {
+                scale: number("scale").unwrap_or(0),
+                precision: number("precision"),
+                size,
+            }),
+            ("big-decimal", Some(Primitive::Bytes)) => Some(Logical::BigDecimal),
+            ("uuid", _) if size == Some(16) => Some(Logical::Uuid),
+            ("date", Some(Primitive::Int)) => Some(Logical::Ticks(Temporal::DATE)),
+            ("time-millis", Some(Primitive::Int)) => ticks(Kind::TimeOfDay, 3),
+            ("time-micros", Some(Primitive::Long)) => ticks(Kind::TimeOfDay, 6),
+            ("timestamp-millis", Some(Primitive::Long)) => ticks(Kind::Utc, 3),
+            ("timestamp-micros", Some(Primitive::Long)) => ticks(Kind::Utc, 6),
+            ("timestamp-nanos", Some(Primitive::Long)) => ticks(Kind::Utc, 9),
+            ("local-timestamp-millis", Some(Primitive::Long)) => ticks(Kind::Local, 3),
+            ("local-timestamp-micros", Some(Primitive::Long)) => ticks(Kind::Local, 6),
+            ("local-timestamp-nanos", Some(Primitive::Long)) => ticks(Kind::Local, 9),
+            _ => match (self.connect_type(id)?, primitive) {
+                (Shape::Ticks(time), Some(Primitive::Int | Primitive::Long)) => Some(Logical::Ticks(time)),
+                (Shape::Decimal(Some(scale)), _) if is_binary => {
+                    Some(Logical::Decimal { scale, precision: None, size })
+                }
+                (Shape::Decimal(None), _) => {
+                    let parts = self.record(id)?.fields.iter().map(|field| self.primitive(field.type_id));
+                    parts
+                        .eq([Some(Primitive::Int), Some(Primitive::Bytes)])
+                        .then_some(Logical::VariableDecimal)
+                }
+                _ => None,
+            },
+        }
+    }
+}

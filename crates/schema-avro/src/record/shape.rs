@@ -1,0 +1,99 @@
+//! The shape of a schema's records.
+
+use klamm_schema::value::{Field, Nesting, Shape};
+use uuid::Uuid;
+
+use super::logical::Logical;
+use super::{read, write};
+use crate::model::{self, Body, Id, Kind, Primitive, Types};
+
+/// Bytes of the largest fixed type that gets a valid sample.
+const SAMPLE_BYTES: usize = 256;
+
+pub fn shape(types: &Types, root: Id) -> Shape {
+    let branches = if let Kind::Union(branches) = types.kind(root) { &branches[..] } else { &[root] };
+    let mut nesting = Nesting::default();
+    non_null(types, branches)
+        .map(|id| describe(types, id, &mut nesting))
+        .reduce(|first, other| {
+            let count = first.fields().len();
+            let mut merged = other.merge(first);
+            if let Shape::Record(record) = &mut merged {
+                record.fields.iter_mut().skip(count).for_each(|field| field.is_alternative = true);
+            }
+            merged
+        })
+        .unwrap_or_default()
+}
+
+fn non_null(types: &Types, branches: &[Id]) -> impl Iterator<Item = Id> {
+    branches.iter().copied().filter(|id| types.primitive(*id) != Some(Primitive::Null))
+}
+
+fn describe(types: &Types, id: Id, nesting: &mut Nesting) -> Shape {
+    let uuid = || Shape::Text(Uuid::nil().to_string());
+    match types.logical(id) {
+        Some(Logical::Decimal { scale, .. }) => return Shape::Decimal(Some(scale)),
+        Some(Logical::BigDecimal | Logical::VariableDecimal) => return Shape::Decimal(None),
+        Some(Logical::Ticks(time)) => return Shape::Ticks(time),
+        Some(Logical::Uuid) => return uuid(),
+        None => {}
+    }
+    match types.kind(id) {
+        Kind::Primitive(Primitive::Null) | Kind::Forward(_) => Shape::Any,
+        Kind::Primitive(Primitive::Boolean) => Shape::Boolean,
+        Kind::Primitive(Primitive::Int | Primitive::Long) => Shape::Integer,
+        Kind::Primitive(Primitive::Float | Primitive::Double) => Shape::Float,
+        Kind::Primitive(_)
+            if types.nodes[id]
+                .properties
+                .get("logicalType")
+                .is_some_and(|name| name.as_str() == Some("uuid")) =>
+        {
+            uuid()
+        }
+        Kind::Primitive(_) => {
+            types.connect_type(id).filter(|shape| matches!(shape, Shape::Time(_))).unwrap_or(Shape::TEXT)
+        }
+        Kind::Array(item) => {
+            nesting.enter(None, 1, |nesting| Shape::Array(describe(types, *item, nesting).into()))
+        }
+        Kind::Map(item) => {
+            nesting.enter(None, 1, |nesting| Shape::Map(describe(types, *item, nesting).into()))
+        }
+        Kind::Union(branches) => {
+            nesting.enter(None, branches.len().saturating_sub(1), |nesting| match types.nullable(branches) {
+                Some(index) => Shape::Nullable(
+                    vec![types.label(branches[index]).to_owned()],
+                    describe(types, branches[index], nesting).into(),
+                ),
+                None => Shape::record(
+                    "",
+                    non_null(types, branches).enumerate().map(|(index, id)| Field {
+                        is_alternative: index > 0,
+                        ..Field::new(types.label(id), describe(types, id, nesting))
+                    }),
+                ),
+            })
+        }
+        Kind::Named(named) => match &named.body {
+            Body::Enum { symbols, .. } => Shape::Text(symbols.get(0).unwrap_or_default().to_owned()),
+            Body::Fixed(size) => Shape::Text("\0".repeat(SAMPLE_BYTES.min(*size))),
+            Body::Record(record) => nesting.enter(Some(&named.name.full), record.fields.len(), |nesting| {
+                Shape::record(
+                    named.name.simple(),
+                    record.fields.iter().map(|declared| field(types, declared, nesting)),
+                )
+            }),
+        },
+    }
+}
+
+fn field(types: &Types, field: &model::Field, nesting: &mut Nesting) -> Field {
+    let default = field.default.as_ref().and_then(|value| write::default(types, field.type_id, value).ok());
+    Field {
+        aliases: field.aliases.iter().map(str::to_owned).collect(),
+        default: default.and_then(|bytes| read::field(types, field.type_id, &bytes).ok()),
+        ..Field::new(&field.name, describe(types, field.type_id, nesting))
+    }
+}

@@ -1,0 +1,158 @@
+//! The plain notation: the messages that stand for a decimal, a date or a time, and the shape of all others.
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use klamm_schema::json::{Dialect, Json};
+use klamm_schema::value::time::{self, Temporal};
+use klamm_schema::value::{Field, Nesting, Shape, decimal};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage as _};
+
+use super::decode::{Form, form};
+use super::pool::declared_name;
+use super::{ANY, Fault, any_name};
+
+const DECIMAL: &str = "confluent.type.Decimal";
+const TEXT_DECIMAL: &str = "google.type.Decimal";
+const DATE: &str = "google.type.Date";
+const TIME_OF_DAY: &str = "google.type.TimeOfDay";
+const TIME: Temporal = time::Kind::TimeOfDay.with_digits(0);
+
+/// The JSON of such a message. One without a valid value, as a date without a year, stays an object.
+pub fn scalar(message: &DynamicMessage) -> Option<String> {
+    let part = |number| message.get_field_by_number(number);
+    let int = |number| part(number)?.as_i32();
+    let (time, text) = match message.descriptor().full_name() {
+        DECIMAL => {
+            return Some(decimal::format(&decimal::from_bytes(part(1)?.as_bytes()?, int(3)?.into()).ok()?));
+        }
+        TEXT_DECIMAL => return Some(decimal::format(&decimal::parse(part(1)?.as_str()?)?)),
+        DATE if int(1)? > 0 => (Temporal::DATE, format!("{:04}-{:02}-{:02}", int(1)?, int(2)?, int(3)?)),
+        TIME_OF_DAY => (TIME, format!("{:02}:{:02}:{:02}.{:09}", int(1)?, int(2)?, int(3)?, int(4)?)),
+        _ => return None,
+    };
+    Some(format!("\"{}\"", time.format_nanos(time.kind.parse(&text)?.0)?))
+}
+
+/// The inverse of [`scalar`].
+fn parts(name: &str, value: &Json) -> Result<Json, String> {
+    let number = |value: i64| Json::Number(value.into());
+    let split = |time: Temporal, names: &[&'static str], text: &str| -> Result<Vec<_>, String> {
+        let text = time.format(time.parse(text)?).unwrap_or_default();
+        Ok(names.iter().copied().zip(text.split(['-', ':', '.']).flat_map(str::parse).map(number)).collect())
+    };
+    let members = match (name, value) {
+        (_, Json::Null) => return Ok(Json::Null),
+        (DECIMAL, _) => {
+            let decimal::Stored { bytes, scale, digits } = decimal::store(value, None)?;
+            vec![
+                ("value", Json::String(BASE64_STANDARD.encode(bytes))),
+                ("precision", number(digits.cast_signed())),
+                ("scale", number(scale)),
+            ]
+        }
+        (TEXT_DECIMAL, _) => {
+            let decimal::Stored { bytes, scale, .. } = decimal::store(value, None)?;
+            vec![("value", Json::String(decimal::format(&decimal::from_bytes(&bytes, scale)?)))]
+        }
+        (DATE, Json::String(text)) => split(Temporal::DATE, &["year", "month", "day"], text)?,
+        (TIME_OF_DAY, Json::String(text)) => {
+            split(TIME.kind.with_digits(9), &["hours", "minutes", "seconds", "nanos"], text)?
+        }
+        _ => return Ok(value.clone()),
+    };
+    Ok(Json::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()))
+}
+
+/// Converts the plain notation to Protobuf's JSON.
+pub fn expand(message: &MessageDescriptor, value: &Json) -> Result<Json, Fault> {
+    let Json::Object(object) = value else { return parts(message.full_name(), value).map_err(Fault::new) };
+    let url = object.get("@type").and_then(Json::as_str).filter(|_| message.full_name() == ANY);
+    let packed = url.and_then(|url| message.parent_pool().get_message_by_name(any_name(url)));
+    let message = packed.as_ref().unwrap_or(message);
+    if form(message) != Form::Object {
+        return Ok(value.clone());
+    }
+    let member = |(name, value): (&str, &Json)| {
+        let field = message.get_field_by_name(name).or_else(|| message.get_field_by_json_name(name));
+        let expanded = field.map_or_else(|| Ok(value.clone()), |field| expand_field(&field, value));
+        Ok((name.to_owned(), expanded.map_err(|fault| fault.in_field(name))?))
+    };
+    object.iter().map(member).collect::<Result<_, _>>().map(Json::Object)
+}
+
+fn expand_field(field: &FieldDescriptor, value: &Json) -> Result<Json, Fault> {
+    match (field.kind(), value) {
+        (Kind::Message(entry), Json::Object(entries)) if field.is_map() => {
+            let item = entry.map_entry_value_field();
+            let entries = entries.iter().map(|(key, value)| {
+                Ok((key.to_owned(), expand_field(&item, value).map_err(|fault| fault.in_field(key))?))
+            });
+            entries.collect::<Result<_, _>>().map(Json::Object)
+        }
+        (Kind::Message(item), Json::Array(items)) if field.is_list() => {
+            let items = items
+                .iter()
+                .enumerate()
+                .map(|(index, value)| expand(&item, value).map_err(|fault| fault.at(index)));
+            items.collect::<Result<_, _>>().map(Json::Array)
+        }
+        (Kind::Message(message), _) => expand(&message, value),
+        _ => Ok(value.clone()),
+    }
+}
+
+pub fn shape(message: &MessageDescriptor, nesting: &mut Nesting) -> Shape {
+    let name = message.full_name();
+    match (name, form(message)) {
+        (DECIMAL | TEXT_DECIMAL, _) => Shape::Decimal(None),
+        (DATE, _) => Shape::Time(Temporal::DATE),
+        (TIME_OF_DAY, _) => Shape::Time(TIME),
+        ("google.protobuf.Timestamp", _) => Shape::Time(time::Kind::Utc.with_digits(0)),
+        ("google.protobuf.Duration", _) => Shape::Text("0s".to_owned()),
+        (_, Form::Formatted) => Shape::TEXT,
+        (_, Form::Variant | Form::Any) => Shape::Any,
+        (_, Form::Unwrapped) => nesting.enter(Some(name), 1, |nesting| {
+            message.get_field(1).map(|only| field(&only, nesting).shape).unwrap_or_default()
+        }),
+        (_, Form::Object) => nesting.enter(Some(name), message.fields().len(), |nesting| {
+            Shape::record(name, message.fields().map(|declared| field(&declared, nesting)))
+        }),
+    }
+}
+
+fn field(declared: &FieldDescriptor, nesting: &mut Nesting) -> Field {
+    let item = |nesting: &mut Nesting| match declared.kind() {
+        Kind::Message(entry) if declared.is_map() => field(&entry.map_entry_value_field(), nesting).shape,
+        Kind::Message(message) => shape(&message, nesting),
+        Kind::Enum(constants) => Shape::Text(constants.default_value().name().to_owned()),
+        Kind::String | Kind::Bytes => Shape::TEXT,
+        Kind::Bool => Shape::Boolean,
+        Kind::Double | Kind::Float => Shape::Float,
+        // These exceed a signed integer.
+        Kind::Uint64 | Kind::Fixed64 => Shape::Decimal(Some(0)),
+        Kind::Int32
+        | Kind::Int64
+        | Kind::Uint32
+        | Kind::Sint32
+        | Kind::Sint64
+        | Kind::Fixed32
+        | Kind::Sfixed32
+        | Kind::Sfixed64 => Shape::Integer,
+    };
+    let shape = match (declared.is_map(), declared.is_list()) {
+        (true, _) => nesting.enter(None, 1, |nesting| Shape::Map(item(nesting).into())),
+        (_, true) => nesting.enter(None, 1, |nesting| Shape::Array(item(nesting).into())),
+        _ => item(nesting),
+    };
+    let zero =
+        || if declared.is_list() { "[]".to_owned() } else { shape.sample().to_text(Dialect::Standard) };
+    Field {
+        number: Some(declared.number()),
+        json_name: Some(declared.json_name().to_owned()),
+        default: (!declared.supports_presence()).then(zero),
+        is_alternative: declared
+            .containing_oneof()
+            .is_some_and(|oneof| oneof.fields().next().as_ref() != Some(declared)),
+        ..Field::new(declared_name(declared), shape)
+    }
+}

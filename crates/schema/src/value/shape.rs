@@ -1,0 +1,204 @@
+//! The types of a record in the plain notation.
+
+use std::collections::HashMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::time::Temporal;
+use crate::json::{Dialect, Json};
+
+/// Levels, nested types and repetitions of a recursive type that a shape describes. The rest is [`Shape::Any`].
+const DEPTH_MAX: usize = 24;
+const TYPES_MAX: usize = 50_000;
+const RECURSIONS_MAX: usize = 3;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub enum Shape {
+    #[default]
+    Any,
+    Boolean,
+    Integer,
+    Float,
+    /// With the scale, if all values have the same.
+    Decimal(Option<i64>),
+    /// With a valid value.
+    Text(String),
+    /// A time that is stored as a count of ticks.
+    Ticks(Temporal),
+    /// A time that is stored as text, or in parts.
+    Time(Temporal),
+    /// An Avro union with null, and the labels that Confluent's notation gives its other branch.
+    Nullable(Vec<String>, Box<Self>),
+    Array(Box<Self>),
+    Map(Box<Self>),
+    Record(Record),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Record {
+    /// `None` if it stands for several types.
+    pub name: Option<String>,
+    pub fields: Vec<Field>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Field {
+    pub name: String,
+    pub shape: Shape,
+    /// Its names in older records.
+    pub aliases: Vec<String>,
+    /// Protobuf's field number, and the name in Confluent's notation.
+    pub number: Option<u32>,
+    pub json_name: Option<String>,
+    /// The JSON that a consumer gets from an older record, which lacks the field.
+    pub default: Option<String>,
+    /// True if it excludes an earlier field, as in a oneof.
+    pub is_alternative: bool,
+}
+
+impl Field {
+    pub fn new(name: &str, shape: Shape) -> Self {
+        Self { name: name.to_owned(), shape, ..Self::default() }
+    }
+}
+
+/// Bounds the tree that is unfolded from a schema's graph of types.
+#[derive(Default)]
+pub struct Nesting {
+    path: Vec<Option<String>>,
+    types: usize,
+}
+
+impl Nesting {
+    /// Describes a type with so many members, unless that exceeds a limit. Only a type with a name can be recursive.
+    pub fn enter(
+        &mut self,
+        name: Option<&str>,
+        members: usize,
+        describe: impl FnOnce(&mut Self) -> Shape,
+    ) -> Shape {
+        let recursions = self.path.iter().filter(|outer| name.is_some() && outer.as_deref() == name).count();
+        if self.path.len() == DEPTH_MAX
+            || recursions == RECURSIONS_MAX
+            || self.types > TYPES_MAX && members > 1
+        {
+            return Shape::Any;
+        }
+        self.types += members;
+        self.path.push(name.map(str::to_owned));
+        let shape = describe(self);
+        self.path.pop();
+        shape
+    }
+}
+
+impl Shape {
+    pub const TEXT: Self = Self::Text(String::new());
+
+    pub fn record(name: &str, fields: impl Iterator<Item = Field>) -> Self {
+        Self::Record(Record { name: Some(name.to_owned()), fields: fields.collect() })
+    }
+
+    pub fn non_null(&self) -> &Self {
+        if let Self::Nullable(_, inner) = self { inner } else { self }
+    }
+
+    /// Empty unless it is a record.
+    pub fn fields(&self) -> &[Field] {
+        if let Self::Record(record) = self.non_null() { &record.fields } else { &[] }
+    }
+
+    /// The shape that covers the values of this one and of a newer one.
+    #[must_use]
+    pub fn merge(self, newer: Self) -> Self {
+        match (self, newer) {
+            (Self::Nullable(mut labels, old), Self::Nullable(more, new)) => {
+                labels.retain(|label| !more.contains(label));
+                Self::Nullable([labels, more].concat(), old.merge(*new).into())
+            }
+            (Self::Nullable(labels, old), new) => Self::Nullable(labels, old.merge(new).into()),
+            (old, Self::Nullable(labels, new)) => Self::Nullable(labels, old.merge(*new).into()),
+            (Self::Array(old), Self::Array(new)) => Self::Array(old.merge(*new).into()),
+            (Self::Map(old), Self::Map(new)) => Self::Map(old.merge(*new).into()),
+            (Self::Record(old), Self::Record(new)) => Self::Record(old.merge(new)),
+            (record @ Self::Record(_), Self::Any | Self::Map(_))
+            | (Self::Any | Self::Map(_), record @ Self::Record(_)) => record,
+            (Self::Decimal(old), Self::Decimal(new)) => Self::Decimal(old.max(new)),
+            (Self::Integer | Self::Float, Self::Decimal(scale))
+            | (Self::Decimal(scale), Self::Integer | Self::Float) => Self::Decimal(scale),
+            (Self::Integer, Self::Float) | (Self::Float, Self::Integer) => Self::Float,
+            (Self::Text(_), new @ Self::Text(_)) => new,
+            (old, new) if old == new => new,
+            // A logical type that is added later applies to the old numbers too, as for a consumer.
+            (Self::Integer, Self::Ticks(time)) | (Self::Ticks(time), Self::Integer) => Self::Ticks(time),
+            (Self::Ticks(old) | Self::Time(old), Self::Ticks(new) | Self::Time(new)) => {
+                use super::time::Kind::{Date, TimeOfDay};
+                let kind = if new.kind == Date { old.kind } else { new.kind };
+                if (old.kind == TimeOfDay) == (new.kind == TimeOfDay) {
+                    Self::Time(kind.with_digits(old.digits.max(new.digits)))
+                } else {
+                    Self::Any
+                }
+            }
+            _ => Self::Any,
+        }
+    }
+
+    /// A value to start from, in the plain notation.
+    pub fn sample(&self) -> Json {
+        let literal = |text: &str| Json::parse(text, Dialect::Standard).unwrap_or(Json::Null);
+        let known = |shape: &Self| Some(shape.sample()).filter(|sample| *sample != Json::Null);
+        match self {
+            Self::Any => Json::Null,
+            Self::Boolean => Json::Bool(false),
+            Self::Decimal(Some(scale @ 1..=38)) => {
+                literal(&format!("{:.*}", usize::try_from(*scale).unwrap_or(0), 0.0))
+            }
+            Self::Integer | Self::Decimal(_) => literal("0"),
+            Self::Float => literal("0.0"),
+            Self::Text(example) => Json::String(example.clone()),
+            Self::Ticks(time) | Self::Time(time) => Json::String(time.kind.example().to_owned()),
+            Self::Nullable(_, inner) => inner.sample(),
+            Self::Array(item) => Json::Array(known(item).into_iter().collect()),
+            Self::Map(_) => literal("{}"),
+            Self::Record(record) => {
+                let fields = record.fields.iter().filter(|field| !field.is_alternative);
+                Json::Object(
+                    fields.filter_map(|field| Some((field.name.clone(), known(&field.shape)?))).collect(),
+                )
+            }
+        }
+    }
+}
+
+impl Record {
+    fn merge(self, mut newer: Self) -> Self {
+        // Numbers and defaults mean nothing between different types, as in a topic with several kinds of events.
+        newer.name.take_if(|name| self.name.as_ref() != Some(name));
+        let (mut by_name, mut by_alias, mut by_number) = (HashMap::new(), HashMap::new(), HashMap::new());
+        for (index, field) in newer.fields.iter_mut().enumerate() {
+            if newer.name.is_none() {
+                (field.default, field.number) = (None, None);
+            }
+            by_name.insert(field.name.clone(), index);
+            by_alias.extend(field.aliases.iter().map(|alias| (alias.clone(), index)));
+            by_number.extend(field.number.map(|number| (number, index)));
+        }
+        for old in self.fields {
+            let same = by_name.get(&old.name);
+            if let Some(&index) = same.or(by_alias.get(&old.name)).or_else(|| by_number.get(&old.number?)) {
+                let new = &mut newer.fields[index];
+                new.shape = old.shape.clone().merge(std::mem::take(&mut new.shape));
+                for name in old.aliases.iter().chain([&old.name]) {
+                    if !by_name.contains_key(name) && !new.aliases.contains(name) {
+                        new.aliases.push(name.clone());
+                    }
+                }
+            }
+            if same.is_none() {
+                newer.fields.push(Field { default: None, number: None, ..old });
+            }
+        }
+        newer
+    }
+}
