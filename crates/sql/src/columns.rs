@@ -1,7 +1,7 @@
 //! The columns of a topic's table, and how a record's bytes become their values.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use serde::de::IgnoredAny;
@@ -9,15 +9,20 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::error::Error;
+use crate::fields::Shapes;
 use crate::table::hex;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
-use klamm_registry_client::{Client, Decoder, Source};
+use klamm_registry_client::{Client, Decoder, Notation, Source};
+use klamm_schema::value::Shape;
+use klamm_schema::value::connect::{self, Envelope};
 
 /// Declared type of the columns that hold JSON. It has numeric affinity, so a number is stored and compared as one.
 pub(crate) const JSON_TYPE: &str = "JSON";
 /// `SQLITE_JSON_MAX_DEPTH`: SQLite calls deeper JSON malformed.
 const JSON_DEPTH_MAX: usize = 1_000;
+/// Bytes of the schemas of Connect's envelopes that are kept.
+const ENVELOPE_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub(crate) enum Column {
@@ -110,11 +115,56 @@ impl Content<'_> {
 }
 
 /// Decodes the keys and values of a topic, with a registry if there is one.
-pub(crate) struct Contents(Option<Decoder>);
+pub(crate) struct Contents {
+    decoder: Option<Decoder>,
+    /// Of the values' subject, whose newest version decides on names and defaults.
+    declared: Shape,
+    /// Of the keys and of the values so far.
+    shapes: [Option<Shape>; 2],
+    seen: [HashSet<(SchemaId, Option<String>)>; 2],
+    envelopes: [HashMap<String, Shape>; 2],
+}
+
+fn widen(known: &mut Option<Shape>, shape: Option<Shape>) {
+    *known = known.take().into_iter().chain(shape).reduce(Shape::merge);
+}
 
 impl Contents {
-    pub fn new(registry: Option<Arc<Client>>) -> Self {
-        Self(registry.map(Decoder::guessing))
+    pub fn new(registry: Option<Arc<Client>>, declared: Shape) -> Self {
+        Self {
+            decoder: registry.map(Decoder::guessing),
+            declared,
+            shapes: [None, None],
+            seen: Default::default(),
+            envelopes: Default::default(),
+        }
+    }
+
+    pub fn shapes(&self) -> Shapes {
+        let [key, mut value] = self.shapes.clone();
+        widen(&mut value, (self.declared != Shape::Any).then(|| self.declared.clone()));
+        Shapes { key: key.unwrap_or_default(), value: value.unwrap_or_default() }
+    }
+
+    /// The Protobuf messages of the values so far, or else `None` for a schema's first.
+    pub fn messages(&self) -> BTreeSet<Option<String>> {
+        let [_, seen] = &self.seen;
+        seen.iter().map(|(_, message)| message.clone()).chain(seen.is_empty().then_some(None)).collect()
+    }
+
+    /// Text may carry its own schema.
+    fn text<'a>(&mut self, side: usize, text: &'a str) -> Content<'a> {
+        let Some(envelope) = Envelope::split(text) else { return Content::Text(text) };
+        let known = &mut self.envelopes[side];
+        if !known.contains_key(envelope.schema()) {
+            if known.len() * envelope.schema().len() > ENVELOPE_BYTES_MAX {
+                known.clear();
+            }
+            let shape = known.entry(envelope.schema().to_owned()).or_insert(envelope.shape());
+            widen(&mut self.shapes[side], Some(shape.clone()));
+        }
+        let plain = envelope.convert(&known[envelope.schema()], connect::to_plain);
+        plain.map_or_else(|error| Content::Undecoded(error.to_string().into()), Content::Decoded)
     }
 
     /// # Errors
@@ -135,17 +185,25 @@ impl Contents {
             return Err(Error::Size);
         }
         let header = record.headers().filter(|(name, _)| name == part.header()).last().and_then(|(_, id)| id);
-        let text = as_text(bytes);
+        let (text, side) = (as_text(bytes), usize::from(part == Part::Value));
         // The magic byte of a GUID is a character too.
-        if header.is_none() && (SchemaId::split(bytes).is_none() || text.is_some() && self.0.is_none()) {
-            return Ok(Some(text.map_or(Content::Undecoded("it is binary".into()), Content::Text)));
+        if header.is_none() && (SchemaId::split(bytes).is_none() || text.is_some() && self.decoder.is_none())
+        {
+            return Ok(Some(
+                text.map_or(Content::Undecoded("it is binary".into()), |text| self.text(side, text)),
+            ));
         }
-        let Some(decoder) = &mut self.0 else {
+        let Some(decoder) = &mut self.decoder else {
             return Ok(Some(Content::Undecoded("it is binary or needs a schema registry".into())));
         };
         let source = Source { topic, part, strategy: Strategy::TopicName, header: header.as_deref() };
-        Ok(Some(match (decoder.decode(source, bytes).await, text) {
-            (Ok(decoded), _) => Content::Decoded(decoded.json),
+        Ok(Some(match (decoder.decode_as(source, bytes, Notation::Plain).await, text) {
+            (Ok((decoded, writer)), _) => {
+                if self.seen[side].insert((decoded.id, writer.message.clone())) {
+                    widen(&mut self.shapes[side], writer.schema.shape(writer.message.as_deref()));
+                }
+                Content::Decoded(decoded.json)
+            }
             (Err(klamm_registry_client::Error::Unavailable(reason)), _) => {
                 return Err(Error::Unavailable(reason));
             }

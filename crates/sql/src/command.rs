@@ -3,8 +3,6 @@
 use std::ffi::OsString;
 use std::io::{self, BufWriter, Stdout, Write as _};
 use std::ops::ControlFlow;
-use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::engine::{Job, Sink};
@@ -16,10 +14,9 @@ use crate::table::{Cell, Input};
 use crate::worker;
 use klamm_base::clock::Clock;
 use klamm_base::types::{TimestampMs, datetime};
-use klamm_client::client_config::merged;
 use klamm_client::failure::Failure;
 use klamm_command::{Connect, Output, Run, Subcommand, size};
-use klamm_registry_client::{Client, Settings};
+use klamm_registry_client::RegistryOptions;
 
 const NAME: &str = "sql";
 /// Exit code after a result for which some keys or values could not be decoded.
@@ -28,6 +25,7 @@ const MEMORY_MIN: u64 = 32 << 20;
 
 const EXAMPLES: &str = "\
 Columns:
+  the fields of the value        by their names, typed by the schema
   partition, offset, timestamp   integers; the timestamp is in milliseconds
   key                            text
   value, headers                 JSON
@@ -36,8 +34,8 @@ Columns:
   latest.TOPIC has the newest record of each key, without tombstones.
 
 Examples:
-  klamm sql \\
-        \"select value->>'country', count(*) from orders group by 1\"
+  klamm sql --schema-registry localhost:8081 \\
+        \"select country, sum(amount) from payments group by 1\"
   klamm sql -b kafka1:9092 --since 1h --format jsonl \\
         'select key, value from latest.\"shop.customers\"'
 
@@ -56,12 +54,8 @@ struct Options {
     query: String,
     #[command(flatten)]
     connect: Connect,
-    /// Schema registry that decodes Avro, Protobuf and JSON Schema records
-    #[arg(long, value_name = "URL")]
-    schema_registry: Option<String>,
-    /// Properties file of the registry client, with credentials and TLS settings
-    #[arg(long, value_name = "FILE", requires = "schema_registry")]
-    registry_config: Option<PathBuf>,
+    #[command(flatten)]
+    registry: RegistryOptions,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     format: Format,
@@ -119,7 +113,8 @@ impl Run for Options {
 
 impl Options {
     async fn query(self) -> Result<(), Failure> {
-        let registry = self.registry().await?;
+        let registry = self.registry.open().await?;
+        let has_registry = registry.is_some();
         let range = Range {
             since_ms: self.since,
             partitions: self.partition,
@@ -133,12 +128,19 @@ impl Options {
             until_closed(printer.0.finish()).map(drop)?;
             Ok(inputs)
         });
-        let inputs = inputs.await.map_err(|error| Failure::Failed(explain(&error)))?;
+        let inputs = inputs.await.map_err(|error| {
+            let text = explain(&error);
+            Failure::Failed(if has_registry {
+                text
+            } else {
+                text.replace("needs a schema registry", "needs --schema-registry URL")
+            })
+        })?;
         let mut lines: Vec<_> = inputs.iter().map(Input::summary).collect();
         lines.extend(inputs.iter().flat_map(Input::warnings).map(|warning| format!("Warning: {warning}")));
         let is_refused = !self.allow_undecoded && inputs.iter().any(|input| input.undecoded > 0);
         if is_refused {
-            let registry = if self.schema_registry.is_none() { "add --schema-registry URL, " } else { "" };
+            let registry = if has_registry { "" } else { "add --schema-registry URL, " };
             lines.push(format!(
                 "The result may be wrong: {registry}use raw_key and raw_value, or accept it with --allow-undecoded"
             ));
@@ -148,24 +150,6 @@ impl Options {
             let _ = writeln!(io::stderr(), "{}", printable(&line));
         }
         if is_refused { Err(Failure::Reported(UNDECODED)) } else { Ok(()) }
-    }
-
-    async fn registry(&self) -> Result<Option<Arc<Client>>, Failure> {
-        let Some(url) = &self.schema_registry else { return Ok(None) };
-        let mut properties = merged(self.registry_config.as_ref(), &[])?;
-        let scheme = if url.contains("://") || self.registry_config.is_some() || url.contains('@') {
-            ""
-        } else {
-            "http://"
-        };
-        properties.insert("schema.registry.url".to_owned(), format!("{scheme}{url}"));
-        let settings = Settings::take(&mut properties)?;
-        if let Some(name) = properties.keys().next() {
-            return Err(Failure::Failed(format!(
-                "--registry-config: {name} is no property of a registry client: remove it"
-            )));
-        }
-        Ok(Some(Arc::new(Client::new(settings).await?)))
     }
 }
 

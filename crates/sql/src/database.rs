@@ -1,17 +1,22 @@
 //! The temporary SQLite database of one query, with its limits.
 
+use std::collections::BTreeSet;
+
 use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Statement};
 
 use crate::error::Error;
+use crate::fields::Topic;
 use crate::plan::Source;
+use crate::rewrite::Origin;
 use crate::supervisor::Limits;
 use klamm_base::platform::open_file_bytes;
 
 /// Schema with the newest record of each key. `main` has all records.
 pub(crate) const LATEST: &str = "latest";
+pub(crate) const MAIN: &str = "main";
 const PAGE_BYTES: u64 = 16 << 10;
 /// Matching takes the time of the pattern's length times the text's.
 const PATTERN_BYTES_MAX: i32 = 256;
@@ -32,7 +37,7 @@ pub(crate) fn open(limits: Limits) -> Result<Connection, Error> {
     let database = Connection::open("")?;
     database.execute_batch(&format!("ATTACH '' AS {LATEST}; PRAGMA hard_heap_limit = {memory}"))?;
     let (pages, cache_kib) = (space.div_ceil(PAGE_BYTES), value_bytes >> 10);
-    for schema in ["main", LATEST] {
+    for schema in [MAIN, LATEST] {
         database.execute_batch(&format!(
             "PRAGMA {schema}.page_size = {PAGE_BYTES}; PRAGMA {schema}.journal_mode = OFF;
              PRAGMA {schema}.cache_size = -{cache_kib}; PRAGMA {schema}.max_page_count = {pages}"
@@ -47,12 +52,43 @@ pub(crate) fn open(limits: Limits) -> Result<Connection, Error> {
     database.set_limit(Limit::SQLITE_LIMIT_LENGTH, value_bytes)?;
     database.set_limit(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, PATTERN_BYTES_MAX)?;
     database.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
+    crate::functions::register(&database, limits)?;
     Ok(database)
 }
 
 /// A name as an SQL identifier.
 pub(crate) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// A text as an SQL literal.
+pub(crate) fn string(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
+
+/// Indexes the operands of joins, which SQLite itself does only for columns.
+pub(crate) fn index(database: &Connection, topics: &[Topic], joined: &BTreeSet<Origin>) -> Result<(), Error> {
+    if joined
+        .iter()
+        .all(|origin| topics[origin.topic].declared.iter().any(|column| quoted(column.name()) == origin.sql))
+    {
+        return Ok(());
+    }
+    // A statement that fails needs a journal.
+    database.execute_batch("PRAGMA journal_mode = MEMORY")?;
+    for (number, Origin { topic, schema, sql }) in joined.iter().enumerate() {
+        let table = quoted(&topics[*topic].source.topic);
+        match database
+            .execute_batch(&format!("CREATE INDEX {schema}.\"join {number}\" ON {table} ({sql})"))
+            .map_err(Error::from)
+        {
+            // The expression may fail for rows that the statement excludes.
+            Ok(()) | Err(Error::Failed(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    // Of several conditions, the most selective one should use its index.
+    Ok(database.execute_batch("ANALYZE")?)
 }
 
 /// The tables of a topic while they are filled.

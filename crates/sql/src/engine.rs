@@ -1,15 +1,18 @@
 //! The steps of a query.
 
+use std::collections::HashMap;
 use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use crate::columns::Contents;
+use crate::describe::Sample;
 use crate::error::Error;
 use crate::load::Loader;
 use crate::plan::Source;
 use crate::process::Worker;
 use crate::read::{Range, Snapshot};
+use crate::rewrite::narrow::Area;
 use crate::supervisor::Context;
 use crate::table::{Cell, Input};
 use klamm_client::cluster::Cluster;
@@ -35,21 +38,41 @@ impl Job {
     pub async fn run(self, context: &Context, sink: &mut impl Sink) -> Result<Vec<Input>, Error> {
         let Self { cluster, registry, sql, range } = self;
         context.report("compiling it".to_owned());
-        let (mut worker, sources) = Worker::start(&sql, context.limits).await?;
+        let mut declared = HashMap::new();
+        let describe = async |topic: &str| {
+            context.report(format!("looking up the fields of topic {topic}"));
+            let (mut sample, all) =
+                (Sample::new(registry.clone()), Range { since_ms: None, ..range.clone() });
+            sample
+                .read(
+                    &cluster,
+                    &Snapshot::take(&cluster, topic, &all, &[Area::ALL]).await?.extents,
+                    context.limits.value_bytes(),
+                )
+                .await?;
+            let described = sample.finish(registry.as_deref(), topic).await?;
+            declared.insert(topic.to_owned(), described.declared.clone());
+            Ok(described)
+        };
+        let (mut worker, sources) = Box::pin(Worker::start(&sql, context.limits, describe)).await?;
         // The ends of all topics are fixed before the first is read.
         let mut snapshots = Vec::new();
-        for Source { topic, .. } in &sources {
+        for Source { topic, areas, .. } in &sources {
             context.report(format!("looking up the offsets of topic {topic}"));
-            snapshots.push(Snapshot::take(&cluster, topic, &range).await?);
+            snapshots.push(Snapshot::take(&cluster, topic, &range, areas).await?);
         }
         let mut inputs = Vec::new();
         for (source, snapshot) in sources.iter().zip(snapshots) {
-            let mut loader = Loader::new(&mut worker, source, Contents::new(registry.clone()));
+            let mut loader = Loader::new(
+                &mut worker,
+                source,
+                Contents::new(registry.clone(), declared.remove(&source.topic).unwrap_or_default()),
+            );
             snapshot.read(context, &cluster, &range, &mut loader).await?;
             inputs.push(loader.finish().await?);
         }
         context.report("computing the result".to_owned());
-        worker.result(sink).await?;
+        worker.result(sink, &mut inputs).await?;
         Ok(inputs)
     }
 }

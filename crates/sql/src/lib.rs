@@ -2,19 +2,23 @@
 //!
 //! A query runs on a thread of its own (`supervisor`, `engine`), and SQLite in a child process (`process`, `wire`,
 //! `worker`). There `plan` finds the topics and columns that the statement uses. The query reads and decodes those
-//! (`read`, `load`), and the worker copies them into a temporary `database` and computes the rows. Virtual
-//! tables would avoid the copy, but need unsafe code.
+//! (`read`, `load`), and the worker copies them into a temporary `database` and computes the rows, after a `rewrite` that
+//! adds types. Virtual tables would avoid the copy, but need unsafe code.
 
 mod columns;
 mod command;
 mod database;
+mod describe;
 mod engine;
 mod error;
+mod fields;
+mod functions;
 mod load;
 mod output;
 mod plan;
 mod process;
 mod read;
+mod rewrite;
 mod slots;
 mod supervisor;
 mod table;

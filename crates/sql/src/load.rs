@@ -9,18 +9,20 @@ use crate::error::Error;
 use crate::plan::Source;
 use crate::process::Worker;
 use crate::table::Input;
-use crate::wire::Frame;
+use crate::wire::{Frame, Loaded};
 use klamm_protocol::batch::RecordView;
 use klamm_registry::Part;
 use klamm_registry_client::part_name;
 
 pub(crate) struct Loader<'a> {
     worker: &'a mut Worker,
-    source: &'a Source,
+    pub source: &'a Source,
     contents: Contents,
     row: Frame,
     /// SQLite's limit for a value or a row, which is checked before anything larger is built.
     bytes_max: usize,
+    /// Number of records at which to ask whether a `LIMIT` is reached.
+    next_check: Option<u64>,
     pub input: Input,
 }
 
@@ -33,6 +35,7 @@ impl<'a> Loader<'a> {
             source,
             contents,
             row: Frame::default(),
+            next_check: source.enough.map(u64::from),
             input,
         }
     }
@@ -107,9 +110,20 @@ impl<'a> Loader<'a> {
         Ok(content)
     }
 
+    /// True if further records cannot change the result. Each check runs the statement, so they become rarer.
+    pub async fn has_enough(&mut self) -> Result<bool, Error> {
+        if self.next_check.is_none_or(|records| self.input.records < records) {
+            return Ok(false);
+        }
+        self.next_check = Some(self.input.records * 4);
+        self.worker.has_enough(self.contents.shapes()).await
+    }
+
     /// Ends the topic, and returns what was loaded.
-    pub async fn finish(mut self) -> Result<Input, Error> {
-        self.worker.send(&mut self.row).await?;
+    pub async fn finish(self) -> Result<Input, Error> {
+        self.worker
+            .send(&mut Frame::json(&Loaded { shapes: self.contents.shapes(), is_last: true })?)
+            .await?;
         Ok(self.input)
     }
 }

@@ -95,7 +95,12 @@ fn csv_field(cell: &Cell) -> String {
     match cell {
         Cell::Null => String::new(),
         Cell::Text(text) | Cell::Json(text) if is_formula(text) => format!("'{text}"),
-        Cell::Text(_) | Cell::Json(_) | Cell::Integer(_) | Cell::Real(_) | Cell::Blob(_) => cell.to_string(),
+        Cell::Text(_)
+        | Cell::Json(_)
+        | Cell::Integer(_)
+        | Cell::Real(_)
+        | Cell::Decimal(_)
+        | Cell::Blob(_) => cell.to_string(),
     }
 }
 
@@ -148,7 +153,7 @@ impl<W: Write> Aligned<W> {
         let column = |index: usize| {
             let cells = || sample.iter().filter_map(|row| row.get(index));
             let width = cells().map(|cell| printable(&cell.to_string()).chars().count()).max().unwrap_or(0);
-            let is_numeric = cells().any(|cell| matches!(cell, Cell::Integer(_) | Cell::Real(_)));
+            let is_numeric = cells().any(|cell| cell.is_number());
             Layout { width: width.min(WIDTH_MAX), is_numeric }
         };
         let layout = self.layout.insert((0..header.len()).map(column).collect());

@@ -1,6 +1,6 @@
 //! Finds the topics and columns of a statement, creates their tables, and refuses all but reading.
 //!
-//! SQLite is the only parser: its errors name the missing tables, and its authorizer callback the columns.
+//! SQLite's errors name the missing tables, and its authorizer callback the columns.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, mpsc};
@@ -11,7 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::columns::Column;
 use crate::database::{LATEST, quoted};
+use crate::describe::Described;
 use crate::error::Error;
+use crate::fields::Topic;
+use crate::rewrite::narrow::Area;
+use crate::rewrite::{Rewritten, rewrite};
 use klamm_base::types::invalid_topic_name;
 
 const STATEMENT_BYTES_MAX: usize = 64 << 10;
@@ -20,18 +24,22 @@ const TOPICS_MAX: usize = 64;
 /// Words that differ from a topic only in case. The statement is compiled once for each.
 const SPELLINGS_MAX: usize = 256;
 const MISSING: &str = "no such table: ";
-const READ_ONLY: &str = "only a single SELECT statement is allowed: topics are read-only here";
+pub(crate) const READ_ONLY: &str = "only a single SELECT statement is allowed: topics are read-only here";
 const TABLE_FUNCTIONS: [&str; 4] = ["json_each", "json_tree", "jsonb_each", "jsonb_tree"];
 const DENIED_FUNCTIONS: [&str; 2] = ["load_extension", "fts3_tokenizer"];
 
 /// A topic that a statement reads.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Source {
     pub topic: String,
     /// The columns to load. The others stay NULL.
     pub columns: BTreeSet<Column>,
     /// True if the newest record of each key is needed too.
     pub has_latest: bool,
+    /// The records that can affect the result.
+    pub areas: Vec<Area>,
+    /// Number of rows after which the reading can end.
+    pub enough: Option<u32>,
 }
 
 /// An access reported to the authorizer.
@@ -41,7 +49,13 @@ enum Access {
 }
 
 /// Creates an empty table for each topic of the statement, and returns the topics.
-pub(crate) fn plan(database: &mut Connection, sql: &str) -> Result<Vec<Source>, Error> {
+///
+/// Fields become columns only if the statement is invalid without them, so they change the meaning of no other.
+pub(crate) fn plan(
+    database: &mut Connection,
+    sql: &str,
+    mut describe: impl FnMut(&str) -> Result<Described, Error>,
+) -> Result<Vec<Topic>, Error> {
     if sql.len() > STATEMENT_BYTES_MAX {
         return Err(Error::Failed(format!(
             "the query is longer than {STATEMENT_BYTES_MAX} bytes: shorten it"
@@ -54,28 +68,56 @@ pub(crate) fn plan(database: &mut Connection, sql: &str) -> Result<Vec<Source>, 
     let declared =
         Column::ALL.into_iter().filter(|column| !column.is_optional() || lower.contains(column.name()));
     let declared: Vec<_> = declared.collect();
-    let mut sources = Vec::new();
+    let (mut sources, mut topics) = (Vec::new(), Vec::<Topic>::new());
     let reads = loop {
-        match compile(database, sql, &sources) {
+        topics.resize_with(sources.len(), || Topic { declared: declared.clone(), ..Topic::default() });
+        for (topic, source) in topics.iter_mut().zip(&sources) {
+            topic.source.clone_from(source);
+            topic.add_fields(database)?;
+        }
+        let error = match compile(database, sql, &sources) {
             Ok(reads) => break reads,
-            Err(error) => {
-                let Some(name) = missing_table(&error).map(str::to_owned) else { return Err(error) };
-                add_table(database, &mut sources, resolve(sql, &name)?, &declared)?;
+            Err(error) => error,
+        };
+        topics.iter().try_for_each(|topic| topic.drop_fields(database))?;
+        let lacks_column = ["no such column", "cannot join using column"]
+            .iter()
+            .any(|start| error.to_string().starts_with(start));
+        if let Some(name) = missing_table(&error) {
+            add_table(database, &mut sources, resolve(sql, name)?, &declared)?;
+        } else if !lacks_column || topics.is_empty() {
+            return Err(error);
+        } else if topics.iter().all(|topic| topic.named.is_some()) {
+            let advice = topics.iter().map(Topic::advice).collect::<Vec<_>>().join(". ");
+            return Err(Error::Failed(format!(
+                "{error}. {advice}. Write a rare field as value->>'name', and a nested one as field->>'name'"
+            )));
+        } else {
+            for topic in topics.iter_mut().filter(|topic| topic.named.is_none()) {
+                topic.name_fields(&lower, describe(&topic.source.topic)?);
             }
         }
     };
     check_spellings(database, sql, &sources)?;
+    let Rewritten { reads: areas, enough, .. } = rewrite(database, sql, &topics)?;
     // The authorizer is not told the columns of NATURAL and USING.
     let (has_natural, has_using) = (lower.contains("natural"), lower.contains("using"));
-    for source in &mut sources {
+    for (index, topic) in topics.iter_mut().enumerate() {
+        topic.drop_fields(database)?;
+        let (source, has_fields) =
+            (&mut topic.source, topic.named.as_ref().is_some_and(|names| !names.is_empty()));
+        source.areas =
+            areas.iter().filter(|(read, _)| *read == index).flat_map(|(_, areas)| areas.clone()).collect();
+        source.enough = enough;
         let is_read = |column: &Column| {
             has_natural
+                || has_fields && *column == Column::Value
                 || has_using && lower.contains(column.name())
                 || reads.contains(&(source.topic.clone(), column.name().to_owned()))
         };
         source.columns = declared.iter().copied().filter(is_read).collect();
     }
-    Ok(sources)
+    Ok(topics)
 }
 
 fn missing_table(error: &Error) -> Option<&str> {
@@ -208,7 +250,7 @@ fn add_table(
             }
             // Also for `latest` alone: SQLite would look there for a name that `main` lacks.
             create("main")?;
-            sources.push(Source { topic: topic.to_owned(), columns: BTreeSet::new(), has_latest: is_latest });
+            sources.push(Source { topic: topic.to_owned(), has_latest: is_latest, ..Source::default() });
         }
     }
     if is_latest {

@@ -9,12 +9,14 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use crate::columns::is_json;
+use crate::describe::Described;
 use crate::engine::Sink;
 use crate::error::Error;
+use crate::fields::Shapes;
 use crate::plan::Source;
 use crate::supervisor::Limits;
-use crate::table::Cell;
-use crate::wire::{self, BUFFER_BYTES, Frame, GREETING, Json, Reply, Request};
+use crate::table::{Cell, Input};
+use crate::wire::{self, BUFFER_BYTES, Frame, GREETING, Json, Loaded, Reply, Request};
 
 #[cfg(not(test))]
 const ARGUMENTS: &[&str] = &[crate::worker::COMMAND];
@@ -40,7 +42,11 @@ fn not_started(reason: &dyn std::fmt::Display) -> Error {
 
 impl Worker {
     /// Also returns the topics whose records it expects, in their order.
-    pub async fn start(sql: &str, limits: Limits) -> Result<(Self, Vec<Source>), Error> {
+    pub async fn start(
+        sql: &str,
+        limits: Limits,
+        mut describe: impl AsyncFnMut(&str) -> Result<Described, Error>,
+    ) -> Result<(Self, Vec<Source>), Error> {
         let mut command = Command::new(std::env::current_exe().map_err(|error| not_started(&error))?);
         command.args(ARGUMENTS).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut child = command.kill_on_drop(true).spawn().map_err(|error| not_started(&error))?;
@@ -50,12 +56,30 @@ impl Worker {
         greeting(&mut output).await?;
         let mut worker = Self { limits, child, input, output, unsent: Vec::new(), body: Vec::new() };
         worker.send(&mut Frame::json(&Request { sql: sql.to_owned(), limits })?).await?;
-        worker.flush().await?;
-        let Some(Reply::Sources(sources)) = worker.receive().await? else { return Err(out_of_order()) };
-        Ok((worker, sources))
+        loop {
+            worker.flush().await?;
+            match worker.receive().await? {
+                Some(Reply::Describe(topic)) => {
+                    worker.send(&mut Frame::json(&describe(&topic).await?)?).await?
+                }
+                Some(Reply::Sources(sources)) => return Ok((worker, sources)),
+                _ => return Err(out_of_order()),
+            }
+        }
     }
 
-    /// Sends a record, or with an empty frame the end of a topic. Leaves the frame empty.
+    /// True if the records so far give all rows of the result.
+    pub async fn has_enough(&mut self, shapes: Shapes) -> Result<bool, Error> {
+        self.send(&mut Frame::json(&Loaded { shapes, is_last: false })?).await?;
+        self.flush().await?;
+        if let Some(Reply::Enough(has_enough)) = self.receive().await? {
+            Ok(has_enough)
+        } else {
+            Err(out_of_order())
+        }
+    }
+
+    /// Leaves the frame empty.
     pub async fn send(&mut self, frame: &mut Frame) -> Result<(), Error> {
         frame.move_to(&mut self.unsent)?;
         if self.unsent.len() >= BUFFER_BYTES { self.flush().await } else { Ok(()) }
@@ -85,14 +109,21 @@ impl Worker {
         }
         match serde_json::from_slice(&self.body).map_err(io::Error::from)? {
             Reply::Failed(error) => Err(error),
-            reply @ (Reply::Sources(_) | Reply::Columns(_) | Reply::Done) => Ok(Some(reply)),
+            reply @ (Reply::Sources(_)
+            | Reply::Columns { .. }
+            | Reply::Describe(_)
+            | Reply::Enough(_)
+            | Reply::Done) => Ok(Some(reply)),
         }
     }
 
     /// Passes the result to the sink, after all topics were sent.
-    pub async fn result(mut self, sink: &mut impl Sink) -> Result<(), Error> {
+    pub async fn result(mut self, sink: &mut impl Sink, inputs: &mut [Input]) -> Result<(), Error> {
         self.flush().await?;
-        let Some(Reply::Columns(columns)) = self.receive().await? else { return Err(out_of_order()) };
+        let Some(Reply::Columns { columns, warnings }) = self.receive().await? else {
+            return Err(out_of_order());
+        };
+        warnings.into_iter().for_each(|(index, warning)| inputs[index].doubts.push(warning));
         sink.begin(distinct(columns.iter().map(|(name, _)| name.as_str())))?;
         while self.receive().await?.is_none() {
             let values = wire::values(&self.body).zip(&columns);
@@ -124,13 +155,14 @@ fn cell(value: ValueRef<'_>, json: Option<Json>) -> Cell {
     let may_be_json = |text: &str| match json {
         Some(Json::All) => true,
         Some(Json::Structures) => text.trim_start().starts_with(['{', '[']),
-        None => false,
+        Some(Json::Decimals) | None => false,
     };
     match value {
         ValueRef::Null => Cell::Null,
         ValueRef::Integer(number) => Cell::Integer(number),
         ValueRef::Real(number) => Cell::Real(number),
         ValueRef::Text(bytes) => match str::from_utf8(bytes) {
+            Ok(text) if matches!(json, Some(Json::Decimals)) => Cell::Decimal(text.to_owned()),
             Ok(text) if may_be_json(text) && is_json(text) => Cell::Json(text.to_owned()),
             Ok(text) => Cell::Text(text.to_owned()),
             Err(_) => Cell::Blob(bytes.to_vec()),

@@ -7,6 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::error::Error;
 use crate::load::Loader;
+use crate::rewrite::narrow::{self, Area};
 use crate::supervisor::Context;
 use crate::table::Cut;
 use klamm_base::error::ErrorCode;
@@ -32,12 +33,12 @@ pub(crate) struct Range {
 
 /// The offsets to read of a topic.
 pub(crate) struct Snapshot {
-    extents: Vec<Extent>,
+    pub extents: Vec<Extent>,
     partition_count: usize,
 }
 
 impl Snapshot {
-    pub async fn take(cluster: &Cluster, topic: &str, range: &Range) -> Result<Self, Error> {
+    pub async fn take(cluster: &Cluster, topic: &str, range: &Range, areas: &[Area]) -> Result<Self, Error> {
         // The id comes first, but the partitions have the better error.
         let identity = identify(cluster, topic).await;
         let all = partitions(cluster, topic).await?;
@@ -50,6 +51,7 @@ impl Snapshot {
         }
         let chosen =
             all.iter().filter(|index| range.partitions.is_empty() || range.partitions.contains(index));
+        let chosen = chosen.filter(|index| !narrow::offsets(areas, **index).is_empty());
         let chosen: Vec<_> =
             chosen.map(|index| TopicPartition { topic: topic.into(), partition: *index }).collect();
         // Negative timestamps have other meanings in ListOffsets.
@@ -78,7 +80,22 @@ impl Snapshot {
         let input = &mut loader.input;
         (input.partitions, input.partition_count) = (self.extents.len(), self.partition_count);
         input.since_ms = range.since_ms;
-        for extent in &self.extents {
+        let areas = &loader.source.areas;
+        let pieces = self.extents.iter().flat_map(|whole| {
+            narrow::offsets(areas, whole.partition.partition).into_iter().map(|wanted| {
+                let (start, after) = (whole.start.max(*wanted.start()), wanted.end().saturating_add(1));
+                (
+                    Extent {
+                        start,
+                        stable: whole.stable.min(after),
+                        end: whole.end.min(after),
+                        ..whole.clone()
+                    },
+                    after,
+                )
+            })
+        });
+        'pieces: for (ref extent, after) in pieces {
             if loader.input.cut.is_some() {
                 loader.input.pending += length(&extent.pending());
                 continue;
@@ -87,7 +104,8 @@ impl Snapshot {
             context.report(format!("reading topic {topic}, partition {partition}"));
             let failed = |failure| unreadable(topic, &failure);
             let mut scan = Scan::new(cluster, extent);
-            while let Some(record) = scan.next().await.map_err(failed)? {
+            while let Some(record) = scan.next().await.map_err(failed)?.filter(|record| record.offset < after)
+            {
                 // Timestamps need not rise with the offsets.
                 if range.since_ms.is_some_and(|ms| record.timestamp < ms) {
                     continue;
@@ -100,6 +118,9 @@ impl Snapshot {
                 }
                 loader.input.bytes = bytes;
                 loader.add(*partition, &record).await?;
+                if loader.has_enough().await? {
+                    break 'pieces;
+                }
             }
             loader.input.pending += length(&scan.pending());
             loader.input.expired += length(&scan.expired);
@@ -118,7 +139,7 @@ fn length(offsets: &std::ops::Range<Offset>) -> u64 {
     offsets.end.abs_diff(offsets.start)
 }
 
-fn unreadable(topic: &str, failure: &Failure) -> Error {
+pub(crate) fn unreadable(topic: &str, failure: &Failure) -> Error {
     Error::like(failure, format!("cannot read topic {topic}: {failure}"))
 }
 

@@ -27,6 +27,8 @@ pub enum Cell {
     Null,
     Integer(i64),
     Real(f64),
+    /// An exact number, as JSON writes it.
+    Decimal(String),
     Text(String),
     /// Valid JSON from the columns `value` and `headers`. It is serialized as such, not as a string.
     Json(String),
@@ -62,6 +64,9 @@ pub struct Input {
     pub plain_text: u64,
     /// Records that the table of the newest records lacks because they have no key.
     pub keyless: u64,
+    /// Names in the statement that may not mean what the user expects.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<String>,
 }
 
 /// The first record that was not read. Partitions are read in their order.
@@ -79,12 +84,16 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
 }
 
 impl Cell {
+    pub fn is_number(&self) -> bool {
+        matches!(self, Self::Integer(_) | Self::Real(_) | Self::Decimal(_))
+    }
+
     /// Memory that it takes.
     pub(crate) fn size(&self) -> usize {
         size_of::<Self>()
             + match self {
                 Self::Null | Self::Integer(_) | Self::Real(_) => 0,
-                Self::Text(text) | Self::Json(text) => text.len(),
+                Self::Text(text) | Self::Json(text) | Self::Decimal(text) => text.len(),
                 Self::Blob(bytes) => bytes.len(),
             }
     }
@@ -96,7 +105,7 @@ impl fmt::Display for Cell {
             Self::Null => f.write_str("NULL"),
             Self::Integer(number) => write!(f, "{number}"),
             Self::Real(number) => write!(f, "{number:?}"),
-            Self::Text(text) | Self::Json(text) => f.write_str(text),
+            Self::Text(text) | Self::Json(text) | Self::Decimal(text) => f.write_str(text),
             Self::Blob(bytes) => write!(f, "x'{}'", hex(bytes)),
         }
     }
@@ -112,7 +121,7 @@ impl Serialize for Cell {
             Self::Real(_) => serializer.collect_str(self),
             Self::Text(text) => serializer.serialize_str(text),
             // Line breaks in JSON can only be whitespace.
-            Self::Json(json) => RawValue::from_string(json.replace(['\n', '\r'], " "))
+            Self::Json(json) | Self::Decimal(json) => RawValue::from_string(json.replace(['\n', '\r'], " "))
                 .map_err(S::Error::custom)?
                 .serialize(serializer),
             Self::Blob(bytes) => serializer.collect_map([("hex", hex(bytes))]),
@@ -175,7 +184,12 @@ impl Input {
             ),
             count(self.keyless, "records without a key", "They are not among the latest records"),
         ];
-        warnings.into_iter().flatten().map(|warning| format!("{}: {warning}", self.topic)).collect()
+        warnings
+            .into_iter()
+            .flatten()
+            .chain(self.doubts.clone())
+            .map(|warning| format!("{}: {warning}", self.topic))
+            .collect()
     }
 }
 

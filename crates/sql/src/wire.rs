@@ -1,7 +1,7 @@
 //! The protocol between a query and its [worker](crate::worker).
 //!
 //! A frame is its length as a `u32` and its body. The query sends a [`Request`], and then for each source a frame for
-//! each record and an empty one. The worker sends [`GREETING`], and then frames with a row or a [`Reply`].
+//! each record, and a [`Loaded`]. The worker sends [`GREETING`], and then frames with a row or a [`Reply`].
 
 use std::io;
 
@@ -9,6 +9,7 @@ use rusqlite::types::ValueRef;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
+use crate::fields::Shapes;
 use crate::plan::Source;
 use crate::supervisor::Limits;
 
@@ -29,11 +30,25 @@ pub(crate) struct Request {
     pub limits: Limits,
 }
 
+/// The end of a source, or a point at which the worker says whether it has [enough](Reply::Enough).
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Loaded {
+    pub shapes: Shapes,
+    pub is_last: bool,
+}
+
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) enum Reply {
+    /// Asks for the [fields](crate::describe::Described) of a topic.
+    Describe(String),
+    Enough(bool),
     Sources(Vec<Source>),
-    /// The names, each with the JSON that the column is declared to hold. The rows follow.
-    Columns(Vec<(String, Option<Json>)>),
+    /// The rows follow.
+    Columns {
+        columns: Vec<(String, Option<Json>)>,
+        /// With the index of their source.
+        warnings: Vec<(usize, String)>,
+    },
     Done,
     Failed(Error),
 }
@@ -44,6 +59,8 @@ pub(crate) enum Json {
     All,
     /// Objects and arrays. The column may also have plain text, such as the key `true`.
     Structures,
+    /// Exact numbers.
+    Decimals,
 }
 
 /// A frame that is being built.

@@ -9,13 +9,18 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use rusqlite::Connection;
+use rusqlite::types::Value;
 
 use crate::columns::JSON_TYPE;
 use crate::database::{self, Tables};
 use crate::error::Error;
+use crate::fields::Topic;
+use crate::functions::exact::{show_decimal, unpack_decimal};
+use crate::functions::show_time;
 use crate::plan::{plan, restrict};
+use crate::rewrite::{Rewritten, rewrite};
 use crate::supervisor::Limits;
-use crate::wire::{self, BUFFER_BYTES, Frame, GREETING, Json, Reply, Request};
+use crate::wire::{self, BUFFER_BYTES, Frame, GREETING, Json, Loaded, Reply, Request};
 use klamm_base::process::end::{FAILED, PANICKED, end};
 
 /// Command that starts a worker.
@@ -70,25 +75,53 @@ fn serve(output: &Output) -> Result<(), Error> {
     let Request { sql, limits } = serde_json::from_slice(&body).map_err(io::Error::from)?;
     let watched = output.clone();
     thread::Builder::new().spawn(move || watch(&watched, limits))?;
-    let mut waiting = await_input(input)?;
+    let mut waiting = Some(await_input(input)?);
     let mut database = database::open(limits)?;
-    let sources = plan(&mut database, &sql)?;
+    let mut topics = plan(&mut database, &sql, |topic| {
+        output.reply(&Reply::Describe(topic.to_owned()))?;
+        next_message(&mut waiting, |_| Ok(()))
+    })?;
+    let sources: Vec<_> = topics.iter().map(|topic| topic.source.clone()).collect();
     output.reply(&Reply::Sources(sources.clone()))?;
-    for source in &sources {
-        let mut input = waiting.join().unwrap_or_else(|_| end(PANICKED));
+    for (source, topic) in sources.iter().zip(&mut topics) {
         let mut tables = Tables::new(&database, source)?;
         loop {
-            receive(&mut input, &mut body)?;
-            if body.is_empty() {
+            let Loaded { shapes, is_last } =
+                next_message(&mut waiting, |row| tables.insert(wire::values(row)))?;
+            topic.shapes = shapes;
+            if is_last {
                 break;
             }
-            tables.insert(wire::values(&body))?;
+            output.reply(&Reply::Enough(has_enough(&database, &sql, topic)?))?;
         }
-        waiting = await_input(input)?;
         tables.finish()?;
+        topic.add_fields(&database)?;
     }
+    let rewritten = rewrite(&database, &sql, &topics)?;
+    database::index(&database, &topics, &rewritten.joined)?;
     restrict(&mut database, &sources)?;
-    execute(&database, &sql, limits, output)
+    execute(&database, &sql, rewritten, limits, output)
+}
+
+/// Passes on the rows before the next message.
+fn next_message<T: serde::de::DeserializeOwned>(
+    waiting: &mut Option<JoinHandle<BufReader<Stdin>>>,
+    mut row: impl FnMut(&[u8]) -> Result<(), Error>,
+) -> Result<T, Error> {
+    let mut input = waiting.take().and_then(|thread| thread.join().ok()).unwrap_or_else(|| end(PANICKED));
+    let mut body = Vec::new();
+    while receive(&mut input, &mut body).map(|()| wire::is_row(&body))? {
+        row(&body)?;
+    }
+    *waiting = Some(await_input(input)?);
+    Ok(serde_json::from_slice(&body).map_err(io::Error::from)?)
+}
+
+fn has_enough(database: &Connection, sql: &str, topic: &Topic) -> Result<bool, Error> {
+    topic.add_fields(database)?;
+    let sql = rewrite(database, sql, std::slice::from_ref(topic))?.sql;
+    let rows: u32 = database.query_row(&format!("SELECT count(*) FROM ({sql})"), [], |row| row.get(0))?;
+    topic.drop_fields(database).map(|()| Some(rows) == topic.source.enough)
 }
 
 /// Gives the input back when it has more, and exits at its end: a parent that is killed cannot kill its worker, but
@@ -126,20 +159,36 @@ fn has_compound(database: &Connection, sql: &str) -> Result<bool, Error> {
     Ok(false)
 }
 
-fn execute(database: &Connection, sql: &str, limits: Limits, output: &Output) -> Result<(), Error> {
-    let mut statement = database.prepare(sql)?;
+fn execute(
+    database: &Connection,
+    sql: &str,
+    rewritten: Rewritten<'_>,
+    limits: Limits,
+    output: &Output,
+) -> Result<(), Error> {
+    // The user's statement names the columns.
+    let statement = database.prepare(sql)?;
     let has_json = statement.columns().any(|column| column.decl_type() == Some(JSON_TYPE));
     let json = if has_json && has_compound(database, sql)? { Json::Structures } else { Json::All };
     let columns = statement
         .columns()
         .map(|column| (column.name().to_owned(), (column.decl_type() == Some(JSON_TYPE)).then_some(json)));
-    let columns: Vec<_> = columns.collect();
-    let count = columns.len();
-    output.reply(&Reply::Columns(columns))?;
+    let (mut columns, mut types): (Vec<_>, _) = (columns.collect(), rewritten.types);
+    types.resize(columns.len(), Default::default());
+    for ((_, json), _) in columns.iter_mut().zip(&types).filter(|(_, kind)| kind.scale().is_some()) {
+        *json = Some(Json::Decimals);
+    }
+    let mut statement = database.prepare(&rewritten.sql)?;
+    output.reply(&Reply::Columns { columns, warnings: rewritten.warnings.into_iter().collect() })?;
     let (mut rows, mut frame) = (statement.raw_query(), Frame::default());
     while let Some(row) = rows.next()? {
-        for index in 0..count {
-            frame.push(row.get_ref(index)?);
+        for (index, kind) in types.iter().enumerate() {
+            let value = row.get_ref(index)?;
+            let shown = value.as_blob().ok().and_then(|packed| match kind.scale() {
+                Some(scale) => Some(Value::Text(show_decimal(&unpack_decimal(packed)?, scale))),
+                None => show_time(packed, kind.time()?),
+            });
+            frame.push(shown.as_ref().map_or(value, Into::into));
             if frame.size() > limits.value_bytes() {
                 return Err(Error::Size);
             }

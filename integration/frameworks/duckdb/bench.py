@@ -26,9 +26,20 @@ QUERIES = {
     "one JSON field equals": "select count(*) from orders where value->>'country' = 'FR'",
     "sum by a JSON field": "select value->>'country', sum(value->>'cents') from orders group by 1 order by 1",
 }
+# Queries that read a part of the topic, and the seconds that each may take.
+PARTIAL = [
+    "select * from orders limit 10",
+    "select id, cents from orders where country = 'FR' limit 10",
+    "select * from orders where partition = 1 and offset between 20000 and 20009",
+]
+PARTIAL_TARGET = 0.2
+JOINED_RECORDS = 100_000
+JOIN = "select count(*) from a join b on a.value->>'id' = b.value->>'cents'"
+READ_BOTH = "select count(value->>'id') from a union all select count(value->>'cents') from b"
+JOIN_TARGET = 3
 
 
-def fill(bootstrap: str, file: Path, count: int) -> None:
+def fill(bootstrap: str, file: Path, count: int, topic: str = "orders") -> None:
     """Writes the same values of about 200 bytes to the topic and to the file."""
     chance = random.Random(1)
     producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
@@ -43,7 +54,7 @@ def fill(bootstrap: str, file: Path, count: int) -> None:
             }
             value = json.dumps(order)
             lines.write(f"{value}\n")
-            producer.produce("orders", value, f"order-{number}")
+            producer.produce(topic, value, f"order-{number}")
             if number % 50_000 == 0:
                 producer.flush()
     producer.flush()
@@ -76,6 +87,17 @@ def measure(klamm: str, bootstrap: str, file: Path) -> bool:
     return max(ratios) <= TARGET
 
 
+def measure_alone(klamm: str, bootstrap: str) -> bool:
+    """Returns True if the partial reads and the join meet their targets."""
+    print("\n| query | `klamm sql` |\n|---|---:|")
+    seconds = {}
+    for query in [*PARTIAL, JOIN, READ_BOTH]:
+        seconds[query] = median(timed([klamm, "sql", query, "-b", bootstrap])[0] for _ in range(ROUNDS))
+        print(f"| `{query}` | {seconds[query] * 1000:,.0f} ms |")
+    is_quick = all(seconds[query] <= PARTIAL_TARGET for query in PARTIAL)
+    return is_quick and seconds[JOIN] <= JOIN_TARGET * seconds[READ_BOTH]
+
+
 def main() -> None:
     count = int(sys.argv[1]) if len(sys.argv) > 1 else 1_000_000
     klamm = os.environ["KLAMM_BIN"]
@@ -92,11 +114,13 @@ def main() -> None:
         try:
             bootstrap = re.search(r"kafka=(\S+)", broker.stdout.readline())[1]
             file = Path(directory, "orders.jsonl")
+            for topic in "ab":
+                fill(bootstrap, file, JOINED_RECORDS, topic)
             fill(bootstrap, file, count)
             version = timed(["sqlite3", "--version"])[1][0][0].split()[0]
             print(f"{count:,} records, {file.stat().st_size / 1e6:.0f} MB; sqlite3 {version}; medians of {ROUNDS}\n")
-            if not measure(klamm, bootstrap, file):
-                sys.exit(f"a ratio is above the target of {TARGET}")
+            if not all([measure(klamm, bootstrap, file), measure_alone(klamm, bootstrap)]):
+                sys.exit("a query misses its target")
         finally:
             broker.terminate()
 

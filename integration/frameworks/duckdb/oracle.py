@@ -2,6 +2,7 @@
 
 fill BOOTSTRAP REGISTRY                   creates and fills the topics
 answer BOOTSTRAP QUERIES ANSWERS          writes the rows of each query in a JSON list
+typed KLAMM BOOTSTRAP REGISTRY [N [SEED]] runs typed.py, with N random queries for each format
 execute SCRIPT                            prints the rows of each statement
 """
 
@@ -17,6 +18,7 @@ from urllib.request import ProxyHandler, Request, build_opener
 
 import duckdb
 import fastavro
+import typed
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
@@ -176,4 +178,4 @@ def execute(script: str) -> None:
 
 
 if __name__ == "__main__":
-    {"fill": fill, "answer": answer, "execute": execute}[sys.argv[1]](*sys.argv[2:])
+    {"fill": fill, "answer": answer, "typed": typed.compare, "execute": execute}[sys.argv[1]](*sys.argv[2:])

@@ -118,6 +118,13 @@ fn results_match_duckdb() {
     names_are_exact(bootstrap);
 }
 
+#[test]
+fn typed_results_match_duckdb() {
+    let broker = Klamm::spawn(&["--schema-registry=127.0.0.1:0"]);
+    let line = format!("typed {} {} {}", binary().display(), broker.bootstrap(), broker.registry_url());
+    let _ = Framework::new("duckdb").complete("typed", &line, 2 * PATIENCE);
+}
+
 fn incomplete_input_is_reported(bootstrap: &str, registry: &str) {
     let csv = ["--format", "csv"];
     let (rows, report) = sql(bootstrap, &csv, "select count(*) as n from orders", 0);

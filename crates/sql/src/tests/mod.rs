@@ -1,11 +1,14 @@
 //! Queries on records in memory. `integration/tests/it/sql.rs` reads them from a broker.
 
+mod types;
+
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 
 use crate::columns::Contents;
+use crate::describe::Sample;
 use crate::error::Error;
 use crate::load::Loader;
 use crate::output::{Format, write};
@@ -42,19 +45,34 @@ fn worker() {
 }
 
 async fn compute(context: &Context, sql: &str, batches: &Batches, bounds: &Bounds) -> Result<Table, Error> {
-    let (mut worker, sources) = Worker::start(sql, context.limits).await?;
+    let records = |wanted: &str| -> Vec<_> {
+        let own = batches.iter().filter(|(topic, ..)| *topic == wanted);
+        own.flat_map(|(_, partition, batch)| {
+            batch.records().expect("records").map(|record| (*partition, record.expect("a record")))
+        })
+        .collect()
+    };
+    let describe = async |topic: &str| {
+        let mut sample = Sample::new(None);
+        for (_, record) in records(topic) {
+            sample.add(topic, &record, usize::MAX).await?;
+        }
+        sample.finish(None, topic).await
+    };
+    let (mut worker, sources) = Worker::start(sql, context.limits, describe).await?;
     let mut inputs = Vec::new();
     for source in &sources {
-        let mut loader = Loader::new(&mut worker, source, Contents::new(None));
-        for (_, partition, batch) in batches.iter().filter(|(topic, ..)| *topic == source.topic) {
-            for record in batch.records().expect("records") {
-                loader.add(*partition, &record.expect("a record")).await?;
+        let mut loader = Loader::new(&mut worker, source, Contents::new(None, Default::default()));
+        for (partition, record) in records(&source.topic) {
+            loader.add(partition, &record).await?;
+            if loader.has_enough().await? {
+                break;
             }
         }
         inputs.push(loader.finish().await?);
     }
     let mut collector = Collector::new(bounds.rows, bounds.result_bytes);
-    worker.result(&mut collector).await?;
+    worker.result(&mut collector, &mut inputs).await?;
     Ok(collector.into_table(inputs))
 }
 
@@ -85,9 +103,16 @@ fn rows(table: &Table) -> Vec<String> {
     table.rows.iter().map(|row| row.iter().map(Cell::to_string).collect::<Vec<_>>().join("|")).collect()
 }
 
+async fn sources(sql: &str) -> Vec<plan::Source> {
+    Worker::start(sql, SHARED, async |_| Ok(Default::default()))
+        .await
+        .unwrap_or_else(|error| panic!("{sql}: {error}"))
+        .1
+}
+
 /// Each topic of a statement, with the columns to load.
 async fn planned(sql: &'static str) -> Vec<String> {
-    let (_, sources) = Worker::start(sql, SHARED).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
+    let sources = sources(sql).await;
     let describe = |source: &plan::Source| {
         let columns: Vec<_> = source.columns.iter().map(|column| column.name()).collect();
         format!("{}{}({})", source.topic, if source.has_latest { "+latest" } else { "" }, columns.join(" "))

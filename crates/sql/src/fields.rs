@@ -1,0 +1,181 @@
+//! The fields of a topic's values as columns, which SQLite computes from `value` when it needs them.
+
+use rusqlite::Connection;
+use serde::{Deserialize, Serialize};
+
+use crate::columns::{Column, JSON_TYPE};
+use crate::database::{LATEST, MAIN, quoted, string};
+use crate::describe::Described;
+use crate::error::Error;
+use crate::plan::Source;
+use crate::rewrite::{Origin, Term, Type};
+use klamm_schema::value::connect::Envelope;
+use klamm_schema::value::{Field, Shape};
+
+/// Names that SQLite knows in every table, and that a field could have too.
+const ROW_IDS: [&str; 2] = ["rowid", "oid"];
+/// Fields that a message lists.
+const LISTED_MAX: usize = 30;
+
+/// The types of a topic's records, over all their schemas.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Shapes {
+    pub key: Shape,
+    pub value: Shape,
+}
+
+/// A topic's table.
+#[derive(Default)]
+pub(crate) struct Topic {
+    pub source: Source,
+    pub declared: Vec<Column>,
+    pub shapes: Shapes,
+    /// The fields that are columns; `None` if the statement has needed none.
+    pub named: Option<Vec<String>>,
+    /// Why no fields were found.
+    pub problem: Option<String>,
+}
+
+/// True if the lowercase statement has the name, other than within a word or as a string.
+fn mentions(sql: &str, name: &str) -> bool {
+    let is_of_word = |character: char| character.is_alphanumeric() || matches!(character, '_' | '\'');
+    let mut places = sql.match_indices(name).filter(|_| !name.is_empty());
+    places.any(|(at, _)| !sql[..at].ends_with(is_of_word) && !sql[at + name.len()..].starts_with(is_of_word))
+}
+
+fn is_reserved(name: &str) -> bool {
+    name == ROW_IDS[0] || Column::ALL.iter().any(|column| column.name() == name)
+}
+
+impl Topic {
+    /// The path of the record that has the fields, and those.
+    fn fields(&self) -> (&'static str, &[Field]) {
+        match (&self.shapes.value, self.shapes.value.fields()) {
+            (Shape::Record(record), [_, payload]) if record.name.as_deref() == Some(Envelope::NAME) => {
+                ("$.payload", payload.shape.fields())
+            }
+            (_, fields) => ("$", fields),
+        }
+    }
+
+    /// Chooses the fields that the lowercase statement may mean. SQLite could not tell two apart by their case.
+    pub fn name_fields(&mut self, sql: &str, described: Described) {
+        (self.shapes.value, self.problem) = (described.fields, described.problem);
+        let all = self.fields().1.iter().map(|field| &field.name);
+        let used: Vec<_> = all
+            .filter(|name| {
+                Some(name.to_ascii_lowercase())
+                    .is_some_and(|name| !is_reserved(&name) && mentions(sql, &name))
+            })
+            .collect();
+        let is_unique =
+            |name: &&String| used.iter().filter(|other| other.eq_ignore_ascii_case(name)).count() == 1;
+        self.named = Some(used.iter().copied().filter(is_unique).cloned().collect());
+    }
+
+    /// True if the value has a field of this name, but the name means something else.
+    pub fn hides(&self, name: &str) -> bool {
+        let is_taken = is_reserved(name) && name != Column::Value.name()
+            || ROW_IDS.contains(&name) && self.named.is_none();
+        is_taken && self.fields().1.iter().any(|field| field.name.eq_ignore_ascii_case(name))
+    }
+
+    /// A sentence for a user who has named an unknown column.
+    pub fn advice(&self) -> String {
+        let (topic, fields) = (&self.source.topic, self.fields().1);
+        let mut names: Vec<_> = fields.iter().take(LISTED_MAX).map(|field| field.name.as_str()).collect();
+        names.extend((fields.len() > LISTED_MAX).then_some("…"));
+        if let Some(problem) = &self.problem {
+            format!("A value of {topic} was not decoded, as {problem}")
+        } else if names.is_empty() {
+            format!("No fields were found in {topic}")
+        } else {
+            format!("The fields of {topic} are {}", names.join(", "))
+        }
+    }
+
+    /// A record without the field has it under an alias, or else its default, as for a consumer with the newest schema.
+    fn field(&self, name: &str) -> Term<'_> {
+        let (root, fields) = self.fields();
+        let path = |name: &str| string(&format!("{root}.{}", serde_json::Value::from(name)));
+        let json = |sql: &str| Term::new(sql.to_owned(), Type::Unknown);
+        let Some(field) = fields.iter().find(|field| field.name == name) else {
+            return json("value").extract(&path(name), &Shape::Any, false);
+        };
+        let default = field
+            .default
+            .iter()
+            .filter(|json| *json != "null")
+            .map(|json| format!("iif(value NOT NULL, {}, NULL)", string(json)));
+        let others: Vec<_> =
+            field.aliases.iter().map(|alias| format!("value -> {}", path(alias))).chain(default).collect();
+        let term = if others.is_empty() {
+            json("value").extract(&path(name), &field.shape, false)
+        } else {
+            json(&format!("coalesce(value -> {}, {})", path(name), others.join(", "))).extract(
+                "'$'",
+                &field.shape,
+                false,
+            )
+        };
+        // JSON has 5 for 5.0, which would divide as an integer.
+        if *field.shape.non_null() == Shape::Float {
+            term.wrap("klamm_float(", ")", Type::Number)
+        } else {
+            term
+        }
+    }
+
+    /// The lowercase names and the types of all columns, in their order.
+    pub fn columns(&self, topic: usize, schema: &'static str) -> Vec<(String, Term<'_>)> {
+        let declared = self.declared.iter().map(|column| {
+            (
+                column.name(),
+                match column {
+                    Column::Partition | Column::Offset => Type::Number,
+                    Column::Timestamp => Type::MILLISECONDS,
+                    Column::Key => Type::Key(&self.shapes.key),
+                    Column::Value => Type::Json(&self.shapes.value),
+                    Column::Headers => Type::Json(&Shape::Any),
+                    Column::ValueText => Type::Key(&self.shapes.value),
+                    Column::RawKey | Column::RawValue => Type::Blob,
+                },
+            )
+        });
+        let fields = self.named.iter().flatten().map(|name| (name.as_str(), self.field(name).kind));
+        let term = |name, kind| Term {
+            origin: Some(Origin { topic, schema, sql: quoted(name) }),
+            ..Term::new(quoted(name), kind)
+        };
+        declared.chain(fields).map(|(name, kind)| (name.to_ascii_lowercase(), term(name, kind))).collect()
+    }
+
+    fn alter(&self, database: &Connection, change: impl Fn(&str) -> String) -> Result<(), Error> {
+        for schema in [MAIN].into_iter().chain(self.source.has_latest.then_some(LATEST)) {
+            for name in self.named.iter().flatten() {
+                database.execute_batch(&format!(
+                    "ALTER TABLE {schema}.{} {}",
+                    quoted(&self.source.topic),
+                    change(name)
+                ))?;
+            }
+        }
+        Ok(())
+    }
+
+    pub fn add_fields(&self, database: &Connection) -> Result<(), Error> {
+        self.alter(database, |name| {
+            let Term { sql, kind, .. } = self.field(name);
+            format!(
+                "ADD COLUMN {} {} AS ({sql})",
+                quoted(name),
+                if kind.is_structure() { JSON_TYPE } else { "" }
+            )
+        })
+    }
+
+    /// Their types are final only after all records have been read.
+    pub fn drop_fields(&self, database: &Connection) -> Result<(), Error> {
+        self.alter(database, |name| format!("DROP COLUMN {}", quoted(name)))
+    }
+}

@@ -1,0 +1,194 @@
+//! Sums without rounding errors, the statistics that follow from them, and the median.
+
+use std::collections::VecDeque;
+
+use bigdecimal::{BigDecimal, ToPrimitive as _};
+use rusqlite::functions::{Aggregate, Context, WindowAggregate};
+use rusqlite::types::{Value, ValueRef};
+use rusqlite::{Connection, Result};
+
+use super::exact::nearest;
+use super::{PURE, failed, number, packed, to_decimal};
+use crate::supervisor::Limits;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Statistic {
+    Sum,
+    Average,
+    /// `correction` is 1 for a sample, and 0 for a population.
+    Deviation {
+        correction: i64,
+    },
+}
+
+pub fn register(database: &Connection, limits: Limits) -> Result<()> {
+    for (name, statistic) in [
+        ("klamm_sum", Statistic::Sum),
+        ("klamm_avg", Statistic::Average),
+        ("stddev", Statistic::Deviation { correction: 1 }),
+        ("stddev_samp", Statistic::Deviation { correction: 1 }),
+        ("stddev_pop", Statistic::Deviation { correction: 0 }),
+    ] {
+        database.create_window_function(name, 1, PURE, statistic)?;
+    }
+    // SQLite's limit does not cover this memory, so all medians share a quarter of as much.
+    let values_left = i64::try_from(limits.memory / 4 / size_of::<f64>() as u64).unwrap_or(i64::MAX).into();
+    database.create_window_function("median", 1, PURE, Median { values_left })
+}
+
+#[derive(Default)]
+struct Sums {
+    count: i64,
+    integers: i128,
+    fractions: BigDecimal,
+    squares: BigDecimal,
+    /// Numbers of negative and of positive ones.
+    infinities: [i64; 2],
+    has_real: bool,
+    has_decimal: bool,
+}
+
+impl Statistic {
+    /// `sign` is -1 for a row that leaves a window.
+    fn add(self, value: ValueRef<'_>, sums: &mut Sums, sign: i64) -> Result<()> {
+        let has_squares = matches!(self, Self::Deviation { .. });
+        match value {
+            ValueRef::Null => return Ok(()),
+            ValueRef::Text(_) => return self.add((&number(value)?).into(), sums, sign),
+            ValueRef::Integer(whole) if !has_squares => sums.integers += i128::from(whole) * i128::from(sign),
+            ValueRef::Real(real) if real.is_infinite() => sums.infinities[usize::from(real > 0.0)] += sign,
+            ValueRef::Integer(_) | ValueRef::Real(_) | ValueRef::Blob(_) => {
+                let exact = to_decimal(value)?;
+                sums.has_real |= matches!(value, ValueRef::Real(_));
+                sums.has_decimal |= matches!(value, ValueRef::Blob(_));
+                if has_squares {
+                    sums.squares += &exact * &exact * sign;
+                }
+                sums.fractions += if sign < 0 { -exact } else { exact };
+            }
+        }
+        sums.count += sign;
+        Ok(())
+    }
+}
+
+impl Aggregate<Sums, Value> for Statistic {
+    fn init(&self, _: &mut Context<'_>) -> Result<Sums> {
+        Ok(Sums::default())
+    }
+
+    fn step(&self, call: &mut Context<'_>, sums: &mut Sums) -> Result<()> {
+        self.add(call.get_raw(0), sums, 1)
+    }
+
+    fn finalize(&self, _: &mut Context<'_>, mut sums: Option<Sums>) -> Result<Value> {
+        self.value(sums.as_mut())
+    }
+}
+
+impl WindowAggregate<Sums, Value> for Statistic {
+    fn value(&self, sums: Option<&mut Sums>) -> Result<Value> {
+        let Some(sums) = sums.filter(|sums| sums.count > 0) else { return Ok(Value::Null) };
+        let (sum, count) = (&sums.fractions + sums.integers, sums.count);
+        Ok(match (*self, sums.infinities) {
+            (Self::Sum, [0, 0]) if sums.has_decimal => packed(&sum)?,
+            (Self::Sum, [0, 0]) if sums.has_real => nearest(&sum).into(),
+            (Self::Sum, [0, 0]) => sum
+                .to_i64()
+                .ok_or_else(|| failed("integer overflow: use sum(cast(… as decimal))".to_owned()))?
+                .into(),
+            (Self::Average, [0, 0]) => quotient(sum, count.into()).into(),
+            (Self::Deviation { correction }, [0, 0]) if count > correction => quotient(
+                &sums.squares * count - &sum * &sum,
+                i128::from(count) * i128::from(count - correction),
+            )
+            .sqrt()
+            .into(),
+            (Self::Sum | Self::Average, [0, _]) => f64::INFINITY.into(),
+            (Self::Sum | Self::Average, [_, 0]) => f64::NEG_INFINITY.into(),
+            _ => Value::Null,
+        })
+    }
+
+    fn inverse(&self, call: &mut Context<'_>, sums: &mut Sums) -> Result<()> {
+        self.add(call.get_raw(0), sums, -1)
+    }
+}
+
+/// The library's division computes 100 digits, one at a time.
+fn quotient(dividend: BigDecimal, divisor: i128) -> f64 {
+    const PLACES: u32 = 38;
+    let (unscaled, scale) = dividend.into_bigint_and_exponent();
+    nearest(&BigDecimal::new(unscaled * 10_u128.pow(PLACES) / divisor, scale + i64::from(PLACES)))
+}
+
+struct Median {
+    values_left: std::cell::Cell<i64>,
+}
+
+/// Sorted from the first result on, as a window asks for one after each row.
+#[derive(Default)]
+struct Values {
+    all: VecDeque<f64>,
+    is_sorted: bool,
+}
+
+impl Values {
+    fn sorted(&mut self) -> &mut VecDeque<f64> {
+        if !std::mem::replace(&mut self.is_sorted, true) {
+            self.all.make_contiguous().sort_unstable_by(f64::total_cmp);
+        }
+        &mut self.all
+    }
+
+    fn position(&mut self, value: f64) -> usize {
+        self.sorted().partition_point(|other| *other < value)
+    }
+}
+
+fn real(call: &Context<'_>) -> Result<Option<f64>> {
+    rusqlite::types::FromSql::column_result((&number(call.get_raw(0))?).into())
+        .map_err(|error| failed(error.to_string()))
+}
+
+impl Aggregate<Values, Value> for Median {
+    fn init(&self, _: &mut Context<'_>) -> Result<Values> {
+        Ok(Values::default())
+    }
+
+    fn step(&self, call: &mut Context<'_>, values: &mut Values) -> Result<()> {
+        let Some(value) = real(call)? else { return Ok(()) };
+        if self.values_left.replace(self.values_left.get() - 1) <= 0 {
+            return Err(failed("median exceeds the memory limit: read fewer records".to_owned()));
+        }
+        let at = if values.is_sorted { values.position(value) } else { values.all.len() };
+        values.all.insert(at, value);
+        Ok(())
+    }
+
+    fn finalize(&self, _: &mut Context<'_>, mut values: Option<Values>) -> Result<Value> {
+        self.values_left.update(|left| left + values.as_ref().map_or(0, |values| values.all.len() as i64));
+        self.value(values.as_mut())
+    }
+}
+
+impl WindowAggregate<Values, Value> for Median {
+    fn value(&self, values: Option<&mut Values>) -> Result<Value> {
+        let Some(sorted) = values.map(Values::sorted).filter(|sorted| !sorted.is_empty()) else {
+            return Ok(Value::Null);
+        };
+        let mut sums = Sums::default();
+        for index in [(sorted.len() - 1) / 2, sorted.len() / 2] {
+            Statistic::Average.add(ValueRef::Real(sorted[index]), &mut sums, 1)?;
+        }
+        Statistic::Average.value(Some(&mut sums))
+    }
+
+    fn inverse(&self, call: &mut Context<'_>, values: &mut Values) -> Result<()> {
+        if let Some(at) = real(call)?.map(|value| values.position(value)) {
+            values.all.remove(at);
+            self.values_left.update(|left| left + 1);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,155 @@
+//! Converts the operands of a comparison to one type. In SQLite, every number is less than every text.
+
+use super::term::is_time;
+use super::{Origin, Result, Rewriter, Term, Type, refuse};
+use crate::columns::is_json;
+use crate::database::quoted;
+use crate::functions::parse_number;
+use klamm_schema::value::time::Kind;
+
+/// Values that tell whether a field without a schema has numbers.
+const SAMPLE: usize = 1_000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Test {
+    /// Values without a schema may differ in type, and are then unequal.
+    Equality,
+    Order,
+}
+
+impl<'a> Rewriter<'a, '_> {
+    /// The first term is compared with each of the others.
+    pub(super) fn compare(&self, terms: &mut [Term<'a>], test: Test) -> Result<()> {
+        let mut known: Vec<_> = terms.iter_mut().filter(|term| term.kind != Type::Null).collect();
+        if known.len() > 1 {
+            unquote(&mut known)?;
+            if !compare_times(&mut known)? {
+                self.compare_numbers(&mut known, test)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn compare_numbers(&self, terms: &mut [&mut Term<'a>], test: Test) -> Result<()> {
+        let has = |wanted: fn(Type<'_>) -> bool| terms.iter().any(|term| wanted(term.kind));
+        let is_exact = has(|kind| kind.scale().is_some());
+        let is_declared = is_exact || has(|kind| matches!(kind, Type::Number | Type::Epoch(_)));
+        if test == Test::Equality && has(|kind| matches!(kind, Type::Key(_))) {
+            // Keys are text, and need not all be numbers.
+            for term in terms.iter_mut().filter(|term| {
+                term.kind.is_packed()
+                    || term.kind == Type::Number
+                    || term.kind == Type::Unknown && term.origin.is_some()
+            }) {
+                **term = term.text().wrap("CAST(", " AS TEXT)", Type::Text);
+            }
+            return Ok(());
+        }
+        if !is_declared {
+            let is_word =
+                |term: &&mut Term<'_>| term.literal.as_ref().is_some_and(|text| parse_number(text).is_none());
+            if test == Test::Equality && terms[1..].iter().all(is_word) {
+                return Ok(());
+            }
+            let numeric = terms.iter().filter(|term| self.has_numbers(term) == Some(true)).count();
+            if numeric == 0 || numeric == terms.len() {
+                return Ok(());
+            }
+        }
+        let is_lenient = test == Test::Equality && has(|kind| matches!(kind, Type::Unknown | Type::Json(_)));
+        for term in terms {
+            if let Some(text) = term
+                .literal
+                .as_ref()
+                .filter(|text| !is_lenient && term.kind == Type::Text && parse_number(text).is_none())
+            {
+                return refuse(format!(
+                    "a number is compared with the text '{text}': write a number, or convert the other side"
+                ));
+            }
+            let number = term.numeric()?;
+            **term = if is_exact {
+                number.decimal()
+            } else if [Type::Number, Type::MILLISECONDS].contains(&number.kind) {
+                number
+            } else {
+                number.wrap(if is_lenient { "klamm_try_number(" } else { "klamm_number(" }, ")", Type::Number)
+            };
+        }
+        Ok(())
+    }
+
+    /// `None` if there are no values to look at.
+    pub(super) fn has_numbers(&self, term: &Term<'_>) -> Option<bool> {
+        let (Type::Unknown | Type::Json(_), Some(Origin { topic, schema, sql })) = (term.kind, &term.origin)
+        else {
+            return None;
+        };
+        let table = quoted(&self.topics[*topic].source.topic);
+        let values = format!(
+            "SELECT typeof({sql}) AS class FROM {schema}.{table} WHERE ({sql}) NOT NULL LIMIT {SAMPLE}"
+        );
+        // The expression may fail for rows that the statement excludes.
+        self.database
+            .query_row(&format!("SELECT min(class IN ('integer', 'real')) FROM ({values})"), [], |row| {
+                row.get(0)
+            })
+            .ok()
+    }
+}
+
+/// Compares a JSON string with a text by its content.
+fn unquote(terms: &mut [&mut Term<'_>]) -> Result<()> {
+    let is_plain = |term: &&mut Term<'_>| {
+        term.kind == Type::Text
+            && term.literal.as_ref().is_some_and(|text| !text.is_empty() && !is_json(text))
+    };
+    if terms.iter().any(is_plain) {
+        for term in terms {
+            if let Type::Json(shape) = term.scalar()?.kind {
+                **term = term.wrap("(", ")", term.kind).extract("'$'", shape, true);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns false if the terms are no times, or are comparable as they are.
+fn compare_times(terms: &mut [&mut Term<'_>]) -> Result<bool> {
+    let packed = terms.iter().find_map(|term| term.kind.time());
+    let kind = packed.map_or(Kind::Utc, |time| time.kind);
+    let unit = terms.iter().find_map(|term| {
+        if let Type::Epoch(time) | Type::Time { time, has_ticks: true } = term.kind {
+            Some(time)
+        } else {
+            None
+        }
+    });
+    let is_number = |term: &Term<'_>| {
+        matches!(term.kind, Type::Number | Type::Decimal(_))
+            || term.literal.as_ref().is_some_and(|text| parse_number(text).is_some())
+    };
+    let is_wrong = |term: &Term<'_>| match is_number(term) {
+        true => unit.is_none(),
+        false => {
+            !is_time(term, kind)
+                && (term.literal.is_some() || is_time(term, Kind::Utc) || term.kind.is_packed())
+        }
+    };
+    let wrong = terms.iter().find(|term| is_wrong(term));
+    let is_needed = match unit {
+        _ if packed.is_some() => true,
+        Some(unit) => terms.iter().any(|term| term.kind != Type::Epoch(unit) && !is_number(term)),
+        // A prefix such as '2026-01' compares well as text.
+        None => wrong.is_none() && terms.iter().any(|term| term.kind == Type::DateText),
+    };
+    if let Some(wrong) = wrong.filter(|_| is_needed) {
+        return refuse(format!(
+            "a date or time is compared with {}: write it as '{}', with the quotes",
+            wrong.sql,
+            kind.example()
+        ));
+    }
+    terms.iter_mut().filter(|_| is_needed).for_each(|term| **term = term.time(kind, unit));
+    Ok(is_needed)
+}

@@ -1,0 +1,203 @@
+//! Types, and what is read. The records carry Connect's schema, so they need no registry.
+
+use rusqlite::Connection;
+use rusqlite::types::Value;
+
+use super::{Batches, batch, rows, run, run_within, sources, values};
+use crate::rewrite::{narrow, rewrite};
+use crate::supervisor::SHARED;
+use crate::{Bounds, database};
+
+/// 2023-11-14T22:13:20Z
+const NOW_MS: i64 = 1_700_000_000_000;
+
+fn topics() -> Batches {
+    let schema = r#"{"type":"struct","fields":[{"field":"id","type":"int32"},{"field":"zip","type":"string"},
+        {"field":"amount","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}},
+        {"field":"day","type":"int32","name":"io.debezium.time.Date"},{"field":"at","type":"string","name":"io.debezium.time.ZonedTimestamp"}]}"#;
+    let typed = [
+        r#"{"id":1,"zip":"9","amount":0.10,"day":0,"at":"2026-01-01T00:00:00.5Z"}"#,
+        r#"{"id":2,"zip":"10","amount":12345678901234567890.20,"day":31,"at":"2026-01-01T01:00:00+01:00"}"#,
+        r#"{"id":3,"zip":null,"amount":null,"day":null,"at":null}"#,
+    ]
+    .map(|payload| format!(r#"{{"schema":{schema},"payload":{payload}}}"#));
+    let plain = [r#"{"id":"1","n":0.1,"s":"a"}"#, r#"{"id":"2","n":0.2,"s":"b"}"#].map(str::to_owned);
+    let keyed = |values: &[String]| {
+        batch(
+            &values
+                .iter()
+                .zip(["1", "2", "10"])
+                .map(|(value, key)| (NOW_MS, Some(key.as_bytes()), Some(value.as_bytes())))
+                .collect::<Vec<_>>(),
+        )
+    };
+    vec![("t", 0, keyed(&typed)), ("j", 0, keyed(&plain))]
+}
+
+#[tokio::test]
+async fn values_keep_their_meaning() {
+    for (sql, expected) in [
+        (
+            "select sum(amount), min(amount), sum(value->>'$.payload.amount') from t",
+            "12345678901234567890.30|0.10|12345678901234567890.30",
+        ),
+        (
+            "select amount * 1.19, -amount, round(amount * 5), amount / 4, amount || ' EUR' from t where id = 1",
+            "0.1190|-0.10|1|0.025|0.10 EUR",
+        ),
+        ("select id from t where amount > 12345678901234567890.19", "2"),
+        ("select id from t where amount in (select n from j) and (id, amount) = (1, '0.1')", "1"),
+        ("select coalesce(amount, 0) a from latest.t where a < 1 order by a", "0.00 0.10"),
+        (
+            "select amount from t where id = 1 union select 0.1 union select 2 order by amount desc",
+            "2.00 0.10",
+        ),
+        (
+            "with c as (select * from t) select sum(amount) over (order by id rows 1 preceding) from c limit 1 offset 2",
+            "12345678901234567890.20",
+        ),
+        (
+            "with recursive c(a) as (select amount from t where id = 1 union all select a * 2 from c where a < 0.3) select * from c",
+            "0.1 0.2 0.4",
+        ),
+        (
+            "select min(at), max(at), max(day) - min(day) from t",
+            "2026-01-01T00:00:00Z|2026-01-01T00:00:00.500Z|31",
+        ),
+        (
+            "select id, strftime('%m', day), cast(at as date) from t where at = '2026-01-01 00:00' and day >= '1970-02-01'",
+            "2|02|2026-01-01",
+        ),
+        ("select id from t where value->>'$.payload.day' + 1 = 32 and value->>'$.payload.day' > 30", "2"),
+        (
+            "select distinct date(timestamp), timestamp > '2023-11-14 22:13', timestamp > datetime('now'), timestamp > unixepoch() - 60 from t",
+            "2023-11-14|1|0|0",
+        ),
+        ("select sum(zip > 9), sum(key > 2), sum(key = id), sum(id = '1') from t", "1|1|2|1"),
+        (
+            "select sum(n), sum(n > '0.15'), sum(id > 1), sum(value->'s' = 'a'), sum(s regexp '^[b-z]$') from j",
+            "0.3|1|1|1|1",
+        ),
+        ("select count(*) from t join j on t.id = j.id", "2"),
+        ("select median(id), stddev(id), stddev(nullif(id > 2, 0)) from t", "2.0|1.0|NULL"),
+        ("select median(id) over (order by id desc rows 1 preceding) from t", "3.0 2.5 1.5"),
+        // Valid without fields, so the name still means the alias.
+        ("select length(value->>'s') as s, count(*) from j group by s", "1|2"),
+    ] {
+        assert_eq!(rows(&run(sql, topics()).await).join(" "), expected, "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn what_has_no_meaning_is_refused() {
+    for (sql, expected) in [
+        ("select 1 from t where timestamp > 'yesterday'", "write it as '2026-01-31T12:00:00Z'"),
+        ("select 1 from t where day > 2026-01-01", "with the quotes"),
+        ("select 1 from t where id > 'one'", "compared with the text 'one'"),
+        ("select 1 from j where n > '2026-01-01'", "compared with the text"),
+        ("select at - 1 from t", "not a number"),
+        ("select sum(s) from j", "'a' is not a number"),
+        ("select sum(value) from t", "select a member"),
+        ("select date(timestamp / 1000) from t", "needs a unit"),
+        ("select 1 from t join j using (id)", "compare them with ON"),
+        ("select amuont from t", "The fields of t are id, zip, amount"),
+        ("select 'a' regexp '('", "unclosed group"),
+    ] {
+        let error = run_within(sql, topics(), Bounds::default()).await.expect_err(sql).to_string();
+        assert!(error.contains(expected), "{sql}: {error}");
+    }
+    let table = run("select value->>'$.payload.amuont' from t", topics()).await;
+    assert!(table.inputs[0].warnings()[0].contains("no field 'amuont'"));
+}
+
+#[test]
+fn the_rest_of_the_dialect_is_written_as_it_was() {
+    let result = |database: &Connection, sql: &str| -> Vec<Vec<Value>> {
+        let mut statement = database.prepare(sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
+        let count = statement.column_count();
+        statement
+            .query_map([], |row| (0..count).map(|index| row.get(index)).collect())
+            .and_then(Iterator::collect)
+            .expect(sql)
+    };
+    let database = database::open(SHARED).expect("a database");
+    for query in [
+        "select 1 - - 2 * 3, - 9223372036854775808, ~a << 1, not a = 2, 0x10, 1_000, x'00' || 'it''s', a is not distinct from 2 from r",
+        "select a is not null = 1, a not null, a is true, b not like 'X%' escape '!', a not between 1 and 2, a in (), a not in (1, null) from r",
+        "select case a when 1 then 'one' else b end, iif(a > 1, b, 0), cast(a as varchar(3)), b = 'X' collate nocase from r",
+        "select count(*) filter (where a > 1), count(distinct b), group_concat(b, '' order by a desc), sum(a), avg(a) from r having 1",
+        "select lag(a, 1, 0) over w, sum(a) over (w range between 1 preceding and current row exclude ties) from r window w as (order by a)",
+        "select * from r x natural full join (select 9 a) left join (r y cross join s) using (b) order by 1 desc nulls first, 2, 3, 4 limit 1, 5",
+        "select 7 as [the key], \"count(*)\" from (select count(*) from r) group by [the key] order by `the key`",
+        "select a + 1 from r union values (7), (8) except select 3 order by a + 1 desc",
+        "select a in s, (a, b) in (select * from r), (a, b) = (select * from r), exists (select 1 from s where s.c = r.a) from r",
+        "select e.value, json_array(json_extract('{\"k\":[1]}', '$.k'), '[[2]]' -> 0) from r, json_each('[1, \"b\"]') e",
+    ] {
+        let sql = format!(
+            "; with s as (select a c from r), r(a, b) as materialized (values (1, 'x'), (2, 'y'), (3, null)) {query} -- end"
+        );
+        assert_eq!(
+            result(&database, &rewrite(&database, &sql, &[]).expect(query).sql),
+            result(&database, &sql),
+            "{query}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn joins_on_fields_use_an_index() {
+    for condition in
+        ["a.value->>'id' = b.value->>'s'", "a.id = b.n", "a.key = b.n", "lower(a.s) = lower(b.s)"]
+    {
+        let plan = rows(
+            &run(
+                &format!("explain query plan select count(*) from j a left join j b on {condition}"),
+                topics(),
+            )
+            .await,
+        );
+        assert!(plan.iter().any(|step| step.contains("SEARCH b")), "{condition}: {plan:?}");
+    }
+}
+
+#[tokio::test]
+async fn conditions_on_positions_narrow_the_reading() {
+    const ALL: &[(i64, i64)] = &[(0, i64::MAX)];
+    for (rest, expected) in [
+        ("t where partition = 1 and offset between 5 and 9 and key = 'a'", &[(5, 9)][..]),
+        ("t where partition in (0, 2)", &[]),
+        (
+            "t where 3 > offset or (partition = 1 and offset > 50000) or partition = 2",
+            &[(0, 2), (50_001, i64::MAX)],
+        ),
+        ("t a, t b where a.offset = 1 and b.offset = 3", &[(1, 3)]),
+        ("t where offset = 1 or key = 'a'", ALL),
+        ("t where not offset = 1", ALL),
+        ("latest.t where offset = 1", ALL),
+        ("t a left join t b on a.offset = 1 where b.offset = 1", ALL),
+        ("t where offset = 1 and key = (select max(key) from t)", ALL),
+    ] {
+        let ranges = narrow::offsets(&sources(&format!("select 1 from {rest}")).await[0].areas, 1);
+        assert_eq!(
+            ranges.into_iter().map(|range| range.into_inner()).collect::<Vec<_>>(),
+            expected,
+            "{rest}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_limit_ends_the_reading_unless_later_records_matter() {
+    let texts: Vec<_> = (0..100).map(|n| format!(r#"{{"n":{n}}}"#)).collect();
+    for (sql, expected, records) in [
+        ("select offset from t limit 2", "0 1", 2),
+        ("select n from t where n > 20 limit 2 offset 1", "22 23", 32),
+        ("select count(*) from t limit 1", "100", 100),
+        ("select lead(n) over () from t limit 1", "1", 100),
+        ("select n from t order by 1 desc limit 1", "99", 100),
+        ("select n from t where n + 1 not in (select n from t) limit 1", "99", 100),
+    ] {
+        let table = run(sql, values(&texts.iter().map(String::as_bytes).collect::<Vec<_>>())).await;
+        assert_eq!((&*rows(&table).join(" "), table.inputs[0].records), (expected, records), "{sql}");
+    }
+}

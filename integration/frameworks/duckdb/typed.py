@@ -1,0 +1,200 @@
+"""Writes seeded rows with Confluent's three serializers, and compares klamm's values with the original ones.
+
+DuckDB answers random queries from the rows themselves. Each topic has two schema versions: the second adds `channel`.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import json
+import math
+import random
+import subprocess
+import uuid
+from decimal import Decimal
+
+import duckdb
+from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
+from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
+from confluent_kafka.schema_registry.json_schema import JSONSerializer
+from confluent_kafka.schema_registry.protobuf import ProtobufSerializer, decimal_to_protobuf
+from confluent_kafka.serialization import MessageField, SerializationContext
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, timestamp_pb2, wrappers_pb2
+from google.type import date_pb2
+
+ROWS = 120
+MONEY = {"type": "bytes", "logicalType": "decimal", "precision": 18, "scale": 2}
+MICROS = {"type": "long", "logicalType": "timestamp-micros"}
+# The types in DuckDB, Avro, Protobuf and JSON Schema.
+COLUMNS = {
+    "order_id": ("bigint", "long", "int64", {"type": "integer"}),
+    "country": ("text", ["null", "string"], ".google.protobuf.StringValue", {"type": ["null", "string"]}),
+    "amount": ("decimal(18, 2)", ["null", MONEY], ".confluent.type.Decimal", {"type": ["null", "number"]}),
+    "fee": ("int", ["int", "null"], ".google.protobuf.Int32Value", {"type": ["null", "integer"]}),
+    "rate": ("double", "double", "double", {"type": "number"}),
+    "due": ("date", {"type": "int", "logicalType": "date"}, ".google.type.Date", {"type": "string", "format": "date"}),
+    "paid_at": ("timestamp", MICROS, ".google.protobuf.Timestamp", {"type": "string", "format": "date-time"}),
+    "ref": ("text", {"type": "string", "logicalType": "uuid"}, "string", {"type": "string", "format": "uuid"}),
+    "channel": ("text", ["null", "string"], ".google.protobuf.StringValue", {"type": ["null", "string"]}),
+}
+GROUPS = ["{country}", "{channel}", "{due}", "{fee} % 3", "cast({paid_at} as date)", "{amount} > 100"]
+NUMBERS = ["{amount}", "{fee}", "{rate}", "{amount} * 1.19", "{amount} - {fee}", "coalesce({amount}, 0)", "-{amount}"]
+# Paths for the JSON of Confluent's tools, and what they mean.
+RELEASED = {
+    "avro": [
+        ("value->>'$.country.string', value->'fee'->>'int', value->>'fee'->>'int'", "country, fee, fee"),
+        ("value->>'paid_at' / 1000, value->>'due' > 20454", "epoch_us(paid_at) // 1000, due > '2026-01-01'"),
+    ],
+    "protobuf": [("value->>'orderId', value->>'orderId' = '97', value->>'$.due.year'", "order_id, order_id = 97, year(due)")],
+    "json_schema": [("substr(value->>'paid_at', -6)", "'+00:00'")],
+}
+
+
+def make_row(chance, number):
+    row = {
+        "order_id": chance.choice([0, 2**53]) + number * 97,
+        "country": chance.choice(["DE", "FR", "日本", None]),
+        "amount": Decimal(chance.randrange(-5_000, 90_000)).scaleb(-2) if number % 7 else None,
+        "fee": chance.randrange(200) if number % 5 else None,
+        "rate": chance.uniform(-1, 1),
+        "due": dt.date(2025, 12, 20) + dt.timedelta(chance.randrange(30)),
+        "paid_at": dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
+        + dt.timedelta(hours=chance.randrange(-50, 50), microseconds=chance.choice([0, 5, 500_000])),
+        "ref": str(uuid.UUID(int=chance.getrandbits(128))),
+    }
+    return row | {"channel": chance.choice(["web", "app"])} if number >= ROWS // 2 else row
+
+
+def avro(registry, names):
+    fields = [{"name": name, "type": COLUMNS[name][1]} for name in names]
+    fields[-1] |= {"default": None} if "channel" in names else {}
+    return AvroSerializer(registry, json.dumps({"type": "record", "name": "Payment", "fields": fields}))
+
+
+def protobuf(registry, names):
+    pool = descriptor_pool.DescriptorPool()
+    file = descriptor_pb2.FileDescriptorProto(name="payment.proto", syntax="proto3")
+    for imported in [decimal_to_protobuf(Decimal(1), 0), date_pb2.Date, timestamp_pb2.Timestamp, wrappers_pb2.BoolValue]:
+        file.dependency.append(pool.AddSerializedFile(imported.DESCRIPTOR.file.serialized_pb).name)
+    declared = file.message_type.add(name="Payment")
+    for number, name in enumerate(names, 1):
+        kind = COLUMNS[name][2]
+        typed = {"type": "TYPE_MESSAGE", "type_name": kind} if "." in kind else {"type": f"TYPE_{kind.upper()}"}
+        declared.field.add(name=name, number=number, label="LABEL_OPTIONAL", **typed)
+    payment = message_factory.GetMessageClass(pool.Add(file).message_types_by_name["Payment"])
+    serializer = ProtobufSerializer(payment, registry)
+
+    def convert(name, value):
+        if name == "amount":
+            return {"value": int(value * 100).to_bytes(4, signed=True), "scale": 2}
+        if name == "due":
+            return {"year": value.year, "month": value.month, "day": value.day}
+        return {"value": value} if COLUMNS[name][2].endswith("Value") else value
+
+    return lambda row, context: serializer(
+        payment(**{name: convert(name, value) for name, value in row.items() if value is not None}), context
+    )
+
+
+def json_schema(registry, names):
+    schema = {"title": "Payment", "type": "object", "additionalProperties": False}
+    schema["properties"] = {name: COLUMNS[name][3] for name in names}
+
+    def convert(value):
+        return float(value) if isinstance(value, Decimal) else value.isoformat()
+
+    return JSONSerializer(json.dumps(schema), registry, lambda row, _: json.loads(json.dumps(row, default=convert)))
+
+
+def condition(chance, rows):
+    name = chance.choice(list(COLUMNS))
+    values = sorted(chance.sample([row[name] for row in rows if row.get(name) is not None], 2))
+    is_number = isinstance(values[0], int | float | Decimal)
+    low, high = (str(value) if is_number and name != "rate" else f"'{value}'" for value in values)
+    tests = [f"{operator} {low}" for operator in ["=", "!=", "<", ">="]]
+    return f"{{{name}}} " + chance.choice([*tests, f"between {low} and {high}", f"in ({low}, {high})", "is not null"])
+
+
+def query(chance, rows):
+    """Returns a query with `{t}` for the table, and `{name}` for a field."""
+    where = f"where {condition(chance, rows)} {chance.choice(['and', 'or', 'or not'])} {condition(chance, rows)}"
+    group, number, field = chance.choice(GROUPS), chance.choice(NUMBERS), f"{{{chance.choice(list(COLUMNS))}}}"
+    statistics = f"sum({number}), avg({number}), median({number} / 1.0), stddev({number})"
+    part = f"select {field} f, {{amount}} a from {{t}}"
+    return chance.choice([
+        f"select {group}, sum({{amount}}), {statistics} from {{t}} {where} group by 1 order by 1 nulls first",
+        f"select min({field}), max({field}), count(distinct {field}), {statistics} from {{t}} {where}",
+        f"select {field}, {number}, {{order_id}} from {{t}} {where} order by 1 desc nulls last, 3 limit 9",
+        f"select {{order_id}}, sum({number}) over (order by {field} nulls first) from {{t}} {where} order by 1",
+        f"select count(*), sum(y.a) from ({part} {where}) x left join ({part}) y on x.f = y.f",
+        f"{part} except {part} {where} order by 1 nulls first, 2 nulls first",
+    ])
+
+
+def is_same(actual, expected, is_exact=True):
+    if actual is None or expected is None:
+        return actual is expected
+    if isinstance(expected, dt.datetime):
+        return dt.datetime.fromisoformat(actual) == expected.replace(tzinfo=dt.UTC)
+    if isinstance(expected, dt.date):
+        return actual == str(expected)
+    if isinstance(expected, float) or (isinstance(expected, Decimal) and not is_exact):
+        return math.isclose(actual, expected, rel_tol=1e-11, abs_tol=1e-11)
+    return actual == expected
+
+
+def compare(binary, bootstrap, url, count="25", seed="1"):
+    def klamm(*arguments, lines=""):
+        command = [binary, *arguments, "-b", bootstrap, "--schema-registry", url]
+        done = subprocess.run(command, input=lines, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, (arguments, done.stderr)
+        assert "Warning" not in done.stderr, (arguments, done.stderr)
+        return done.stdout
+
+    def parsed(lines):
+        return [json.loads(line, parse_float=Decimal) for line in lines.splitlines()]
+
+    def check(own, reference, is_exact=True):
+        actual, expected = parsed(klamm("sql", own, "--format", "jsonl")), database.execute(reference).fetchall()
+        assert len(actual) == len(expected), (own, actual, expected)
+        for one, other in zip(actual, expected, strict=True):
+            assert all(is_same(*pair, is_exact) for pair in zip(one.values(), other, strict=True)), (own, one, other)
+
+    chance, registry = random.Random(int(seed)), SchemaRegistryClient({"url": url})
+    rows = [make_row(chance, number) for number in range(ROWS)]
+    database = duckdb.connect(config={"threads": 1})
+    database.execute(f"create table t ({', '.join(f'{name} {types[0]}' for name, types in COLUMNS.items())})")
+    texts = [[None if row.get(name) is None else str(row[name]) for name in COLUMNS] for row in rows]
+    database.executemany(f"insert into t values ({', '.join('?' * len(COLUMNS))})", texts)
+    producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
+    for make in [avro, protobuf, json_schema]:
+        topic = make.__name__
+        for version in [rows[: ROWS // 2], rows[ROWS // 2 :]]:
+            serialize = make(registry, list(version[0]))
+            for row in version:
+                producer.produce(topic, serialize(row, SerializationContext(topic, MessageField.VALUE)), partition=0)
+        assert producer.flush(120) == 0
+        check(f"select sum(amount), sum(value->>'amount') from {topic}", "select sum(amount), sum(amount) from t")
+        for _ in range(int(count)):
+            text, form = query(chance, rows), chance.choice(["{}", "value->>'{}'", "json_extract(value, '$.{}')"])
+            own = text.format(t=topic, **{name: form.format(name) for name in COLUMNS})
+            # JSON Schema has no decimal type, so products are doubles.
+            check(own, text.format(t="t", **{name: name for name in COLUMNS}), is_exact=make != json_schema)
+        for own, reference in RELEASED[topic]:
+            check(f"select {own} from {topic}", f"select {reference} from t")
+        klamm("produce", topic, lines=klamm("consume", topic, "--partition=0", f"--max-messages={ROWS}") + "\n")
+        shown = parsed(klamm("consume", topic, "--partition=0", f"--max-messages={2 * ROWS}"))
+        for actual, row in zip(shown, rows * 2, strict=True):
+            assert all(is_same(actual.get(name), row.get(name)) for name in COLUMNS), (topic, actual, row)
+    check_typed_back(bootstrap, registry, rows)
+
+
+def check_typed_back(bootstrap, registry, rows):
+    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "unused"})
+    consumer.assign([TopicPartition("avro", 0, OFFSET_BEGINNING)])
+    deserialize = AvroDeserializer(registry)
+    for record, row in zip(consumer.consume(2 * ROWS, 120)[ROWS:], rows, strict=True):
+        actual = deserialize(record.value(), SerializationContext("avro", MessageField.VALUE))
+        assert actual == {"channel": None, **row, "ref": uuid.UUID(row["ref"])}
+    consumer.close()
