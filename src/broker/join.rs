@@ -1,14 +1,18 @@
 //! Completes the settings of a node that restarts or joins a cluster: its id, the cluster id, and the controllers.
 
+use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 
 use super::settings::Settings;
-use crate::node::cluster::discovery::{Questions, check_node_secret, find, has_node_secret};
+use crate::node::cluster::discovery::{
+    Questions, check_node_secret, find, has_node_secret, warn_if_unreachable,
+};
 use crate::node::{BrokerHandles, StartError};
 use klamm_base::clock::Clock;
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
 use klamm_config::key::ConfigError;
+use klamm_config::listener::{self, Listener};
 use klamm_config::meta_properties::MetaProperties;
 
 /// Completes the settings from the data directory or, if that is empty, from the cluster.
@@ -47,6 +51,10 @@ pub(super) async fn resolve(
             found.id
         )));
     }
+    if config.controller_quorum_auto_join_enable {
+        check_addresses(config, &settings.listeners, &found.controllers).await?;
+    }
+    Box::pin(warn_if_unreachable(&found.controllers, servers, config, clock)).await;
     let config = if is_chosen {
         let free = found.free_id().unwrap_or(settings.config.node_id);
         Arc::unwrap_or_clone(with_node_id(&settings.config, free)?)
@@ -86,6 +94,36 @@ fn with_node_id(config: &BrokerConfig, id: i32) -> Result<Arc<BrokerConfig>, Sta
     config.with_node_id(id).map(Arc::new).map_err(|error: ConfigError| StartError::Join(error.0))
 }
 
+/// A voter that the others cannot reach would cost the cluster its quorum at the next election.
+async fn check_addresses(
+    config: &BrokerConfig,
+    listeners: &[Listener],
+    controllers: &[(String, u16)],
+) -> Result<(), StartError> {
+    let has_loopback = |own: &&Listener| {
+        let host = own.advertised.as_ref().map_or(&own.host, |(host, _)| host);
+        host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+    };
+    let of_quorum = listeners.iter().find(|own| own.kind.serves_controller());
+    let Some(own) = of_quorum.into_iter().chain(listener::inter_broker(config, listeners)).find(has_loopback)
+    else {
+        return Ok(());
+    };
+
+    for (host, port) in controllers {
+        let Ok(mut addresses) = tokio::net::lookup_host((host.as_str(), *port)).await else { continue };
+        if !addresses.any(|address| address.ip().is_loopback() || UdpSocket::bind((address.ip(), 0)).is_ok())
+        {
+            return Err(StartError::Join(format!(
+                "{host} is another machine, and cannot reach the loopback address of listener {}: \
+                 correct --listen and --advertise, or listeners and advertised.listeners",
+                own.name
+            )));
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -115,5 +153,24 @@ mod tests {
         let [configured, free] = ids;
         assert_eq!(configured.await.expect("it resolves").config.node_id, 1);
         assert_eq!(free.await.expect("it resolves").config.node_id, 3);
+    }
+
+    /// Nothing is sent to the addresses.
+    #[tokio::test]
+    async fn a_node_on_loopback_joins_only_its_own_machine() {
+        for (own, controller, may_join) in
+            [("localhost", "127.0.0.2", true), ("localhost", "192.0.2.1", false), ("", "192.0.2.1", true)]
+        {
+            let config =
+                BrokerConfig::from_static([("listeners".to_owned(), format!("PLAINTEXT://{own}:1"))].into())
+                    .expect("valid keys");
+            let checked = check_addresses(
+                &config,
+                &listener::listeners(&config).expect("listeners"),
+                &[(controller.to_owned(), 1)],
+            )
+            .await;
+            assert_eq!(checked.is_ok(), may_join, "{own} and {controller}");
+        }
     }
 }

@@ -1,13 +1,14 @@
 //! `metadata.log.dir`. klamm has one directory, so the key names it only if nothing else does.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
 use std::path::Path;
 
-use klamm_config::BrokerConfig;
 use klamm_config::meta_properties::{
     DATA_DIR, FILE, MetaProperties, owner, read_properties, store_path, value,
 };
+use klamm_config::{BrokerConfig, ConfigError};
 
 pub(super) const KEY: &str = "metadata.log.dir";
 
@@ -19,6 +20,17 @@ pub(super) fn replaces(directory: &Path, default: Option<&Path>) -> bool {
         Ok(Some(text)) if value(&text, DATA_DIR).is_none() => value(&text, "klamm.format").is_some(),
         Ok(_) | Err(_) => default.is_none_or(|default| !default.join(FILE).exists()),
     }
+}
+
+/// Refuses to start empty while the key still names the node's data.
+pub(super) fn check_abandoned(values: &BTreeMap<String, String>, data: &Path) -> Result<(), ConfigError> {
+    let has_store = |directory: &&String| !directory.is_empty() && store_path(Path::new(directory)).exists();
+    values.get(KEY).filter(has_store).filter(|_| !store_path(data).exists()).map_or(Ok(()), |directory| {
+        Err(ConfigError(format!(
+            "the data is in {KEY}={directory}: move it to {}, or remove that key to start empty",
+            data.display()
+        )))
+    })
 }
 
 /// Copies the node's ids to `metadata.log.dir`, where Kafka's `add-controller` reads them. Only formatting creates the copy, and

@@ -10,7 +10,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use klamm_config::meta_properties::FILE;
 
 use klamm_base::process::local_path;
-use klamm_config::cluster::{Controllers, is_localhost};
+use klamm_config::cluster::Controllers;
 use klamm_config::draft::Draft;
 use klamm_config::dynamic::{self, ConfigResource};
 use klamm_config::key::ConfigError;
@@ -26,6 +26,7 @@ mod cordon;
 mod environment;
 mod format;
 mod import;
+mod join;
 mod metadata_dir;
 
 mod invocation;
@@ -348,6 +349,9 @@ impl Options {
         let directories = KafkaDirectories::of(&values);
         let mut of_directory = Vec::new();
         let data_dir = self.data_dir(&values, environment, &mut of_directory)?;
+        if !self.ephemeral {
+            metadata_dir::check_abandoned(&values, &data_dir)?;
+        }
         values.retain(|key, value| key != metadata_dir::KEY || data_dir != std::path::Path::new(value));
         warnings.extend(warnings::collect(&values).into_iter().chain(of_directory));
 
@@ -376,7 +380,7 @@ impl Options {
         let (topics, factors) = self.seed_topics(environment, &broker, is_alone, &mut warnings)?;
         let controllers = broker.controllers(&listeners);
         if given(&self.join) && controllers == Controllers::ThisNode && !data_dir.join(FILE).exists() {
-            warnings.push("--join names this node itself, so it founds a new cluster. To join an existing one, name another node, with an empty data directory".to_owned());
+            warnings.push(join::check_founding(&broker, &listeners)?);
         }
         let settings = Settings {
             controllers,
@@ -396,39 +400,6 @@ impl Options {
             warnings,
         };
         Ok((settings, directories, factors))
-    }
-
-    /// Applies `--join`: sets the bootstrap servers, and makes this node a voter if it is a controller.
-    fn join(&self, values: &mut BTreeMap<String, String>) -> Result<(), ConfigError> {
-        let servers: Vec<&str> =
-            self.join.iter().map(|one| one.trim()).filter(|one| !one.is_empty()).collect();
-        if servers.is_empty() {
-            return Ok(());
-        }
-        for server in &servers {
-            let (host, _) = listener::parse_host_port(server)
-                .ok()
-                .filter(|(host, port)| !host.is_empty() && *port > 0)
-                .ok_or_else(|| {
-                    ConfigError(format!("--join: invalid address \"{server}\": expected HOST:PORT"))
-                })?;
-            if !is_localhost(&host) && !values.contains_key("listeners") {
-                return Err(ConfigError(format!(
-                    "--join {server}: other machines cannot reach this node: add --listen 0.0.0.0:9092"
-                )));
-            }
-        }
-        if values.contains_key("controller.quorum.voters") {
-            return Err(ConfigError("--join and controller.quorum.voters are mutually exclusive: remove --join for a static voter, or the key after klamm recover or klamm restore".to_owned()));
-        }
-        values.insert("controller.quorum.bootstrap.servers".to_owned(), servers.join(","));
-        let controls = values.get("process.roles").is_none_or(|roles| roles.contains("controller"));
-        if controls {
-            values
-                .entry("controller.quorum.auto.join.enable".to_owned())
-                .or_insert_with(|| "true".to_owned());
-        }
-        Ok(())
     }
 
     /// Pairs of `KLAMM_OVERRIDE`, then those of `--override`.

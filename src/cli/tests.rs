@@ -245,6 +245,7 @@ fn join_sets_the_bootstrap_servers() {
     assert_eq!(broker.broker.quorum_bootstrap_servers().len(), 2);
     let refused: &[(&[&str], &str)] = &[
         (&["--join", "h"], "--join: invalid address \"h\": expected HOST:PORT"),
+        (&["--join", "localhost:1", "--listen", "h:1"], "has this node's own port"),
         (&["--join", "h:1"], "add --listen 0.0.0.0:9092"),
         (&["--join", "localhost:1", "--override", "controller.quorum.voters=1@h:1"], "mutually exclusive"),
     ];

@@ -419,6 +419,9 @@ fn a_controller_with_a_metadata_log_dir_is_formatted_and_found() {
     let key = format!("metadata.log.dir={root}/metadata");
     let _replaced = Klamm::spawn_in(&scratch.path().join("new"), &["--override", &key]).expect("a start");
     assert_eq!(id("metadata"), id("new"));
+    let moved =
+        shell(&format!("klamm recover --data-dir {root}/other --override metadata.log.dir={root}/new"));
+    assert!(moved.contains("the data is in metadata.log.dir"), "{moved}");
 }
 
 #[test]

@@ -180,6 +180,26 @@ pub(crate) async fn cluster_id(
     None
 }
 
+/// A server with several networks may report its controllers on another one.
+pub(crate) async fn warn_if_unreachable(
+    controllers: &[(String, u16)],
+    asked: &[(String, u16)],
+    config: &BrokerConfig,
+    clock: &Clock,
+) {
+    let probes = controllers
+        .chunks(1)
+        .map(|one| Box::pin(async move { cluster_id(one, config, clock).await.ok_or(()) }));
+    if !controllers.iter().all(|one| asked.contains(one))
+        && futures_util::future::select_ok(probes).await.is_err()
+    {
+        klamm_base::warn!(
+            ?controllers,
+            "no controller answers at the address that the cluster reports: check their --advertise"
+        );
+    }
+}
+
 fn peer_options(clock: &Clock) -> PeerOptions {
     PeerOptions { connect_timeout_ms: RESPONSE_TIMEOUT_MS, ..PeerOptions::new("join", clock.clone()) }
 }
@@ -219,7 +239,7 @@ pub(crate) async fn find(
             return Err(StartError::Join(problem));
         }
         if !said {
-            klamm_base::warn!("waiting for the cluster: {problem}");
+            klamm_base::warn!("waiting for the cluster: {problem}. Its first node has no --join");
             said = true;
         }
         clock.sleep_until(clock.steady_ms() + ROUND_MS).await;

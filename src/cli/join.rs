@@ -1,0 +1,61 @@
+//! `--join`.
+
+use std::collections::BTreeMap;
+
+use super::Options;
+use klamm_config::cluster::is_localhost;
+use klamm_config::listener::{self, Listener};
+use klamm_config::{BrokerConfig, ConfigError};
+
+impl Options {
+    /// Applies `--join`: sets the bootstrap servers, and makes this node a voter if it is a controller.
+    pub(super) fn join(&self, values: &mut BTreeMap<String, String>) -> Result<(), ConfigError> {
+        let servers: Vec<&str> =
+            self.join.iter().map(|one| one.trim()).filter(|one| !one.is_empty()).collect();
+        if servers.is_empty() {
+            return Ok(());
+        }
+        for server in &servers {
+            let (host, _) = listener::parse_host_port(server)
+                .ok()
+                .filter(|(host, port)| !host.is_empty() && *port > 0)
+                .ok_or_else(|| {
+                    ConfigError(format!("--join: invalid address \"{server}\": expected HOST:PORT"))
+                })?;
+            if !is_localhost(&host) && !values.contains_key("listeners") {
+                return Err(ConfigError(format!(
+                    "--join {server}: other machines cannot reach this node: add --listen 0.0.0.0:9092"
+                )));
+            }
+        }
+        if values.contains_key("controller.quorum.voters") {
+            return Err(ConfigError("--join and controller.quorum.voters are mutually exclusive: remove --join for a static voter, or the key after klamm recover or klamm restore".to_owned()));
+        }
+        values.insert("controller.quorum.bootstrap.servers".to_owned(), servers.join(","));
+        let controls = values.get("process.roles").is_none_or(|roles| roles.contains("controller"));
+        if controls {
+            values
+                .entry("controller.quorum.auto.join.enable".to_owned())
+                .or_insert_with(|| "true".to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// The warning for a new node that takes the address of `--join` for its own. A file's localhost counts as that whatever the
+/// listener is, but here it may be another node.
+pub(super) fn check_founding(config: &BrokerConfig, listeners: &[Listener]) -> Result<String, ConfigError> {
+    for (host, port) in config.quorum_bootstrap_servers().into_iter().filter(|(host, _)| is_localhost(host)) {
+        let is_own = |own: &Listener| {
+            own.advertised == Some((host.clone(), port))
+                || own.port == port
+                    && (is_localhost(&own.host) || ["", "0.0.0.0", "::"].contains(&&*own.host))
+        };
+        if !listeners.iter().any(is_own) {
+            return Err(ConfigError(format!(
+                "--join {host}:{port} has this node's own port: listen on another one, or remove --join to found a cluster"
+            )));
+        }
+    }
+    Ok("--join names this node itself, so it founds a new cluster. To join an existing one, name another node, with an empty data directory".to_owned())
+}
