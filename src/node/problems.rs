@@ -39,16 +39,17 @@ pub(crate) fn find(broker: &BrokerHandles) -> Vec<Problem> {
 }
 
 fn of_store(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
-    const SPACE: &str =
-        "Enlarge the disk, delete topics, or lower their `retention.ms` or `retention.bytes`.";
+    const SPACE: &str = "Enlarge the disk. Deleting topics or lowering their `retention.ms` or `retention.bytes` also frees \
+                         space, but removes records permanently, whether or not they were consumed.";
     let store = broker.logs.store();
     let health = store.health().borrow().clone();
     if !health.is_sound() {
         let cause = sentence(&health.to_string());
         let fix = match (health.is_broken(), health.accepts_records()) {
-            (true, _) => "Repair the disk, and restart the node.",
+            (true, _) => "Copy the data directory if it is readable, repair the disk, and restart the node.",
             (false, true) => {
-                "Replace the disk. The node then copies replicated topics from the other brokers."
+                "Copy the data directory, then replace the disk. The node gets its partitions back from the other brokers, \
+                 but those without another in-sync replica lose their records."
             }
             (false, false) if cause.contains("disk is full") => SPACE,
             (false, false) => "Check the disk and its free space. The node resumes writes automatically.",
@@ -138,7 +139,8 @@ fn few_replicas(broker: &BrokerHandles) -> Option<Problem> {
     (count > 0).then(|| {
         warning(
             format!("{count} internal topic(s) have fewer than {wanted} replicas: offsets, transactions or schemas are less durable than records."),
-            &format!("Run `klamm rebalance --replication-factor {wanted}`."),
+            &format!("Run `klamm rebalance --replication-factor {wanted}`. It also copies other topics with fewer replicas, \
+                      which needs disk space: check with `--dry-run` first."),
         )
     })
 }
@@ -157,7 +159,8 @@ fn of_security(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
     if broker.access.as_ref().is_some_and(|access| access.is_dry_run()) {
         problems.push(warning(
             "ACLs are not enforced: the authorizer is in a dry run.".to_owned(),
-            "Add the ACLs that `/denied` lists, then restart the node without the dry run.",
+            "Add the ACLs that `/denied` lists, then restart the node without the dry run. Review them first: the list \
+             includes unwanted clients, and lacks those that have been idle, which would be denied.",
         ));
     }
 }
@@ -203,7 +206,8 @@ fn hanging_transactions(broker: &BrokerHandles) -> Option<Problem> {
                  more than {} minutes ago. Consumers with `read_committed` wait for it.",
                 limit_ms / 60_000
             ),
-            &format!("Find it with `klamm transactions find-hanging --broker-id {}`, and abort it.", broker.node_id),
+            &format!("Find it with `klamm transactions find-hanging --broker-id {}`. If that lists it, you can abort it, which \
+                      discards its records for those consumers.", broker.node_id),
         )
     })
 }
