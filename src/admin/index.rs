@@ -27,7 +27,7 @@ pub(super) async fn index(State(admin): State<Arc<Admin>>, request: Request) -> 
     let guard = Guard { admin, path: "/", permission: Permission::Monitor };
     let list = guard.admit(&parts).await.err();
     match hint(&parts, console.as_ref(), list.as_ref()) {
-        Ok(hint) => klamm_console::landing(hint),
+        Ok(hint) => klamm_console::landing(&parts, hint),
         Err((status, message)) => guard.refusal(*status, message),
     }
 }

@@ -78,6 +78,7 @@ impl From<klamm_registry_client::Error> for Error {
             klamm_registry_client::Error::NotFound(text) => Self::not_found(text),
             klamm_registry_client::Error::Invalid(text) => Self::invalid(text),
             klamm_registry_client::Error::Unavailable(text) => Self::unavailable(text),
+            klamm_registry_client::Error::Denied(text) => Self::forbidden(text),
         }
     }
 }

@@ -7,6 +7,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 use serde_json::Value;
 
 use crate::error::{Error, Result};
+use crate::ui::format;
 use klamm_base::types::TimestampMs;
 use klamm_base::types::datetime::{parse_date_time, parse_duration_ms};
 
@@ -100,11 +101,19 @@ impl Form {
         Some(self.0.remove(index).1)
     }
 
+    /// Adds a parameter. Returns false if the form has it already, even empty.
+    pub(crate) fn set_default(&mut self, name: &str, value: String) -> bool {
+        let is_new = self.0.iter().all(|(found, _)| found != name);
+        self.0.extend(is_new.then(|| (name.to_owned(), value)));
+        is_new
+    }
+
+    /// An integer, which may have the thousands separators that pages show.
     pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>> {
         let parse = |text: &str| {
-            text.trim()
-                .parse()
-                .map_err(|_| Error::invalid(format!("{name}: {text:?} is not a valid number.")))
+            let digits = text.trim().replace(',', "");
+            let number = if format::number(&digits) == text.trim() { &digits } else { text.trim() };
+            number.parse().map_err(|_| Error::invalid(format!("{name}: {text:?} is not a valid number.")))
         };
         self.get(name).map(parse).transpose()
     }
@@ -112,15 +121,19 @@ impl Form {
     /// One of these words; the first is the default.
     pub(crate) fn choice<'a>(&self, name: &str, words: &[&'a str]) -> Result<&'a str> {
         let found = self.get(name).map_or(words.first(), |text| words.iter().find(|word| **word == text));
-        found.copied().ok_or_else(|| Error::invalid(format!("{name}: expected one of {}.", words.join(", "))))
+        found.copied().ok_or_else(|| {
+            Error::invalid(format!("{name}: expected one of {}.", words.join(", ").trim_start_matches(", ")))
+        })
     }
 
-    /// A date and time, or a duration before now.
+    /// A date and time, milliseconds since 1970, or a duration before now.
     pub(crate) fn time(&self, name: &str, now_ms: TimestampMs) -> Result<Option<TimestampMs>> {
         let parse = |text: &str| {
             let ago = || parse_duration_ms(text.trim()).ok().map(|ago_ms| now_ms.saturating_sub(ago_ms));
+            // A shorter number is more likely a year, seconds, or an age without its unit.
+            let in_ms = || text.trim().parse().ok().filter(|at_ms| *at_ms >= 100_000_000_000);
             // ListOffsets gives negative timestamps other meanings.
-            parse_date_time(text).or_else(ago).map(|at_ms| at_ms.max(0)).ok_or_else(|| {
+            parse_date_time(&text.replace(" UTC", "Z")).or_else(in_ms).or_else(ago).map(|at_ms| at_ms.max(0)).ok_or_else(|| {
                 Error::invalid(format!(
                     "{name}: {text:?} is neither a time such as 2026-01-31 23:59 (UTC unless it ends in an offset) \
                      nor an age such as 15m."
@@ -136,6 +149,12 @@ impl Form {
         let kept = kept.filter(|(name, _)| changes.iter().all(|(changed, _)| changed != name));
         url(path, &kept.chain(changes.iter().copied()).collect::<Vec<_>>())
     }
+}
+
+/// Lines of the form `NAME=VALUE`. A line without `=` has no value.
+pub(crate) fn pairs(text: &str) -> impl Iterator<Item = (&str, Option<&str>)> {
+    let lines = text.lines().filter(|line| !line.trim().is_empty());
+    lines.map(|line| line.split_once('=').map_or((line, None), |(name, value)| (name, Some(value))))
 }
 
 /// The address of a page, without the empty parameters.

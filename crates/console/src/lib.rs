@@ -11,6 +11,7 @@ mod form;
 mod pages;
 mod query;
 mod records;
+mod root;
 mod routes;
 mod session;
 mod ui;
@@ -22,10 +23,13 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 use klamm_registry_client::Client;
+use pages::group::stalls::Stalls;
 use records::saved::SavedRanges;
 use unsent::Unsent;
 
 pub use browser::{has_json_body, protect};
+pub use query::topics::Summary;
+pub use root::Root;
 pub use routes::{asset, has_path, landing, refusal, wants_json};
 pub use session::{LabApi, Listener, NodeInfo, Session};
 
@@ -67,6 +71,7 @@ pub struct Console {
     external_registry: Option<Arc<Client>>,
     scans: Arc<Semaphore>,
     ranges: SavedRanges,
+    stalls: Stalls,
     unsent: Unsent,
 }
 
@@ -74,6 +79,14 @@ impl Console {
     pub fn new(node: NodeInfo, is_read_only: bool, external_registry: Option<Arc<Client>>) -> Self {
         let scans = Arc::new(Semaphore::new(SCANS_MAX));
         let unsent = Unsent::new(unsent::BYTES_MAX);
-        Self { node, is_read_only, external_registry, scans, ranges: SavedRanges::default(), unsent }
+        Self {
+            node,
+            is_read_only,
+            external_registry,
+            scans,
+            ranges: SavedRanges::default(),
+            stalls: Stalls::default(),
+            unsent,
+        }
     }
 }

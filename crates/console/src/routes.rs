@@ -18,7 +18,7 @@ use crate::pages::{clients, cluster, group, groups, lab, overview, schemas, sear
 use crate::session::Session;
 use crate::ui::layout::{self, Done, Frame, Section};
 use crate::visit::{Visit, json_response};
-use crate::{Console, assets, browser};
+use crate::{Console, Root, assets, browser};
 use klamm_activity::CONSOLE_CLIENT_ID;
 use klamm_client::client_config::{ClientConfig, Properties};
 
@@ -69,7 +69,7 @@ pub fn refusal(parts: &Parts, status: StatusCode, message: &str) -> Response {
 
 /// List of the port's routes, for a client that does not get the console. With a `hint`, it has the path of the login or
 /// the reason.
-pub fn landing(hint: Option<std::result::Result<&str, &str>>) -> Response {
+pub fn landing(parts: &Parts, hint: Option<std::result::Result<&str, &str>>) -> Response {
     let page = maud::html! {
         (maud::DOCTYPE)
         html lang="en" {
@@ -92,7 +92,7 @@ pub fn landing(hint: Option<std::result::Result<&str, &str>>) -> Response {
             } }
         }
     };
-    browser::protect(Html(page.into_string()).into_response())
+    browser::protect(Html(Root::of(parts).render(page)).into_response())
 }
 
 impl Console {
@@ -113,7 +113,8 @@ impl Console {
                 done: None,
                 warnings: Vec::new(),
             };
-            (error.status, Html(layout::error(&frame, &error.message).into_string())).into_response()
+            (error.status, Html(Root::of(parts).render(layout::error(&frame, &error.message))))
+                .into_response()
         }))
     }
 
@@ -150,7 +151,10 @@ impl Console {
         }
         let done = form.take("done").and_then(|name| Done::named(&name));
         if is_action {
-            self.require_writable()?;
+            // A query changes nothing, but may be too long for an address.
+            if path != "/sql" {
+                self.require_writable()?;
+            }
             form.only(&[])?;
             form = receive(&parts.headers, body).await?;
         }
@@ -163,6 +167,7 @@ impl Console {
             cluster: session.connect(config).await?,
             session,
             path: path.to_owned(),
+            root: Root::of(parts),
             form,
             host: host.as_ref().map_or("localhost", Authority::host).to_owned(),
             wants_json: wants_json(parts),
@@ -206,6 +211,9 @@ fn page<'a>(visit: &'a Arc<Visit>, names: &'a [&'a str]) -> Pending<'a> {
         ["topics", name, partition, offset, part @ ("key" | "value")] => {
             topic::download::part(visit, [name, partition, offset], part).boxed()
         }
+        ["topics", name, partition, offset, "copy"] => {
+            topic::produce::copy_form(visit, [name, partition, offset]).boxed()
+        }
         ["groups"] => groups::list(visit).boxed(),
         ["groups", id] => group::page(visit, id).boxed(),
         ["groups", id, "reset"] => group::reset::preview(visit, id).boxed(),
@@ -235,6 +243,10 @@ fn action<'a>(visit: &'a Arc<Visit>, names: &'a [&'a str]) -> Pending<'a> {
         ["topics", name, partition, offset, "resend"] => {
             topic::produce::resend(visit, [name, partition, offset]).boxed()
         }
+        ["topics", name, partition, offset, "copy"] => {
+            topic::produce::send_copy(visit, [name, partition, offset]).boxed()
+        }
+        ["sql"] => sql::page(visit).boxed(),
         ["groups", id, "reset"] => group::reset::apply(visit, id).boxed(),
         ["groups", id, "delete"] => group::delete(visit, id).boxed(),
         ["lab"] => lab::change(visit).boxed(),

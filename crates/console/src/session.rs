@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
+use crate::Summary;
 use klamm_base::types::{NodeId, TimestampMs};
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
@@ -41,6 +42,10 @@ pub trait Session: Send + Sync {
 
     /// True if the node's ACLs allow the operation. It only avoids requests and buttons that would be denied.
     fn may(&self, operation: Operation, resource: (ResourceType, &str)) -> bool;
+
+    /// The topics that the user may describe, by name, without offsets and sizes. Lists refresh every few seconds, and a
+    /// Metadata response with all topics costs many times as much.
+    fn topics(&self) -> Vec<Summary>;
 
     /// The built-in schema registry, if there is one that the user may use.
     fn registry(&self) -> Option<Arc<dyn InProcess>>;

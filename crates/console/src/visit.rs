@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{StatusCode, header};
-use axum::response::{Html, IntoResponse, Redirect, Response};
+use axum::response::{Html, IntoResponse, Response};
 use futures_util::stream;
 use maud::Markup;
 use serde::Serialize;
@@ -15,11 +15,11 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::Console;
 use crate::error::{Error, Result};
 use crate::form::{Form, url};
 use crate::session::Session;
 use crate::ui::layout::{self, Done, Frame, Section};
+use crate::{Console, Root};
 use klamm_base::types::TimestampMs;
 use klamm_client::cluster::Cluster;
 use klamm_registry_client::Client;
@@ -34,6 +34,7 @@ pub(crate) struct Visit {
     pub(crate) cluster: Arc<Cluster>,
     /// Path of the request, percent-encoded.
     pub(crate) path: String,
+    pub(crate) root: Root,
     /// Query of a GET request, or body of a POST request.
     pub(crate) form: Form,
     /// Host by which the browser reached this node, without the port.
@@ -165,7 +166,7 @@ impl Visit {
             done: self.done,
             warnings: self.take_warnings(),
         };
-        (status, Html(layout::page(&frame, content).into_string())).into_response()
+        (status, Html(self.root.render(layout::page(&frame, content)))).into_response()
     }
 
     /// Responds to an action that succeeded: with its result as JSON, or with the page to go to.
@@ -173,13 +174,14 @@ impl Visit {
         klamm_base::info!(
             user = self.session.user(),
             path = self.path,
+            topic = self.form.get("topic"),
             action = done.name(),
             "console action"
         );
         if self.wants_json {
             self.json(result)
         } else {
-            Redirect::to(&url(path, &[("done", done.name())])).into_response()
+            self.root.redirect(&url(path, &[("done", done.name())]))
         }
     }
 

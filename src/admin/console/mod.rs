@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
 
 use super::Admin;
@@ -21,7 +21,7 @@ use crate::node::schemas::RegistryUser;
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_console::{Console, refusal};
+use klamm_console::{Console, Root, refusal};
 use klamm_security::caller::Caller;
 use klamm_security::principal::Principal;
 use user::User;
@@ -121,7 +121,7 @@ pub(super) async fn fallback(State(admin): State<Arc<Admin>>, request: Request) 
         return StatusCode::NOT_FOUND.into_response();
     };
     match served.admit(&admin, &parts).await {
-        Ok(_) if path == LOGIN => klamm_console::protect(Redirect::to("/").into_response()),
+        Ok(_) if path == LOGIN => klamm_console::protect(Root::of(&parts).redirect("/")),
         Ok(user) => served.respond(user, &parts, body).await,
         Err(refused) => served.refuse(&parts, &refused),
     }

@@ -12,11 +12,11 @@ use super::Served;
 use crate::admin::Admin;
 use crate::admin::lease::Lease;
 use crate::node::schemas::RegistryUser;
-use klamm_base::types::TimestampMs;
+use klamm_base::types::{TimestampMs, is_internal_topic};
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_console::{LabApi, Session};
+use klamm_console::{LabApi, Session, Summary};
 use klamm_registry_client::InProcess;
 use klamm_registry_server::{Call, Server};
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
@@ -48,6 +48,26 @@ impl Session for User {
 
     fn may(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
         self.rights.would_pass(operation, resource)
+    }
+
+    fn topics(&self) -> Vec<Summary> {
+        let image = self.admin.broker.metadata.image();
+        let mut summaries = Vec::with_capacity(image.topics.len());
+        for topic in image.topics.iter() {
+            let name = &*topic.name;
+            if !self.may(Operation::Describe, (ResourceType::Topic, name)) {
+                continue;
+            }
+            let is_internal = is_internal_topic(name) || name == klamm_registry::TOPIC;
+            let mut summary = Summary { name: name.to_owned(), is_internal, ..Summary::default() };
+            for (index, partition) in topic.partitions() {
+                let has_leader =
+                    image.brokers.get(&partition.serving_leader()).is_some_and(|one| !one.fenced);
+                summary.add_partition(index, has_leader, &partition.replicas, &partition.isr);
+            }
+            summaries.push(summary);
+        }
+        summaries
     }
 
     fn registry(&self) -> Option<Arc<dyn InProcess>> {

@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::error::Result;
 use crate::query::nodes::{self, Refused};
 use crate::query::similar;
-use crate::query::topics::{self, Topic};
+use crate::query::topics::Summary;
 use crate::ui::format::{UNKNOWN, ago, byte_rate, clipped, compact, duration, number, some};
 use crate::ui::layout::Section;
 use crate::ui::{self, Paging, Tone};
@@ -139,7 +139,7 @@ fn client_table(clients: &[Connected], now_ms: TimestampMs) -> Markup {
 }
 
 /// Marks the refusals of topics that exist by now, and adds the likely name to the fix of the others.
-pub(super) fn check_topics(refusals: &mut [Refused], known: &[Topic]) {
+pub(super) fn check_topics(refusals: &mut [Refused], known: &[Summary]) {
     let mut suggestions = 0..SUGGESTIONS_MAX;
     for refused in refusals {
         let Some(name) = refused.unknown_topic() else { continue };
@@ -154,9 +154,9 @@ pub(super) fn check_topics(refusals: &mut [Refused], known: &[Topic]) {
 }
 
 /// Like [`check_topics`], and asks for the topics if they matter.
-pub(super) async fn look_up_topics(visit: &Visit, refusals: &mut [Refused]) {
+pub(super) fn look_up_topics(visit: &Visit, refusals: &mut [Refused]) {
     if refusals.iter().any(|refused| refused.unknown_topic().is_some()) {
-        check_topics(refusals, &topics::all(visit).await.unwrap_or_default());
+        check_topics(refusals, &visit.session.topics());
     }
 }
 
@@ -186,7 +186,7 @@ pub(crate) async fn refused(visit: &Visit) -> Result<Response> {
         )
     });
     let paging = Paging::cut(visit, &mut refusals)?;
-    look_up_topics(visit, &mut refusals).await;
+    look_up_topics(visit, &mut refusals);
     let data =
         Refusals { refusals, paging, sees_all_users: reports.iter().all(|report| report.sees_all_users) };
     Ok(visit.page(Section::Refused, "Refused requests", &data, || {

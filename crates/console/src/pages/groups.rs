@@ -14,6 +14,7 @@ use crate::query::nodes::{self, Refused};
 use crate::ui::chart::sparkline;
 use crate::ui::format::{clipped, number, optional, some};
 use crate::ui::layout::Section;
+use crate::ui::sort::Sort;
 use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
 use klamm_activity::{GroupHistory, QUERY_BYTES_MAX, Query, Report};
@@ -29,6 +30,8 @@ pub(super) struct Row {
     group: Group,
     topics: BTreeSet<String>,
     lag: Option<i64>,
+    /// True if partitions with records are left out, as they have no commit.
+    is_lag_partial: bool,
     /// Time and lag.
     lag_history: Vec<(TimestampMs, i64)>,
 }
@@ -40,6 +43,7 @@ impl Row {
         let lag = total_lag(&positions);
         Self {
             group,
+            is_lag_partial: logs.is_lag_partial(&positions),
             topics: positions.into_iter().map(|position| position.topic).collect(),
             lag,
             lag_history: Vec::new(),
@@ -73,8 +77,15 @@ struct List {
     refused: Vec<Refused>,
 }
 
+async fn measure(visit: &Visit, groups: &[Group]) -> Vec<Row> {
+    let commits = groups::commits(visit, groups).await;
+    let logs =
+        Logs::of(visit, commits.values().flat_map(Commits::keys).map(|key| &*key.topic).collect()).await;
+    groups.iter().map(|group| Row::new(group.clone(), &commits, &logs)).collect()
+}
+
 pub(crate) async fn list(visit: &Visit) -> Result<Response> {
-    visit.form.only(&["q", "type", "page"])?;
+    visit.form.only(&["q", "type", "page", "sort"])?;
     let kinds = [
         ("", "All types"),
         ("classic", "Classic"),
@@ -85,40 +96,48 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
     let kind = visit.form.choice("type", &kinds.map(|(kind, _)| kind))?;
     let mut groups = groups::list(visit).await;
     groups.retain(|group| (kind.is_empty() || group.kind == kind) && ui::passes_filter(visit, &[&group.id]));
+    let sort = Sort::parse(visit, &["id", "type", "state", "", "coordinator", "lag"])?;
+    let measured_rows = if sort.key == "lag" { groups.len() } else { 0 };
+    let lags = measure(visit, &groups[..measured_rows]).await.into_iter().map(|row| (row.group.id, row.lag));
+    let lags: HashMap<_, _> = lags.collect();
+    sort.apply(&mut groups, |one, other| match sort.key {
+        "type" => one.kind.cmp(&other.kind),
+        "state" => one.state.cmp(&other.state),
+        "coordinator" => one.coordinator.cmp(&other.coordinator),
+        "lag" => lags.get(&one.id).cmp(&lags.get(&other.id)),
+        _ => one.id.cmp(&other.id),
+    });
     let paging = Paging::cut(visit, &mut groups)?;
     let ids = groups
         .iter()
         .map(|group| group.id.clone())
         .filter(|id| id.len() <= ID_BYTES_MAX && !id.contains(char::is_control));
     let query = Query { refusals: true, groups: ids.collect(), ..Query::default() };
-    let (commits, reports) = tokio::join!(groups::commits(visit, &groups), nodes::reports(visit, &query));
-    let logs =
-        Logs::of(visit, commits.values().flat_map(Commits::keys).map(|key| &*key.topic).collect()).await;
-    let row = |group: Group| Row {
-        lag_history: history(&reports, &group.id).lag,
-        ..Row::new(group, &commits, &logs)
-    };
+    let (mut rows, reports) = tokio::join!(measure(visit, &groups), nodes::reports(visit, &query));
+    for row in &mut rows {
+        row.lag_history = history(&reports, &row.group.id).lag;
+    }
     let refused = nodes::refusals(&reports).into_iter().filter(|refused| {
         let is_of_metadata = refused.refusal.api == "Metadata" && refused.refusal.topic.is_some();
         visit.now_ms() - refused.refusal.last_ms < RECENT_MS
             && (refused.refusal.group.is_some() || is_of_metadata)
     });
     let mut refused: Vec<_> = refused.collect();
-    clients::look_up_topics(visit, &mut refused).await;
+    clients::look_up_topics(visit, &mut refused);
     let refused = refused.into_iter().filter(|refused| !refused.is_resolved).take(REFUSALS_SHOWN).collect();
-    let list = List { groups: groups.into_iter().map(row).collect(), paging, refused };
+    let list = List { groups: rows, paging, refused };
     Ok(visit.page(Section::Groups, "Groups", &list, || {
         html! {
             (ui::heading(&[], "Groups", &html! {}))
             (ui::filter(visit, "Filter by id", &html! {
                 div { select name="type" aria-label="Type" { @for (value, label) in kinds { option value=(value) selected[value == kind] { (label) } } } }
             }))
-            (ui::live(visit, &html! {
+            (ui::live_list(visit, measured_rows, &html! {
                 div.card {
                     @if paging.total == 0 {
                         (ui::empty("No groups", "A group appears when a consumer joins it or commits an offset."))
                     } @else {
-                        (table(&list.groups)) (paging.links(visit))
+                        (table(&list.groups, Some(sort))) (paging.links(visit))
                     }
                 }
                 @if !list.refused.is_empty() {
@@ -137,18 +156,25 @@ pub(super) fn state_badge(state: &str) -> Markup {
     }
 }
 
-pub(super) fn table(rows: &[Row]) -> Markup {
+pub(super) fn lag_text(lag: Option<i64>, is_partial: bool) -> Markup {
+    html! {
+        (optional(lag, number))
+        @if is_partial && lag.is_some() { " " span.badge.warning title="Partitions without a committed offset are not counted" { "partial" } }
+    }
+}
+
+pub(super) fn table(rows: &[Row], sort: Option<Sort<'_>>) -> Markup {
     let rows = html! {
-        @for Row { group, topics, lag, lag_history } in rows {
+        @for Row { group, topics, lag, is_lag_partial, lag_history } in rows {
             tr {
                 td.name { (ui::group_link(&group.id)) }
                 td { (group.kind) @if !group.consumes() { " (" (clipped(&group.protocol_type, 30)) ")" } }
                 td { (state_badge(&group.state)) }
                 td.name { (some(topics, 2)) }
                 td.number { (group.coordinator) }
-                td.number { (sparkline(&lag_points(lag_history))) (optional(*lag, number)) }
+                td.number { (sparkline(&lag_points(lag_history))) (lag_text(*lag, *is_lag_partial)) }
             }
         }
     };
-    ui::table("Groups", &["Id", "Type", "State", "Topics", "#Coordinator", "#Lag"], &rows)
+    ui::sorted_table("Groups", &["Id", "Type", "State", "Topics", "#Coordinator", "#Lag"], sort, &rows)
 }

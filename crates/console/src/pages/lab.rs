@@ -171,9 +171,9 @@ fn render(visit: &Visit, page: &Page, failure: Option<&str>) -> Markup {
             div.columns {
                 (ui::card("Inject a fault", &html! {
                     form.body method="post" action="/lab" {
-                        (ui::field(visit, "text", "Rule or event", "Produce topic=orders error=NOT_ENOUGH_REPLICAS"))
+                        (ui::field(&visit.form, "text", "Rule or event", "Produce topic=orders error=NOT_ENOUGH_REPLICAS"))
                         div.toolbar {
-                            (ui::select(visit, "cluster", "Cluster", &names))
+                            (ui::select(&visit.form, "cluster", "Cluster", &names))
                             button.primary name="action" value="add-fault" { "Add rule" }
                             button name="action" value="run-event" { "Run event" }
                         }

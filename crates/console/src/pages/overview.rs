@@ -11,9 +11,9 @@ use super::connect::{self, Endpoint};
 use crate::error::Result;
 use crate::query::groups;
 use crate::query::nodes::{self, Broker, Refused};
-use crate::query::topics::{self, Summary, Topic};
+use crate::query::topics::Summary;
 use crate::ui::chart::chart;
-use crate::ui::format::{byte_rate, compact, count, number, some};
+use crate::ui::format::{byte_rate, clipped, compact, count, number, some};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
@@ -122,7 +122,10 @@ fn client_problems(refusals: Vec<Refused>, now_ms: TimestampMs) -> impl Iterator
         .filter(move |refusal| now_ms - refusal.last_ms < RECENT_MS && errors.insert(refusal.error.clone()));
     recent.take(REFUSALS_SHOWN).map(|refusal| Problem {
         severity: Tone::Info,
-        title: format!("A client at {} got {}", refusal.host, refusal.error),
+        title: match refusal.client_id.as_str() {
+            "" => format!("A client at {} got {}", refusal.host, refusal.error),
+            id => format!("Client {:?} at {} got {}", clipped(id, 60), refusal.host, refusal.error),
+        },
         cause: refusal.cause,
         fix: refusal.fix,
         link: "/refused",
@@ -152,15 +155,11 @@ fn history(reports: &[Report]) -> Vec<Sample> {
 pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     // Unlike other pages, `/` has always ignored parameters, such as those of uptime checks.
     let query = Query { clients: true, refusals: true, history: true, ..Query::default() };
-    let (brokers, topics, groups, reports) = tokio::join!(
-        nodes::brokers(visit),
-        topics::all(visit),
-        groups::list(visit),
-        nodes::reports(visit, &query)
-    );
-    let ((cluster_id, brokers), topics, mut refusals) = (brokers?, topics?, nodes::refusals(&reports));
+    let (brokers, groups, reports) =
+        tokio::join!(nodes::brokers(visit), groups::list(visit), nodes::reports(visit, &query));
+    let ((cluster_id, brokers), mut topics, mut refusals) =
+        (brokers?, visit.session.topics(), nodes::refusals(&reports));
     clients::check_topics(&mut refusals, &topics);
-    let mut topics: Vec<_> = topics.iter().map(Topic::summary).collect();
     topics.sort_by_key(|topic| topic.is_internal);
     let mut problems = partition_problems(&brokers, &topics);
     for broker in brokers

@@ -11,10 +11,12 @@ use similar::{ChangeTag, TextDiff};
 
 use crate::error::{Error, Result};
 use crate::form::{subject_path, url};
+use crate::records::draft::number_of;
 use crate::ui::format::{clipped, number, optional};
 use crate::ui::layout::Section;
 use crate::ui::{self, Paging, json};
 use crate::visit::Visit;
+use klamm_registry::SchemaId;
 use klamm_registry_client::{Client, Reference};
 use klamm_security::acl::{Operation, ResourceType};
 
@@ -98,7 +100,39 @@ struct List {
     paging: Paging,
 }
 
+#[derive(Deserialize)]
+struct Use {
+    subject: String,
+    version: i32,
+}
+
+/// Goes to a version with this id or GUID, in the given subject if that has one.
+async fn find(visit: &Visit, id: &str) -> Result<Response> {
+    visit.form.only(&["id", "subject"])?;
+    let absent = || Error::not_found(format!("No subject that you may see has the schema {id:?}."));
+    let (registry, subject) = (built_in(visit).ok_or_else(absent)?, visit.form.text("subject"));
+    let parsed =
+        id.parse().map(SchemaId::Id).or_else(|_| id.parse().map(SchemaId::Guid)).map_err(|_| absent())?;
+    let number = number_of(&registry, parsed).await?.to_string();
+    let mut uses: Vec<Use> =
+        registry.get(&["schemas", "ids", &number, "versions"], &[("subject", subject)]).await?;
+    uses.retain(|one| {
+        visit
+            .session
+            .may(Operation::Describe, (ResourceType::Topic, klamm_registry_server::topic_of(&one.subject)))
+    });
+    let found = uses.iter().find(|one| one.subject == subject).or(uses.first()).ok_or_else(absent)?;
+    let format = if visit.wants_json { "json" } else { "" };
+    Ok(visit.root.redirect(&url(
+        &subject_path(&found.subject),
+        &[("version", &found.version.to_string()), ("format", format)],
+    )))
+}
+
 pub(crate) async fn list(visit: &Visit) -> Result<Response> {
+    if let Some(id) = visit.form.get("id") {
+        return find(visit, id).await;
+    }
     visit.form.only(&["q", "page"])?;
     let (registry, mut names) = (built_in(visit), subjects(visit).await?);
     names.retain(|name| ui::passes_filter(visit, &[name]));

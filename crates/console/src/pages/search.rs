@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::schemas;
 use crate::error::Result;
 use crate::form::{group_path, subject_path, topic_path, url};
-use crate::query::{groups, topics};
+use crate::query::groups;
 use crate::ui;
 use crate::ui::format::{clipped, number};
 use crate::ui::layout::Section;
@@ -30,14 +30,13 @@ struct Found {
 
 pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     visit.form.only(&["q"])?;
-    let (topics, groups, subjects) =
-        tokio::join!(topics::all(visit), groups::list(visit), schemas::subjects(visit));
+    let (groups, subjects) = tokio::join!(groups::list(visit), schemas::subjects(visit));
     let matches = |mut names: Vec<String>| {
         names.retain(|name| ui::passes_filter(visit, &[name]));
         Matches { total: names.len(), names: names.into_iter().take(NAMES_SHOWN).collect() }
     };
     let found = Found {
-        topics: matches(topics?.into_iter().map(|topic| topic.name).collect()),
+        topics: matches(visit.session.topics().into_iter().map(|topic| topic.name).collect()),
         groups: matches(groups.into_iter().map(|group| group.id).collect()),
         subjects: matches(visit.or_warn("the subjects", subjects).unwrap_or_default()),
     };

@@ -103,33 +103,32 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
         result.as_ref().and_then(|result| result.as_ref().err()).map_or(StatusCode::OK, |error| error.status);
     let content = html! {
         (ui::heading(&[], "SQL", &html! {}))
-        form.card action="/sql" {
+        form #query .card action="/sql" {
             div.body {
                 label {
                     "Query"
-                    textarea name="q" rows="5" maxlength="2000" required spellcheck="false"
-                        placeholder="select value->>'country', count(*) from orders group by 1" { (visit.form.text("q")) }
+                    textarea name="q" rows="5" required spellcheck="false"
+                        placeholder="select country, sum(amount) from payments group by 1" { (visit.form.text("q")) }
                 }
                 div.toolbar.narrow {
-                    (ui::field(visit, "since", "Only records since", "15m or 2026-01-31 09:00"))
-                    (ui::field(visit, "partition", "Only partition", "All"))
+                    (ui::field(&visit.form, "since", "Only records since", "15m or 2026-01-31 09:00"))
+                    (ui::field(&visit.form, "partition", "Only partition", "All"))
                     button.primary aria-keyshortcuts="Control+Enter" { "Run" }
                 }
             }
         }
         @match &result {
-            Some(Ok(table)) => (render(visit, table)),
+            Some(Ok(table)) => (render(table)),
             Some(Err(error)) => (ui::failure(Some(&error.message))),
             None => div.card {
-                (ui::empty("Each topic is a table", "Its columns are `partition`, `offset`, `timestamp`, `key`, `value` and `headers`. The dialect is SQLite's, and `value->>'name'` is a field of a JSON, Avro or Protobuf value."))
+                (ui::empty("Each topic is a table", "The fields of its values are columns: `select country, sum(amount) from payments group by 1`. So are `partition`, `offset`, `timestamp`, `key`, `value` and `headers`. The dialect is SQLite's."))
             },
         }
     };
     Ok(visit.html(status, Section::Sql, "SQL", &content))
 }
 
-fn render(visit: &Visit, table: &Table) -> Markup {
-    let is_number = |cell: &Cell| matches!(cell, Cell::Integer(_) | Cell::Real(_));
+fn render(table: &Table) -> Markup {
     let mut room = SHOWN_MAX;
     let rows = table.rows.iter().map_while(|row| {
         let texts: Vec<_> =
@@ -141,7 +140,7 @@ fn render(visit: &Visit, table: &Table) -> Markup {
     let rows: Vec<_> = rows.collect();
     // A name may itself start with the mark of a numeric column, so it follows a space.
     let columns = table.columns.iter().enumerate().map(|(index, name)| {
-        let has_numbers = table.rows.first().and_then(|row| row.get(index)).is_some_and(is_number);
+        let has_numbers = table.rows.first().and_then(|row| row.get(index)).is_some_and(Cell::is_number);
         format!(
             "{} {}",
             if has_numbers { "#" } else { "" },
@@ -159,12 +158,12 @@ fn render(visit: &Visit, table: &Table) -> Markup {
                     @if table.is_cut || rows.len() < table.rows.len() { b { "Only the first " (count(rows.len(), "row")) } } @else { (count(rows.len(), "row")) }
                     @for input in &table.inputs { " · " (input.summary()) }
                 }
-                a.button.small href=(visit.url(&[("download", "csv")])) { "CSV" }
-                a.button.small href=(visit.url(&[("download", "jsonl")])) { "JSON lines" }
+                button.small form="query" name="download" value="csv" { "CSV" }
+                button.small form="query" name="download" value="jsonl" { "JSON lines" }
             }
-            (ui::grid("Result", &columns.iter().map(String::as_str).collect::<Vec<_>>(), &html! {
+            (ui::grid("Result", &columns.iter().map(String::as_str).collect::<Vec<_>>(), None, &html! {
                 @for row in &rows {
-                    tr { @for (cell, text) in row { td.mono.number[is_number(cell)].muted[**cell == Cell::Null] { (text) } } }
+                    tr { @for (cell, text) in row { td.mono.number[cell.is_number()].muted[**cell == Cell::Null] { (text) } } }
                 }
             }))
         }

@@ -8,13 +8,17 @@ use serde_json::json;
 
 use super::topic::settle;
 use crate::error::{Error, Result};
-use crate::form::topic_path;
-use crate::query::topics::{self, Summary, Topic};
+use crate::form::{pairs, topic_path};
+use crate::query::topics::{self, Summary};
 use crate::ui::format::{bytes, number, optional};
 use crate::ui::layout::{Done, Section};
+use crate::ui::sort::Sort;
 use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
 use klamm_client::admin::topics::NewTopic;
+
+/// Topics in one request for their offsets.
+const BATCH_TOPICS: usize = 2_000;
 
 #[derive(Serialize)]
 struct List {
@@ -23,15 +27,44 @@ struct List {
     paging: Paging,
 }
 
+/// Fills in the records and sizes.
+async fn measure(visit: &Visit, summaries: &mut [Summary]) -> Result<()> {
+    for batch in summaries.chunks_mut(BATCH_TOPICS) {
+        let names: Vec<&str> = batch.iter().map(|topic| &*topic.name).collect();
+        let mut found = topics::named(visit, names.into_iter()).await?;
+        topics::add_offsets(visit, &mut found).await;
+        topics::add_sizes(visit, &mut found).await;
+        for summary in batch {
+            if let Ok(index) = found.binary_search_by(|topic| topic.name.cmp(&summary.name)) {
+                *summary = found[index].summary();
+            }
+        }
+    }
+    Ok(())
+}
+
 pub(crate) async fn list(visit: &Visit) -> Result<Response> {
-    visit.form.only(&["q", "internal", "page"])?;
+    visit.form.only(&["q", "internal", "page", "sort"])?;
     let has_internal = visit.form.choice("internal", &["false", "true"])? == "true";
-    let mut topics = topics::all(visit).await?;
+    let sort = Sort::parse(visit, &["name", "status", "partitions", "replicas", "records", "size"])?;
+    let mut topics = visit.session.topics();
     topics.retain(|topic| (has_internal || !topic.is_internal) && ui::passes_filter(visit, &[&topic.name]));
+    let measured_rows = if matches!(sort.key, "records" | "size") { topics.len() } else { 0 };
+    measure(visit, &mut topics[..measured_rows]).await?;
+    let trouble = |topic: &Summary| (topic.offline_partitions, topic.under_replicated_partitions);
+    sort.apply(&mut topics, |one, other| match sort.key {
+        "status" => trouble(other).cmp(&trouble(one)),
+        "partitions" => one.partitions.cmp(&other.partitions),
+        "replicas" => one.replication_factor.cmp(&other.replication_factor),
+        "records" => one.records.cmp(&other.records),
+        "size" => one.bytes.cmp(&other.bytes),
+        _ => one.name.cmp(&other.name),
+    });
     let paging = Paging::cut(visit, &mut topics)?;
-    topics::add_offsets(visit, &mut topics).await;
-    topics::add_sizes(visit, &mut topics).await;
-    let list = List { topics: topics.iter().map(Topic::summary).collect(), paging };
+    if measured_rows == 0 {
+        measure(visit, &mut topics).await?;
+    }
+    let list = List { topics, paging };
     Ok(visit.page(Section::Topics, "Topics", &list, || {
         let create = html! { @if !visit.console.is_read_only { a.button.primary href="/new-topic" { "Create topic" } } };
         html! {
@@ -39,7 +72,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
             (ui::filter(visit, "Filter by name", &html! {
                 label.check { input type="checkbox" name="internal" value="true" checked[has_internal]; "Internal topics" }
             }))
-            (ui::live(visit, &render(visit, &list)))
+            (ui::live_list(visit, measured_rows, &render(visit, &list, sort)))
         }
     }))
 }
@@ -52,11 +85,11 @@ pub(super) fn status(topic: &Summary) -> Markup {
     }
 }
 
-fn render(visit: &Visit, list: &List) -> Markup {
+fn render(visit: &Visit, list: &List, sort: Sort<'_>) -> Markup {
     html! {
         div.card {
             @if list.paging.total > 0 {
-                (ui::table("Topics", &["Name", "Status", "#Partitions", "#Replicas", "#Records", "#Size"], &html! {
+                (ui::sorted_table("Topics", &["Name", "Status", "#Partitions", "#Replicas", "#Records (at most)", "#Size"], Some(sort), &html! {
                     @for topic in &list.topics {
                         tr {
                             td.name { (ui::topic_link(&topic.name)) @if topic.is_internal { " " span.badge { "internal" } } }
@@ -86,8 +119,8 @@ fn render_form(visit: &Visit, status: StatusCode, failure: Option<&str>) -> Resp
                 (ui::failure(failure))
                 label { "Name" input name="name" value=(visit.form.text("name")) required maxlength="249" autocomplete="off"; }
                 div.toolbar {
-                    (ui::field(visit, "partitions", "Partitions", "Broker's default"))
-                    (ui::field(visit, "replication_factor", "Replication factor", "Broker's default"))
+                    (ui::field(&visit.form, "partitions", "Partitions", "Broker's default"))
+                    (ui::field(&visit.form, "replication_factor", "Replication factor", "Broker's default"))
                 }
                 label {
                     "Settings, one NAME=VALUE per line"
@@ -104,12 +137,6 @@ pub(crate) async fn form(visit: &Visit) -> Result<Response> {
     visit.form.only(&["name"])?;
     visit.require_form()?;
     Ok(render_form(visit, StatusCode::OK, None))
-}
-
-/// Lines of the form `NAME=VALUE`. A line without `=` has no value.
-pub(super) fn pairs(text: &str) -> impl Iterator<Item = (&str, Option<&str>)> {
-    let lines = text.lines().filter(|line| !line.trim().is_empty());
-    lines.map(|line| line.split_once('=').map_or((line, None), |(name, value)| (name, Some(value))))
 }
 
 async fn request_creation(visit: &Visit) -> Result<Response> {

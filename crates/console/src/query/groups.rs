@@ -146,6 +146,11 @@ impl Position {
         }
     }
 
+    /// The lag or, without a commit, all offsets of the log.
+    pub(crate) fn waiting(&self) -> i64 {
+        self.lag.or_else(|| Some(self.end_offset? - self.start_offset?)).unwrap_or(0)
+    }
+
     pub(crate) fn key(&self) -> TopicPartition {
         TopicPartition { topic: self.topic.as_str().into(), partition: self.partition }
     }
@@ -173,6 +178,16 @@ impl Logs {
 
     pub(crate) fn topic(&self, name: &str) -> Option<&Topic> {
         self.0.get(self.0.binary_search_by(|topic| topic.name.as_str().cmp(name)).ok()?)
+    }
+
+    /// True if the topics of these positions have records in a partition without a commit, which [`total_lag`] leaves out.
+    pub(crate) fn is_lag_partial(&self, positions: &[Position]) -> bool {
+        positions.chunk_by(|one, other| one.topic == other.topic).any(|positions| {
+            let committed = positions.iter().filter(|position| position.committed_offset.is_some());
+            let committed: BTreeSet<_> = committed.map(|position| position.partition).collect();
+            let mut all = self.topic(&positions[0].topic).into_iter().flat_map(|topic| &topic.partitions);
+            all.any(|one| one.records() > Some(0) && !committed.contains(&one.partition))
+        })
     }
 
     fn offsets(&self, key: &TopicPartition) -> (Option<Offset>, Option<Offset>) {

@@ -55,19 +55,29 @@ pub(crate) struct Topic {
 }
 
 /// A topic without its partitions.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Summary {
-    pub(crate) name: String,
-    pub(crate) is_internal: bool,
-    pub(crate) partitions: usize,
-    pub(crate) replication_factor: usize,
-    pub(crate) offline_partitions: usize,
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Summary {
+    pub name: String,
+    pub is_internal: bool,
+    pub partitions: usize,
+    pub replication_factor: usize,
+    pub offline_partitions: usize,
     /// Their numbers.
     #[serde(skip)]
-    pub(crate) offline: Vec<i32>,
-    pub(crate) under_replicated_partitions: usize,
-    pub(crate) records: Option<i64>,
-    pub(crate) bytes: Option<i64>,
+    pub offline: Vec<i32>,
+    pub under_replicated_partitions: usize,
+    pub records: Option<i64>,
+    pub bytes: Option<i64>,
+}
+
+impl Summary {
+    pub fn add_partition(&mut self, index: i32, has_leader: bool, replicas: &[NodeId], isr: &[NodeId]) {
+        self.partitions += 1;
+        self.replication_factor = self.replication_factor.max(replicas.len());
+        self.offline.extend((!has_leader).then_some(index));
+        self.offline_partitions = self.offline.len();
+        self.under_replicated_partitions += usize::from(isr.len() < replicas.len());
+    }
 }
 
 impl Topic {
@@ -98,18 +108,17 @@ impl Topic {
 
     pub(crate) fn summary(&self) -> Summary {
         let all = || self.partitions.iter();
-        let offline: Vec<i32> = all().filter(|one| one.leader.is_none()).map(|one| one.partition).collect();
-        Summary {
+        let mut summary = Summary {
             name: self.name.clone(),
             is_internal: self.is_internal,
-            partitions: all().len(),
-            replication_factor: all().map(|partition| partition.replicas.len()).max().unwrap_or(0),
-            offline_partitions: offline.len(),
-            offline,
-            under_replicated_partitions: all().filter(|partition| partition.is_under_replicated()).count(),
             records: all().map(Partition::records).sum(),
             bytes: all().map(|partition| partition.bytes).sum(),
-        }
+            ..Summary::default()
+        };
+        all().for_each(|one| {
+            summary.add_partition(one.partition, one.leader.is_some(), &one.replicas, &one.isr)
+        });
+        summary
     }
 
     pub(crate) fn key(&self, partition: i32) -> TopicPartition {
@@ -141,7 +150,7 @@ pub(crate) async fn one(visit: &Visit, name: &str) -> Result<Topic> {
     if let Some(topic) = named(visit, [name].into_iter()).await?.pop() {
         return Ok(topic);
     }
-    let known = all(visit).await?;
+    let known = visit.session.topics();
     let hint = similar(name, known.iter().map(|topic| &*topic.name))
         .map(|meant| format!(" Did you mean {meant:?}?"));
     Err(Error::not_found(format!("There is no topic {name:?}.{}", hint.unwrap_or_default())))

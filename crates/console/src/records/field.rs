@@ -1,32 +1,27 @@
 //! Keys, values and headers as text.
 
-use std::fmt::Write as _;
-use std::sync::Arc;
-
 use serde::Serialize;
 use serde::de::IgnoredAny;
 
+use super::codec::{Decoding, Read};
+use super::encoding::Encoding;
 use klamm_base::types::{Offset, TimestampMs};
 use klamm_client::reader::Outcome;
-use klamm_protocol::batch::RecordView;
-use klamm_registry::{Part, SchemaId, Strategy};
-use klamm_registry_client::{Client, Decoded, Decoder, Error, Source};
+use klamm_registry::Part;
 
-/// Result of decoding with a schema; `None` for bytes that name none.
-pub(crate) type Decoding = Option<Result<Decoded, Error>>;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Format {
+    #[default]
     Null,
     Text,
     Json,
-    /// JSON, decoded with a schema.
+    /// JSON in Confluent's notation, decoded with a schema.
     Schema,
     Hex,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Field {
     pub(crate) format: Format,
     pub(crate) text: String,
@@ -36,9 +31,33 @@ pub(crate) struct Field {
     pub(crate) is_truncated: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) schema_id: Option<String>,
-    /// Why bytes that start with a schema id were not decoded.
+    /// Why the bytes were not decoded with their schema, or as chosen.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) problem: Option<String>,
+    /// What pages show, unless that is the stored text or its hex digits.
+    #[serde(flatten)]
+    plain: Option<Excerpt>,
+    /// Of what pages show.
+    #[serde(skip)]
+    pub(crate) encoding: Encoding,
+    /// Of a Connect envelope.
+    #[serde(skip)]
+    pub(crate) payload: Option<Excerpt>,
+}
+
+/// A text, or its start.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Excerpt {
+    #[serde(rename = "plain")]
+    pub(crate) text: String,
+    #[serde(rename = "is_plain_truncated", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_truncated: bool,
+}
+
+impl Excerpt {
+    fn new(text: &str, limit: usize) -> Self {
+        Self { text: text[..text.floor_char_boundary(limit)].to_owned(), is_truncated: text.len() > limit }
+    }
 }
 
 fn printable(bytes: &[u8]) -> Option<&str> {
@@ -47,41 +66,53 @@ fn printable(bytes: &[u8]) -> Option<&str> {
 }
 
 impl Field {
-    /// The text has at most `limit` bytes.
-    pub(crate) fn new(bytes: Option<&[u8]>, decoding: Decoding, limit: usize) -> Self {
-        let stored = bytes.unwrap_or_default();
-        let mut field = Self {
-            format: Format::Null,
-            text: String::new(),
-            bytes: stored.len(),
-            is_truncated: false,
-            schema_id: None,
-            problem: None,
+    /// Each text has at most `limit` bytes.
+    pub(crate) fn new(bytes: Option<&[u8]>, part: Part, decoding: Decoding, limit: usize) -> Self {
+        let Some(stored) = bytes else { return Self { encoding: Encoding::Null, ..Self::default() } };
+        let problem = decoding.as_ref().and_then(|result| result.as_ref().err()).map(ToString::to_string);
+        let content = decoding.and_then(Result::ok);
+        let schema = content.as_ref().and_then(|content| content.schema.as_ref());
+        let start = &stored[..stored.len().min(limit.saturating_add(4))];
+        let (format, Excerpt { text, is_truncated }) = match (schema, printable(stored)) {
+            (Some(schema), _) => (Format::Schema, Excerpt::new(&schema.confluent, limit)),
+            (None, Some(text)) if is_structured(text) => (Format::Json, Excerpt::new(text, limit)),
+            (None, Some(text)) => (Format::Text, Excerpt::new(text, limit)),
+            (None, None) => (Format::Hex, Excerpt::new(&hex::encode(start), limit)),
         };
-        match (decoding, bytes.map(printable)) {
-            (_, None) => {}
-            (Some(Ok(Decoded { id, json })), _) => {
-                field.set(Format::Schema, &json, limit);
-                field.schema_id = Some(id.to_string());
+        let schema_id = schema.map(|schema| schema.id.to_string());
+        let (encoding, plain, payload) = match content {
+            Some(content) => (content.encoding, Some(content.text), content.payload),
+            // Line breaks between the tokens of a value mean nothing.
+            None if format == Format::Json && part == Part::Value => (Encoding::Text, None, None),
+            None => {
+                let encoding = Encoding::guess(stored, part);
+                (
+                    encoding,
+                    (encoding == Encoding::Escaped).then(|| encoding.show(start, part)).flatten(),
+                    None,
+                )
             }
-            (decoding, Some(text)) => {
-                field.problem = decoding.and_then(Result::err).map(|error| error.to_string());
-                match text {
-                    Some(text) if is_structured(text) => field.set(Format::Json, text, limit),
-                    Some(text) => field.set(Format::Text, text, limit),
-                    None => {
-                        (field.format, field.is_truncated) = (Format::Hex, stored.len() > limit / 2);
-                        stored.iter().take(limit / 2).for_each(|byte| _ = write!(field.text, "{byte:02x}"));
-                    }
-                }
-            }
-        }
-        field
+        };
+        let [plain, payload] = [plain, payload].map(|text| Some(Excerpt::new(&text?, limit)));
+        Self { format, text, bytes: stored.len(), is_truncated, schema_id, problem, plain, encoding, payload }
     }
 
-    fn set(&mut self, format: Format, text: &str, limit: usize) {
-        (self.format, self.is_truncated) = (format, text.len() > limit);
-        text[..text.floor_char_boundary(limit)].clone_into(&mut self.text);
+    pub(crate) fn shown(&self) -> Excerpt {
+        self.plain
+            .clone()
+            .unwrap_or_else(|| Excerpt { text: self.text.clone(), is_truncated: self.is_truncated })
+    }
+
+    /// What lists show: of a Connect envelope only the payload.
+    pub(crate) fn brief(&self) -> Excerpt {
+        self.payload.clone().unwrap_or_else(|| self.shown())
+    }
+
+    /// True if pages may reformat it as JSON. A stored key with other white space is another key.
+    pub(crate) fn is_json(&self, part: Part) -> bool {
+        self.format == Format::Schema
+            || self.payload.is_some()
+            || self.format == Format::Json && self.plain.is_none() && part == Part::Value
     }
 }
 
@@ -105,7 +136,7 @@ pub(crate) struct Detail {
 
 impl Detail {
     pub(crate) const LIST: Self = Self { key_bytes: 256, value_bytes: 2_048, headers: 16 };
-    pub(crate) const PAGE: Self = Self { key_bytes: 1_024, value_bytes: 16_384, headers: 50 };
+    pub(crate) const PAGE: Self = Self { key_bytes: 64 << 10, value_bytes: 128 << 10, headers: 100 };
     pub(crate) const WHOLE: Self =
         Self { key_bytes: usize::MAX, value_bytes: usize::MAX, headers: usize::MAX };
 }
@@ -123,95 +154,35 @@ pub(crate) struct Row {
     pub(crate) header_count: usize,
 }
 
-/// A record with the results of decoding it.
-pub(crate) struct Read {
-    pub(crate) record: RecordView,
-    pub(crate) key: Decoding,
-    pub(crate) value: Decoding,
-}
-
 impl Read {
-    /// True if the record seems to have a schema, but the registry did not respond.
-    pub(crate) fn registry_failure(&self) -> Option<&Error> {
-        let errors =
-            [&self.key, &self.value].into_iter().filter_map(|decoding| decoding.as_ref()?.as_ref().err());
-        errors.into_iter().find(|error| matches!(error, Error::Unavailable(_)))
-    }
-
     pub(crate) fn into_row(self, partition: i32, transaction: Option<Outcome>, detail: Detail) -> Row {
         let Self { record, key, value } = self;
         let headers = record.headers().take(detail.headers).map(|(name, value)| Header {
             name: String::from_utf8_lossy(&name[..name.len().min(detail.key_bytes)]).into_owned(),
-            value: Field::new(value.as_deref(), None, detail.key_bytes),
+            value: Field::new(value.as_deref(), Part::Value, None, detail.key_bytes),
         });
         Row {
             partition,
             offset: record.offset,
             timestamp: record.timestamp,
             transaction,
-            key: Field::new(record.key.as_deref(), key, detail.key_bytes),
-            value: Field::new(record.value.as_deref(), value, detail.value_bytes),
+            key: Field::new(record.key.as_deref(), Part::Key, key, detail.key_bytes),
+            value: Field::new(record.value.as_deref(), Part::Value, value, detail.value_bytes),
             headers: headers.collect(),
             header_count: record.headers().count(),
         }
     }
 }
 
-/// Decodes the keys and values of one topic that name a schema.
-pub(crate) struct Codec {
-    topic: Arc<str>,
-    decoder: Option<Decoder>,
-    /// Failure of the registry. It is not asked again, as each record would wait for its timeout.
-    outage: Option<Error>,
-}
-
-impl Codec {
-    pub(crate) fn new(topic: &str, registry: Option<Arc<Client>>) -> Self {
-        Self { topic: topic.into(), decoder: registry.map(Decoder::guessing), outage: None }
-    }
-
-    pub(crate) async fn read(&mut self, record: RecordView) -> Read {
-        let (mut key, mut value) = (None, None);
-        if self.decoder.is_some() {
-            for (part, bytes, decoding) in
-                [(Part::Key, &record.key, &mut key), (Part::Value, &record.value, &mut value)]
-            {
-                let Some(bytes) = bytes else { continue };
-                let header = record
-                    .headers()
-                    .filter(|(name, _)| name == part.header())
-                    .last()
-                    .and_then(|(_, value)| value);
-                // No registry gives out the id 0, and small binary numbers start like it.
-                if let Some((id, _)) = SchemaId::split(header.as_ref().unwrap_or(bytes))
-                    && !matches!(id, SchemaId::Id(..=0))
-                {
-                    *decoding = Box::pin(self.decode(part, header.as_deref(), bytes)).await;
-                }
-            }
-        }
-        Read { record, key, value }
-    }
-
-    async fn decode(&mut self, part: Part, header: Option<&[u8]>, bytes: &[u8]) -> Decoding {
-        if let Some(outage) = &self.outage {
-            return Some(Err(outage.clone()));
-        }
-        let source = Source { topic: &self.topic, part, strategy: Strategy::TopicName, header };
-        let decoded = self.decoder.as_mut()?.decode(source, bytes).await;
-        self.outage = decoded.as_ref().err().filter(|error| matches!(error, Error::Unavailable(_))).cloned();
-        Some(decoded)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use klamm_registry_client::Error;
 
     #[test]
     fn bytes_are_always_shown_in_some_form() {
         let shown = |bytes: Option<&[u8]>| {
-            let field = Field::new(bytes, None, 8);
+            let field = Field::new(bytes, Part::Value, None, 8);
             (field.format, field.text, field.is_truncated)
         };
         assert_eq!(shown(None), (Format::Null, String::new(), false));
@@ -220,8 +191,12 @@ mod tests {
         assert_eq!(shown(Some(b"{\"a\": ")), (Format::Text, "{\"a\": ".to_owned(), false));
         assert_eq!(shown(Some("aääää".as_bytes())), (Format::Text, "aäää".to_owned(), true));
         assert_eq!(shown(Some(b"\x1b[0m!")), (Format::Hex, "1b5b306d".to_owned(), true));
-        let unknown =
-            Field::new(Some(b"\0\0\0\0\x07"), Some(Err(Error::NotFound("no schema 7".to_owned()))), 16);
+        let unknown = Field::new(
+            Some(b"\0\0\0\0\x07"),
+            Part::Value,
+            Some(Err(Error::NotFound("no schema 7".to_owned()))),
+            16,
+        );
         assert_eq!((&*unknown.text, unknown.problem.as_deref()), ("0000000007", Some("no schema 7")));
     }
 }

@@ -16,6 +16,8 @@ const WINDOW_BYTES: i64 = 32 << 20;
 /// The same under a quota.
 const SLOW_WINDOW_BYTES: i64 = 64 << 10;
 const WINDOW_GROWTH: i64 = 8;
+/// Rows of a partition that are kept beyond the limit. They may be late records, with newer ones behind them.
+const SPARE_ROWS: usize = 8;
 
 pub(crate) type Ranges = BTreeMap<i32, Range<Offset>>;
 
@@ -27,8 +29,19 @@ struct Lane {
     window: i64,
     /// Estimated from the last window; 0 before the first.
     bytes_per_offset: i64,
-    /// Rank of the last record that was seen. Those that are left rank no better.
+    /// The best rank that is expected of the records that are left.
     reached: TimestampMs,
+}
+
+impl Lane {
+    /// Counts the offsets from this one on as not searched.
+    fn give_back(&mut self, offset: Offset, is_newest_first: bool) {
+        if is_newest_first {
+            self.left.end = self.left.end.max(offset + 1);
+        } else {
+            self.left.start = self.left.start.min(offset);
+        }
+    }
 }
 
 /// The result of scanning one window.
@@ -37,8 +50,8 @@ pub(crate) struct Scanned {
     /// Matching records by offset. If there are more than the limit, at least one more than the limit from the end at
     /// which the search starts.
     pub(crate) rows: Vec<Row>,
-    /// Earliest and latest timestamp of all its records.
-    pub(crate) times: Option<(TimestampMs, TimestampMs)>,
+    /// Latest timestamp of all its records.
+    pub(crate) latest: Option<TimestampMs>,
     pub(crate) bytes: usize,
 }
 
@@ -55,8 +68,8 @@ pub(crate) struct Progress {
     pub(crate) is_newest_first: bool,
     pub(crate) limit: usize,
     lanes: BTreeMap<i32, Lane>,
-    /// Records with their ranks, the best first. A rank is the timestamp, negated for the newest first, and raised
-    /// where needed to keep the order of offsets.
+    /// Records with their ranks, the best first. A rank is the timestamp, negated for the newest first, and adjusted
+    /// to keep the order of offsets: a late record counts as no older than those that were written before it.
     rows: Vec<(TimestampMs, Row)>,
     /// Partition of the last window.
     turn: i32,
@@ -83,9 +96,14 @@ impl Progress {
         }
     }
 
+    /// Rank of the last row of a full page.
+    fn cutoff(&self) -> Option<TimestampMs> {
+        self.rows.get(self.limit.checked_sub(1)?).map(|(rank, _)| *rank)
+    }
+
     /// The next partition and offsets to read, with their estimated size; `None` once no other record can be in the result.
     pub(crate) fn next(&self) -> Option<(i32, Range<Offset>, i64)> {
-        let cutoff = self.rows.last().filter(|_| self.rows.len() >= self.limit).map(|(rank, _)| *rank);
+        let cutoff = self.cutoff();
         let mut lanes = self.lanes.range(self.turn + 1..).chain(self.lanes.range(..=self.turn));
         let (partition, Lane { left, window, bytes_per_offset, .. }) = lanes
             .find(|(_, lane)| !lane.left.is_empty() && cutoff.is_none_or(|cutoff| lane.reached < cutoff))?;
@@ -98,8 +116,6 @@ impl Progress {
     /// Adds the window that [`Self::next`] named.
     pub(crate) fn add(&mut self, partition: i32, window: &Range<Offset>, mut scanned: Scanned) {
         let is_newest_first = self.is_newest_first;
-        let rank =
-            |timestamp: TimestampMs| if is_newest_first { timestamp.saturating_neg() } else { timestamp };
         let Some(lane) = self.lanes.get_mut(&partition) else { return };
         (self.turn, self.bytes) = (partition, self.bytes + scanned.bytes);
         if is_newest_first {
@@ -112,21 +128,42 @@ impl Progress {
             (i64::try_from(scanned.bytes).unwrap_or(0) / (window.end - window.start).max(1)).max(1);
         lane.window =
             lane.window.saturating_mul(WINDOW_GROWTH).min(self.window_bytes / lane.bytes_per_offset).max(1);
-        for row in scanned.rows {
-            lane.reached = lane.reached.max(rank(row.timestamp));
-            self.rows.push((lane.reached, row));
+        if is_newest_first {
+            lane.reached = scanned.latest.map_or(lane.reached, TimestampMs::saturating_neg);
+            self.rows.extend(scanned.rows.into_iter().map(|row| (row.timestamp.saturating_neg(), row)));
+            let mut best = TimestampMs::MAX;
+            for (rank, _) in self.rows.iter_mut().rev().filter(|(_, row)| row.partition == partition) {
+                best = best.min(*rank);
+                *rank = best;
+            }
+        } else {
+            for row in scanned.rows {
+                lane.reached = lane.reached.max(row.timestamp);
+                self.rows.push((lane.reached, row));
+            }
+            lane.reached = lane.reached.max(scanned.latest.unwrap_or(TimestampMs::MIN));
         }
-        if let Some((earliest, latest)) = scanned.times {
-            lane.reached = lane.reached.max(rank(earliest)).max(rank(latest));
+        if self.rows.iter().filter(|(_, row)| row.partition == partition).count() >= self.limit {
+            lane.reached = TimestampMs::MAX;
         }
         // Stable, so that equal ranks keep the order of offsets.
         self.rows.sort_by_key(|(rank, _)| *rank);
-        for (_, row) in self.rows.split_off(self.limit.min(self.rows.len())) {
+        self.drop_surplus();
+    }
+
+    /// Leaves the rows that cannot get onto this page to the next.
+    fn drop_surplus(&mut self) {
+        let Some(cutoff) = self.cutoff() else { return };
+        let mut spare: BTreeMap<i32, usize> = BTreeMap::new();
+        for (rank, row) in self.rows.split_off(self.limit) {
             let Some(lane) = self.lanes.get_mut(&row.partition) else { continue };
-            if is_newest_first {
-                lane.left.end = lane.left.end.max(row.offset + 1);
+            let kept = spare.entry(row.partition).or_default();
+            if lane.reached < cutoff && *kept < SPARE_ROWS {
+                *kept += 1;
+                self.rows.push((rank, row));
             } else {
-                lane.left.start = lane.left.start.min(row.offset);
+                lane.reached = TimestampMs::MAX;
+                lane.give_back(row.offset, self.is_newest_first);
             }
         }
     }
@@ -139,7 +176,7 @@ impl Progress {
     }
 
     pub(crate) fn rows(&self) -> impl ExactSizeIterator<Item = &Row> {
-        self.rows.iter().map(|(_, row)| row)
+        self.rows.iter().take(self.limit).map(|(_, row)| row)
     }
 
     pub(crate) fn coverage(&self) -> Vec<Coverage> {
@@ -148,7 +185,11 @@ impl Progress {
             searched: if self.is_newest_first { left.end..whole.end } else { whole.start..left.start },
             left: left.clone(),
         };
-        self.lanes.iter().map(of).collect()
+        let mut lanes = self.lanes.clone();
+        for (_, row) in self.rows.iter().skip(self.limit) {
+            lanes.entry(row.partition).and_modify(|lane| lane.give_back(row.offset, self.is_newest_first));
+        }
+        lanes.iter().map(of).collect()
     }
 }
 
@@ -187,19 +228,23 @@ mod tests {
     ) -> (Vec<(i32, Offset, TimestampMs)>, String) {
         for _ in 0..windows {
             let Some((partition, window, _)) = progress.next() else { break };
-            let records = (0..).zip(&log[usize::try_from(partition).unwrap_or(0)]).step_by(every);
-            let null = Field::new(None, None, 0);
-            let rows = records.filter(|(offset, _)| window.contains(offset)).map(|(offset, timestamp)| Row {
-                partition,
-                offset,
-                timestamp: *timestamp,
-                transaction: None,
-                key: null.clone(),
-                value: null.clone(),
-                headers: Vec::new(),
-                header_count: 0,
-            });
-            progress.add(partition, &window, Scanned { rows: rows.collect(), times: None, bytes: 1_000 });
+            let records = (0..).zip(&log[usize::try_from(partition).unwrap_or(0)]);
+            let latest =
+                records.clone().filter(|(offset, _)| window.contains(offset)).map(|(_, at)| *at).max();
+            let null = Field::default();
+            let rows = records.step_by(every).filter(|(offset, _)| window.contains(offset)).map(
+                |(offset, timestamp)| Row {
+                    partition,
+                    offset,
+                    timestamp: *timestamp,
+                    transaction: None,
+                    key: null.clone(),
+                    value: null.clone(),
+                    headers: Vec::new(),
+                    header_count: 0,
+                },
+            );
+            progress.add(partition, &window, Scanned { rows: rows.collect(), latest, bytes: 1_000 });
         }
         let coverage = progress.coverage();
         let left = write_ranges(coverage.iter().map(|one| (one.partition, &one.left)));
@@ -243,6 +288,18 @@ mod tests {
                 });
                 assert_eq!(found, all.collect::<Vec<_>>(), "{is_newest_first} {every} {windows}");
             }
+        }
+    }
+
+    #[test]
+    fn a_late_record_does_not_hide_the_newest_of_its_partition() {
+        for (late, every) in (60..=70).flat_map(|late| [(late, 1), (late, 7)]) {
+            let log: Log =
+                vec![(100..171).collect(), (0..71).map(|at| if at == late { 1 } else { 900 + at }).collect()];
+            let (rows, _) =
+                search(&log, Progress::new([(0, 0..71), (1, 0..71)].into(), true, 5), every, usize::MAX);
+            let newest: Vec<_> = (0..71).rev().step_by(every).take(4).map(|offset| (1, offset)).collect();
+            assert_eq!(Vec::from_iter(rows[..4].iter().map(|row| (row.0, row.1))), newest, "{late} {every}");
         }
     }
 }

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use super::field::{Codec, Detail, Row};
+use super::codec::{Codec, Content};
+use super::encoding::{self, Encoding};
+use super::field::{Detail, Row};
 use super::filter::Filter;
 use super::progress::{Progress, Ranges, Scanned};
 use crate::error::{Error, Result};
@@ -30,7 +32,9 @@ const PARAMETERS: [&str; 4] = ["partition", "offset", "order", "ranges"];
 /// The parameters of a search request.
 #[derive(Clone, Debug)]
 pub(crate) struct Wanted {
-    pub(crate) filter: Filter,
+    filter: Filter,
+    /// Of keys and of values; `None` to search without the registry.
+    encodings: Option<[Encoding; 2]>,
     pub(crate) is_newest_first: bool,
     partition: Option<i32>,
     /// First offset in the order of the search.
@@ -44,7 +48,7 @@ impl Wanted {
     pub(crate) fn parse(visit: &Visit, topic: &Topic, more: &[&str]) -> Result<Self> {
         visit.require(Operation::Read, topic.resource())?;
         let form = &visit.form;
-        form.only(&[&Filter::PARAMETERS[..], &PARAMETERS, more].concat())?;
+        form.only(&[&Filter::PARAMETERS[..], &PARAMETERS, &encoding::PARAMETERS, more].concat())?;
         let ranges = form.get("ranges").map(|text| visit.console.ranges.parse(text)).transpose()?;
         let partition = form.number("partition")?;
         let mut named = partition.iter().chain(ranges.iter().flat_map(Ranges::keys));
@@ -59,11 +63,18 @@ impl Wanted {
         }
         Ok(Self {
             filter: Filter::parse(form, visit.now_ms())?,
+            encodings: Some(encoding::chosen(form)?),
             is_newest_first: form.choice("order", &["newest", "oldest"])? == "newest",
             partition,
             offset,
             ranges,
         })
+    }
+
+    /// The newest records whose key has these bytes.
+    pub(crate) fn of_key(key: &[u8]) -> Self {
+        let (filter, encodings) = (Filter::of_key(key), None);
+        Self { filter, encodings, is_newest_first: true, partition: None, offset: None, ranges: None }
     }
 
     /// True if new records can be among the results.
@@ -118,7 +129,7 @@ pub(crate) fn unavailable_text(partitions: impl IntoIterator<Item = i32>) -> Str
 /// Says why a result may lack matches.
 pub(crate) fn undecoded_text(records: u64) -> String {
     format!(
-        "Matches may be missing: in {} only the stored bytes were searched, as the schema of the key or value is unknown or does not match.",
+        "Matches may be missing: in {} only the stored bytes were searched, as the schema of the key or value is unknown or denied, or the bytes do not match it or the chosen encoding.",
         count(records, "record")
     )
 }
@@ -127,7 +138,7 @@ pub(crate) fn undecoded_text(records: u64) -> String {
 pub(crate) struct Scanner {
     reader: Chunks,
     codec: Codec,
-    filter: Filter,
+    pub(crate) filter: Filter,
     /// The unread remainder of the last step's fetch.
     rest: Option<Rest>,
     /// The partial result of a window that [`Self::advance`] did not finish.
@@ -161,12 +172,13 @@ pub(crate) struct Step {
     pub(crate) is_deleted: bool,
     /// After decompression.
     bytes: usize,
-    times: Times,
+    latest: Option<TimestampMs>,
 }
 
 impl Scanner {
-    pub(crate) fn new(visit: &Visit, topic: &Topic, filter: Filter) -> Self {
-        let (reader, codec) = (topic.chunks(visit), Codec::new(&topic.name, visit.registry()));
+    pub(crate) fn new(visit: &Visit, topic: &Topic, wanted: &Wanted) -> Self {
+        let codec = wanted.encodings.map(|encodings| Codec::new(&topic.name, visit.registry(), encodings));
+        let (reader, codec, filter) = (topic.chunks(visit), codec.unwrap_or_default(), wanted.filter.clone());
         Self { reader, codec, filter, rest: None, window: None, throttle: Duration::ZERO, undecoded: 0 }
     }
 
@@ -222,10 +234,15 @@ impl Scanner {
                 .fold((0, 0), |(count, sum), (name, value)| (count + 1, sum + name.len() + length(&value)));
             let size = length(&record.key) + length(&record.value) + headers.1;
             (step.next, step.bytes) = (record.offset.saturating_add(1), step.bytes + size);
-            step.times = merged(step.times, Some((record.timestamp, record.timestamp)));
+            step.latest = step.latest.max(Some(record.timestamp));
             let read = self.codec.read(record).await;
-            let decoded =
-                [&read.key, &read.value].into_iter().flatten().flatten().map(|decoded| decoded.json.len());
+            let decoded = [&read.key, &read.value]
+                .into_iter()
+                .flatten()
+                .flatten()
+                .flat_map(Content::texts)
+                .flatten()
+                .map(str::len);
             cost += size + decoded.sum::<usize>() + (1 + headers.0) * ROW_BYTES;
             if self.filter.reads_contents()
                 && let Some(failure) = read.registry_failure()
@@ -263,7 +280,7 @@ impl Scanner {
             };
             let step =
                 self.step((partition, from..range.end), (fetch_bytes, Detail::LIST), &mut keep).await?;
-            (scanned.bytes, scanned.times) = (scanned.bytes + step.bytes, merged(scanned.times, step.times));
+            (scanned.bytes, scanned.latest) = (scanned.bytes + step.bytes, scanned.latest.max(step.latest));
             if step.next < range.end {
                 // A quota never allows a fetch that exceeds it.
                 let fetch_bytes = if self.throttle.is_zero() {
@@ -304,10 +321,4 @@ impl Rest {
             self.records = Some((batch.records().map_err(|error| invalid(&error))?, outcome));
         }
     }
-}
-
-type Times = Option<(TimestampMs, TimestampMs)>;
-
-fn merged(one: Times, other: Times) -> Times {
-    one.zip(other).map(|(one, other)| (one.0.min(other.0), one.1.max(other.1))).or(one).or(other)
 }

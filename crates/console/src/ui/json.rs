@@ -1,5 +1,6 @@
 //! JSON, indented and highlighted. Unlike a parser, this keeps the order of keys, duplicates and the digits of numbers.
 
+use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use maud::{Markup, html};
@@ -12,31 +13,45 @@ const DEPTH_MAX: usize = 12;
 static TOKEN: LazyLock<Option<Regex>> =
     LazyLock::new(|| Regex::new(r#""(?:[^"\\]|\\.)*"?|[\[\]{},:]|[^\[\]{},:"\t\n\r ]+"#).ok());
 
-/// Tokens of valid JSON, or of its start, each with the white space before it.
-fn tokens(json: &str) -> Vec<(String, &str)> {
-    let (mut depth, mut previous) = (0_usize, "");
+/// A string without needless escapes, unless it has invisible characters.
+fn unescaped(token: &str) -> Option<String> {
+    let text: String = token.contains('\\').then(|| serde_json::from_str(token).ok())??;
+    serde_json::to_string(&text).ok().filter(|_| !text.escape_debug().to_string().contains(r"\u{"))
+}
+
+/// Tokens of valid JSON, or of its start.
+pub(crate) fn tokens(json: &str) -> impl Iterator<Item = Cow<'_, str>> {
     let found = TOKEN.iter().flat_map(|token| token.find_iter(json));
-    let spaced = found.map(|token| {
-        let token = token.as_str();
-        let (has_opened, closes) = (matches!(previous, "{" | "["), matches!(token, "}" | "]"));
+    found.map(|token| unescaped(token.as_str()).map_or(token.as_str().into(), Cow::Owned))
+}
+
+/// Each token with the white space before it.
+fn spaced(json: &str) -> Vec<(String, Cow<'_, str>)> {
+    let (mut depth, mut previous) = (0_usize, Cow::from(""));
+    let spaced = tokens(json).map(|token| {
+        let (has_opened, closes) = (matches!(&*previous, "{" | "["), matches!(&*token, "}" | "]"));
         depth = (depth + usize::from(has_opened)).saturating_sub(usize::from(closes));
         let space = if has_opened != closes || previous == "," {
             format!("\n{}", "  ".repeat(depth.min(DEPTH_MAX)))
         } else {
             " ".repeat(usize::from(previous == ":"))
         };
-        previous = token;
+        previous = token.clone();
         (space, token)
     });
     spaced.collect()
 }
 
+pub(crate) fn compact(json: &str) -> String {
+    tokens(json).collect()
+}
+
 pub(crate) fn indented(json: &str) -> String {
-    tokens(json).iter().flat_map(|(space, token)| [space.as_str(), token]).collect()
+    spaced(json).iter().flat_map(|(space, token)| [space.as_str(), token]).collect()
 }
 
 pub(crate) fn highlighted(json: &str) -> Markup {
-    let tokens = tokens(json);
+    let tokens = spaced(json);
     html! {
         @for (index, (space, token)) in tokens.iter().enumerate() {
             (space)
@@ -44,7 +59,7 @@ pub(crate) fn highlighted(json: &str) -> Markup {
                 b { (token) }
             } @else if token.starts_with('"') {
                 span { (token) }
-            } @else if matches!(*token, "{" | "}" | "[" | "]" | "," | ":") {
+            } @else if matches!(&**token, "{" | "}" | "[" | "]" | "," | ":") {
                 (token)
             } @else {
                 i { (token) }
@@ -64,5 +79,13 @@ mod tests {
         assert_eq!(indented(json), expected);
         assert!(indented(&"[".repeat(1_000)).len() < 1_000 * (2 * DEPTH_MAX + 2));
         assert_eq!(highlighted(r#"["<a>"#).into_string(), "[\n  <span>&quot;&lt;a&gt;</span>");
+    }
+
+    #[test]
+    fn only_visible_characters_are_unescaped() {
+        assert_eq!(
+            compact(r#"["M\u00fcller\n", "\\u00fc", "\u202e", "\ud800"]"#),
+            r#"["Müller\n","\\u00fc","\u202e","\ud800"]"#
+        );
     }
 }

@@ -4,17 +4,21 @@ pub(crate) mod chart;
 pub(crate) mod format;
 pub(crate) mod json;
 pub(crate) mod layout;
+pub(crate) mod sort;
 
 use maud::{Markup, html};
 use serde::Serialize;
 
 use crate::error::Result;
-use crate::form::{group_path, topic_path};
+use crate::form::{Form, group_path, topic_path};
 use crate::visit::Visit;
 use format::number;
+use sort::Sort;
 
 /// Rows of a table on one page.
 const PAGE_ROWS: usize = 100;
+/// Rows up to which a list refreshes itself, if its order takes the offsets or sizes of them all.
+const MEASURED_ROWS_MAX: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -103,6 +107,11 @@ pub(crate) fn stats(items: &[(&str, Markup)]) -> Markup {
 /// A [`grid`] whose rows become blocks on a narrow screen, with a label before each cell but the first. Each row must
 /// have all its cells.
 pub(crate) fn table(caption: &str, columns: &[&str], rows: &Markup) -> Markup {
+    sorted_table(caption, columns, None, rows)
+}
+
+/// A [`table`] whose heads may change the order.
+pub(crate) fn sorted_table(caption: &str, columns: &[&str], sort: Option<Sort<'_>>, rows: &Markup) -> Markup {
     // Text is escaped, so this finds only cells.
     let mut cells = rows.0.split("<td");
     let mut labeled = cells.next().unwrap_or_default().to_owned();
@@ -111,18 +120,22 @@ pub(crate) fn table(caption: &str, columns: &[&str], rows: &Markup) -> Markup {
         labeled +=
             &if index == 0 { format!("<td{cell}") } else { format!("<td data-label=\"{label}\"{cell}") };
     }
-    html! { div.stacking { (grid(caption, columns, &maud::PreEscaped(labeled))) } }
+    html! { div.stacking { (grid(caption, columns, sort, &maud::PreEscaped(labeled))) } }
 }
 
 /// A table that scrolls if it is too wide. A column whose name starts with `#` has numbers.
-pub(crate) fn grid(caption: &str, columns: &[&str], rows: &Markup) -> Markup {
+pub(crate) fn grid(caption: &str, columns: &[&str], sort: Option<Sort<'_>>, rows: &Markup) -> Markup {
     html! {
         div.scroll tabindex="0" role="group" aria-label=(caption) {
             table {
                 caption { (caption) }
                 thead { tr {
-                    @for column in columns {
-                        th.number[column.starts_with('#')] scope="col" { (column.trim_start_matches('#')) }
+                    @for (index, column) in columns.iter().enumerate() {
+                        @let (label, has_numbers) = (column.trim_start_matches('#'), column.starts_with('#'));
+                        @match sort.and_then(|sort| sort.head(index, label, has_numbers)) {
+                            Some(head) => (head),
+                            None => th.number[has_numbers] scope="col" { (label) },
+                        }
                     }
                 } }
                 tbody { (rows) }
@@ -133,9 +146,14 @@ pub(crate) fn grid(caption: &str, columns: &[&str], rows: &Markup) -> Markup {
 
 /// Text with a button that copies it.
 pub(crate) fn snippet(label: &str, text: &str) -> Markup {
+    copyable(label, &html! { pre { (text) } })
+}
+
+/// One element with a button that copies its text.
+pub(crate) fn copyable(label: &str, element: &Markup) -> Markup {
     html! {
         div.snippet {
-            pre { (text) }
+            (element)
             button.small type="button" data-copy aria-label={ "Copy " (label) } { "Copy" }
         }
     }
@@ -149,12 +167,21 @@ pub(crate) fn live(visit: &Visit, content: &Markup) -> Markup {
     }
 }
 
+/// A list that refreshes itself, unless each refresh would measure too many rows.
+pub(crate) fn live_list(visit: &Visit, measured_rows: usize, content: &Markup) -> Markup {
+    if measured_rows <= MEASURED_ROWS_MAX {
+        return live(visit, content);
+    }
+    html! { p.muted { "In this order, such a long list does not refresh itself." } (content) }
+}
+
 /// Form with a field that filters a list, and more controls.
 pub(crate) fn filter(visit: &Visit, label: &str, more: &Markup) -> Markup {
     html! {
         form.toolbar action=(visit.path) {
             input type="search" name="q" value=(visit.form.text("q")) aria-label=(label) placeholder=(label);
             (more)
+            @if let Some(sort) = visit.form.get("sort") { input type="hidden" name="sort" value=(sort); }
             button { "Filter" }
         }
     }
@@ -166,20 +193,20 @@ pub(crate) fn passes_filter(visit: &Visit, texts: &[&str]) -> bool {
     texts.iter().any(|text| text.to_lowercase().contains(&wanted))
 }
 
-/// A text field that keeps the value of the request.
-pub(crate) fn field(visit: &Visit, name: &str, label: &str, placeholder: &str) -> Markup {
+/// A text field that keeps the value of the form.
+pub(crate) fn field(form: &Form, name: &str, label: &str, placeholder: &str) -> Markup {
     html! {
-        label { (label) input name=(name) value=(visit.form.text(name)) placeholder=(placeholder) autocomplete="off"; }
+        label { (label) input name=(name) value=(form.text(name)) placeholder=(placeholder) autocomplete="off"; }
     }
 }
 
-/// A choice among values with their labels, which keeps the value of the request.
-pub(crate) fn select(visit: &Visit, name: &str, label: &str, options: &[(&str, &str)]) -> Markup {
+/// A choice among values with their labels, which keeps the value of the form.
+pub(crate) fn select(form: &Form, name: &str, label: &str, options: &[(&str, &str)]) -> Markup {
     html! {
         label {
             (label)
             select name=(name) {
-                @for (value, text) in options { option value=(value) selected[*value == visit.form.text(name)] { (text) } }
+                @for (value, text) in options { option value=(value) selected[*value == form.text(name)] { (text) } }
             }
         }
     }

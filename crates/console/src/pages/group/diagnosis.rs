@@ -4,15 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use super::stalls::Waits;
 use crate::query::groups::{Group, Member, Position, total_lag};
 use crate::query::transactions::Transaction;
 use crate::ui::Tone;
-use crate::ui::format::{count, duration, number, some};
-use klamm_activity::{Client, Refusal};
+use crate::ui::format::{count, duration, some};
+use klamm_activity::{Client, GroupEvent, Refusal};
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 
 /// Age up to which a refusal or a throttle explains the present.
 const CURRENT_MS: i64 = 60_000;
+/// Departures and returns that are a loop, and the time for them: several times the default `max.poll.interval.ms`.
+const LOOP_ROUNDS: usize = 3;
+const LOOP_MS: i64 = 30 * 60_000;
+/// Time without a commit after which a partition is stuck. Kafka Streams commits every 30 seconds.
+const STUCK_MS: i64 = 60_000;
 /// Findings of one kind.
 const FINDINGS_MAX: usize = 3;
 
@@ -43,8 +49,12 @@ pub(super) struct Facts<'a> {
     pub(super) positions: &'a [Position],
     /// Last stable offsets that are below the high watermark.
     pub(super) stable: BTreeMap<TopicPartition, Offset>,
-    /// Partitions with only transaction markers and aborted records between the commit and the last stable offset.
-    pub(super) drained: BTreeSet<TopicPartition>,
+    /// For the partitions that were read: true if only markers and aborted records lie before the last stable offset.
+    pub(super) drained: BTreeMap<TopicPartition, bool>,
+    /// The oldest first.
+    pub(super) events: &'a [GroupEvent],
+    pub(super) lag_history: &'a [(TimestampMs, i64)],
+    pub(super) waits: Waits,
     pub(super) transactions: Vec<Transaction>,
     pub(super) doubts: Vec<Doubt>,
     pub(super) clients: Vec<&'a Client>,
@@ -65,13 +75,104 @@ impl Facts<'_> {
     pub(super) fn findings(&self) -> Vec<Finding> {
         let mut findings: Vec<_> = self.refused().take(FINDINGS_MAX).collect();
         findings.extend(self.misspelled().take(FINDINGS_MAX).chain(self.throttled().take(FINDINGS_MAX)));
+        findings.extend(self.rebalance_loop());
         if let Some(group) = self.group.filter(|group| group.consumes()) {
             findings.extend(self.blocked().take(FINDINGS_MAX).chain(self.of_logs()));
             let is_explained = !findings.is_empty();
+            findings.extend(self.stuck().filter(|_| !is_explained));
             findings.extend(self.of_members(group).into_iter().chain(self.of_progress(is_explained)));
         }
         findings.sort_by_key(|finding| finding.severity);
         findings
+    }
+
+    fn is_drained(&self, key: &TopicPartition) -> bool {
+        self.drained.get(key) == Some(&true)
+    }
+
+    fn rebalance_loop(&self) -> Option<Finding> {
+        let (mut rounds, mut departure) = (Vec::new(), None);
+        for event in self.events.iter().filter(|event| self.now_ms - event.at_ms < LOOP_MS) {
+            match event.event.as_str() {
+                "Member left" | "Member expelled" => departure = Some(event),
+                "Member joined" => rounds.extend(departure.take()),
+                _ => {}
+            }
+        }
+        // In a rolling restart, each member leaves once, and in good order.
+        let failures = rounds
+            .iter()
+            .filter(|one| one.event == "Member expelled" || one.cause.starts_with("it did not poll"));
+        if rounds.len() < LOOP_ROUNDS
+            || rounds.len() <= self.members.len() + 1 && failures.count() < LOOP_ROUNDS
+        {
+            return None;
+        }
+        let (first, last) = (rounds.first()?, departure.or(rounds.last().copied())?);
+        let period_ms = (last.at_ms - first.at_ms) / i64::try_from(rounds.len() - 1).ok()?;
+        if self.now_ms - last.at_ms > CURRENT_MS.max(2 * period_ms) {
+            return None;
+        }
+        let cause = format!(
+            "Members have left and joined {} in {}. Each rebalance interrupts the work, and uncommitted records are delivered again.{}",
+            count(rounds.len(), "time"),
+            duration(self.now_ms - first.at_ms),
+            // A client chooses its reason, which must not appear as a command.
+            if last.cause.is_empty() {
+                String::new()
+            } else {
+                format!(" The last reason: {:?}.", last.cause.replace('`', "'"))
+            }
+        );
+        let fix = "If the records of one poll take longer than `max.poll.interval.ms`, raise that or poll fewer records. \
+                   Otherwise look for crashes, restarts and pauses beyond `session.timeout.ms` in the consumers' logs.";
+        Some(finding("rebalance_loop", Tone::Warning, "Rebalancing repeatedly", cause, fix))
+    }
+
+    /// The time since which the total lag has been what it is now.
+    fn lag_unchanged_since(&self) -> Option<TimestampMs> {
+        let lag = total_lag(self.positions)?;
+        self.lag_history
+            .iter()
+            .rev()
+            .take_while(|(_, earlier)| *earlier == lag)
+            .last()
+            .map(|(at_ms, _)| *at_ms)
+    }
+
+    fn stuck(&self) -> Option<Finding> {
+        let assigned: BTreeSet<_> = self.members.iter().flat_map(Member::partitions).collect();
+        let is_long_ago = |at_ms: TimestampMs| self.now_ms - at_ms >= STUCK_MS;
+        let is_settled = self.events.last().is_none_or(|event| is_long_ago(event.at_ms));
+        let (is_flat, are_others_read) =
+            (self.lag_unchanged_since().is_some_and(is_long_ago), total_lag(self.positions) == Some(0));
+        let has_commits = self.positions.iter().any(|position| position.committed_offset.is_some());
+        let stuck = self.positions.iter().filter(|position| {
+            let (key, is_committed) = (position.key(), position.committed_offset.is_some());
+            // A lag of 1 may be a transaction marker.
+            let has_records = self
+                .drained
+                .get(&key)
+                .map_or(position.waiting() > i64::from(is_committed), |is_drained| !is_drained);
+            let has_waited =
+                is_flat || self.waits.get(&key).is_some_and(|(_, since_ms)| is_long_ago(*since_ms));
+            has_commits
+                && has_records
+                && assigned.contains(&key)
+                && (are_others_read || is_settled && has_waited)
+        });
+        let places = stuck.map(|position| {
+            let place = position
+                .committed_offset
+                .map_or("without a commit".to_owned(), |offset| format!("from offset {offset}"));
+            format!("{} (up to {} {place})", position.key(), count(position.waiting(), "record"))
+        });
+        let places = Some(some(places, 4)).filter(|places| !places.is_empty())?;
+        let cause = format!("The group makes no progress in {places}, although a member is assigned.");
+        let fix = "Open the next record under Offsets, and look in the member's log: it may fail on that record, have paused \
+                   the partition, have started at its end, or not commit. If you reset the offset past a record, the \
+                   group never processes it.";
+        Some(finding("stuck_partition", Tone::Warning, "A partition may be stuck", cause, fix))
     }
 
     fn refused(&self) -> impl Iterator<Item = Finding> {
@@ -153,7 +254,7 @@ impl Facts<'_> {
         self.positions.iter().filter_map(|position| {
             let (key, stable) = self.stable.get_key_value(&position.key())?;
             // The group has records left before the offset, or has passed it as it reads uncommitted records.
-            if position.committed_offset.is_some_and(|committed| committed != *stable) && !self.drained.contains(key) {
+            if position.committed_offset.is_some_and(|committed| committed != *stable) && !self.is_drained(key) {
                 return None;
             }
             let holder = self.transactions.iter().find(|open| open.partitions.contains(&(position.topic.clone(), key.partition)));
@@ -167,9 +268,9 @@ impl Facts<'_> {
             });
             let cause = format!(
                 "Consumers with isolation.level=read_committed cannot read {key} beyond offset {}, where a transaction is open.{whose}",
-                number(stable)
+                stable
             );
-            let fix = "Let the producer commit or abort, or wait for the timeout. `klamm transactions` finds and aborts hanging transactions.";
+            let fix = "Let the producer commit or abort, or wait for the timeout. `klamm transactions` finds hanging transactions. Aborting one discards its records for these consumers.";
             Some(finding("open_transaction", Tone::Warning, "Blocked by an open transaction", cause, fix))
         })
     }
@@ -198,7 +299,7 @@ impl Facts<'_> {
         });
         let out_of_range = out_of_range.map(|names| {
             let cause = format!("The committed offsets of {names} are outside of the log. A consumer that starts there uses auto.offset.reset.");
-            finding("out_of_range", Tone::Warning, "Offsets are out of range", cause, "Reset the offsets to choose where it continues.")
+            finding("out_of_range", Tone::Warning, "Offsets are out of range", cause, "Reset the offsets to choose where it continues. The preview shows what would be skipped or processed again.")
         });
         offline.into_iter().chain(out_of_range).collect()
     }
@@ -229,7 +330,7 @@ impl Facts<'_> {
             some(idle.iter().map(|member| format!("`{}`", member.client_id)), 4)
         );
         let fix = if assigned.len() < self.members.len() && !assigned.is_empty() {
-            "Add partitions, or run fewer consumers. Idle members take over when another one fails."
+            "Run fewer consumers, or keep the idle ones as standbys. Adding partitions cannot be undone, and moves keys to other partitions, which breaks their order."
         } else {
             "Check that their subscriptions match existing topics, and the group's assignor."
         };
@@ -240,14 +341,14 @@ impl Facts<'_> {
         let is_read = |position: &&Position| {
             position.lag == Some(0)
                 || position.end_offset.is_some() && position.start_offset == position.end_offset
-                || self.drained.contains(&position.key()) && !self.stable.contains_key(&position.key())
+                || self.is_drained(&position.key()) && !self.stable.contains_key(&position.key())
         };
         let unread: Vec<_> = self.positions.iter().filter(|position| !is_read(position)).collect();
         if self.positions.is_empty() || self.members.is_empty() || is_explained {
             return None;
         }
         if unread.is_empty() {
-            let markers = if self.drained.is_empty() {
+            let markers = if self.drained.values().all(|is_drained| !is_drained) {
                 ""
             } else {
                 " The remaining lag is transaction markers and aborted records."
@@ -273,7 +374,7 @@ impl Facts<'_> {
             }
             None => {
                 let cause = format!(
-                    "The group has no offset in {}. By default, a new group gets only records that arrive after it joins.",
+                    "The group has no offset in {}. Its members have started at the end, which is the default, or have not committed their first record.",
                     partitions(unread)
                 );
                 let is_share = self.group.is_some_and(Group::is_share);
@@ -283,7 +384,9 @@ impl Facts<'_> {
                     Tone::Info,
                     "Nothing committed yet",
                     cause,
-                    &format!("To read the older records, set {key} to earliest, or reset the offsets."),
+                    &format!(
+                        "If {key} is earliest, check that the members get past that record, and commit. Otherwise they skip the older records, unless you reset the offsets."
+                    ),
                 )
             }
         })
@@ -339,7 +442,7 @@ mod tests {
         assert_eq!(kinds(&one, Some(10), |facts| facts), ["at_end"]);
         assert_eq!(kinds(&one, Some(9), |facts| facts), ["behind"]);
         assert_eq!(
-            kinds(&one, Some(9), |facts| Facts { drained: [position(None).key()].into(), ..facts }),
+            kinds(&one, Some(9), |facts| Facts { drained: [(position(None).key(), true)].into(), ..facts }),
             ["at_end"]
         );
         assert_eq!(kinds(&one, None, |facts| facts), ["no_commit"]);
@@ -359,7 +462,7 @@ mod tests {
         let key = || position(None).key();
         let after_marker = kinds(&[member(&[0])], Some(5), |facts| Facts {
             stable: [(key(), 6)].into(),
-            drained: [key()].into(),
+            drained: [(key(), true)].into(),
             ..facts
         });
         assert_eq!(after_marker, ["open_transaction"]);
@@ -394,6 +497,60 @@ mod tests {
         assert_eq!(
             kinds(&[member(&[])], None, |facts| Facts { doubts, positions: &[], ..facts }),
             ["unknown_topic"]
+        );
+    }
+
+    #[test]
+    fn a_loop_is_neither_a_rolling_restart_nor_long_over() {
+        let loops = |departure: &str, rounds: i64, members: usize, quiet_ms: i64| {
+            let events = (1..=rounds).flat_map(|round| {
+                [departure, "Member joined"].map(|name| GroupEvent {
+                    at_ms: round * 300_000,
+                    event: name.to_owned(),
+                    ..GroupEvent::default()
+                })
+            });
+            let (events, members) = (Vec::from_iter(events), vec![member(&[0]); members]);
+            let facts = Facts {
+                now_ms: rounds * 300_000 + quiet_ms,
+                members: &members,
+                events: &events,
+                ..Facts::default()
+            };
+            facts.findings().iter().any(|finding| finding.kind == "rebalance_loop")
+        };
+        assert!(
+            loops("Member left", 3, 1, 290_000)
+                && loops("Member left", 3, 0, 0)
+                && loops("Member expelled", 3, 9, 0)
+        );
+        assert!(
+            !loops("Member left", 2, 1, 0)
+                && !loops("Member left", 5, 5, 0)
+                && !loops("Member left", 3, 1, 700_000)
+        );
+    }
+
+    #[test]
+    fn a_partition_is_stuck_if_its_commit_stands_still() {
+        let one = [member(&[0])];
+        let waited = |since_ms| {
+            kinds(&one, Some(5), |facts| Facts {
+                waits: [(position(None).key(), (Some(5), since_ms))].into(),
+                ..facts
+            })
+        };
+        assert_eq!((waited(900_000), waited(990_000)), (vec!["stuck_partition", "behind"], vec!["behind"]));
+        let after =
+            |lag_history: &'static [_]| kinds(&one, Some(5), |facts| Facts { lag_history, ..facts })[0];
+        assert_eq!(
+            [after(&[(0, 5), (990_000, 5)]), after(&[(0, 8), (990_000, 5)])],
+            ["stuck_partition", "behind"]
+        );
+        let positions = [position(None), Position { partition: 1, ..position(Some(10)) }];
+        let stuck = Facts { members: &one, positions: &positions, ..Facts::default() }.stuck();
+        assert!(
+            stuck.is_some_and(|found| found.cause.contains("orders-0 (up to 8 records without a commit)"))
         );
     }
 }

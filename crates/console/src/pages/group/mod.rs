@@ -2,6 +2,7 @@
 
 mod diagnosis;
 pub(crate) mod reset;
+pub(crate) mod stalls;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +11,9 @@ use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
 
-use super::groups::{history, lag_points, state_badge};
+use super::groups::{history, lag_points, lag_text, state_badge};
 use crate::error::{Error, Result};
-use crate::form::group_path;
+use crate::form::{group_path, topic_path, url};
 use crate::query::groups::{self, Commits, Group, Logs, Member, Position, total_lag};
 use crate::query::{nodes, similar, topics, transactions};
 use crate::ui::chart::chart;
@@ -42,6 +43,8 @@ struct Page {
     assignor: String,
     diagnosis: Vec<Finding>,
     lag: Option<i64>,
+    /// True if partitions with records are left out, as they have no commit.
+    is_lag_partial: bool,
     lag_history: Vec<(TimestampMs, i64)>,
     members: Vec<Member>,
     partitions: Vec<Position>,
@@ -80,14 +83,14 @@ async fn unstable(visit: &Visit, logs: &Logs, positions: &[Position]) -> BTreeMa
     below.collect()
 }
 
-/// Partitions with nothing to deliver between the committed and the last stable offset. Some clients commit the offset
-/// after the last record that they got, so the markers and aborted records that follow stay as lag.
+/// Tells of some partitions whether they have nothing to deliver before the last stable offset. Some clients commit the
+/// offset after the last record that they got, so the markers and aborted records that follow stay as lag.
 async fn drained(
     visit: &Visit,
     logs: &Logs,
     positions: &[Position],
     stable: &BTreeMap<TopicPartition, Offset>,
-) -> BTreeSet<TopicPartition> {
+) -> BTreeMap<TopicPartition, bool> {
     let gaps = positions.iter().filter_map(|position| {
         let topic = logs
             .topic(&position.topic)
@@ -95,16 +98,13 @@ async fn drained(
         let gap = position.committed_offset?..stable.get(&position.key()).copied().or(position.end_offset)?;
         (1..=GAP_OFFSETS_MAX).contains(&gap.end.saturating_sub(gap.start)).then_some((position, topic, gap))
     });
-    let mut found = BTreeSet::new();
+    let mut found = BTreeMap::new();
     for (position, topic, gap) in gaps.take(GAPS_MAX) {
         let Ok(chunk) = topic.chunks(visit).read(position.partition, gap.start, GAP_BYTES).await else {
             continue;
         };
-        if chunk.next >= gap.end
-            && chunk.batches.iter().all(|(_, outcome)| *outcome == Some(Outcome::Aborted))
-        {
-            found.insert(position.key());
-        }
+        let is_aborted = chunk.batches.iter().all(|(_, outcome)| *outcome == Some(Outcome::Aborted));
+        found.insert(position.key(), chunk.next >= gap.end && is_aborted);
         if !chunk.throttle.is_zero() {
             break;
         }
@@ -112,7 +112,7 @@ async fn drained(
     found
 }
 
-async fn doubts(visit: &Visit, logs: &Logs, subscribed: &BTreeSet<&str>) -> Vec<Doubt> {
+fn doubts(visit: &Visit, logs: &Logs, subscribed: &BTreeSet<&str>) -> Vec<Doubt> {
     let doubted = subscribed.iter().filter_map(|name| {
         let topic = logs.topic(name);
         let is_unused = topic
@@ -128,7 +128,7 @@ async fn doubts(visit: &Visit, logs: &Logs, subscribed: &BTreeSet<&str>) -> Vec<
     if doubts.is_empty() {
         return doubts;
     }
-    let Some(known) = visit.or_warn("the topics", topics::all(visit).await) else { return Vec::new() };
+    let known = visit.session.topics();
     let others = || known.iter().map(|topic| &*topic.name).filter(|name| !subscribed.contains(name));
     for doubt in &mut doubts {
         doubt.exists = known.iter().any(|topic| topic.name == doubt.topic);
@@ -156,7 +156,7 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
     };
     let mut refusals = nodes::refusals(&reports);
     refusals.retain(|refused| is_own(&refused.refusal));
-    super::clients::look_up_topics(visit, &mut refusals).await;
+    super::clients::look_up_topics(visit, &mut refusals);
     let refusals: Vec<_> =
         refusals.iter().filter(|refused| !refused.is_resolved).map(|refused| &refused.refusal).collect();
     if group.is_none() && refusals.is_empty() {
@@ -180,15 +180,29 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
         transactions: if stable.is_empty() { Vec::new() } else { transactions::open(visit).await },
         drained: drained(visit, &logs, &positions, &stable).await,
         stable,
-        doubts: doubts(visit, &logs, &subscribed).await,
+        doubts: doubts(visit, &logs, &subscribed),
         clients: reports.iter().flat_map(|report| &report.clients).collect(),
         refusals,
+        events: &history.events,
+        lag_history: &history.lag,
+        waits: visit.console.stalls.observe(id, &positions, visit.now_ms()),
     };
+    let is_lag_partial = logs.is_lag_partial(&positions);
     let (diagnosis, lag) = (facts.findings(), total_lag(&positions));
     let paging = Paging::cut(visit, &mut positions)?;
     let (lag_history, events) = (history.lag, history.events);
-    let page =
-        Page { group, assignor, diagnosis, lag, lag_history, members, partitions: positions, paging, events };
+    let page = Page {
+        group,
+        assignor,
+        diagnosis,
+        lag,
+        is_lag_partial,
+        lag_history,
+        members,
+        partitions: positions,
+        paging,
+        events,
+    };
     Ok(visit.page(Section::Groups, id, &page, || render(visit, id, &page)))
 }
 
@@ -221,6 +235,13 @@ fn members(page: &Page) -> Markup {
     }
 }
 
+/// The address of the records that the group has not committed.
+fn records_from(position: &Position) -> String {
+    let (partition, offset) =
+        (position.partition.to_string(), position.committed_offset.unwrap_or(0).to_string());
+    url(&topic_path(&position.topic), &[("partition", &partition), ("offset", &offset), ("order", "oldest")])
+}
+
 fn offsets(visit: &Visit, group: &Group, page: &Page) -> Markup {
     let rows = html! {
         @for position in &page.partitions {
@@ -229,15 +250,15 @@ fn offsets(visit: &Visit, group: &Group, page: &Page) -> Markup {
                 td.number { (position.partition) }
                 td.number {
                     @match position.committed_offset {
-                        None => span.muted { "None yet" },
+                        None => a href=(records_from(position)) { "None yet" },
                         Some(offset) => {
                             @if position.start_offset > Some(offset) { (ui::badge(Tone::Warning, "Deleted")) " " }
                             @if position.end_offset.is_some_and(|end| end < offset) { (ui::badge(Tone::Warning, "Beyond the end")) " " }
-                            (number(offset))
+                            a href=(records_from(position)) { (offset) }
                         }
                     }
                 }
-                td.number { (optional(position.end_offset, number)) }
+                td.number { (optional(position.end_offset, |offset| offset.to_string())) }
                 td.number { (optional(position.lag, number)) }
             }
         }
@@ -283,7 +304,7 @@ fn render(visit: &Visit, id: &str, page: &Page) -> Markup {
                     ("State", state_badge(&group.state)),
                     ("Type", html! { (group.kind) }),
                     ("Members", html! { (number(page.members.len())) }),
-                    ("Lag", html! { (optional(page.lag, number)) }),
+                    ("Lag", lag_text(page.lag, page.is_lag_partial)),
                     ("Assignor", html! { @if page.assignor.is_empty() { (UNKNOWN) } @else { (clipped(&page.assignor, 40)) } }),
                     ("Coordinator", html! { "Node " (group.coordinator) }),
                 ]))

@@ -254,8 +254,8 @@ fn render(
             tr {
                 td.name { (position.topic) }
                 td.number { (position.partition) }
-                td.number { (optional(position.committed_offset, number)) }
-                td.number { b { (number(new_offset)) } }
+                td.number { (optional(position.committed_offset, |offset| offset.to_string())) }
+                td.number { b { (new_offset) } }
                 td.number { (effect(*moved)) }
             }
         }
@@ -267,12 +267,13 @@ fn render(
             div.body {
                 (ui::failure(failure))
                 div.toolbar {
-                    (ui::field(visit, "topic", "Topic", "All with offsets"))
-                    (ui::field(visit, "partition", "Partition", "All"))
-                    (ui::select(visit, "to", "Reset to", &TARGETS))
-                    (ui::field(visit, "value", "Time (UTC), offset or shift", "2h, 2026-01-31, -100"))
+                    (ui::field(&visit.form, "topic", "Topic", "All with offsets"))
+                    (ui::field(&visit.form, "partition", "Partition", "All"))
+                    (ui::select(&visit.form, "to", "Reset to", &TARGETS))
+                    (ui::field(&visit.form, "value", "Time, offset or shift", "2h, 2026-01-31, -100"))
                     button { "Preview" }
                 }
+                small { "Times are in UTC unless they end in an offset, such as +01:00." }
             }
         }
         @if !changes.is_empty() {

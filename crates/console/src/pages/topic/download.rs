@@ -32,6 +32,7 @@ pub(crate) fn attachment(name: &str, media_type: &'static str, body: Body) -> Re
 
 /// The stored bytes of a key or a value.
 pub(crate) async fn part(visit: &Visit, place: [&str; 3], part: &str) -> Result<Response> {
+    visit.form.only(&[])?;
     let record = record::find(visit, place).await?.record;
     let bytes = if part == "key" { record.key } else { record.value };
     let bytes = bytes.ok_or_else(|| Error::not_found(format!("The {part} of this record is null.")))?;
@@ -50,7 +51,7 @@ pub(crate) async fn records(visit: &Arc<Visit>, name: &str) -> Result<Response> 
     if !unavailable.is_empty() {
         return Err(Error::unavailable(unavailable_text(unavailable.into_keys())));
     }
-    let (scanner, visit) = (Scanner::new(visit, &topic, wanted.filter), Arc::clone(visit));
+    let (scanner, visit) = (Scanner::new(visit, &topic, &wanted), Arc::clone(visit));
     let chunks = stream::try_unfold((scanner, ranges), move |state| next_lines(Arc::clone(&visit), state));
     let chunks = chunks.flat_map(|lines| {
         let error = lines.as_ref().err().map(|error| io::Error::other(error.message.clone()));

@@ -1,6 +1,7 @@
 //! `/topics/NAME`: the frame of a topic's pages, its partitions and its groups.
 
 pub(crate) mod download;
+mod parts;
 pub(crate) mod produce;
 pub(crate) mod record;
 pub(crate) mod records;
@@ -44,12 +45,23 @@ async fn load(visit: &Visit, name: &str) -> Result<Topic> {
     Ok(topic)
 }
 
+/// A query that reads only the start of the topic, or of the part that the page shows.
+fn query(visit: &Visit, topic: &Topic) -> String {
+    let from = if visit.form.text("order") == "oldest" { ">=" } else { "<=" };
+    let conditions = [("partition", "="), ("offset", from)].into_iter().filter_map(|(column, operator)| {
+        Some(format!("{column} {operator} {}", visit.form.number::<i64>(column).ok()??))
+    });
+    let clauses: Vec<_> =
+        ["where", "and"].into_iter().zip(conditions).map(|(word, one)| format!(" {word} {one}")).collect();
+    format!("select * from \"{}\"{} limit 100", topic.name, clauses.concat())
+}
+
 fn frame(visit: &Visit, topic: &Topic, tab: &str) -> Markup {
     let (path, summary) = (topic_path(&topic.name), topic.summary());
     let may = |operation| visit.session.may(operation, topic.resource());
     let actions = html! {
         @if may(Operation::Read) {
-            a.button href=(url("/sql", &[("q", &format!("select * from \"{}\" limit 100", topic.name))])) { "Query with SQL" }
+            a.button href=(url("/sql", &[("q", &query(visit, topic))])) { "Query with SQL" }
         }
         @if !topic.is_internal && visit.offers(Operation::Write, topic.resource()) {
             a.button.primary href={ (path) "/produce" } { "Produce a record" }
@@ -65,8 +77,7 @@ fn frame(visit: &Visit, topic: &Topic, tab: &str) -> Markup {
         tabs.into_iter().filter_map(|(is_shown, path, label)| is_shown.then_some((path, label))).collect();
     html! {
         (ui::heading(&[("/topics", "Topics")], &topic.name, &actions))
-        div #summary { (stats(&summary)) }
-        (ui::tabs(tab, &tabs))
+        div.tabbar { (ui::tabs(tab, &tabs)) div #summary { (stats(&summary)) } }
     }
 }
 
@@ -75,7 +86,7 @@ fn stats(summary: &Summary) -> Markup {
         ("Status", super::topics::status(summary)),
         ("Partitions", html! { (number(summary.partitions)) }),
         ("Replicas", html! { (summary.replication_factor) }),
-        ("Records", html! { (optional(summary.records, number)) }),
+        ("Records (at most)", html! { (optional(summary.records, number)) }),
         ("Size", html! { (optional(summary.bytes, bytes)) }),
     ])
 }
@@ -105,8 +116,16 @@ pub(crate) async fn partitions(visit: &Visit, name: &str) -> Result<Response> {
     let mut partitions = topic.partitions.clone();
     let data =
         Partitions { topic: topic.summary(), paging: Paging::cut(visit, &mut partitions)?, partitions };
-    let columns =
-        ["Partition", "Status", "Leader", "Replicas", "#Start offset", "#End offset", "#Records", "#Size"];
+    let columns = [
+        "Partition",
+        "Status",
+        "Leader",
+        "Replicas",
+        "#Start offset",
+        "#End offset",
+        "#Records (at most)",
+        "#Size",
+    ];
     Ok(visit.page(Section::Topics, name, &data, || {
         let rows = html! {
             @for partition in &data.partitions {
@@ -115,8 +134,8 @@ pub(crate) async fn partitions(visit: &Visit, name: &str) -> Result<Response> {
                     td { (replication_status(partition)) }
                     td { (optional(partition.leader, |id| id.to_string())) }
                     td.nowrap { (some(&partition.replicas, 10)) }
-                    td.number { (optional(partition.start_offset, number)) }
-                    td.number { (optional(partition.end_offset, number)) }
+                    td.number { (optional(partition.start_offset, |offset| offset.to_string())) }
+                    td.number { (optional(partition.end_offset, |offset| offset.to_string())) }
                     td.number { (optional(partition.records(), number)) }
                     td.number { (optional(partition.bytes, bytes)) }
                 }
@@ -154,7 +173,7 @@ pub(crate) async fn groups(visit: &Visit, name: &str) -> Result<Response> {
                     @if paging.total == 0 {
                         (ui::empty("No group has offsets in this topic", "A group appears here with its first commit."))
                     } @else {
-                        (group_list::table(&data.groups)) (paging.links(visit))
+                        (group_list::table(&data.groups, None)) (paging.links(visit))
                     }
                 }
             }))

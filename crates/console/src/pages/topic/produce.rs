@@ -1,124 +1,182 @@
-//! Produces a record from a form, or a stored one again.
+//! Produces a record from a form: a new one, or a copy of a stored one.
+
+use std::sync::Arc;
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use bytes::Bytes;
 use maud::html;
-use serde::Deserialize;
 use serde_json::json;
 
 use super::record::{self, Stored};
+use super::records::partitions_of_key;
 use crate::error::{Error, Result};
-use crate::form::topic_path;
-use crate::pages::topics::pairs;
+use crate::form::{Form, STRING_BYTES_MAX, topic_path};
 use crate::query::topics::{self, Topic};
-use crate::ui;
+use crate::records::codec::Codec;
+use crate::records::draft::{Draft, FIELDS, Original, editable, propose};
+use crate::records::encoding::{self, Choice, Encoding, PARTS};
+use crate::ui::format::some;
 use crate::ui::layout::{Done, Section};
+use crate::ui::{self, Tone};
 use crate::visit::Visit;
-use klamm_client::producer::{Producer, ProducerConfig, Record};
-use klamm_registry::{Part, Strategy};
-use klamm_registry_client::{Choice, Encoder, Format, Target, part_name};
+use klamm_client::producer::{Producer, ProducerConfig, Record, partition_for_key};
+use klamm_registry::Part;
+use klamm_registry_client::part_name;
+use klamm_schema::json::Dialect;
 use klamm_security::acl::Operation;
 
-const ENCODINGS: [(&str, &str); 4] =
-    [("text", "Text"), ("schema", "JSON, encoded with the latest schema"), ("hex", "Hex"), ("null", "Null")];
+/// A stored record with its partition.
+struct Copied {
+    original: Arc<Original>,
+    partition: i32,
+}
 
-fn render_form(visit: &Visit, topic: &str, status: StatusCode, failure: Option<&str>) -> Response {
-    let path = topic_path(topic);
+impl Copied {
+    async fn read(visit: &Visit, place: [&str; 3], mut codec: Codec) -> Result<Self> {
+        let Stored { topic, partition, record, .. } = record::find(visit, place).await?;
+        let read = visit.scan(async move { Ok(codec.read(record).await) }).await?;
+        Ok(Self { original: Arc::new(Original { topic: topic.name, read }), partition })
+    }
+
+    /// The form, with the record's own fields for those that it lacks.
+    async fn fill(&self, visit: &Visit, mut form: Form) -> Result<Form> {
+        let original = Arc::clone(&self.original);
+        form.set_default("topic", original.topic.clone());
+        visit
+            .scan(async move {
+                original.fill(&mut form);
+                Ok(form)
+            })
+            .await
+    }
+}
+
+fn render(
+    visit: &Visit,
+    topic: &str,
+    form: &Form,
+    copied: Option<&Copied>,
+    failure: Option<&Error>,
+) -> Response {
+    let (path, is_tombstone) = (topic_path(topic), form.text("value_encoding") == Encoding::Null.name());
+    let title = match copied {
+        Some(_) if is_tombstone => "Delete a key",
+        Some(_) => "Edit and resend a record",
+        None => "Produce a record",
+    };
+    let options = |part| {
+        let has_schema = copied.is_some_and(|copied| copied.original.schema(part).is_some());
+        if has_schema { Choice::COPY } else { Choice::WRITE }.options()
+    };
     let content = html! {
-        (ui::heading(&[("/topics", "Topics"), (&path, topic)], "Produce a record", &html! {}))
-        form.card.narrow method="post" action={ (path) "/produce" } {
+        (ui::heading(&[("/topics", "Topics"), (&path, topic)], title, &html! {}))
+        form.card.narrow method="post" action=(visit.path) {
             div.body {
-                (ui::failure(failure))
+                (ui::failure(failure.map(|error| &*error.message)))
+                @if is_tombstone {
+                    (ui::callout(Tone::Warning, "A null value is a tombstone", &html! {
+                        "Consumers may delete what they have stored for the key. In a compacted topic, its earlier records are removed permanently."
+                    }))
+                }
                 div.toolbar {
-                    (ui::field(visit, "key", "Key", "None"))
-                    (ui::select(visit, "key_encoding", "Key encoding", &ENCODINGS))
-                    (ui::field(visit, "partition", "Partition", "By key, or any"))
+                    @if copied.is_some() { (ui::field(form, "topic", "Topic", topic)) }
+                    (ui::field(form, "partition", "Partition", if copied.is_some() { "The same, unless topic or key change" } else { "By key, or any" }))
+                }
+                small { "A key is hashed as in Java. Clients based on librdkafka choose other partitions by default." }
+                div.toolbar {
+                    (ui::field(form, "key", "Key", "None"))
+                    (ui::select(form, "key_encoding", "Key encoding", &options(Part::Key)))
                 }
                 // A browser drops the first line break.
-                label { "Value" textarea name="value" rows="10" spellcheck="false" { "\n" (visit.form.text("value")) } }
-                (ui::select(visit, "value_encoding", "Value encoding", &ENCODINGS))
-                label { "Headers, one NAME=VALUE per line" textarea name="headers" rows="3" spellcheck="false" { (visit.form.text("headers")) } }
+                label { "Value" textarea name="value" rows=(if is_tombstone { 2 } else { 12 }) spellcheck="false" { "\n" (form.text("value")) } }
+                label { "Headers, one NAME=VALUE per line" textarea name="headers" rows="3" spellcheck="false" { "\n" (form.text("headers")) } }
+                div.toolbar {
+                    (ui::select(form, "value_encoding", "Value encoding", &options(Part::Value)))
+                    (ui::select(form, "headers_encoding", "Header encoding", &Choice::HEADERS.options()))
+                }
                 div.actions { button.primary { "Produce" } a.button href=(path) { "Cancel" } }
             }
         }
     };
-    visit.html(status, Section::Topics, "Produce a record", &content)
+    visit.html(failure.map_or(StatusCode::OK, |error| error.status), Section::Topics, title, &content)
+}
+
+/// A form with a sample of each schema that the topic has.
+async fn samples(visit: &Visit, topic: &str) -> Result<Form> {
+    let (mut form, topic) = (Form::default(), topic.to_owned());
+    let Some(registry) = visit.registry() else { return Ok(form) };
+    let filled = visit.scan(async move {
+        for part in PARTS {
+            if let Some(shape) =
+                registry.schema_of(&topic, part, -1).await?.and_then(|schema| schema.shape(None))
+            {
+                let sample = editable(&shape.sample().to_text(Dialect::Standard), part);
+                propose(&mut form, part_name(part), (sample, Encoding::Schema));
+            }
+        }
+        Ok(form)
+    });
+    filled.await
 }
 
 pub(crate) async fn form(visit: &Visit, name: &str) -> Result<Response> {
     visit.form.only(&[])?;
     visit.require_form()?;
     visit.require(Operation::Write, topics::one(visit, name).await?.resource())?;
-    Ok(render_form(visit, name, StatusCode::OK, None))
+    let form = visit.or_warn("the topic's schemas", samples(visit, name).await).unwrap_or_default();
+    Ok(render(visit, name, &form, None, None))
 }
 
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text
-        .chars()
-        .filter(|character| !character.is_whitespace())
-        .map(|digit| u8::try_from(digit.to_digit(16)?).ok());
-    let digits: Vec<u8> = digits.collect::<Option<_>>()?;
-    let (pairs, rest) = digits.as_chunks();
-    rest.is_empty().then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
+pub(crate) async fn copy_form(visit: &Visit, place: [&str; 3]) -> Result<Response> {
+    visit.form.only(&[&encoding::PARAMETERS[..], &["tombstone"]].concat())?;
+    visit.require_form()?;
+    let codec = Codec::new(place[0], visit.registry(), encoding::chosen(&visit.form)?);
+    let (copied, mut form) = (Copied::read(visit, place, codec).await?, Form::default());
+    if visit.form.choice("tombstone", &["false", "true"])? == "true" {
+        propose(&mut form, "value", (String::new(), Encoding::Null));
+    }
+    Ok(render(visit, place[0], &copied.fill(visit, form).await?, Some(&copied), None))
 }
 
-#[derive(Deserialize)]
-struct Latest {
-    #[serde(rename = "schemaType")]
-    schema_type: Option<String>,
-}
-
-/// Encodes JSON with the latest schema of the subject `TOPIC-key` or `TOPIC-value`.
-async fn with_schema(visit: &Visit, topic: &str, part: Part, json: &str) -> Result<Option<Vec<u8>>> {
-    let registry =
-        visit.registry().ok_or_else(|| Error::invalid("there is no schema registry with schemas"))?;
-    let latest: Latest = registry
-        .get(&["subjects", &format!("{topic}-{}", part_name(part)), "versions", "latest"], &[])
-        .await?;
-    let format = Format::ALL.into_iter().find(|format| Some(format.name()) == latest.schema_type.as_deref());
-    let target = Target {
-        topic: topic.to_owned(),
-        part,
-        format: format.unwrap_or(Format::Avro),
-        strategy: Strategy::TopicName,
-        choice: Choice::Latest { is_strict: false },
-        normalizes: false,
-        validates: true,
-        uses_header: false,
-        message: None,
+/// A tombstone deletes its key only in its own partition, and clients hash keys differently.
+async fn place_tombstone(visit: &Visit, topic: &Topic, key: &[u8]) -> Result<i32> {
+    let hashed = partition_for_key(key, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
+    let (partition, doubt) = match Box::pin(partitions_of_key(visit, topic, key)).await.as_deref() {
+        Some([]) => return Ok(hashed),
+        Some([only]) => return Ok(*only),
+        Some(all @ [newest, ..]) => (
+            *newest,
+            format!("The key has values in the partitions {}, and needs a tombstone in each.", some(all, 10)),
+        ),
+        None => (
+            hashed,
+            format!(
+                "The key's partition is unknown, as you may not read the topic or a short search did not find it. Java's \
+                 producers use partition {hashed}, but other clients may not."
+            ),
+        ),
     };
-    let (mut encoder, json) = (Encoder::new(registry, target, None)?, json.to_owned());
-    visit.scan(async move { Ok(encoder.encode(&json).await?.bytes) }).await
-}
-
-async fn encode(visit: &Visit, topic: &str, part: Part) -> Result<Option<Bytes>> {
-    let name = part_name(part);
-    let text = visit.form.text(name);
-    let encoded =
-        match visit.form.choice(&format!("{name}_encoding"), &ENCODINGS.map(|(encoding, _)| encoding))? {
-            "null" if text.is_empty() => Ok(None),
-            "null" => Err(Error::invalid("it is not empty, but its encoding is null")),
-            "hex" => from_hex(text).map(Some).ok_or_else(|| Error::invalid("expected pairs of hex digits")),
-            "schema" => with_schema(visit, topic, part, text).await,
-            // Hex gives an empty key.
-            _ => Ok((part == Part::Value || !text.is_empty()).then(|| text.into())),
-        };
-    let encoded = encoded.map_err(|error| Error {
-        message: format!("Cannot encode the {name}: {}", error.message),
-        ..error
-    })?;
-    Ok(encoded.map(Bytes::from))
+    let doubt = format!("{doubt} Give the partition, or delete the key from the page of its record.");
+    if !visit.wants_json {
+        return Err(Error::invalid(doubt));
+    }
+    visit.warn(doubt);
+    Ok(partition)
 }
 
 /// Writes a record with acks=all, and goes to its page.
-async fn produce(visit: &Visit, topic: &Topic, record: Record) -> Result<Response> {
+async fn produce(visit: &Visit, topic: &Topic, mut record: Record) -> Result<Response> {
     visit.require(Operation::Write, topic.resource())?;
     if topic.is_internal {
         return Err(Error::invalid(format!(
             "{} is an internal topic, which the console does not write to.",
             topic.name
         )));
+    }
+    if let (None, Some(key), None, 2..) =
+        (record.partition, &record.key, &record.value, topic.partitions.len())
+    {
+        record.partition = Some(place_tombstone(visit, topic, key).await?);
     }
     // The topic's limit applies, not the producer's.
     let limits = [
@@ -144,50 +202,66 @@ async fn produce(visit: &Visit, topic: &Topic, record: Record) -> Result<Respons
     Ok(visit.finish(Done::PRODUCED, &path, json!({"partition": partition, "offset": offset})))
 }
 
-async fn send_form(visit: &Visit, name: &str) -> Result<Response> {
-    let form = &visit.form;
-    form.only(&["key", "key_encoding", "value", "value_encoding", "headers", "partition"])?;
-    let topic = topics::one(visit, name).await?;
-    let headers = pairs(form.text("headers"))
-        .map(|(name, value)| (name.to_owned(), value.map(|value| value.to_owned().into())));
-    let record = Record {
-        headers: headers.collect(),
-        key: encode(visit, name, Part::Key).await?,
-        value: encode(visit, name, Part::Value).await?,
-        partition: form.number("partition")?,
-        timestamp: None,
+/// Produces the record of a form. After an error, a browser gets the form again.
+async fn submit(visit: &Visit, name: &str, form: &Form, copied: Option<&Copied>) -> Result<Response> {
+    let sent = async {
+        let topic = topics::one(visit, form.get("topic").map_or(name, str::trim)).await?;
+        let draft = Draft {
+            topic: topic.name.clone(),
+            form: form.clone(),
+            registry: visit.registry(),
+            original: copied.map(|copied| Arc::clone(&copied.original)),
+            is_scripted: visit.wants_json && copied.is_none(),
+        };
+        // Without a schema, writing does not wait for searches.
+        let has_schema = |name: &&str| {
+            [Encoding::Schema, Encoding::Confluent].map(Encoding::name).contains(&form.text(name))
+        };
+        let is_heavy = copied.is_some() || encoding::PARAMETERS.iter().any(has_schema);
+        let mut record = if is_heavy { visit.scan(draft.record()).await? } else { draft.record().await? };
+        let same =
+            copied.filter(|copied| topic.name == name && copied.original.read.record.key == record.key);
+        record.partition = record.partition.or(same.map(|copied| copied.partition));
+        produce(visit, &topic, record).await
     };
-    produce(visit, &topic, record).await
-}
-
-pub(crate) async fn send(visit: &Visit, name: &str) -> Result<Response> {
-    match send_form(visit, name).await {
-        Err(error) if !visit.wants_json => Ok(render_form(visit, name, error.status, Some(&error.message))),
+    match Box::pin(sent).await {
+        Err(error) if !visit.wants_json => Ok(render(visit, name, form, copied, Some(&error))),
         result => result,
     }
 }
 
-/// Writes the same bytes to the same partition, with a new timestamp.
-pub(crate) async fn resend(visit: &Visit, place: [&str; 3]) -> Result<Response> {
-    let Stored { topic, partition, record, .. } = record::find(visit, place).await?;
-    let headers = record.headers().map(|(name, value)| Some((String::from_utf8(name.into()).ok()?, value)));
-    let headers =
-        headers.collect::<Option<_>>().ok_or_else(|| Error::invalid("The name of a header is not UTF-8."))?;
-    produce(
-        visit,
-        &topic,
-        Record { key: record.key, value: record.value, headers, partition: Some(partition), timestamp: None },
-    )
-    .await
+pub(crate) async fn send(visit: &Visit, name: &str) -> Result<Response> {
+    visit.form.only(&FIELDS)?;
+    submit(visit, name, &visit.form, None).await
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn hex_needs_whole_bytes() {
-        assert_eq!(from_hex("00 fF\n1a"), Some(vec![0, 255, 26]));
-        assert_eq!([from_hex("0"), from_hex("0g"), from_hex("")], [None, None, Some(Vec::new())]);
+pub(crate) async fn send_copy(visit: &Visit, place: [&str; 3]) -> Result<Response> {
+    visit.form.only(&[&FIELDS[..], &["topic"]].concat())?;
+    if visit.form.text("topic").len() > STRING_BYTES_MAX {
+        return Err(Error::invalid("topic: the name is too long."));
     }
+    // The record is read as its form showed it, to tell whether it was edited.
+    let encodings = encoding::PARAMETERS.map(|name| {
+        if visit.form.text(name) == Encoding::Confluent.name() {
+            Encoding::Confluent
+        } else {
+            Encoding::Automatic
+        }
+    });
+    let copied = Copied::read(visit, place, Codec::new(place[0], visit.registry(), encodings)).await?;
+    submit(visit, place[0], &copied.fill(visit, visit.form.clone()).await?, Some(&copied)).await
+}
+
+/// Writes the same bytes to the same partition, with a new timestamp.
+pub(crate) async fn resend(visit: &Visit, place: [&str; 3]) -> Result<Response> {
+    visit.form.only(&[])?;
+    let copied = Copied::read(visit, place, Codec::default()).await?;
+    let (stored, headers) = (&copied.original.read.record, copied.original.headers()?);
+    let (key, value, partition) = (stored.key.clone(), stored.value.clone(), Some(copied.partition));
+    produce(
+        visit,
+        &topics::one(visit, place[0]).await?,
+        Record { key, value, headers, partition, timestamp: None },
+    )
+    .await
 }

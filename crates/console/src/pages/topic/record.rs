@@ -4,14 +4,17 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 
+use super::parts::{View, outcome_badge};
 use crate::error::{Error, Result};
-use crate::form::{topic_path, url};
+use crate::form::topic_path;
 use crate::pages::connect;
 use crate::query::topics::{self, Topic};
-use crate::records::field::{Codec, Detail, Field, Format, Row};
-use crate::ui::format::{clipped, count, number, size, time};
+use crate::records::codec::Codec;
+use crate::records::encoding;
+use crate::records::field::{Detail, Format, Row};
+use crate::ui;
+use crate::ui::format::{count, size, time};
 use crate::ui::layout::Section;
-use crate::ui::{self, Tone, json};
 use crate::visit::Visit;
 use klamm_base::process::shell::word;
 use klamm_client::partition::invalid;
@@ -30,7 +33,6 @@ pub(super) struct Stored {
 
 /// Reads the record that a path names: topic, partition and offset.
 pub(super) async fn find(visit: &Visit, [name, partition, offset]: [&str; 3]) -> Result<Stored> {
-    visit.form.only(&[])?;
     let mut topic = topics::one(visit, name).await?;
     visit.require(Operation::Read, topic.resource())?;
     let absent = |reason: &str| {
@@ -98,6 +100,8 @@ struct Record {
 }
 
 pub(crate) async fn page(visit: &Visit, place: [&str; 3]) -> Result<Response> {
+    visit.form.only(&[&encoding::PARAMETERS[..], &["whole"]].concat())?;
+    let is_whole = visit.form.choice("whole", &["false", "true"])? == "true";
     let Stored { topic, partition, record, batch, outcome } = find(visit, place).await?;
     let delta = i32::try_from(record.offset - batch.base_offset()).unwrap_or(0);
     let batch = Batch {
@@ -112,82 +116,27 @@ pub(crate) async fn page(visit: &Visit, place: [&str; 3]) -> Result<Response> {
             sequence: add_sequence(batch.base_sequence(), delta),
         }),
     };
-    let detail = if visit.wants_json { Detail::WHOLE } else { Detail::PAGE };
-    let mut codec = Codec::new(&topic.name, visit.registry());
+    let detail = if visit.wants_json || is_whole { Detail::WHOLE } else { Detail::PAGE };
+    let mut codec = Codec::new(&topic.name, visit.registry(), encoding::chosen(&visit.form)?);
     let row =
         visit.scan(async move { Ok(codec.read(record).await.into_row(partition, outcome, detail)) }).await?;
-    let title = format!("Partition {partition}, offset {}", number(row.offset));
+    let title = format!("Partition {partition}, offset {}", row.offset);
     let record = Record { topic: topic.name.clone(), row, batch };
     Ok(visit.page(Section::Topics, &title, &record, || render(visit, &title, &topic, &record)))
 }
 
-pub(super) fn outcome_badge(outcome: Option<Outcome>, shows_committed: bool) -> Markup {
-    html! {
-        @match outcome {
-            Some(Outcome::Aborted) => { " " (ui::badge(Tone::Bad, "Aborted")) }
-            Some(Outcome::Pending) => { " " (ui::badge(Tone::Warning, "Pending")) }
-            Some(Outcome::Committed) if shows_committed => (ui::badge(Tone::Good, "Committed")),
-            Some(Outcome::Committed) | None => {}
-        }
-    }
-}
-
-fn format_badge(field: &Field) -> Markup {
-    html! {
-        @match (&field.schema_id, field.format) {
-            (Some(id), _) => span.badge.info { "schema " (clipped(id, 8)) },
-            (None, Format::Hex) => span.badge.warning[field.problem.is_some()] { "hex" },
-            (None, Format::Null) => span.badge { "null" },
-            (None, _) if field.bytes == 0 => span.badge { "empty" },
-            (None, Format::Text | Format::Json | Format::Schema) => {}
-        }
-    }
-}
-
-/// The start of a field, for a table.
-pub(super) fn preview(field: &Field, characters: usize) -> Markup {
-    let text = clipped(&field.text, characters);
-    html! { (format_badge(field)) " " code { (text) @if field.is_truncated && text == field.text { "…" } } }
-}
-
-fn part(title: &str, field: &Field, download: &str) -> Markup {
-    html! {
-        section.card {
-            div.card-head {
-                h2 { (title) }
-                (format_badge(field))
-                @if field.format != Format::Null {
-                    span.muted { (size(field.bytes)) }
-                    div.actions { a.button.small href=(download) { "Download " (title.to_lowercase()) } }
-                }
-            }
-            @if !field.text.is_empty() {
-                div.body {
-                    @if let Some(problem) = &field.problem { (ui::callout(Tone::Warning, "Not decoded", &html! { (problem) })) }
-                    @if matches!(field.format, Format::Json | Format::Schema) {
-                        pre.code.json { (json::highlighted(&field.text)) }
-                    } @else {
-                        // A browser drops the first line break.
-                        pre.code { "\n" (field.text) }
-                    }
-                    @if field.is_truncated { p.muted { "This is only the start. Download it, or get this page as JSON." } }
-                }
-            }
-        }
-    }
-}
-
 fn render(visit: &Visit, title: &str, topic: &Topic, Record { row, batch, .. }: &Record) -> Markup {
     let path = topic_path(&topic.name);
-    let own = format!("{path}/{}/{}", row.partition, row.offset);
-    let partition = row.partition.to_string();
+    let (view, partition, key) =
+        (View { visit, topic: &topic.name }, row.partition.to_string(), row.key.brief());
+    let copy = format!("/{partition}/{}/copy", row.offset);
     let actions = html! {
-        a.button href=(url(&path, &[("partition", &partition), ("offset", &row.offset.to_string()), ("order", "oldest")])) { "Browse from here" }
-        @if !matches!(row.key.format, Format::Null | Format::Hex) && !row.key.is_truncated && (1..500).contains(&row.key.text.len()) {
-            a.button href=(url(&path, &[("key", &row.key.text)])) { "Same key" }
-        }
-        @if !topic.is_internal && visit.offers(Operation::Write, topic.resource()) {
-            form method="post" action={ (own) "/resend" } { button { "Resend" } }
+        a.button href=(view.url("", &[("partition", &partition), ("offset", &row.offset.to_string()), ("order", "oldest")])) { "Browse from here" }
+        @if (1..500).contains(&key.text.len()) { a.button href=(view.url("", &[("key", &key.text)])) { "Same key" } }
+        // The copy may go to another topic.
+        @if !visit.console.is_read_only { a.button href=(view.url(&copy, &[])) { "Edit and resend…" } }
+        @if row.key.format != Format::Null && !topic.is_internal && visit.offers(Operation::Write, topic.resource()) {
+            a.button.danger href=(view.url(&copy, &[("tombstone", "true")])) { "Delete key…" }
         }
     };
     html! {
@@ -206,18 +155,10 @@ fn render(visit: &Visit, title: &str, topic: &Topic, Record { row, batch, .. }: 
             div { dt { "Batch" } dd { (count(batch.records, "record")) ", " (size(batch.bytes)) } }
             div { dt { "Compression" } dd { (batch.compression) } }
         } } }
-        (part("Key", &row.key, &format!("{own}/key")))
-        (part("Value", &row.value, &format!("{own}/value")))
-        @if row.header_count > 0 {
-            (ui::card("Headers", &html! {
-                (ui::table("Headers", &["Name", "Value"], &html! {
-                    @for header in &row.headers { tr { td.name { code { (clipped(&header.name, 100)) } } td.wide { (preview(&header.value, 300)) } } }
-                }))
-                @if row.header_count > row.headers.len() {
-                    div.pager { span { "The JSON of this page has all " (count(row.header_count, "header")) "." } }
-                }
-            }))
-        }
+        div.card { div.body {
+            (view.parts(row))
+            form.toolbar.narrow action=(visit.path) { (view.deserializers()) button { "Show" } }
+        } }
         @if let Some(endpoint) = connect::endpoints(visit).first() {
             (ui::card("Read it with kcat", &html! {
                 div.body {

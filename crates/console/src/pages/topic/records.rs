@@ -1,5 +1,6 @@
 //! The records of a topic: browsing, searching with progress, and the live tail.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -8,12 +9,12 @@ use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
 
-use super::record::{outcome_badge, preview};
+use super::parts::{View, outcome_badge};
 use super::{frame, load, stats};
 use crate::error::{Error, Result};
 use crate::form::topic_path;
 use crate::query::topics::{self, Summary, Topic};
-use crate::records::field::Row;
+use crate::records::field::{Format, Row};
 use crate::records::progress::{Coverage, Progress, Ranges, write_ranges};
 use crate::records::search::{Scanner, Wanted, unavailable_text, undecoded_text};
 use crate::ui::format::{clipped, count, number, size, time};
@@ -21,6 +22,7 @@ use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
 use crate::visit::{Events, Visit, to_json};
 use klamm_client::reader::Outcome;
+use klamm_registry::Part;
 use klamm_security::acl::Operation;
 
 /// Records on a page.
@@ -29,6 +31,8 @@ const LIMIT: usize = 50;
 const SLICE: Duration = Duration::from_millis(300);
 /// Time after which a search stops and offers to continue.
 const SEARCH_TIME: Duration = Duration::from_secs(60);
+/// Time in which the partition of a key is looked for.
+const KEY_SEARCH_TIME: Duration = Duration::from_secs(2);
 /// Pause between the updates of a tail, and the time for the search of each.
 const TAIL_PAUSE: Duration = Duration::from_millis(500);
 const TAIL_SEARCH_TIME: Duration = Duration::from_secs(2);
@@ -57,13 +61,15 @@ struct Results {
     unavailable_partitions: Vec<i32>,
     /// Values with an unknown or wrong schema, whose bytes were searched instead.
     undecoded: u64,
+    /// Why the field filter may not say what was meant.
+    hints: Vec<String>,
     error: Option<String>,
 }
 
 impl Search {
     async fn begin(visit: &Visit, topic: &Topic, wanted: &Wanted) -> Self {
         let (ranges, unavailable) = wanted.ranges(visit, topic).await;
-        let scanner = Scanner::new(visit, topic, wanted.filter.clone());
+        let scanner = Scanner::new(visit, topic, wanted);
         Self { scanner, progress: Progress::new(ranges, wanted.is_newest_first, LIMIT), unavailable }
     }
 
@@ -110,9 +116,26 @@ impl Search {
             next: None,
             unavailable_partitions: self.unavailable.keys().copied().collect(),
             undecoded: self.scanner.undecoded,
+            hints: self.scanner.filter.doubts(),
             error: is_done.as_ref().err().map(|error| error.message.clone()),
         }
     }
+}
+
+/// The partitions in which the last record of a key has a value; `None` if a short search cannot tell.
+pub(super) async fn partitions_of_key(visit: &Visit, topic: &Topic, key: &[u8]) -> Option<Vec<i32>> {
+    let mut topic = visit.session.may(Operation::Read, topic.resource()).then(|| topic.clone())?;
+    topics::add_offsets(visit, std::slice::from_mut(&mut topic)).await;
+    let search = Search::begin(visit, &topic, &Wanted::of_key(key)).await;
+    let (search, is_done) = search.run(visit, KEY_SEARCH_TIME).await.ok()?;
+    let (results, mut seen) = (search.results(&topic, &is_done), BTreeSet::new());
+    let last = results
+        .records
+        .iter()
+        .filter(|row| row.transaction != Some(Outcome::Aborted) && seen.insert(row.partition));
+    let found: Vec<_> =
+        last.filter(|row| row.value.format != Format::Null).map(|row| row.partition).collect();
+    (results.is_complete || !found.is_empty()).then_some(found)
 }
 
 pub(crate) async fn page(visit: &Visit, name: &str) -> Result<Response> {
@@ -123,7 +146,14 @@ pub(crate) async fn page(visit: &Visit, name: &str) -> Result<Response> {
             html! { (frame(visit, &topic, "")) div.card { (ui::empty("No permission to read", text)) } };
         return Ok(visit.html(axum::http::StatusCode::OK, Section::Topics, name, &content));
     }
-    let wanted = Wanted::parse(visit, &topic, &["live"])?;
+    let view = View { visit, topic: name };
+    let wanted = match Wanted::parse(visit, &topic, &["live"]) {
+        Err(error) if !visit.wants_json => {
+            let content = html! { (frame(visit, &topic, "Records")) (form(view, false, false)) (ui::failure(Some(&error.message))) };
+            return Ok(visit.html(error.status, Section::Topics, name, &content));
+        }
+        wanted => wanted?,
+    };
     let is_live = visit.form.choice("live", &["false", "true"])? == "true";
     if is_live && (visit.wants_json || !wanted.has_open_end()) {
         return Err(no_tail());
@@ -139,8 +169,8 @@ pub(crate) async fn page(visit: &Visit, name: &str) -> Result<Response> {
         let stream = visit.form.url(&format!("{path}/{}", if is_live { "tail" } else { "search" }), &[("live", "")]);
         html! {
             (frame(visit, &topic, "Records"))
-            (form(visit, &path, &wanted, is_live))
-            div #results { (render(name, &results, if is_running { State::Running } else { State::Ended })) }
+            (form(view, wanted.has_open_end(), is_live))
+            div #results { (render(view, &results, if is_running { State::Running } else { State::Ended })) }
             @if is_live || is_running {
                 div #stream hx-sse:connect=(stream) hx-sse:close="end" hx-target="#results" hx-swap="innerMorph" data-tail[is_live] {}
             }
@@ -160,7 +190,8 @@ async fn send(visit: &Visit, events: &Events, results: &Results, state: State) {
     }
     let summary =
         html! { @if state == State::Live { div #summary hx-swap-oob="true" { (stats(&results.topic)) } } };
-    events.send(&html! { (render(&results.topic.name, results, state)) (summary) }.into_string()).await;
+    let content = html! { (render(View { visit, topic: &results.topic.name }, results, state)) (summary) };
+    events.send(&visit.root.for_parent().render(content)).await;
 }
 
 async fn send_error(visit: &Visit, events: &Events, error: &Error) {
@@ -215,7 +246,7 @@ pub(crate) async fn tail_events(visit: &Arc<Visit>, name: &str) -> Result<Respon
 
 async fn tail(visit: &Visit, mut topic: Topic, wanted: &Wanted, events: &Events) -> Result<()> {
     let (began, id) = (Instant::now(), topic.id);
-    let mut scanner = Scanner::new(visit, &topic, wanted.filter.clone());
+    let mut scanner = Scanner::new(visit, &topic, wanted);
     let (mut seen, mut shown) = (Ranges::new(), None::<Results>);
     while topic.id == id && began.elapsed() < TAIL_LIFETIME {
         let (mut ranges, unavailable) = wanted.ranges(visit, &topic).await;
@@ -255,41 +286,47 @@ async fn tail(visit: &Visit, mut topic: Topic, wanted: &Wanted, events: &Events)
     Ok(())
 }
 
-fn form(visit: &Visit, path: &str, wanted: &Wanted, is_live: bool) -> Markup {
+fn form(view: View<'_>, has_open_end: bool, is_live: bool) -> Markup {
+    let (form, path) = (&view.visit.form, topic_path(view.topic));
     let more = [
         ("key", "Key equals", ""),
         ("header", "Header", "name or name=value"),
-        ("field", "JSON field", "customer.country=DE"),
         ("since", "Since", "15m or 2026-01-31"),
         ("until", "Until", "2026-01-31 10:00"),
     ];
-    let download = visit.form.url(&format!("{path}/download"), &[("live", ""), ("ranges", "")]);
+    let folded =
+        ["key", "header", "since", "until", "partition", "offset", "order", "key_encoding", "value_encoding"];
     html! {
-        form.card action=(path) {
-            div.body {
+        form.card.search action=(path) {
+            div.toolbar {
+                label { "Text in key, value or headers" input type="search" name="q" value=(form.text("q")) autocomplete="off"; }
+                label.grow {
+                    "Fields of the value"
+                    input name="field" value=(form.text("field")) placeholder="total >= 100 and customer.country != DE" autocomplete="off" spellcheck="false";
+                }
+                div.actions {
+                    button.primary { "Search" }
+                    @if is_live {
+                        a.button href=(view.visit.url(&[("live", "")])) { "Stop tail" }
+                    } @else if has_open_end {
+                        button name="live" value="true" { "Live tail" }
+                    }
+                    button formaction={ (path) "/download" } { "Download" }
+                }
+            }
+            details {
+                summary {
+                    "More filters and deserializers"
+                    @for name in folded { @if let Some(text) = form.get(name) { " " span.badge.info { (name.replace('_', " ")) ": " (clipped(text, 30)) } } }
+                }
+                div.toolbar { @for (name, label, example) in more { (ui::field(form, name, label, example)) } }
                 div.toolbar {
-                    label.grow {
-                        "Text in key, value or headers"
-                        input type="search" name="q" value=(visit.form.text("q")) autocomplete="off";
-                    }
-                    (ui::field(visit, "partition", "Partition", "All"))
-                    (ui::field(visit, "offset", "From offset", ""))
-                    (ui::select(visit, "order", "Order", &[("", "Newest first"), ("oldest", "Oldest first")]))
-                    div.actions {
-                        button.primary { "Search" }
-                        @if is_live {
-                            a.button href=(visit.url(&[("live", "")])) { "Stop tail" }
-                        } @else if wanted.has_open_end() {
-                            button name="live" value="true" { "Live tail" }
-                        }
-                        a.button href=(download) { "Download" }
-                    }
+                    (ui::field(form, "partition", "Partition", "All"))
+                    (ui::field(form, "offset", "From offset", ""))
+                    (ui::select(form, "order", "Order", &[("", "Newest first"), ("oldest", "Oldest first")]))
+                    (view.deserializers())
                 }
-                details open[more.iter().any(|(name, ..)| visit.form.get(name).is_some())] {
-                    summary { "More filters" }
-                    div.toolbar { @for (name, label, example) in more { (ui::field(visit, name, label, example)) } }
-                    small { "Times are in UTC unless they end in an offset, such as +01:00." }
-                }
+                small { "Times are in UTC unless they end in an offset, such as +01:00." }
             }
         }
     }
@@ -308,11 +345,7 @@ fn searched_text(results: &Results) -> (String, i64, i64) {
     let total = searched + sum(|one| one.left.end - one.left.start);
     let range = match &results.coverage[..] {
         [Coverage { partition, searched, .. }] if !searched.is_empty() => {
-            format!(
-                "offsets {} to {} of partition {partition}",
-                number(searched.start),
-                number(searched.end - 1)
-            )
+            format!("offsets {} to {} of partition {partition}", searched.start, searched.end - 1)
         }
         all => {
             format!("{} of {} in {}", number(searched), count(total, "offset"), count(all.len(), "partition"))
@@ -357,21 +390,22 @@ fn status(results: &Results, state: State) -> Markup {
     }
 }
 
-fn render(topic: &str, results: &Results, state: State) -> Markup {
-    let path = topic_path(topic);
+fn render(view: View<'_>, results: &Results, state: State) -> Markup {
     let rows = html! {
         @for row in &results.records {
             tr id={ "r" (row.partition) "-" (row.offset) } {
-                td.nowrap { a href={ (path) "/" (row.partition) "/" (row.offset) } { (time(row.timestamp)) } (outcome_badge(row.transaction, false)) }
-                td.number { (row.partition) }
-                td.number { (number(row.offset)) }
-                td.name { (preview(&row.key, 60)) }
-                td.wide {
-                    (preview(&row.value, 200))
-                    @if let Some(first) = row.headers.first() {
-                        small { (clipped(&first.name, 30)) ": " (clipped(&first.value.text, 40)) @if row.header_count > 1 { " and " (count(row.header_count - 1, "more header")) } }
-                    }
+                td.nowrap {
+                    button.expand type="button" aria-expanded="false" aria-label="Details" {}
+                    a href=(view.url(&format!("/{}/{}", row.partition, row.offset), &[])) { (time(row.timestamp)) }
+                    (outcome_badge(row.transaction, false))
                 }
+                td.number { (row.partition) }
+                td.number { (row.offset) }
+                td.key { div.line { (view.preview(&row.key, Part::Key)) } }
+                td.wide { div.line {
+                    (view.preview(&row.value, Part::Value))
+                    @if row.header_count > 0 { span.badge { (count(row.header_count, "header")) } }
+                } }
             }
         }
     };
@@ -383,6 +417,7 @@ fn render(topic: &str, results: &Results, state: State) -> Markup {
         @if results.undecoded > 0 {
             (ui::callout(Tone::Warning, "Not decoded", &html! { (undecoded_text(results.undecoded)) }))
         }
+        @for hint in &results.hints { (ui::callout(Tone::Warning, "Check the filter", &html! { (hint) })) }
         div.card {
             (status(results, state))
             @if !results.records.is_empty() {
@@ -390,7 +425,7 @@ fn render(topic: &str, results: &Results, state: State) -> Markup {
             } @else if results.topic.records == Some(0) {
                 (ui::empty("This topic has no records", "Produce one, or start a live tail to see them arrive."))
             } @else if results.is_complete || state == State::Live {
-                (ui::empty("No record matches", "Text ignores case. Keys, headers and JSON fields must be equal."))
+                (ui::empty("No record matches", "Text ignores case. Keys, headers and fields do not, except with `~`."))
             } @else {
                 (ui::empty("No match so far", "Not all offsets have been searched."))
             }

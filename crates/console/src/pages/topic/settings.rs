@@ -169,7 +169,7 @@ async fn delete_records(visit: &Visit, topic: &Topic) -> Result<()> {
     for result in results.into_values() {
         if unless(ErrorCode::PolicyViolation, result).map_err(|failure| failed(failure.into()))?.is_none() {
             return Err(Error::invalid(
-                "A compacted topic cannot be emptied. Set cleanup.policy to compact,delete first.",
+                "A compacted topic cannot be emptied. Set cleanup.policy to compact,delete first, and back to compact afterwards: otherwise retention also deletes the keys that are written later.",
             ));
         }
     }
@@ -247,7 +247,7 @@ fn render(visit: &Visit, topic: &Topic, settings: Option<&[Setting]>, failure: O
                 form.body method="post" action=(action) {
                     div.toolbar {
                         label { "Setting" input name="name" value=(visit.form.text("name")) list="names" required autocomplete="off" placeholder="retention.ms"; }
-                        (ui::field(visit, "value", "New value", ""))
+                        (ui::field(&visit.form, "value", "New value", ""))
                         button.primary { "Set" }
                     }
                     datalist #names { @for setting in settings.unwrap_or_default() { option value=(setting.name) {} } }
@@ -263,7 +263,7 @@ fn render(visit: &Visit, topic: &Topic, settings: Option<&[Setting]>, failure: O
                 @if offers(Operation::Alter) {
                     (ui::card("Add partitions", &html! {
                         form.body method="post" action={ (path) "/partitions" } {
-                            p.muted { "The topic has " (count(topic.partitions.len(), "partition")) ". With more, new records of a key may go to another one." }
+                            p.muted { "The topic has " (count(topic.partitions.len(), "partition")) ". With more, new records of a key may go to another one. Partitions cannot be removed." }
                             div.toolbar {
                                 label { "New number of partitions" input type="number" name="count" min=(topic.partitions.len() + 1) required; }
                                 button { "Add partitions" }

@@ -1,0 +1,233 @@
+//! Evaluates the field filter on the JSON of a value.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::collections::HashMap;
+
+use bigdecimal::BigDecimal;
+use regex::bytes::Regex;
+use serde_json::value::RawValue;
+
+use klamm_schema::value::decimal;
+use klamm_schema::value::time::Kind;
+
+/// Levels of JSON that a field is looked for in.
+const DEPTH_MAX: usize = 32;
+
+#[derive(Clone, Debug)]
+pub(super) enum Condition {
+    Any(Vec<Self>),
+    All(Vec<Self>),
+    Not(Box<Self>),
+    Compare(Box<Comparison>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Operator {
+    Equal,
+    /// The field exists, and is not equal; in an array, no element is.
+    Unequal,
+    Less,
+    AtMost,
+    Greater,
+    AtLeast,
+    Contains,
+}
+
+/// Result of a comparison. Of several elements, the greatest counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Verdict {
+    Absent,
+    OtherType,
+    False,
+    True,
+}
+
+/// The notations of a value, the plainest first.
+#[derive(Clone, Copy)]
+pub(super) struct Notations<'a> {
+    pub(super) texts: [Option<&'a [u8]>; 4],
+    pub(super) has_schema: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Comparison {
+    path: Vec<String>,
+    operator: Operator,
+    text: String,
+    is_quoted: bool,
+    /// True if the text is the whole rest of a filter that the grammar does not cover.
+    is_verbatim: bool,
+    number: Option<BigDecimal>,
+    time: Option<(Kind, i128)>,
+    /// Matches every record that can have the value, which saves parsing most others.
+    hint: Option<Regex>,
+    /// The greatest verdict on any record so far.
+    best: Option<Verdict>,
+}
+
+impl Condition {
+    pub(super) fn holds(&mut self, value: Notations<'_>) -> bool {
+        match self {
+            Self::Any(parts) => parts.iter_mut().any(|part| part.holds(value)),
+            Self::All(parts) => parts.iter_mut().all(|part| part.holds(value)),
+            Self::Not(inner) => !inner.holds(value),
+            Self::Compare(comparison) => comparison.holds(value),
+        }
+    }
+
+    /// Names the comparisons that, judging by the records so far, are not what the user meant.
+    pub(super) fn doubts(&self) -> Vec<String> {
+        match self {
+            Self::Any(parts) | Self::All(parts) => parts.iter().flat_map(Self::doubts).collect(),
+            Self::Not(inner) => inner.doubts(),
+            Self::Compare(comparison) => comparison.doubt().into_iter().collect(),
+        }
+    }
+}
+
+fn time_in(text: &str) -> Option<(Kind, i128)> {
+    let kind = match text.as_bytes() {
+        [_, _, b':', ..] => Kind::TimeOfDay,
+        [_, _, _, _, b'-', ..] => Kind::Utc,
+        _ => return None,
+    };
+    Some((kind, kind.parse(text)?.0))
+}
+
+/// True if the key of an object may name a branch of an Avro union: a built-in type, or a named one by convention.
+fn is_avro_type(key: &str) -> bool {
+    ["string", "int", "long", "boolean", "double", "float", "bytes", "array", "map"].contains(&key)
+        || key.contains('.')
+        || key.starts_with(char::is_uppercase)
+}
+
+/// The rest of the path after a key, which may have dots itself.
+fn after<'a>(key: &str, path: &'a [String]) -> Option<&'a [String]> {
+    let (first, rest) = path.split_first()?;
+    match key.strip_prefix(first.as_str())? {
+        "" => Some(rest),
+        more => after(more.strip_prefix('.')?, rest),
+    }
+}
+
+impl Comparison {
+    pub(super) fn new(path: Vec<String>, operator: Operator, text: String, is_quoted: bool) -> Self {
+        let text = if operator == Operator::Contains { text.to_lowercase() } else { text };
+        let (number, time) = (decimal::parse(&text), time_in(&text));
+        // Numbers and times have many spellings, and so has a string with an escape.
+        let has_hint = operator == Operator::Equal && number.is_none() && time.is_none();
+        let hint = has_hint.then(|| Regex::new(&format!(r"{}|\\", regex::escape(&text))).ok()).flatten();
+        Self { path, operator, text, is_quoted, is_verbatim: false, number, time, hint, best: None }
+    }
+
+    pub(super) fn verbatim(path: Vec<String>, text: &str) -> Self {
+        Self { is_verbatim: true, ..Self::new(path, Operator::Equal, text.to_owned(), true) }
+    }
+
+    fn doubt(&self) -> Option<String> {
+        let (name, text) =
+            (if self.path.is_empty() { "$".to_owned() } else { self.path.join(".") }, &self.text);
+        match self.best? {
+            Verdict::Absent => {
+                Some(format!("No searched record has the field {name:?}. Check its path and its case."))
+            }
+            Verdict::OtherType => Some(format!(
+                "The field {name:?} is null or of another type than {text:?} in every searched record."
+            )),
+            Verdict::False if self.is_verbatim => {
+                Some(format!("All of {text:?} was taken as the value of {name:?}."))
+            }
+            Verdict::False | Verdict::True => None,
+        }
+    }
+
+    fn holds(&mut self, value: Notations<'_>) -> bool {
+        let texts = || value.texts.into_iter().flatten();
+        if self.best >= Some(Verdict::False)
+            && self.hint.as_ref().is_some_and(|hint| !texts().any(|json| hint.is_match(json)))
+        {
+            return false;
+        }
+        let mut verdict = Verdict::Absent;
+        // The first notation that has the field with such a type decides: the bytes of a decimal may look like digits.
+        for json in texts().filter_map(|json| str::from_utf8(json).ok()) {
+            verdict = verdict.max(self.at(json.trim(), &self.path, value.has_schema, DEPTH_MAX));
+            // Of the values in other notations, only ticks have an order.
+            if verdict >= Verdict::False
+                || verdict == Verdict::OtherType && !self.is_equality() && self.number.is_none()
+            {
+                break;
+            }
+        }
+        self.best = self.best.max(Some(verdict));
+        verdict != Verdict::Absent && (verdict == Verdict::True) != (self.operator == Operator::Unequal)
+    }
+
+    fn is_equality(&self) -> bool {
+        matches!(self.operator, Operator::Equal | Operator::Unequal)
+    }
+
+    /// An array matches if the path has the index of an element that does, or else if any does.
+    fn at(&self, json: &str, path: &[String], has_schema: bool, depth: usize) -> Verdict {
+        let inner =
+            |value: &RawValue, path| Some(self.at(value.get(), path, has_schema, depth.checked_sub(1)?));
+        let within = if json.starts_with('[') {
+            let elements: Vec<&RawValue> = serde_json::from_str(json).unwrap_or_default();
+            match path.split_first().and_then(|(first, rest)| Some((first.parse::<usize>().ok()?, rest))) {
+                Some((index, rest)) => elements.get(index).and_then(|element| inner(element, rest)),
+                None => elements.iter().filter_map(|element| inner(element, path)).max(),
+            }
+        } else if json.starts_with('{') {
+            let members: HashMap<Cow<'_, str>, &RawValue> = serde_json::from_str(json).unwrap_or_default();
+            // Avro wraps the value of a union in an object that names its type.
+            let may_be_union = has_schema && depth < DEPTH_MAX && members.len() == 1;
+            let rest = |key: &str| after(key, path).or((may_be_union && is_avro_type(key)).then_some(path));
+            members.iter().filter_map(|(key, member)| inner(member, rest(key)?)).max()
+        } else {
+            let holds = path.is_empty().then(|| self.compare(json)).flatten();
+            holds.map(|holds| if holds { Verdict::True } else { Verdict::False })
+        };
+        within.unwrap_or(match (path, self.text == "null" && self.is_equality()) {
+            ([], true) => Verdict::False,
+            ([], false) => Verdict::OtherType,
+            _ => Verdict::Absent,
+        })
+    }
+
+    /// `None` if the types differ.
+    fn compare(&self, json: &str) -> Option<bool> {
+        let string = json.starts_with('"').then(|| serde_json::from_str::<String>(json).ok()).flatten();
+        let is_wanted = match self.operator {
+            Operator::Equal | Operator::Unequal => Ordering::is_eq,
+            Operator::Less => Ordering::is_lt,
+            Operator::AtMost => Ordering::is_le,
+            Operator::Greater => Ordering::is_gt,
+            Operator::AtLeast => Ordering::is_ge,
+            Operator::Contains => {
+                return (json != "null")
+                    .then(|| string.as_deref().unwrap_or(json).to_lowercase().contains(&self.text));
+            }
+        };
+        string.map_or_else(|| self.order_of_word(json), |text| self.order_of_string(&text)).map(is_wanted)
+    }
+
+    fn order_of_word(&self, word: &str) -> Option<Ordering> {
+        let by_number = self.number.as_ref().and_then(|number| Some(decimal::parse(word)?.cmp(number)));
+        let are_alike =
+            word == self.text || [word, &self.text].iter().all(|one| matches!(*one, "true" | "false"));
+        by_number.or((are_alike && !self.is_quoted).then(|| word.cmp(&self.text)))
+    }
+
+    fn order_of_string(&self, text: &str) -> Option<Ordering> {
+        match (time_in(text), self.time, &self.number) {
+            (Some((kind, found)), Some((other, wanted)), _) if kind == other => Some(found.cmp(&wanted)),
+            (Some(_), ..) | (_, Some(_), _) => None,
+            // The postal code "01234" is not equal to 1234.
+            (.., Some(number)) if !self.is_quoted && !self.is_equality() => {
+                Some(decimal::parse(text)?.cmp(number))
+            }
+            _ => Some(text.cmp(&self.text)),
+        }
+    }
+}
