@@ -104,10 +104,8 @@ impl Failed<'_> {
             return "The configuration is invalid. The client got the reason, which may quote a secret."
                 .to_owned();
         }
-        match message.split_once("\": ").filter(|(start, _)| start.contains("does not match version")) {
-            Some((start, _)) => format!("{start}\". The client got the details, which may quote the record."),
-            None => sentence(&message),
-        }
+        // Of the errors of payload validation, only this one of Avro quotes a value.
+        sentence(message.split(", but found the bytes").next().unwrap_or_default())
     }
 
     fn set_config(&self, setting: &str) -> String {
@@ -168,10 +166,9 @@ impl Failed<'_> {
                 *fix = format!("Lower `batch.size` in the producer, or raise the segment size: {command}.");
             }
             ("INVALID_RECORD", _) if cause.contains("without key") => {
-                *fix = format!(
-                    "Give every record a key, or stop compacting the topic: {}.",
-                    self.set_config("cleanup.policy=delete")
-                );
+                // No command: without compaction, retention deletes the last record of each old key.
+                *fix = "Give every record a key, or send those without one to a topic that is not compacted."
+                    .into();
             }
             ("INVALID_RECORD", _) if cause.contains("schema") || cause.contains("subject") => {
                 *fix = "The topic validates schemas. Serialize the records with a schema of its subject in this cluster's \
@@ -203,7 +200,8 @@ impl Failed<'_> {
                     "The client is not a current member: the group has members, and went on without it.{lost}"
                 );
                 *fix = "The group's events show why it was removed. If processing is slow, raise `max.poll.interval.ms` or \
-                        lower `max.poll.records`. To set offsets from outside the group, stop its consumers first."
+                        lower `max.poll.records`. To set offsets from outside the group, which skips or repeats records, \
+                        stop its consumers first."
                     .into();
             }
             "GROUP_MAX_SIZE_REACHED" => {
@@ -247,7 +245,9 @@ impl Failed<'_> {
 const FENCED: &str = "Give each running producer its own `transactional.id`, and commit within `transaction.timeout.ms`. \
                       A fenced producer has to be closed and created again.";
 const REPLICAS: &str = "Restart the brokers whose replicas are out of sync. The topic needs a replication factor of at least \
-                        `min.insync.replicas`; lowering that trades durability for availability.";
+                        `min.insync.replicas`; with a lower minimum, a failure can lose acknowledged records.";
+const MEMBERS: &str = "The group is in use. Stop its members first, if it is meant to lose its committed offsets: they \
+                       will then skip or repeat records.";
 const INSTANCE: &str = "Give each running consumer its own `group.instance.id`.";
 
 /// Fixes that depend on nothing but the code.
@@ -261,12 +261,13 @@ const FIXES: &[(ErrorCode, &str)] = &[
     (
         ErrorCode::InvalidTimestamp,
         "Check the producer's clock, and that timestamps are in milliseconds. The topic's \
-         `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms` set the range.",
+         `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms` set the range; retention may delete \
+         records with old timestamps at once.",
     ),
     (
         ErrorCode::OutOfOrderSequenceNumber,
         "An earlier batch of this producer was refused or lost; look for its refusal. Producers resend in order by \
-         themselves. If it lasts, restart the producer.",
+         themselves. If it lasts, restart the producer, and send its unacknowledged records again.",
     ),
     (
         ErrorCode::OffsetOutOfRange,
@@ -275,7 +276,8 @@ const FIXES: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::KafkaStorageError,
-        "Free disk space on this broker, or repair its disk. Its log has the details.",
+        "Free disk space on this broker, or repair its disk. Its log has the details. Do not delete files in its data \
+         directory: that loses records.",
     ),
     (
         ErrorCode::CorruptMessage,
@@ -301,15 +303,16 @@ const FIXES: &[(ErrorCode, &str)] = &[
     (ErrorCode::TopicAlreadyExists, "Nothing, if the client only makes sure that the topic exists."),
     (
         ErrorCode::InconsistentGroupProtocol,
-        "Give all members a common `partition.assignment.strategy`, and give each kind of application its own `group.id`.",
+        "Give all members a common `partition.assignment.strategy`, and give each kind of application its own `group.id`. \
+         A new group has no committed offsets, so it starts where `auto.offset.reset` says.",
     ),
     (
         ErrorCode::UnsupportedAssignor,
         "Set `group.remote.assignor` to one of the broker's `group.consumer.assignors`, or remove it.",
     ),
     (ErrorCode::InvalidGroupId, "Set `group.id` in the consumer."),
-    (ErrorCode::NonEmptyGroup, "Stop the group's members first."),
-    (ErrorCode::GroupSubscribedToTopic, "Stop the group's members first."),
+    (ErrorCode::NonEmptyGroup, MEMBERS),
+    (ErrorCode::GroupSubscribedToTopic, MEMBERS),
     (
         ErrorCode::OffsetMetadataTooLarge,
         "Commit less metadata, or raise `offset.metadata.max.bytes` on the brokers.",
@@ -321,13 +324,13 @@ const FIXES: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::InvalidTxnState,
-        "Abort the transaction and begin a new one. It may have exceeded `transaction.timeout.ms`.",
+        "Abort the transaction and repeat its work in a new one. It may have exceeded `transaction.timeout.ms`.",
     ),
-    (ErrorCode::TransactionAbortable, "Abort the transaction and begin a new one."),
+    (ErrorCode::TransactionAbortable, "Abort the transaction and repeat its work in a new one."),
     (
         ErrorCode::InvalidProducerIdMapping,
         "Create the producer again. Its transactional id was unused for longer than `transactional.id.expiration.ms`, or \
-         another producer has it.",
+         another producer has it, which is then fenced and loses its open transaction.",
     ),
     (
         ErrorCode::InvalidRecordState,
@@ -341,7 +344,11 @@ const FIXES: &[(ErrorCode, &str)] = &[
         ErrorCode::IllegalSaslState,
         "The listener expects no login. Remove SASL from the client's `security.protocol`.",
     ),
-    (ErrorCode::SecurityDisabled, "Set `authorizer.class.name` on the brokers to use ACLs."),
+    (
+        ErrorCode::SecurityDisabled,
+        "Set `authorizer.class.name` on the brokers to use ACLs. Set `super.users` with it: all other users lose \
+         their access until ACLs allow it.",
+    ),
 ];
 
 #[cfg(test)]
@@ -373,11 +380,33 @@ mod tests {
 
     #[test]
     fn causes_quote_no_record_and_no_secret() {
-        let mismatch = r#"The value does not match version 2 of subject "t-value": "4111-1111" is too short"#;
-        let cause = explained("Produce", ErrorCode::InvalidRecord, "t", mismatch).cause;
-        assert!(cause.contains(r#"version 2 of subject "t-value""#) && !cause.contains("4111"), "{cause}");
+        let start = r#"The value does not match version 2 of subject "t-value": $.card: expected `int`"#;
+        let mismatch = format!("{start}, but found the bytes [41, 11]");
+        assert_eq!(explained("Produce", ErrorCode::InvalidRecord, "t", &mismatch).cause, format!("{start}."));
         let invalid = "Invalid value hunter2 for configuration sasl.jaas.config";
         assert!(!explained("AlterConfigs", ErrorCode::InvalidConfig, "t", invalid).cause.contains("hunter2"));
+    }
+
+    #[test]
+    fn a_record_without_a_key_is_no_reason_to_end_compaction() {
+        let message = "Compacted topic cannot accept message without key";
+        let fix = explained("Produce", ErrorCode::InvalidRecord, "t", message).fix;
+        assert!(fix.contains("a key") && !fix.contains("cleanup.policy"), "{fix}");
+    }
+
+    #[test]
+    fn fixes_name_what_they_put_at_risk() {
+        for (code, risk) in [
+            (ErrorCode::NotEnoughReplicas, "lose acknowledged records"),
+            (ErrorCode::NonEmptyGroup, "lose its committed offsets"),
+            (ErrorCode::KafkaStorageError, "loses records"),
+            (ErrorCode::InvalidTimestamp, "retention"),
+            (ErrorCode::InconsistentGroupProtocol, "no committed offsets"),
+            (ErrorCode::SecurityDisabled, "lose their access"),
+        ] {
+            let fix = explained("Produce", code, "t", "").fix;
+            assert!(fix.contains(risk), "{fix}");
+        }
     }
 
     #[test]
