@@ -32,19 +32,25 @@ function setOffline(isOffline) {
   find('#offline')?.toggleAttribute('hidden', !isOffline)
 }
 
+/** Changes a button's word, which also starts its name for screen readers. @param {HTMLElement} button @param {string} word */
+function relabel(button, word) {
+  button.textContent = word
+  button.ariaLabel = button.ariaLabel?.replace(/^\w+/, word) ?? null
+}
+
 /** @param {HTMLElement} button */
 async function copy(button) {
   const source = button.previousElementSibling
   if (!source) return
   try {
     await navigator.clipboard.writeText(source.textContent ?? '')
-    button.textContent = 'Copied'
+    relabel(button, 'Copied')
   } catch {
     // The clipboard API needs HTTPS or localhost.
     getSelection()?.selectAllChildren(source)
-    button.textContent = 'Selected'
+    relabel(button, 'Selected')
   }
-  setTimeout(() => (button.textContent = 'Copy'), 1500)
+  setTimeout(() => relabel(button, 'Copy'), 1500)
 }
 
 /** @param {Element} details */
