@@ -7,6 +7,7 @@ import os
 import random
 import re
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -93,17 +94,19 @@ def idle() -> None:
             print(f"| {mode} | {median(starts[mode]):.1f} ms | {broker.memory_mb('VmRSS'):.1f} MB | {share:.2%} |")
 
 
-def pages() -> None:
+def pages(topics: int) -> None:
     with serve() as broker, tempfile.NamedTemporaryFile("w", suffix=".yaml") as seed:
-        json.dump({"topics": {f"t{number}": {} for number in range(TOPICS)}}, seed)
+        json.dump({"topics": {f"t{number}": {} for number in range(topics)}}, seed)
         seed.flush()
         subprocess.run(
             [KLAMM, "seed", seed.name, "--bootstrap-server", broker.bootstrap], check=True, capture_output=True
         )
-        print(f"\n| page, with {TOPICS:,} topics | time | size |\n|---|---:|---:|")
-        for path in PAGES:
+        print(f"\n| page, with {topics:,} topics | time | CPU | size |\n|---|---:|---:|---:|")
+        for path in [*PAGES, "/topics?sort=-partitions", "/topics?sort=-records"]:
+            before = broker.cpu_seconds()
             taken = seconds(partial(broker.get, path), 9)
-            print(f"| `{path}` | {taken * 1000:.0f} ms | {len(broker.get(path)) / 1000:.0f} kB |")
+            cpu = (broker.cpu_seconds() - before) / 9
+            print(f"| `{path}` | {taken * 1000:.0f} ms | {cpu * 1000:.0f} ms | {len(broker.get(path)) / 1000:.0f} kB |")
 
 
 def search() -> None:
@@ -134,6 +137,10 @@ def search() -> None:
 
 
 if __name__ == "__main__":
-    idle()
-    pages()
-    search()
+    # With a number of topics, only the pages are measured.
+    if sys.argv[1:]:
+        pages(int(sys.argv[1]))
+    else:
+        idle()
+        pages(TOPICS)
+        search()

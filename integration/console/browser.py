@@ -61,12 +61,15 @@ def watch_stream(page: Page) -> None:
         document.addEventListener('htmx:sse:before:message', event => events.push(event.detail.message.data))""")
 
 
+def control(page: Page, name: str) -> Locator:
+    main = page.get_by_role("main")
+    return main.get_by_role("button", name=name, exact=True).or_(main.get_by_role("link", name=name, exact=True))
+
+
 def press(page: Page, name: str) -> None:
     """Clicks a button or a link that leads to another page, and waits until that has loaded."""
-    main = page.get_by_role("main")
-    control = main.get_by_role("button", name=name, exact=True).or_(main.get_by_role("link", name=name, exact=True))
     with page.expect_event("load"):
-        control.click()
+        control(page, name).click()
 
 
 def fill(page: Page, **fields: str) -> None:
@@ -89,5 +92,5 @@ def expect_done(page: Page, text: str) -> None:
 
 def download(page: Page, name: str) -> bytes:
     with page.expect_download() as started:
-        page.get_by_role("link", name=name, exact=True).click()
+        control(page, name).click()
     return started.value.path().read_bytes()

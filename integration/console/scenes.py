@@ -24,6 +24,12 @@ CLUSTER_CONFIG = {
 }
 PAYMENT_FIELDS = [{"name": "order", "type": "string"}, {"name": "cents", "type": "long"}]
 CURRENCY_FIELD = {"name": "currency", "type": "string", "default": "EUR"}
+REFUND_FIELDS = [
+    {"name": "amount", "type": {"type": "bytes", "logicalType": "decimal", "precision": 18, "scale": 2}},
+    {"name": "day", "type": {"type": "int", "logicalType": "date"}},
+    {"name": "note", "type": ["null", "string"]},
+]
+REFUNDS = 12
 COUNTRIES = ["DE", "FR", "US", "JP", "BR"]
 ORDERS = 120
 COUNT_BY_COUNTRY = (
@@ -63,11 +69,12 @@ BUSY_PAGES = {
     "records": "/topics/orders",
     "records-search": "/topics/orders?field=customer.country%3DJP",
     "records-tail": "/topics/clickstream?live=true",
-    "records-avro": "/topics/payments",
+    "records-avro": "/topics/refunds",
     "records-pending": "/topics/transfers",
     "record": "/topics/orders/0/1",
-    "record-avro": "/topics/payments/0/1",
+    "record-avro": "/topics/refunds/0/1",
     "produce": "/topics/orders/produce",
+    "copy": "/topics/refunds/0/1/copy",
     "partitions": "/topics/orders/partitions",
     "topic-groups": "/topics/orders/groups",
     "settings": "/topics/customers/settings",
@@ -90,18 +97,26 @@ def order(number: int) -> dict[str, Any]:
     return {"id": number, "customer": customer, "total": 9.5 + number * 37 % 200, "items": items}
 
 
+def avro_long(value: int) -> bytes:
+    value <<= 1
+    groups = [value >> shift & 0x7F for shift in range(0, max(value.bit_length(), 1), 7)]
+    return bytes([group | 0x80 for group in groups[:-1]] + groups[-1:])
+
+
+def avro_bytes(data: bytes) -> bytes:
+    return avro_long(len(data)) + data
+
+
 def avro_payment(number: int) -> bytes:
     """A value of the second schema version, in Confluent's wire format."""
+    return struct.pack(">bI", 0, 2) + avro_bytes(b"o-%d" % number) + avro_long(950 + number * 100) + avro_bytes(b"EUR")
 
-    def long(value: int) -> bytes:
-        value <<= 1
-        groups = [value >> shift & 0x7F for shift in range(0, max(value.bit_length(), 1), 7)]
-        return bytes([group | 0x80 for group in groups[:-1]] + groups[-1:])
 
-    def string(text: str) -> bytes:
-        return long(len(text)) + text.encode()
-
-    return struct.pack(">bI", 0, 2) + string(f"o-{number}") + long(950 + number * 100) + string("EUR")
+def avro_refund(node: Node, cents: int, note: str | None) -> bytes:
+    """A value with the day 2026-01-31."""
+    prefix = struct.pack(">bI", 0, until(lambda: node.get("/schemas/refunds-value").get("id")))
+    amount = avro_bytes(cents.to_bytes(cents.bit_length() // 8 + 1, "big"))
+    return prefix + amount + avro_long(20_484) + (b"\0" if note is None else b"\2" + avro_bytes(note.encode()))
 
 
 def fill(node: Node) -> None:
@@ -118,6 +133,7 @@ def fill(node: Node) -> None:
             "emails": {"partitions": 1, "records": [{"key": "c-1", "value": "Your order has shipped."}]},
             "transfers": {"partitions": 1, "records": [{"key": "t-0", "value": {"cents": 1200}}]},
             "payments": 1,
+            "refunds": 1,
             "clickstream": 2,
             "images": 2,
         },
@@ -127,6 +143,7 @@ def fill(node: Node) -> None:
                 "versions": [{"schema": {"type": "record", "name": "Payment", "fields": one}} for one in versions]
             },
             "clicks-value": {"type": "PROTOBUF", "schema": 'syntax = "proto3"; message Click { string page = 1; }'},
+            "refunds-value": {"schema": {"type": "record", "name": "Refund", "fields": REFUND_FIELDS}},
         },
     )
     quota = ["--entity-type", "clients", "--entity-name", "exporter", "--add-config", "consumer_byte_rate=1024"]
@@ -134,6 +151,10 @@ def fill(node: Node) -> None:
     payments = node.producer("payment-service")
     for number in range(20):
         payments.produce("payments", avro_payment(number), f"o-{number}")
+    for number in range(REFUNDS):
+        value = avro_refund(node, 14_267 + 1_003 * number, "Größe falsch" if number % 2 else None)
+        headers = {"attempt": struct.pack(">i", 255), "error": "Timeout\n\tat Refunds.pay"}
+        payments.produce("refunds", value, struct.pack(">q", 42 + number), headers=headers)
     assert payments.flush(TIMEOUT) == 0
 
 

@@ -29,7 +29,8 @@ def test_markup_in_records_and_names_stays_text(visit, single):
     page.goto("/topics/markup?live=true")
     expect(page.locator("#results")).to_contain_text("Live")
     assert send(producer, "markup", MARKUP, key=MARKUP, headers={MARKUP: MARKUP}) is None
-    shows_it_as_text(4)
+    page.get_by_role("button", name="Details").click()
+    shows_it_as_text(6)
     assert send(producer, "markup", json.dumps({MARKUP: MARKUP})) is None
     assert send(producer, "markup", "x", partition=0, timestamp=2**62) is not None
     with Clients(single) as clients:
@@ -37,7 +38,7 @@ def test_markup_in_records_and_names_stays_text(visit, single):
         group = f"/groups/{quote(MARKUP, safe='')}"
         until(lambda: single.get(group).get("lag") == 0)
         for path, times in {
-            "/topics/markup": 6,
+            "/topics/markup": 4,
             "/topics/markup/0/0": 4,
             "/topics/markup/0/1": 2,
             "/topics/markup/groups": 1,
@@ -138,6 +139,7 @@ ACTIONS = {
     "/topics": {"name": "forbidden"},
     "/topics/orders/produce": {"value": "x"},
     "/topics/orders/0/0/resend": {},
+    "/topics/orders/0/0/copy": {},
     "/topics/orders/settings": {"name": "retention.ms", "value": "1"},
     "/topics/orders/partitions": {"count": "9"},
     "/topics/orders/empty": {"confirm": "orders"},

@@ -22,7 +22,7 @@ MISLABELED = """[...document.querySelectorAll('td[data-label]')]
   .filter(cell => cell.dataset.label !== cell.closest('table').rows[0].cells[cell.cellIndex].textContent)
   .map(cell => `wrong label: ${cell.outerHTML}`)"""
 # These have no data without parameters.
-FORMS = {"/new-topic", "/sql", "/topics/orders/produce", "/topics/clickstream?live=true"}
+FORMS = {"/new-topic", "/sql", "/topics/orders/produce", "/topics/refunds/0/1/copy", "/topics/clickstream?live=true"}
 
 
 def with_axe(page):
@@ -95,7 +95,7 @@ def test_each_running_node_shows_the_whole_cluster(visit, cluster):
     for node in cluster:
         page = visit(node)
         page.goto("/")
-        for text in ("Node 3 is down", "under-replicated partitions"):
+        for text in ("Node 3 is down", "under-replicated partitions", '" at 127.0.0.1 got '):
             expect(page.get_by_role("main")).to_contain_text(text)
         for path, texts in {
             "/clients": ["storefront", "mailer-2", "exporter", "confluent-kafka-python"],

@@ -84,7 +84,8 @@ def test_a_record_is_produced_resent_downloaded_and_deleted(page, node):
     assert download(page, "Download value") == record[1]
     assert download(page, "Download key") == record[0]
 
-    press(page, "Resend")
+    press(page, "Edit and resend…")
+    press(page, "Produce")
     expect(page.get_by_role("heading", level=1)).to_have_text("Partition 0, offset 1")
     assert stored(node, "notes", 0, 1) == record
 
@@ -101,13 +102,15 @@ def test_a_record_is_produced_resent_downloaded_and_deleted(page, node):
         page.get_by_role("navigation", name="Breadcrumbs").get_by_text("notes").click()
     lines = [json.loads(line) for line in download(page, "Download").splitlines()]
     assert [(line["offset"], line["value"]["format"]) for line in lines] == [(0, "json"), (1, "json"), (2, "hex")]
+    assert node.post("/topics/notes/0/0/resend").status == 200
+    assert stored(node, "notes", 0, 3) == record
 
     press(page, "Settings")
     page.get_by_label("name to empty it").fill("notes")
     press(page, "Empty topic")
     expect_done(page, "The records were deleted.")
     expect(page.get_by_role("main")).to_contain_text("This topic has no records")
-    assert node.tool("get-offsets", "--topic", "notes", "--time", "earliest").strip() == "notes:0:3"
+    assert node.tool("get-offsets", "--topic", "notes", "--time", "earliest").strip() == "notes:0:4"
 
 
 def test_a_tail_shows_new_matching_records(page, node):
