@@ -247,6 +247,15 @@ impl Log for KafkaLog {
         })
     }
 
+    fn default_batch_bytes(&self) -> Reply<'_, usize> {
+        reply("create", async {
+            let mut values =
+                configs::values(self.cluster().await?, Kind::Broker, &self.link.node_id.to_string()).await?;
+            let bytes = values.remove("message.max.bytes").unwrap_or_default();
+            bytes.trim().parse().map_err(|_| Failure::Failed(format!("message.max.bytes is {bytes:?}")))
+        })
+    }
+
     fn start(&self, topic: Topic) -> Reply<'_, Offset> {
         reply("read", self.offset(topic, topic.leader, EARLIEST))
     }

@@ -70,6 +70,9 @@ pub trait Log: Send + Sync {
     /// `max.message.bytes`. Fails unless `cleanup.policy` is exactly `compact`.
     fn batch_bytes(&self) -> Reply<'_, usize>;
 
+    /// The `max.message.bytes` that a new topic gets.
+    fn default_batch_bytes(&self) -> Reply<'_, usize>;
+
     fn start(&self, topic: Topic) -> Reply<'_, Offset>;
 
     /// Offset after the last committed record, as far as this leader knows.

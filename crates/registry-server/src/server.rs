@@ -17,7 +17,7 @@ use crate::job::{Call, Job, offload};
 use crate::kafka::{KafkaLog, Link};
 use crate::loader::{Loaded, Loader, State};
 use crate::log::{Backoff, Log, Unavailable};
-use crate::writer::{Write, Writer};
+use crate::writer::{Write, Writer, record_bytes};
 use klamm_base::clock::StoryClock;
 use klamm_base::metrics::{Sheet, table};
 use klamm_base::types::Offset;
@@ -25,6 +25,8 @@ use klamm_registry::{Code, Decision, Level, Registry, Response, Settings, TOPIC}
 
 /// Requests that parse or list schemas at the same time, besides the one write.
 const DECIDERS: usize = 4;
+/// Size of a body from which the topic's limit is looked up before the schema is parsed.
+const LARGE_BODY_BYTES: usize = 1 << 20;
 /// Longest pause between attempts to catch up.
 const RETRY: Duration = Duration::from_millis(200);
 /// Time for the loader to reach an end, after which that end is requested again.
@@ -253,6 +255,14 @@ impl Server {
                 Ok(response) => {
                     let status = response.as_ref().map(|response| response.status);
                     klamm_base::info!(principal, method, path, status, "schema registry write");
+                    for warning in response.iter().flat_map(|response| &response.warnings) {
+                        klamm_base::warn!(
+                            principal,
+                            path,
+                            warning,
+                            "a registered schema has a part that klamm does not support"
+                        );
+                    }
                 }
                 Err(error) => {
                     klamm_base::warn!(principal, method, path, error = %error.body, "schema registry write failed")
@@ -278,14 +288,28 @@ impl Server {
         {
             return Ok(job.decide_operation(&state.registry, &operation));
         }
+        let mut registry = Arc::clone(&state.registry);
+        if job.call.body.len() > LARGE_BODY_BYTES {
+            let limit = timeout_at(deadline, self.batch_bytes()).await.map_err(|_| busy())?;
+            registry = Arc::new(
+                registry.with_record_bytes(record_bytes(limit.map_err(|failure| unavailable(&failure))?)),
+            );
+        }
         let permit =
             timeout_at(deadline, Arc::clone(&self.deciders).acquire_owned()).await.map_err(|_| busy())?;
-        let (registry, job) = (Arc::clone(&state.registry), Arc::clone(job));
+        let job = Arc::clone(job);
         offload(move || {
             let _permit = permit;
             job.decide(&registry)
         })
         .await
+    }
+
+    async fn batch_bytes(&self) -> Result<usize, Unavailable> {
+        match self.log.locate().await? {
+            Some(_) => self.log.batch_bytes().await,
+            None => self.log.default_batch_bytes().await,
+        }
     }
 
     /// Appends the registry's [repairs](Registry::repairs) without waiting for a write, before compaction erases what

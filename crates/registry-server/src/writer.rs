@@ -65,6 +65,11 @@ fn bytes(record: &Record) -> usize {
     record.key.len() + record.value.as_ref().map_or(0, Vec::len)
 }
 
+/// The most [`bytes`] of a record in a batch of this size.
+pub fn record_bytes(batch_bytes: usize) -> usize {
+    batch_bytes.saturating_sub(HEADER_BYTES + RECORD_OVERHEAD)
+}
+
 /// As many records as fit into one batch, and at least one.
 fn first_batch(records: &[Record], batch_bytes: usize) -> &[Record] {
     let mut size = HEADER_BYTES;
@@ -190,7 +195,7 @@ impl Writer {
         write: Option<&mut Write>,
     ) -> Result<(Position, Vec<Record>, Option<Response>), Stop> {
         let state = self.loaded.reach(topic.id, end, TURN).await?;
-        let record_bytes = batch_bytes.saturating_sub(HEADER_BYTES + RECORD_OVERHEAD);
+        let record_bytes = record_bytes(batch_bytes);
         let (job, decided) = write.map(|write| (Arc::clone(&write.job), write.decided.take())).unzip();
         let decided = decided.flatten().filter(|(position, decision)| {
             *position == state.position && decision.records.iter().all(|record| bytes(record) <= record_bytes)

@@ -78,6 +78,8 @@ pub struct Config {
     #[serde(deserialize_with = "optional", skip_serializing_if = "Option::is_none")]
     pub alias: Option<String>,
     #[serde(deserialize_with = "optional", skip_serializing_if = "Option::is_none")]
+    pub alias_for_deks: Option<String>,
+    #[serde(deserialize_with = "optional", skip_serializing_if = "Option::is_none")]
     pub normalize: Option<bool>,
     #[serde(deserialize_with = "optional", skip_serializing_if = "Option::is_none")]
     pub validate_fields: Option<bool>,
@@ -105,6 +107,19 @@ pub struct Config {
 }
 
 impl Config {
+    /// As in Confluent's registry, the level, aliases, metadata and rules are not inherited.
+    pub fn inheriting(self, wider: &Self) -> Self {
+        Self {
+            normalize: self.normalize.or(wider.normalize),
+            validate_fields: self.validate_fields.or(wider.validate_fields),
+            validate_new_schemas: self.validate_new_schemas.or(wider.validate_new_schemas),
+            validate_rules: self.validate_rules.or(wider.validate_rules),
+            compatibility_policy: self.compatibility_policy.or_else(|| wider.compatibility_policy.clone()),
+            compatibility_group: self.compatibility_group.or_else(|| wider.compatibility_group.clone()),
+            ..self
+        }
+    }
+
     pub fn level(&self, default: Level) -> Result<Level> {
         let level = self.compatibility_level.as_deref().map_or(Ok(default), str::parse);
         level.map_err(|cause| Code::InvalidLevel.because(format!("compatibility: {cause}")))

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use md5::{Digest, Md5};
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 
 use crate::error::{Code, Result};
 use crate::json::{Text, nullable, optional, scalar};
@@ -14,6 +15,13 @@ const VERSION: &str = "confluent:version";
 const RESERVED: &str = "confluent:reserved";
 const RULE_NAME_CHARACTERS: usize = 256;
 
+/// Fields of a newer registry or client. They are kept, as they may change what a client does.
+type Unknown = BTreeMap<String, Value>;
+
+fn unknown<'de, D: Deserializer<'de>>(from: D) -> std::result::Result<Unknown, D::Error> {
+    Ok(Unknown::deserialize(from)?.into_iter().filter(|(_, value)| !value.is_null()).collect())
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Metadata {
@@ -23,6 +31,8 @@ pub struct Metadata {
     properties: BTreeMap<Text, Text>,
     #[serde(deserialize_with = "nullable", skip_serializing_if = "BTreeSet::is_empty")]
     sensitive: BTreeSet<Text>,
+    #[serde(flatten, deserialize_with = "unknown")]
+    unknown: Unknown,
 }
 
 /// A value for which a configuration has defaults and overrides.
@@ -44,6 +54,7 @@ impl Merge for Metadata {
         self.tags.extend(over.tags.clone());
         self.properties.extend(over.properties.clone());
         self.sensitive.extend(over.sensitive.clone());
+        self.unknown.extend(over.unknown.clone());
     }
 }
 
@@ -96,7 +107,12 @@ pub struct RuleSet {
     #[serde(deserialize_with = "nullable", skip_serializing_if = "Vec::is_empty")]
     encoding_rules: Vec<Rule>,
     #[serde(deserialize_with = "optional", skip_serializing_if = "Option::is_none")]
+    enable_at: Option<String>,
+    /// The name of `enableAt` in Confluent's first releases of 8.2.
+    #[serde(deserialize_with = "optional", skip_serializing_if = "Option::is_none")]
     enable_only_at: Option<String>,
+    #[serde(flatten, deserialize_with = "unknown")]
+    unknown: Unknown,
 }
 
 /// Its enumerations are strings, so that a newer registry's values survive.
@@ -125,6 +141,8 @@ struct Rule {
     on_failure: String,
     #[serde(default, deserialize_with = "scalar")]
     disabled: bool,
+    #[serde(flatten, deserialize_with = "unknown")]
+    unknown: Unknown,
 }
 
 fn default_kind() -> String {
@@ -157,13 +175,26 @@ impl Merge for RuleSet {
             rules.retain(|rule| !replaced.contains(&rule.name));
             rules.extend_from_slice(over);
         }
-        if over.enable_only_at.is_some() {
-            self.enable_only_at.clone_from(&over.enable_only_at);
-        }
+        self.enable_at = over.enable_at.clone().or(self.enable_at.take());
+        self.enable_only_at = over.enable_only_at.clone().or(self.enable_only_at.take());
+        self.unknown.extend(over.unknown.clone());
     }
 }
 
 impl RuleSet {
+    /// `None` if it has no `enableAt`.
+    pub fn without_enable_at(&self) -> Option<Self> {
+        self.enable_at.is_some().then(|| Self { enable_at: None, ..self.clone() })
+    }
+
+    /// The name of an enabled rule that needs the DEK registry.
+    pub fn encryption(&self) -> Option<&str> {
+        let rule = self
+            .rules()
+            .find(|rule| !rule.disabled && matches!(rule.r#type.as_str(), "ENCRYPT" | "ENCRYPT_PAYLOAD"))?;
+        (self.enable_at.as_deref() != Some("NONE")).then_some(&rule.name)
+    }
+
     fn rules(&self) -> impl Iterator<Item = &Rule> {
         self.migration_rules.iter().chain(&self.domain_rules).chain(&self.encoding_rules)
     }
@@ -184,14 +215,15 @@ impl RuleSet {
                 md5.update([1]);
             }
         }
-        md5.update(self.enable_only_at.as_deref().unwrap_or(""));
+        md5.update(self.enable_at.as_deref().or(self.enable_only_at.as_deref()).unwrap_or(""));
     }
 
     /// Checks the rule set in a request's `field`.
     pub fn check(&self, field: &str) -> Result<()> {
-        if let Some(place) = &self.enable_only_at {
+        for (name, place) in [("enableAt", &self.enable_at), ("enableOnlyAt", &self.enable_only_at)] {
+            let Some(place) = place else { continue };
             let places = ["ALL", "CLIENT", "GATEWAY", "SERVER", "NONE"];
-            one_of(Code::BadRequest, &format!("{field}.enableOnlyAt"), place, &places)?;
+            one_of(Code::BadRequest, &format!("{field}.{name}"), place, &places)?;
         }
         let mut names = BTreeSet::new();
         for (list, rules, modes) in [

@@ -62,6 +62,18 @@ impl Definition {
         Uuid::from_bytes(md5.finalize().into())
     }
 
+    /// The GUID that klamm 0.1.0 showed for an imported schema with `enableAt`, if it is one. Records may carry it.
+    pub fn former_guid(&self) -> Option<Uuid> {
+        let rule_set = Some(self.rule_set.as_ref()?.without_enable_at()?);
+        Some(Self { rule_set, ..self.clone() }.guid())
+    }
+
+    /// Whether the text may have Confluent's tags.
+    pub fn has_inline_tags(&self) -> bool {
+        let has = |word| self.text.contains(word);
+        has("\"confluent:tags\"") || (has("_meta)") && (has(" tags: ") || has(").tags ")))
+    }
+
     pub fn property(&self, name: &str) -> Option<&str> {
         self.metadata.as_ref()?.property(name)
     }

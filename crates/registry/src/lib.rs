@@ -4,10 +4,11 @@
 //! to it. An HTTP [`Request`] becomes an [`Operation`], which the registry [decides](Registry::decide): the result is a
 //! response and the records to commit before it is sent. A [`Validator`] checks the records that clients produce.
 //!
-//! Records, GUIDs, status codes and error codes are those of Confluent Schema Registry 8.2, so either can continue
+//! Records, GUIDs, status codes and error codes are those of Confluent Schema Registry, so either can continue
 //! the other's topic.
 
 mod api;
+mod cache;
 mod config;
 mod contract;
 mod definition;

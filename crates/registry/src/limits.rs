@@ -14,7 +14,5 @@ pub const REFERENCE_DEPTH: usize = 100;
 pub const RESERVED_FIELDS: usize = 1_000;
 /// Entries in one page of `/schemas` or `referencedby`, as in Confluent's registry. Other lists have no limit.
 pub const SCHEMAS_PER_PAGE: usize = 1_000;
-/// Bytes of schema text whose parsed form is kept.
-pub const CACHED_BYTES: usize = 8 << 20;
-/// Bytes of the compiled patterns of JSON Schemas that are kept.
-pub const CACHED_PATTERN_BYTES: usize = if cfg!(test) { 1 << 20 } else { 256 << 20 };
+/// Estimated bytes of the parsed schemas that are kept, and of the schemas and records that are being parsed.
+pub const MEMORY_BYTES: usize = if cfg!(test) { 2 << 20 } else { 64 << 20 };

@@ -1,7 +1,8 @@
 //! Schemas of any format, parsed on demand with their references.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::{BTreeSet, HashSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 
 use klamm_schema::json::{Dialect, Json};
@@ -10,17 +11,17 @@ use klamm_schema::{Dependency, Incompatibility, Origin, Policy, RecordError, Sch
 use klamm_schema_avro::AvroSchema;
 use klamm_schema_json::JsonSchema;
 use klamm_schema_protobuf::ProtobufSchema;
-use parking_lot::Mutex;
-use uuid::Uuid;
+use md5::{Digest, Md5};
 
+use crate::cache::Key;
 use crate::definition::{AVRO, Definition, JSON, LATEST, PROTOBUF, Reference};
 use crate::error::{Code, Error, Result};
-use crate::limits::{CACHED_BYTES, CACHED_PATTERN_BYTES, REFERENCE_DEPTH};
+use crate::limits::REFERENCE_DEPTH;
 use crate::state::{Registry, Version};
 use crate::subject;
 
-/// The cache's overhead for a schema beyond its text.
-const ENTRY_BYTES: usize = 512;
+/// Estimated peak bytes of parsing, checking and comparing a schema, for each byte of its text.
+pub const WORK_PER_BYTE: usize = 40;
 
 /// A parsed schema of any format.
 pub enum AnySchema {
@@ -68,14 +69,23 @@ pub struct Parsed {
     pub format: AnySchema,
     meaning: OnceLock<Option<String>>,
     name: OnceLock<Option<String>>,
-    /// True once the cache has counted the compiled patterns.
-    is_charged: AtomicBool,
+    /// The cache entries whose dependencies it shares. They stay as long as it does.
+    imports: Vec<Arc<Self>>,
+    /// Set by the cache.
+    pub key: Key,
+    /// The [`Self::memory`] that the cache has counted.
+    pub settled: AtomicUsize,
+    pub has_validated: AtomicBool,
 }
 
 impl Parsed {
-    pub fn new(definition: &Definition, dependencies: &[Dependency<'_>], origin: Origin) -> Result<Self> {
-        let text = &definition.text;
-        let format = match definition.schema_type.as_str() {
+    pub fn new(
+        schema_type: &str,
+        text: &str,
+        dependencies: &[Dependency<'_>],
+        origin: Origin,
+    ) -> Result<Self> {
+        let format = match schema_type {
             AVRO => AnySchema::Avro(Box::new(Schema::parse(text, dependencies, origin)?)),
             JSON => AnySchema::Json(Box::new(Schema::parse(text, dependencies, origin)?)),
             PROTOBUF => AnySchema::Protobuf(Box::new(Schema::parse(text, dependencies, origin)?)),
@@ -85,12 +95,55 @@ impl Parsed {
                 )));
             }
         };
-        Ok(Self {
+        Ok(Self::of(format, Vec::new()))
+    }
+
+    fn of(format: AnySchema, imports: Vec<Arc<Self>>) -> Self {
+        Self {
             format,
             meaning: OnceLock::new(),
             name: OnceLock::new(),
-            is_charged: AtomicBool::new(false),
-        })
+            imports,
+            key: 0,
+            settled: AtomicUsize::new(0),
+            has_validated: AtomicBool::new(false),
+        }
+    }
+
+    /// A stored schema with the dependencies of `imports`.
+    fn sharing(Definition { schema_type, text, .. }: &Definition, imports: Vec<Arc<Self>>) -> Result<Self> {
+        let (mut avro, mut json, mut protobuf) = (Vec::new(), Vec::new(), Vec::new());
+        for import in &imports {
+            match &import.format {
+                AnySchema::Avro(schema) => avro.push(&**schema),
+                AnySchema::Json(schema) => json.push(&**schema),
+                AnySchema::Protobuf(schema) => protobuf.push(&**schema),
+            }
+        }
+        let format = match imports.first().map(|import| &import.format) {
+            None => return Self::new(schema_type, text, &[], Origin::Stored),
+            Some(AnySchema::Avro(_)) => AnySchema::Avro(Box::new(Schema::parse_sharing(text, &avro)?)),
+            Some(AnySchema::Json(_)) => AnySchema::Json(Box::new(Schema::parse_sharing(text, &json)?)),
+            Some(AnySchema::Protobuf(_)) => {
+                AnySchema::Protobuf(Box::new(Schema::parse_sharing(text, &protobuf)?))
+            }
+        };
+        Ok(Self::of(format, imports))
+    }
+
+    /// Estimated bytes, without those of the imports.
+    pub fn memory(&self) -> usize {
+        let meaning = self.meaning.get().and_then(Option::as_ref).map_or(0, String::capacity);
+        any_format!(self, schema => schema.memory()) + meaning + size_of_val(&self.imports[..])
+    }
+
+    /// Fails if some records cannot be validated.
+    pub fn check_enforceable(&self) -> std::result::Result<(), SchemaError> {
+        match &self.format {
+            AnySchema::Avro(_) => Ok(()),
+            AnySchema::Json(schema) => schema.check_enforceable(),
+            AnySchema::Protobuf(schema) => schema.check_enforceable(),
+        }
     }
 
     pub fn canonical(&self) -> &str {
@@ -211,40 +264,38 @@ impl<'a> Dependencies<'a> {
     }
 
     pub fn texts(&self) -> Vec<Dependency<'a>> {
-        self.found
-            .iter()
-            .map(|&(name, version)| Dependency { name, text: &version.definition.text })
-            .collect()
+        texts(&self.found)
     }
 }
 
-/// Parsed schemas by their content, so the cache never changes a result and all snapshots can share it.
-#[derive(Default)]
-pub struct Cache(Mutex<Entries>);
-
-#[derive(Default)]
-struct Entries {
-    /// By the type and GUID of a schema, after the names and GUIDs of its dependencies.
-    parsed: HashMap<Vec<(String, Uuid)>, Result<Arc<Parsed>>>,
-    bytes: usize,
-    pattern_bytes: usize,
+fn texts<'a>(found: &[(&'a str, &'a Version)]) -> Vec<Dependency<'a>> {
+    found.iter().map(|&(name, version)| Dependency { name, text: &version.definition.text }).collect()
 }
 
-impl Cache {
-    /// Counts the patterns that a schema compiles for its first record, and evicts all schemas if they take too much.
-    pub(crate) fn charge_patterns(&self, parsed: &Parsed) {
-        if let AnySchema::Json(schema) = &parsed.format
-            && !parsed.is_charged.load(Ordering::Relaxed)
-            && let Some(bytes) = schema.pattern_bytes()
-            && !parsed.is_charged.swap(true, Ordering::Relaxed)
-        {
-            let mut entries = self.0.lock();
-            entries.pattern_bytes += bytes;
-            let evicted =
-                (entries.pattern_bytes > CACHED_PATTERN_BYTES).then(|| std::mem::take(&mut *entries));
-            drop(entries);
-            drop(evicted);
-        }
+/// The key of a schema with its dependencies, or of these alone.
+fn key(schema_type: &str, schema: Option<&Version>, dependencies: &[(&str, &Version)]) -> Key {
+    let mut md5 = Md5::new();
+    for (name, version) in
+        dependencies.iter().map(|&(name, version)| (name, Some(version))).chain([(schema_type, schema)])
+    {
+        md5.update(name.len().to_be_bytes());
+        md5.update(name);
+        md5.update(version.map(|version| version.guid).unwrap_or_default());
+    }
+    Key::from_be_bytes(md5.finalize().into())
+}
+
+/// Hashes of a schema's text and meaning. Each version keeps its own, so that a lookup need not parse a subject's history.
+#[derive(Clone, Copy, Debug)]
+pub struct Fingerprint([u64; 2]);
+
+impl Fingerprint {
+    pub fn new(text: &str, meaning: &str) -> Self {
+        Self([text, meaning].map(|text| BuildHasherDefault::<DefaultHasher>::new().hash_one(text)))
+    }
+
+    fn matches(self, other: Self) -> bool {
+        self.0[0] == other.0[0] || self.0[1] == other.0[1]
     }
 }
 
@@ -270,6 +321,25 @@ impl Registry {
         })
     }
 
+    fn dependencies<'a>(&'a self, version: &'a Version) -> Result<Dependencies<'a>> {
+        Dependencies::of(self, &version.subject, &version.definition.references, true)
+    }
+
+    fn cache_key(&self, version: &Version) -> Option<Key> {
+        Some(key(&version.definition.schema_type, Some(version), &self.dependencies(version).ok()?.found))
+    }
+
+    /// Bytes of the texts of a definition in `subject` and of its dependencies.
+    pub(crate) fn total_bytes(&self, subject: &str, definition: &Definition) -> usize {
+        definition.text.len()
+            + Dependencies::of(self, subject, &definition.references, true).map_or(0, |all| all.bytes)
+    }
+
+    /// The parsed schema, if it is at hand.
+    pub(crate) fn cached(&self, version: &Version) -> Option<Arc<Parsed>> {
+        self.cache.get(self.cache_key(version)?)?.ok()
+    }
+
     pub(crate) fn parsed(&self, version: &Version) -> Result<Arc<Parsed>> {
         self.parse_cached(version).map_err(|Error { code, message }| {
             code.because(format!(
@@ -280,22 +350,30 @@ impl Registry {
     }
 
     fn parse_cached(&self, version: &Version) -> Result<Arc<Parsed>> {
-        let definition = &version.definition;
-        let dependencies = Dependencies::of(self, &version.subject, &definition.references, true)?;
-        let parts = dependencies.found.iter().copied().chain([(definition.schema_type.as_str(), version)]);
-        let key: Vec<_> = parts.map(|(name, version)| (name.to_owned(), version.guid)).collect();
-        if let Some(parsed) = self.cache.0.lock().parsed.get(&key) {
-            return parsed.clone();
-        }
-        let parsed = Parsed::new(definition, &dependencies.texts(), Origin::Stored).map(Arc::new);
-        let bytes = ENTRY_BYTES + definition.text.len() + dependencies.bytes;
-        let mut entries = self.cache.0.lock();
-        let evicted = (entries.bytes + bytes > CACHED_BYTES).then(|| std::mem::take(&mut *entries));
-        entries.bytes += bytes;
-        entries.parsed.insert(key, parsed.clone());
-        // Freeing takes long, and must not hold up other threads.
-        drop(entries);
-        drop(evicted);
-        parsed
+        let (schema_type, found) =
+            (version.definition.schema_type.as_str(), self.dependencies(version)?.found);
+        self.cache.get_or_parse(key(schema_type, Some(version), &found), || {
+            // Dependencies are kept as those of a schema that declares nothing.
+            let (empty, together) =
+                if schema_type == PROTOBUF { ("", 1) } else { ("\"null\"", DEPENDENCIES) };
+            let imports = found.chunks(together).map(|group| {
+                let parse = || Parsed::new(schema_type, empty, &texts(group), Origin::Stored);
+                self.cache.get_or_parse(key(schema_type, None, group), parse)
+            });
+            Parsed::sharing(&version.definition, imports.collect::<Result<_>>()?)
+        })
+    }
+
+    /// False if the version has neither the text nor the meaning of a schema with this fingerprint.
+    pub(crate) fn may_match(&self, version: &Version, wanted: Fingerprint) -> bool {
+        // The meaning depends on the references, which another writer of the log can replace.
+        let key = if version.definition.references.is_empty() { None } else { self.cache_key(version) };
+        let (known_key, fingerprint) = version.fingerprint.get_or_init(|| {
+            let parsed = self.parsed(version).ok();
+            let meaning = parsed.as_ref().map(|parsed| parsed.meaning().unwrap_or(parsed.canonical()));
+            parsed.iter().for_each(|parsed| self.cache.settle(parsed));
+            (key, Fingerprint::new(&version.definition.text, meaning.unwrap_or_default()))
+        });
+        *known_key != key || fingerprint.matches(wanted)
     }
 }

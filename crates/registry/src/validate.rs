@@ -3,14 +3,17 @@
 use std::collections::HashMap;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use crate::parsed::{AnySchema, Parsed};
+use klamm_schema::json::tree_bytes;
+
+use crate::parsed::{AnySchema, Parsed, WORK_PER_BYTE};
 use crate::state::{Registry, Version};
 use crate::subject;
 use crate::wire::SchemaId;
 
-/// Schemas that one validator remembers.
-const REMEMBERED: usize = 64;
+/// Schemas that one validator remembers. The cache cannot evict them.
+const REMEMBERED: usize = 8;
 
 /// The part of a record that has a schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,8 +135,15 @@ impl<'a> Validator<'a> {
         if checks_payload {
             let parsed = self.parsed(version)?;
             let payload = header.map_or(Ok(rest.into()), |_| parsed.format.join_indexes(part, rest, bytes));
+            // The first record compiles the schema. Only JSON records are read into memory.
+            let is_first = !parsed.has_validated.load(Ordering::Relaxed);
+            let record = if let AnySchema::Json(_) = parsed.format { tree_bytes(bytes) } else { 0 };
+            let _claim = self.registry.cache.claim(record + if is_first { self.work(version) } else { 0 });
             let checked = payload.and_then(|payload| parsed.validate(&payload));
-            self.registry.cache.charge_patterns(&parsed);
+            if is_first {
+                parsed.has_validated.store(true, Ordering::Relaxed);
+            }
+            self.registry.cache.settle(&parsed);
             return checked.map_err(|error| {
                 Violation::Invalid(format!(
                     "The {} does not match version {} of subject {:?}: {error}",
@@ -147,6 +157,10 @@ impl<'a> Validator<'a> {
             self.accepted = Some(schema);
         }
         Ok(())
+    }
+
+    fn work(&self, version: &Version) -> usize {
+        WORK_PER_BYTE * self.registry.total_bytes(&version.subject, &version.definition)
     }
 
     fn users(&self, schema: SchemaId, context: &str) -> &'a [Arc<Version>] {
@@ -204,7 +218,15 @@ impl<'a> Validator<'a> {
         if let Some(parsed) = self.parsed.get(&key) {
             return Ok(Arc::clone(parsed));
         }
-        let parsed = self.registry.parsed(version).map_err(|error| Violation::Invalid(error.message))?;
+        let parse = || {
+            let _claim = self.registry.cache.claim(self.work(version));
+            self.registry.parsed(version)
+        };
+        let parsed = self
+            .registry
+            .cached(version)
+            .map_or_else(parse, Ok)
+            .map_err(|error| Violation::Invalid(error.message))?;
         if self.parsed.len() < REMEMBERED {
             self.parsed.insert(key, Arc::clone(&parsed));
         }

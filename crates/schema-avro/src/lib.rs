@@ -20,7 +20,7 @@ mod record;
 #[cfg(test)]
 mod tests;
 
-use klamm_schema::json::{Dialect, Json};
+use klamm_schema::json::{Dialect, Json, tree_bytes};
 use klamm_schema::limits::{DEPENDENCIES, SCHEMA_BYTES, TOTAL_BYTES};
 use klamm_schema::value::{Notation, Shape};
 use klamm_schema::{Dependency, Incompatibility, Origin, Policy, RecordError, Schema, SchemaError};
@@ -41,9 +41,21 @@ pub struct AvroSchema {
     first_own: Id,
     origin: Origin,
     canonical: String,
+    memory: usize,
 }
 
 impl AvroSchema {
+    /// `parser` has the types of the dependencies.
+    fn new(mut parser: Parser, referenced: Vec<Id>, text: &str, origin: Origin) -> Result<Self, SchemaError> {
+        let first_own = parser.types.nodes.len();
+        let root = parser.text(text)?;
+        let types = parser.types;
+        let canonical = print::text(&types, root, &referenced, SCHEMA_BYTES)?;
+        let names: usize = types.names.keys().map(|name| name.len() + 3 * size_of::<String>()).sum();
+        let memory = tree_bytes(text.as_bytes()) + names + types.nodes.capacity() * size_of::<usize>();
+        Ok(Self { types, root, referenced, first_own, origin, canonical, memory })
+    }
+
     pub fn shape(&self) -> Shape {
         record::shape(&self.types, self.root)
     }
@@ -81,11 +93,21 @@ impl Schema for AvroSchema {
             let root = parser.text(dependency.text);
             referenced.push(root.map_err(|error| in_dependency(error, dependency.name))?);
         }
-        let first_own = parser.types.nodes.len();
-        let root = parser.text(text)?;
-        let types = parser.types;
-        let canonical = print::text(&types, root, &referenced, SCHEMA_BYTES)?;
-        Ok(Self { types, root, referenced, first_own, origin, canonical })
+        let mut schema = Self::new(parser, referenced, text, origin)?;
+        schema.memory += dependencies.iter().map(|each| tree_bytes(each.text.as_bytes())).sum::<usize>();
+        Ok(schema)
+    }
+
+    fn parse_sharing(text: &str, others: &[&Self]) -> Result<Self, SchemaError> {
+        check_size(text, &[])?;
+        let shared =
+            others.first().map(|other| (other.types.before(other.first_own), other.referenced.clone()));
+        let (types, referenced) = shared.unwrap_or_default();
+        Self::new(Parser::new(types, Origin::Stored), referenced, text, Origin::Stored)
+    }
+
+    fn memory(&self) -> usize {
+        self.memory
     }
 
     fn canonical(&self) -> &str {

@@ -1,6 +1,7 @@
 //! The types of a schema, as a graph in one vector, so that neither cycles nor long chains need recursion to drop.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use klamm_schema::json::{Json, Object};
 
@@ -175,7 +176,8 @@ pub struct Field {
 
 #[derive(Debug)]
 pub struct Types {
-    pub nodes: Vec<Node>,
+    /// Those of dependencies may be shared with other schemas.
+    pub nodes: Vec<Arc<Node>>,
     /// The first definition of each full name.
     pub names: BTreeMap<String, Id>,
 }
@@ -183,7 +185,7 @@ pub struct Types {
 impl Default for Types {
     fn default() -> Self {
         let node = |primitive| Node { kind: Kind::Primitive(primitive), properties: Object::default() };
-        Self { nodes: Primitive::ALL.map(node).into(), names: BTreeMap::new() }
+        Self { nodes: Primitive::ALL.map(node).map(Arc::new).into(), names: BTreeMap::new() }
     }
 }
 

@@ -2,6 +2,7 @@
 //! used before its definition, and defined twice in the same way.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use klamm_schema::json::{Dialect, Json, Number, Object};
 use klamm_schema::limits::{COMPARISON_STEPS, TOTAL_BYTES};
@@ -72,7 +73,7 @@ impl Parser {
             }
         };
         for node in &mut self.types.nodes[first..] {
-            match &mut node.kind {
+            match &mut Arc::make_mut(node).kind {
                 Kind::Array(id) | Kind::Map(id) => redirect(id),
                 Kind::Union(branches) => branches.iter_mut().for_each(redirect),
                 Kind::Named(named) => {
@@ -126,7 +127,7 @@ impl Parser {
     }
 
     fn add(&mut self, kind: Kind, properties: Object) -> Id {
-        self.types.nodes.push(Node { kind, properties });
+        self.types.nodes.push(Arc::new(Node { kind, properties }));
         self.types.nodes.len() - 1
     }
 
@@ -264,7 +265,8 @@ impl Parser {
         let is_valid = part.starts_with(|first: char| !first.is_ascii_digit())
             && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         if self.strict && !is_valid {
-            let rule = "use only ASCII letters, digits and `_`, and no digit at the start";
+            let rule = "use only ASCII letters, digits and `_`, and no digit at the start, or set \
+                        `validateNewSchemas` to false for the subject";
             return Err(Fault::new(format!("{} is not a valid name; {rule}", quoted(whole))));
         }
         Ok(())

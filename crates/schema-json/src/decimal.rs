@@ -1,5 +1,7 @@
 //! `multipleOf` in decimal arithmetic: in binary, 19.99 is not a multiple of 0.01.
 
+use klamm_schema::json::Number;
+
 /// The magnitude `digits` × 10^`exponent`. `digits` has no trailing zeros.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decimal {
@@ -15,6 +17,18 @@ impl Decimal {
         let digits = mantissa.replace('.', "");
         let exponent = exponent.parse::<i32>().ok()? + 1 - i32::try_from(digits.len()).ok()?;
         Some(Self { digits: digits.parse().ok()?, exponent })
+    }
+
+    /// Exact for an integer of up to 64 bits.
+    pub fn of(number: &Number) -> Option<Self> {
+        let Ok(digits) = number.literal().trim_start_matches('-').parse() else {
+            return Self::new(number.as_f64());
+        };
+        let mut exact = Self { digits, exponent: 0 };
+        while exact.digits != 0 && exact.digits.is_multiple_of(10) {
+            exact = Self { digits: exact.digits / 10, exponent: exact.exponent + 1 };
+        }
+        Some(exact)
     }
 
     pub fn is_multiple_of(self, divisor: Self) -> bool {

@@ -1,7 +1,7 @@
 //! JSON Schemas: canonical text, compatibility, and records.
 //!
 //! [`model`] reads a schema of any draft, with its dependencies, into one graph. [`compatibility`] compares two
-//! graphs, and [`record`] compiles one for `boon`. No `$ref` is ever fetched.
+//! graphs, and [`record`] applies one to records. No `$ref` is ever fetched.
 
 mod compatibility;
 mod decimal;
@@ -11,7 +11,7 @@ mod record;
 #[cfg(test)]
 mod tests;
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use klamm_schema::json::{Dialect, Json};
 use klamm_schema::limits::{DEPENDENCIES, SCHEMA_BYTES, TOTAL_BYTES};
@@ -24,16 +24,19 @@ use crate::record::Validator;
 pub struct JsonSchema {
     canonical: String,
     /// Names and texts, for a model that is built on first use.
-    dependencies: Vec<(String, String)>,
+    dependencies: Arc<[(String, String)]>,
+    /// Bytes of the texts that are not shared.
+    text_bytes: usize,
     model: OnceLock<Result<Model, SchemaError>>,
-    validator: OnceLock<Result<Validator, SchemaError>>,
+    validator: OnceLock<Validator>,
 }
 
 impl JsonSchema {
-    /// Memory of the compiled patterns, which can be thousands of times that of the text. `None` until the first record
-    /// is checked.
-    pub fn pattern_bytes(&self) -> Option<usize> {
-        self.validator.get().map(|validator| validator.as_ref().map_or(0, Validator::pattern_bytes))
+    /// Fails if some records cannot be validated, because a part of the schema cannot be evaluated.
+    pub fn check_enforceable(&self) -> Result<(), SchemaError> {
+        Validator::new(self.model()?)
+            .obstacle()
+            .map_or(Ok(()), |cause| Err(SchemaError::Invalid(cause.clone())))
     }
 
     fn tree(&self) -> Result<Json, SchemaError> {
@@ -50,9 +53,9 @@ impl JsonSchema {
 
     /// Parses and validates a record.
     fn check(&self, text: &str) -> Result<Json, RecordError> {
-        let unusable = |error: &SchemaError| record::error(format!("the schema cannot be used: {error}"));
-        let model = self.model().map_err(|error| unusable(&error))?;
-        let validator = self.validator.get_or_init(|| Validator::new(model)).as_ref().map_err(unusable)?;
+        let model =
+            self.model().map_err(|error| record::error(format!("the schema cannot be used: {error}")))?;
+        let validator = self.validator.get_or_init(|| Validator::new(model));
         let record = Json::parse(text, Dialect::Standard);
         let record = record.map_err(|error| record::error(format!("the record is {error}")))?;
         validator.check(model, &record, text.len())?;
@@ -71,20 +74,35 @@ impl Schema for JsonSchema {
     fn parse(text: &str, dependencies: &[Dependency<'_>], origin: Origin) -> Result<Self, SchemaError> {
         check_size(text, dependencies)?;
         let tree = Json::parse(text, Dialect::JsonSchema)?;
-        let (model, dependencies) = match origin {
-            Origin::New => (OnceLock::from(Ok(Model::new(&tree, dependencies, origin)?)), Vec::new()),
+        let model = match origin {
+            Origin::New => OnceLock::from(Ok(Model::new(&tree, dependencies, origin)?)),
             // Confluent imports any JSON, so a stored schema has to be served even if it cannot be used.
-            Origin::Stored => {
-                let owned = dependencies.iter().map(|each| (each.name.to_owned(), each.text.to_owned()));
-                (OnceLock::new(), owned.collect())
-            }
+            Origin::Stored => OnceLock::new(),
         };
+        let canonical = tree.to_text(Dialect::JsonSchema);
         Ok(Self {
-            canonical: tree.to_text(Dialect::JsonSchema),
-            dependencies,
+            text_bytes: canonical.capacity() + dependencies.iter().map(|each| each.text.len()).sum::<usize>(),
+            canonical,
+            dependencies: dependencies
+                .iter()
+                .map(|each| (each.name.to_owned(), each.text.to_owned()))
+                .collect(),
             model,
             validator: OnceLock::new(),
         })
+    }
+
+    /// Shares the texts. A model has only the subschemas that it uses.
+    fn parse_sharing(text: &str, others: &[&Self]) -> Result<Self, SchemaError> {
+        let dependencies = others.first().map(|other| Arc::clone(&other.dependencies)).unwrap_or_default();
+        Ok(Self { dependencies, ..Self::parse(text, &[], Origin::Stored)? })
+    }
+
+    fn memory(&self) -> usize {
+        let model = self.model.get().and_then(|model| model.as_ref().ok());
+        self.text_bytes
+            + model.map_or(0, |model| model.memory)
+            + self.validator.get().map_or(0, Validator::memory)
     }
 
     fn canonical(&self) -> &str {

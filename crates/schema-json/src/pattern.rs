@@ -1,19 +1,31 @@
 //! Regular expressions: Java's syntax, which Confluent accepts, translated for the `regex` crate.
 //!
-//! That crate matches in linear time, and so has no lookaround and no backreferences. A pattern with those is valid in
-//! a schema, but cannot be evaluated.
+//! That crate matches in linear time, and so has no lookaround and no backreferences. A pattern with those goes to
+//! `fancy-regex`, which backtracks.
+
+use std::ops::Range;
+use std::sync::OnceLock;
 
 use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 
 /// Bytes of one compiled pattern.
-const PATTERN_BYTES: usize = 4 << 20;
+const PATTERN_BYTES: usize = 10 << 20;
 /// Bytes of all patterns that are compiled for one purpose.
 const TOTAL_BYTES: usize = 64 << 20;
 /// Bytes of the text of a pattern that is compiled.
 const SOURCE_BYTES: usize = 32 << 10;
 /// Depth of a pattern's syntax tree, over which the compiler recurses.
 const NESTING: u32 = 64;
+
+/// Groups among which a name is looked for.
+const REFERABLE_GROUPS: usize = 100;
+/// Bytes of the states that a thread caches for one automaton.
+const CACHE_BYTES: usize = 128 << 10;
+/// Bytes that an automaton typically takes beside its reported size.
+const OVERHEAD_BYTES: usize = 8 << 10;
+/// Limits on backtracking. `fancy-regex` does not count its steps, so a match pays for each limit that it tries.
+const BACKTRACKS: [usize; 4] = [1 << 5, 1 << 9, 1 << 13, 1 << 17];
 
 /// Why Java would refuse a pattern.
 type Malformed = &'static str;
@@ -23,16 +35,52 @@ pub fn check_syntax(source: &str) -> Result<(), Malformed> {
 }
 
 pub struct Pattern {
-    /// In the syntax of the `regex` crate.
-    pub translated: String,
-    pub regex: Regex,
+    engine: Engine,
+    /// The size of its automata.
+    bytes: usize,
+}
+
+enum Engine {
+    Linear(Regex),
+    /// The translation, and a program for each of [`BACKTRACKS`].
+    Backtracking(String, Box<[OnceLock<Option<fancy_regex::Regex>>; BACKTRACKS.len()]>),
 }
 
 impl Pattern {
-    /// The worst case of matching `text`, in units of about ten nanoseconds.
-    pub fn cost(&self, text: &str) -> usize {
-        (text.len() + 1).saturating_mul(1 + self.regex.memory_usage() / 2048)
+    /// Pays for the worst case, in units of about ten nanoseconds. `None` if the budget does not suffice.
+    pub fn is_match(&self, text: &str, budget: &mut usize) -> Option<bool> {
+        let scan = (text.len() + 1).saturating_mul(1 + self.bytes / 2048);
+        *budget = budget.checked_sub(scan)?;
+        match &self.engine {
+            Engine::Linear(regex) => Some(regex.is_match(text)),
+            Engine::Backtracking(source, programs) => {
+                programs.iter().zip(BACKTRACKS).find_map(|(program, limit)| {
+                    // Each step can scan the text again.
+                    *budget = budget.checked_sub(limit.saturating_mul(2 + text.len() / 16))?;
+                    program.get_or_init(|| backtracking(source, limit).ok()).as_ref()?.is_match(text).ok()
+                })
+            }
+        }
     }
+
+    /// Estimated bytes, with the caches of matching.
+    pub fn memory(&self) -> usize {
+        match &self.engine {
+            Engine::Linear(_) => 2 * self.bytes + OVERHEAD_BYTES,
+            Engine::Backtracking(source, _) => {
+                BACKTRACKS.len() * (self.bytes + source.len() * OVERHEAD_BYTES / 16)
+            }
+        }
+    }
+}
+
+fn backtracking(source: &str, limit: usize) -> Result<fancy_regex::Regex, String> {
+    fancy_regex::RegexBuilder::new(source)
+        .backtrack_limit(limit)
+        .delegate_size_limit(PATTERN_BYTES)
+        .delegate_dfa_size_limit(CACHE_BYTES)
+        .build()
+        .map_err(|cause| format!("cannot be evaluated ({cause}); simplify it"))
 }
 
 /// Compiles patterns within a common budget.
@@ -43,7 +91,7 @@ pub struct Compiler {
 
 impl Compiler {
     /// Pays for compiling a pattern of this size.
-    pub fn charge(&mut self, bytes: usize) -> Result<(), String> {
+    fn charge(&mut self, bytes: usize) -> Result<(), String> {
         self.spent = self.spent.saturating_add(bytes).saturating_add(2_048);
         if self.spent > TOTAL_BYTES {
             return Err(format!(
@@ -66,16 +114,26 @@ impl Compiler {
         // A Unicode class takes memory before any limit applies, and folding its case takes as long as a megabyte.
         let class_bytes = if translation.ignores_case { 1 << 20 } else { 8 << 10 };
         self.charge(translation.wide_classes.saturating_mul(class_bytes).saturating_add(64 * source.len()))?;
+        let config = Regex::config().nfa_size_limit(Some(PATTERN_BYTES)).hybrid_cache_capacity(CACHE_BYTES);
         let regex = Regex::builder()
             .syntax(syntax::Config::new().nest_limit(NESTING))
-            .configure(Regex::config().nfa_size_limit(Some(PATTERN_BYTES)))
+            .configure(config)
             .build(&translation.out);
-        self.charge(regex.as_ref().map_or(PATTERN_BYTES, Regex::memory_usage))?;
-        match regex {
-            Ok(regex) => Ok(Pattern { translated: translation.out, regex }),
-            Err(error) if error.size_limit().is_some() => Err(too_large()),
-            Err(_) => Err("is too deeply nested or has an unknown character class; simplify it".to_owned()),
+        let regex = regex.or_else(|error| {
+            self.charge(PATTERN_BYTES)?;
+            Err(match error.size_limit() {
+                Some(_) => too_large(),
+                None => "is too deeply nested or has an unknown character class; simplify it".to_owned(),
+            })
+        })?;
+        let mut pattern = Pattern { bytes: regex.memory_usage(), engine: Engine::Linear(regex) };
+        if translation.backtracks {
+            let source = translation.for_backtracking();
+            backtracking(&source, 0)?;
+            pattern.engine = Engine::Backtracking(source, Box::default());
         }
+        self.charge(pattern.memory())?;
+        Ok(pattern)
     }
 }
 
@@ -89,7 +147,13 @@ enum Escape {
 #[derive(Default)]
 struct Translation<'a> {
     rest: &'a str,
+    /// Without the parts that need backtracking. Then it only serves to measure the pattern.
     out: String,
+    /// The ranges of `out` that differ for `fancy-regex`, in order.
+    replacements: Vec<(Range<usize>, String)>,
+    backtracks: bool,
+    /// The names of the capturing groups, which may be empty.
+    groups: Vec<&'a str>,
     unsupported: Option<&'static str>,
     ignores_case: bool,
     /// Classes and ranges with many characters.
@@ -138,6 +202,46 @@ impl<'a> Translation<'a> {
         if depth == 0 { Ok(this) } else { Err("a `(` without a `)`") }
     }
 
+    fn push_either(&mut self, linear: &str, backtracking: String) {
+        self.replacements.push((self.out.len()..self.out.len() + linear.len(), backtracking));
+        self.out.push_str(linear);
+    }
+
+    fn for_backtracking(mut self) -> String {
+        for (range, text) in self.replacements.into_iter().rev() {
+            self.out.replace_range(range, &text);
+        }
+        self.out
+    }
+
+    /// As in Java, a further digit belongs to the number only if there is such a group.
+    fn backreference(&mut self, letter: char) {
+        let number = if let Some(first) = letter.to_digit(10) {
+            let mut number = first as usize;
+            while let Some(digit) = self.rest.chars().next().and_then(|next| next.to_digit(10))
+                && number * 10 + digit as usize <= self.groups.len()
+            {
+                number = number * 10 + digit as usize;
+                self.next();
+            }
+            Some(number)
+        } else {
+            let name =
+                self.eat("<").then(|| self.take_while(usize::MAX, |byte| byte.is_ascii_alphanumeric()));
+            let name = name.filter(|_| self.eat(">"));
+            self.groups
+                .iter()
+                .take(REFERABLE_GROUPS)
+                .position(|group| Some(*group) == name)
+                .map(|index| index + 1)
+        };
+        self.backtracks = true;
+        match number.filter(|number| *number <= self.groups.len()) {
+            Some(number) => self.push_either("(?:)", format!(r"(?:\{number})")),
+            None => self.unsupported = Some("a backreference to an unknown group"),
+        }
+    }
+
     fn next(&mut self) -> Option<char> {
         let character = self.rest.chars().next()?;
         self.rest = &self.rest[character.len_utf8()..];
@@ -173,12 +277,14 @@ impl<'a> Translation<'a> {
 
     /// False for flags without a group, such as `(?i)`.
     fn open_group(&mut self) -> Result<bool, Malformed> {
-        if ["?=", "?!", "?<=", "?<!"].iter().any(|prefix| self.eat(prefix)) {
-            self.unsupported = Some("a lookahead or lookbehind");
-        } else if self.eat("?>") {
-            self.unsupported = Some("an atomic group");
-        } else if self.eat("?<") {
-            let name = self.take_while(usize::MAX, |byte| byte.is_ascii_alphanumeric());
+        if let Some(kind) = ["?=", "?!", "?<=", "?<!", "?>"].iter().find(|prefix| self.eat(prefix)) {
+            self.backtracks = true;
+            self.push_either("(?:", format!("({kind}"));
+            return Ok(true);
+        }
+        let mut name = "";
+        if self.eat("?<") {
+            name = self.take_while(usize::MAX, |byte| byte.is_ascii_alphanumeric());
             if !name.starts_with(char::is_alphabetic) || !self.eat(">") {
                 return Err("a group name with more than letters and digits");
             }
@@ -198,7 +304,8 @@ impl<'a> Translation<'a> {
             }
             return Ok(end == ':');
         }
-        self.out.push_str("(?:");
+        self.groups.push(name);
+        self.push_either("(?:", "(".to_owned());
         Ok(true)
     }
 
@@ -218,7 +325,8 @@ impl<'a> Translation<'a> {
         if self.eat("?") {
             self.out.push('?');
         } else if self.eat("+") {
-            self.unsupported = Some("a possessive quantifier");
+            self.backtracks = true;
+            self.push_either("", "+".to_owned());
         }
         Ok(())
     }
@@ -298,11 +406,18 @@ impl<'a> Translation<'a> {
                 quoted.chars().for_each(|character| push_literal(character, &mut text));
                 text
             }
-            'b' | 'B' if !in_class => format!("(?-u:\\{letter})"),
+            'b' | 'B' if !in_class => {
+                // `fancy-regex` has only the boundaries of Unicode words.
+                let (inside, outside) = if letter == 'b' { ('!', '=') } else { ('=', '!') };
+                let word = "[0-9A-Za-z_]";
+                let spelled = format!("(?:(?<={word})(?{inside}{word})|(?<!{word})(?{outside}{word}))");
+                self.push_either(&format!("(?-u:\\{letter})"), spelled);
+                String::new()
+            }
             'A' | 'z' if !in_class => format!("\\{letter}"),
             'Z' if !in_class => r"(?:\r?\n)?\z".to_owned(),
             '1'..='9' | 'k' if !in_class => {
-                self.unsupported = Some("a backreference");
+                self.backreference(letter);
                 String::new()
             }
             'G' | 'R' | 'X' if !in_class => {

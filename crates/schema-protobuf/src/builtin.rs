@@ -11,10 +11,12 @@ use crate::{descriptor, text};
 pub const DESCRIPTOR: &str = "google/protobuf/descriptor.proto";
 
 /// Paths without `.proto`, and their proto3 declarations. The package is the directory.
-const DECLARATIONS: [(&str, &str); 18] = [
+const DECLARATIONS: [(&str, &str); 19] = [
     (
         "confluent/meta",
-        "message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
+        "message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3;
+           repeated Rule rules = 4; }
+         message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; }
          extend google.protobuf.FileOptions { Meta file_meta = 1088; }
          extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
          extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
@@ -22,6 +24,7 @@ const DECLARATIONS: [(&str, &str); 18] = [
          extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }",
     ),
     ("confluent/type/decimal", "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }"),
+    ("confluent/type/variant", "message Variant { bytes metadata = 1; bytes value = 2; }"),
     (
         "google/type/calendar_period",
         "enum CalendarPeriod { CALENDAR_PERIOD_UNSPECIFIED = 0; DAY = 1; WEEK = 2; FORTNIGHT = 3; MONTH = 4;

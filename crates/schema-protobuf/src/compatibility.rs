@@ -11,7 +11,7 @@ use prost_reflect::prost_types::field_descriptor_proto::Type as Scalar;
 
 use crate::Result;
 use crate::symbols::{Declared, Kind, Name, Symbols};
-use crate::tree::{Field, Label, Members, Message, Oneof, Type};
+use crate::tree::{Field, File, Label, Members, Message, Oneof, Type};
 
 pub fn check<'a>(reader: &'a Symbols<'a>, writer: &'a Symbols<'a>) -> Result<Vec<Incompatibility>> {
     let (new, old) = (reader.root(), writer.root());
@@ -88,8 +88,16 @@ fn shape<'a>(symbols: &Symbols<'a>, scope: Name, ty: &'a Type) -> Shape<'a> {
     }
 }
 
-fn by_number<'a>(fields: impl IntoIterator<Item = &'a Field>) -> BTreeMap<i32, &'a Field> {
-    fields.into_iter().map(|field| (field.number, field)).collect()
+/// The fields of a message, each with the name of its oneof.
+type Fields<'a> = BTreeMap<i32, (&'a Field, Option<&'a str>)>;
+
+fn by_number(message: &Message) -> Fields<'_> {
+    let in_oneofs = message
+        .oneofs
+        .iter()
+        .flat_map(|oneof| oneof.fields.iter().map(|field| (field, Some(oneof.name.as_str()))));
+    let all = message.fields.iter().map(|field| (field, None)).chain(in_oneofs);
+    all.map(|entry| (entry.0.number, entry)).collect()
 }
 
 struct Comparison<'a> {
@@ -201,77 +209,68 @@ impl<'a> Comparison<'a> {
                     + message.oneofs.iter().map(|oneof| 1 + oneof.fields.len()).sum::<usize>(),
             )?;
         }
-        let (mut old_fields, new_fields) = (by_number(&old.fields), by_number(&new.fields));
-        self.oneofs(&old.oneofs, &new.oneofs, &mut old_fields)?;
-        for (number, old) in &old_fields {
-            if let Some(new) = new_fields.get(number) {
+        let (old_fields, new_fields) = (by_number(old), by_number(new));
+        let (old_file, new_file) = self.files();
+        new.oneofs.iter().for_each(|oneof| self.exclusivity(oneof, &old_fields));
+        // A oneof can only be removed as a whole: with its name and all its fields.
+        let kept = old_fields.iter().filter(|(number, _)| new_fields.contains_key(number));
+        let kept_oneofs: HashSet<_> = kept
+            .filter_map(|(_, (_, oneof))| *oneof)
+            .chain(new.oneofs.iter().map(|oneof| oneof.name.as_str()))
+            .collect();
+        for (number, (old, oneof)) in &old_fields {
+            self.spend(old.options.len())?;
+            if let Some((new, _)) = new_fields.get(number) {
                 self.field(old, new)?;
-            } else if old.label == Some(Label::Required) {
+            } else if let Some(name) = oneof.filter(|name| kept_oneofs.contains(name)) {
+                let problem = format!(
+                    "(number {number}) of the oneof `{name}` exists only for the writer; keep it in both schemas"
+                );
+                self.report_old("ONEOF_FIELD_REMOVED", &old.name, &problem);
+            } else if old_file.label(old) == Some(Label::Required) {
                 let problem = format!(
                     "(number {number}) is required, and only the writer has it; keep it in both schemas"
                 );
                 self.report_old("REQUIRED_FIELD_REMOVED", &old.name, &problem);
             }
         }
-        for (number, new) in &new_fields {
-            if new.label == Some(Label::Required) && !old_fields.contains_key(number) {
+        for (number, (new, _)) in &new_fields {
+            self.spend(new.options.len())?;
+            if new_file.label(new) == Some(Label::Required)
+                && !matches!(old_fields.get(number), Some((_, None)))
+            {
                 let problem =
-                    format!("(number {number}) is required, and only the reader has it; make it optional");
+                    format!("(number {number}) is required, and the writer may omit it; make it optional");
                 self.report_new("REQUIRED_FIELD_ADDED", &new.name, &problem);
             }
         }
         self.members(&old.members, &new.members)
     }
 
-    /// Takes the fields that moved into a oneof out of `plain`: their types are not compared.
-    fn oneofs(
-        &mut self,
-        old: &'a [Oneof],
-        new: &'a [Oneof],
-        plain: &mut BTreeMap<i32, &'a Field>,
-    ) -> Result<()> {
-        let were_in_oneof = by_number(old.iter().flat_map(|oneof| &oneof.fields));
-        for oneof in new {
-            let (moved, others): (Vec<_>, Vec<_>) =
-                oneof.fields.iter().partition(|field| plain.remove(&field.number).is_some());
-            match moved[..] {
-                [first, second, ..] => {
-                    let problem = format!(
-                        "is a oneof of `{}` and `{}`, which the writer can set together; move at most one \
-                         field into it",
-                        first.name, second.name
-                    );
-                    self.report_new("MULTIPLE_FIELDS_MOVED_TO_ONEOF", &oneof.name, &problem);
-                }
-                [field] if others.iter().any(|other| were_in_oneof.contains_key(&other.number)) => {
-                    let problem = format!(
-                        "is a oneof with `{}`, which the writer can set together with its other fields; \
-                         leave that field outside",
-                        field.name
-                    );
-                    self.report_new("FIELD_MOVED_TO_EXISTING_ONEOF", &oneof.name, &problem);
-                }
-                _ => {}
-            }
-        }
-        let by_name = |oneofs: &'a [Oneof]| -> BTreeMap<_, _> {
-            oneofs.iter().map(|oneof| (&oneof.name, oneof)).collect()
+    /// Those of the writer's and the reader's message.
+    fn files(&self) -> (&'a File, &'a File) {
+        (self.writer.file_of(self.scopes().old), self.reader.file_of(self.scopes().new))
+    }
+
+    /// Reports a oneof of the reader with fields that the writer can set together.
+    fn exclusivity(&mut self, oneof: &Oneof, written: &Fields<'a>) {
+        let known: Vec<_> = oneof
+            .fields
+            .iter()
+            .filter_map(|field| Some((&field.name, written.get(&field.number)?.1)))
+            .collect();
+        let [(first, home), others @ ..] = &known[..] else { return };
+        let Some((second, _)) = others.iter().find(|(_, other)| home.is_none() || other != home) else {
+            return;
         };
-        let new = by_name(new);
-        for (name, old) in by_name(old) {
-            let Some(new) = new.get(name).map(|oneof| by_number(&oneof.fields)) else { continue };
-            for (number, old) in by_number(&old.fields) {
-                if let Some(new) = new.get(&number) {
-                    self.field(old, new)?;
-                } else {
-                    let problem = format!(
-                        "(number {number}) is in the oneof `{name}` only for the writer; keep it there in both schemas"
-                    );
-                    self.report_old("ONEOF_FIELD_REMOVED", &old.name, &problem);
-                }
-            }
-        }
-        Ok(())
+        let kind = match known.iter().filter(|(_, home)| home.is_none()).count() {
+            0 | 1 => "FIELD_MOVED_TO_EXISTING_ONEOF",
+            _ => "MULTIPLE_FIELDS_MOVED_TO_ONEOF",
+        };
+        let problem = format!(
+            "is a oneof of `{first}` and `{second}`, which the writer can set together; leave one outside"
+        );
+        self.report_new(kind, &oneof.name, &problem);
     }
 
     fn field(&mut self, old: &'a Field, new: &'a Field) -> Result<()> {
@@ -307,6 +306,12 @@ impl<'a> Comparison<'a> {
                 return self.types(fields, old_value, new_value, depth + 1);
             }
             (Shape::Message(Some(old)), Shape::Message(Some(new))) => {
+                let (old_file, new_file) = self.files();
+                if depth == 0 && old_file.is_delimited(fields.0) != new_file.is_delimited(fields.1) {
+                    let problem =
+                        "has another `message_encoding` for the writer; keep it, or use a new number";
+                    self.report_new("FIELD_KIND_CHANGED", &fields.1.name, problem);
+                }
                 if self.writer.local_name(old) == self.reader.local_name(new) {
                     self.follow(old, new, fields.1);
                     return Ok(());
@@ -326,9 +331,13 @@ impl<'a> Comparison<'a> {
         Ok(())
     }
 
-    /// A missing label matches any other.
+    /// A missing label matches any other, except in editions.
     fn labels(&mut self, old: &Field, new: &Field) {
-        if let Some((before, after)) = old.label.zip(new.label).filter(|(before, after)| before != after) {
+        let label = |file: &File, field| file.label(field).or(file.is_edition().then_some(Label::Optional));
+        let (old_file, new_file) = self.files();
+        if let Some((before, after)) =
+            label(old_file, old).zip(label(new_file, new)).filter(|(before, after)| before != after)
+        {
             let (number, before, after) = (new.number, before.name(), after.name());
             let problem = format!(
                 "(number {number}) is {before} for the writer and {after} for the reader; keep the label, \

@@ -18,7 +18,7 @@ mod tree;
 
 use std::collections::HashSet;
 use std::fmt::Display;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use base64::Engine;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
@@ -26,7 +26,7 @@ use klamm_schema::limits::{DEPENDENCIES, SCHEMA_BYTES, TOTAL_BYTES};
 use klamm_schema::value::{Notation, Shape};
 use klamm_schema::{Dependency, Incompatibility, Origin, Policy, RecordError, Schema, SchemaError};
 
-use crate::record::{Fault, Records, indexes};
+use crate::record::{Fault, Layout, Records, indexes};
 use crate::symbols::Symbols;
 use crate::text::Style;
 use crate::tree::File;
@@ -40,6 +40,9 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_padding_mode(DecodePaddingMode::Indifferent)
         .with_decode_allow_trailing_bits(true),
 );
+
+/// Estimated bytes of a declaration or an option in a tree.
+const ELEMENT_BYTES: usize = 192;
 
 fn invalid(problem: impl Display) -> SchemaError {
     SchemaError::Invalid(problem.to_string())
@@ -60,13 +63,49 @@ fn reworded(error: SchemaError, reword: impl FnOnce(String) -> String) -> Schema
 pub struct ProtobufSchema {
     file: File,
     /// By import path.
-    dependencies: Vec<(String, File)>,
+    dependencies: Vec<Arc<(String, File)>>,
+    /// Of the file and its dependencies.
+    elements: usize,
+    /// Estimated bytes of the texts and trees that are not shared.
+    tree_bytes: usize,
     canonical: String,
     /// Most schemas are never used for a record.
     records: OnceLock<Result<Records>>,
+    layout: OnceLock<Result<Layout>>,
+}
+
+fn unusable(error: &SchemaError) -> Fault {
+    Fault::new(format!("the schema cannot be used for records: {error}"))
 }
 
 impl ProtobufSchema {
+    /// `imported` counts the elements of the dependencies.
+    fn new(text: &str, dependencies: Vec<Arc<(String, File)>>, imported: usize) -> Result<Self> {
+        let mut elements = imported;
+        let file = read(text, &mut elements)?;
+        let canonical = text::print(&file, Style::Canonical)?;
+        let tree_bytes = (elements - imported) * ELEMENT_BYTES + canonical.len() + canonical.capacity();
+        Ok(Self {
+            file,
+            dependencies,
+            elements,
+            tree_bytes,
+            canonical,
+            records: OnceLock::new(),
+            layout: OnceLock::new(),
+        })
+    }
+
+    /// Fails if no record can be validated, as for a field number that occurs twice.
+    pub fn check_enforceable(&self) -> Result<()> {
+        self.layout().map(drop).map_err(Clone::clone)
+    }
+
+    /// Fails if a type is used without an import of its file.
+    pub fn check_imports(&self) -> Result<()> {
+        record::check_imports(&self.symbols()?)
+    }
+
     /// The answer to `format=serialized`: the base64 of a `FileDescriptorProto`.
     pub fn serialized(&self) -> Result<String> {
         Ok(BASE64.encode(descriptor::write(&self.symbols()?)?))
@@ -114,7 +153,7 @@ impl ProtobufSchema {
     }
 
     pub fn decode_as(&self, payload: &[u8], notation: Notation) -> Result<String, RecordError> {
-        self.with_message(payload, |records, name, bytes| records.decode(name, bytes, notation))
+        self.with_message(payload, |name, bytes| self.records()?.decode(name, bytes, notation))
     }
 
     /// The shape of the message with this full name, or else of the first.
@@ -138,18 +177,20 @@ impl ProtobufSchema {
 
     fn records(&self) -> Result<&Records, Fault> {
         let records = self.records.get_or_init(|| Records::new(&self.symbols()?));
-        records
-            .as_ref()
-            .map_err(|error| Fault::new(format!("the schema cannot be used for records: {error}")))
+        records.as_ref().map_err(unusable)
+    }
+
+    fn layout(&self) -> Result<&Layout, &SchemaError> {
+        self.layout.get_or_init(|| record::own_layout(&self.symbols()?)).as_ref()
     }
 
     fn with_message<T>(
         &self,
         payload: &[u8],
-        run: impl FnOnce(&Records, &str, &[u8]) -> Result<T, Fault>,
+        run: impl FnOnce(&str, &[u8]) -> Result<T, Fault>,
     ) -> Result<T, RecordError> {
         let message = indexes::read(&self.file, payload);
-        message.and_then(|(name, bytes)| run(self.records()?, &name, bytes)).map_err(Fault::into_error)
+        message.and_then(|(name, bytes)| run(&name, bytes)).map_err(Fault::into_error)
     }
 }
 
@@ -176,7 +217,7 @@ fn read(source: &str, elements: &mut usize) -> Result<File> {
 
 /// Parses a text that was printed here. Confluent's layout does not quote or escape everything.
 fn read_back(printed: &str, elements: &mut usize) -> Result<File> {
-    let advice = "the `default` of a `bytes` field must be a single word, and names must not need escapes";
+    let advice = "the `default` of a number must be a number, and names must not need escapes";
     let file = text::parse(printed, elements).map_err(|error| {
         reworded(error, |problem| {
             format!("the form in which the schema is stored is not valid ({problem}); {advice}")
@@ -207,19 +248,28 @@ impl Schema for ProtobufSchema {
             let file = file.map_err(|error| {
                 reworded(error, |problem| format!("in the reference {name:?}: {problem}"))
             })?;
-            files.push(((*name).to_owned(), file));
+            files.push(Arc::new(((*name).to_owned(), file)));
         }
-        let mut again = elements;
-        let file = read(text, &mut elements)?;
-        let canonical = text::print(&file, Style::Canonical)?;
-        let schema = Self { file, dependencies: files, canonical, records: OnceLock::new() };
+        let mut schema = Self::new(text, files, elements)?;
+        schema.tree_bytes += elements * ELEMENT_BYTES + bytes - text.len();
         if origin == Origin::New {
             if schema.canonical != text {
-                read_back(&schema.canonical, &mut again)?;
+                read_back(&schema.canonical, &mut elements)?;
             }
             schema.normalized()?;
         }
         Ok(schema)
+    }
+
+    fn parse_sharing(text: &str, others: &[&Self]) -> Result<Self> {
+        let files = others.iter().flat_map(|other| other.dependencies.iter().cloned()).collect();
+        Self::new(text, files, others.iter().map(|other| other.elements).sum())
+    }
+
+    fn memory(&self) -> usize {
+        let layout = self.layout.get().into_iter().flatten().map(|layout| layout.memory);
+        self.tree_bytes
+            + layout.chain(self.records.get().into_iter().flatten().map(Records::memory)).sum::<usize>()
     }
 
     fn canonical(&self) -> &str {
@@ -239,7 +289,7 @@ impl Schema for ProtobufSchema {
     }
 
     fn validate(&self, payload: &[u8]) -> Result<(), RecordError> {
-        self.with_message(payload, Records::validate)
+        self.with_message(payload, |name, bytes| self.layout().map_err(unusable)?.validate(name, bytes))
     }
 
     fn decode(&self, payload: &[u8]) -> Result<String, RecordError> {

@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::iter::successors;
+use std::sync::Arc;
 
 use klamm_schema::SchemaError;
 use klamm_schema::limits::DEPTH;
@@ -63,11 +64,12 @@ pub struct Symbols<'a> {
 }
 
 impl<'a> Symbols<'a> {
-    pub fn new(root: &'a File, dependencies: &'a [(String, File)]) -> Result<Self> {
+    pub fn new(root: &'a File, dependencies: &'a [Arc<(String, File)>]) -> Result<Self> {
         let mut symbols = Self { files: Vec::new(), nodes: vec![Node::default()], children: HashMap::new() };
         let builtin =
-            builtin::files().iter().filter(|(path, _)| dependencies.iter().all(|(own, _)| own != path));
-        let imported = builtin.chain(dependencies).map(|(path, file)| (path.as_str(), file));
+            builtin::files().iter().filter(|(path, _)| dependencies.iter().all(|own| own.0 != *path));
+        let imported =
+            builtin.chain(dependencies.iter().map(Arc::as_ref)).map(|(path, file)| (path.as_str(), file));
         for (path, file) in imported.chain([("", root)]) {
             let package = file.package.as_ref().map_or(Ok(GLOBAL), |package| symbols.add(GLOBAL, package))?;
             symbols.add_members(package, &file.members)?;
@@ -123,6 +125,11 @@ impl<'a> Symbols<'a> {
 
     pub fn root(&self) -> &Source<'a> {
         &self.files[self.root_index()]
+    }
+
+    /// The file that declares a message.
+    pub fn file_of(&self, message: Name) -> &'a File {
+        self.files[self.nodes[message.0].declared.map_or(self.root_index(), |declared| declared.file)].file
     }
 
     fn below(&self, scope: Name, name: &str) -> Option<Name> {

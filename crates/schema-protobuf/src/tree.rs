@@ -17,6 +17,8 @@ pub struct File {
     pub imports: Vec<String>,
     pub public_imports: Vec<String>,
     pub options: Vec<Setting>,
+    /// The [`features`] of a parsed file, as each field needs them.
+    pub features: BTreeMap<String, String>,
     pub members: Members,
     pub services: Vec<Service>,
 }
@@ -25,12 +27,35 @@ impl File {
     pub fn is_proto3(&self) -> bool {
         self.syntax == Some(Syntax::Proto3)
     }
+
+    pub fn is_edition(&self) -> bool {
+        matches!(self.syntax, Some(Syntax::Edition(_)))
+    }
+
+    /// A feature of editions, as one of its fields or else the file sets it.
+    pub fn feature<'a>(&'a self, field: &'a Field, name: &str) -> Option<&'a str> {
+        let own = features(&field.options).find(|(known, _)| *known == name);
+        own.map(|(_, value)| value).or_else(|| self.features.get(name).map(String::as_str))
+    }
+
+    /// The label of one of its fields, which editions express differently.
+    pub fn label(&self, field: &Field) -> Option<Label> {
+        let is_required = self.feature(field, "field_presence") == Some("LEGACY_REQUIRED");
+        if is_required { Some(Label::Required) } else { field.label }
+    }
+
+    /// Whether one of its fields, if it is a message, is encoded as a group.
+    pub fn is_delimited(&self, field: &Field) -> bool {
+        self.feature(field, "message_encoding") == Some("DELIMITED")
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Syntax {
     Proto2,
     Proto3,
+    /// With its year.
+    Edition(i32),
 }
 
 impl Syntax {
@@ -42,6 +67,7 @@ impl Syntax {
         match self {
             Self::Proto2 => "proto2",
             Self::Proto3 => "proto3",
+            Self::Edition(_) => "editions",
         }
     }
 }
@@ -150,14 +176,23 @@ impl Type {
         matches!(self, Self::Scalar(scalar) if ![Scalar::Bytes, Scalar::Float, Scalar::Double].contains(scalar))
     }
 
-    /// The `default` of a field of this type. Confluent writes that of `bytes` like a number, without quotes.
+    /// The `default` of a field of this type. Confluent writes that of `bytes` like a number, without quotes,
+    /// which works only for a word. It is given with the escapes of C, as in a descriptor.
     pub fn default_value(&self, text: String) -> Value {
         match self {
             Self::Scalar(Scalar::String) => Value::Text(text),
             Self::Scalar(Scalar::Bool) | Self::Named(_) | Self::Map(..) => Value::Word(text),
+            Self::Scalar(Scalar::Bytes) if text.is_empty() || !text.bytes().all(is_in_word) => {
+                Value::Word(format!("\"{text}\""))
+            }
             Self::Scalar(_) => Value::Number(text),
         }
     }
+}
+
+/// Whether it can be part of a name with its dots, a keyword or a number.
+pub fn is_in_word(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"_-.".contains(&byte)
 }
 
 impl fmt::Display for Type {
@@ -280,6 +315,17 @@ impl Setting {
 /// The value of the last option with this name, unless it is an aggregate.
 pub fn scalar<'a>(options: &'a [Setting], name: &str) -> Option<&'a str> {
     options.iter().rfind(|option| option.name == name)?.value.as_scalar()
+}
+
+/// The names and values of the features of editions among options.
+pub fn features(options: &[Setting]) -> impl Iterator<Item = (&str, &str)> {
+    let entries = options.iter().filter(|option| !option.is_custom).flat_map(|option| {
+        match (option.name.as_str(), &option.value) {
+            ("features", Value::Aggregate(entries)) => entries.in_order(),
+            (name, value) => Vec::from_iter(name.strip_prefix("features.").zip(Some(value))),
+        }
+    });
+    entries.filter_map(|(name, value)| Some((name, value.as_scalar()?)))
 }
 
 pub fn flag(options: &[Setting], name: &str) -> Option<bool> {

@@ -64,6 +64,13 @@ pub trait Schema: Sized + Send + Sync {
     /// `dependencies` has all direct and indirect references, each after those that it refers to.
     fn parse(text: &str, dependencies: &[Dependency<'_>], origin: Origin) -> Result<Self, SchemaError>;
 
+    /// Parses a stored schema whose dependencies are those of `others`, and shares their memory. Only Protobuf, whose
+    /// files are parsed independently, can have its dependencies spread over several.
+    fn parse_sharing(text: &str, others: &[&Self]) -> Result<Self, SchemaError>;
+
+    /// Estimated bytes that it holds, without shared dependencies. They grow when it is first used.
+    fn memory(&self) -> usize;
+
     /// The text that Confluent's registry stores, byte for byte: ids, lookups and GUIDs depend on it.
     fn canonical(&self) -> &str;
 

@@ -229,6 +229,10 @@ impl Log for Connection {
         self.request(|store, _| Ok(store.batch_bytes))
     }
 
+    fn default_batch_bytes(&self) -> Reply<'_, usize> {
+        self.batch_bytes()
+    }
+
     fn start(&self, topic: Topic) -> Reply<'_, Offset> {
         self.request(|store, _| store.check(topic).map(|()| store.start))
     }

@@ -153,3 +153,19 @@ fn commands_are_decoded_whole_or_not_at_all() {
     }
     assert_eq!(Command::decode(vec![0, 0, 0, 7, 3].into()), None);
 }
+
+#[tokio::test]
+async fn an_oversized_schema_is_refused_without_being_parsed() {
+    let world = World::new();
+    let node = world.node().await;
+    world.with(|store| store.batch_bytes = 1_000);
+    let malformed = json!({"schema": "x".repeat(1 << 20)});
+    for field in ["before_the_topic", "after_it"] {
+        assert_error(
+            &super::call(&node, "POST /subjects/s/versions", &malformed).await,
+            42209,
+            "max.message.bytes",
+        );
+        register(&node, "s", field).await;
+    }
+}

@@ -28,6 +28,9 @@ fn check_size(field: &str, bytes: usize) -> Result<()> {
     Ok(())
 }
 
+pub const NO_ENCRYPTION: &str = "klamm has no DEK registry, so clients cannot execute ENCRYPT and ENCRYPT_PAYLOAD rules. \
+                                 Remove them and encrypt in the application, or use Confluent's registry.";
+
 pub fn unsupported_tags(what: &str) -> Error {
     Code::Unprocessable.because(format!(
         "{what}: finding and editing schema tags is not supported. Write the tags into the schema as \
@@ -44,6 +47,7 @@ pub struct Submission {
     /// 0 if the request has none. [`crate::definition::LATEST`] asks to compare only with the latest version.
     pub version: i32,
     pub normalize: bool,
+    pub propagate_tags: bool,
 }
 
 /// Collections stay raw until their size is checked, because their items take more memory than their text.
@@ -103,7 +107,6 @@ impl Submission {
         for (name, is_used) in [
             ("schemaTagsToAdd", !fields.schema_tags_to_add.is_empty()),
             ("schemaTagsToRemove", !fields.schema_tags_to_remove.is_empty()),
-            ("propagateSchemaTags", fields.propagate_schema_tags),
         ] {
             if is_used {
                 return Err(unsupported_tags(name));
@@ -116,7 +119,13 @@ impl Submission {
             rule_set: contract("ruleSet", fields.rule_set)?,
             text: fields.schema.map(text).transpose()?.unwrap_or_default(),
         };
-        Ok(Self { definition, id: fields.id.filter(|id| *id >= 0), version: fields.version, normalize })
+        Ok(Self {
+            definition,
+            id: fields.id.filter(|id| *id >= 0),
+            version: fields.version,
+            normalize,
+            propagate_tags: fields.propagate_schema_tags,
+        })
     }
 }
 

@@ -116,6 +116,7 @@ impl Decider<'_> {
                      subject."
                 )]);
             };
+            self.registry.cache.settle(&old);
             messages.extend(faults?.into_iter().take(LISTED).map(
                 |Incompatibility { kind, path, description }| {
                     format!(

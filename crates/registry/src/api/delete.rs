@@ -1,5 +1,6 @@
 //! Deletion of versions, subjects and contexts.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Decider;
@@ -22,7 +23,7 @@ impl Decider<'_> {
                 .because(format!("{name} is already soft-deleted. Add permanent=true to remove it.")));
         }
         self.check_writable(subject)?;
-        self.check_unreferenced(version)?;
+        self.check_unreferenced(std::slice::from_ref(version), permanent)?;
         match (permanent, version.deleted) {
             (false, _) => self.records.soft_delete(version),
             (true, true) => self.purge(subject, std::slice::from_ref(version)),
@@ -43,13 +44,11 @@ impl Decider<'_> {
             )));
         }
         self.check_writable(subject)?;
-        for version in &versions {
-            self.check_unreferenced(version)?;
-            if permanent && !version.deleted {
-                return Err(Code::SubjectNotSoftDeleted.because(format!(
-                    "Subject {subject:?} has live versions. Delete it without permanent=true first."
-                )));
-            }
+        self.check_unreferenced(&versions, permanent)?;
+        if permanent && versions.iter().any(|version| !version.deleted) {
+            return Err(Code::SubjectNotSoftDeleted.because(format!(
+                "Subject {subject:?} has live versions. Delete it without permanent=true first."
+            )));
         }
         if permanent {
             self.purge(subject, &versions);
@@ -72,19 +71,27 @@ impl Decider<'_> {
         }
     }
 
-    pub(super) fn check_unreferenced(&self, version: &Version) -> Result<()> {
-        let Some(referrer) = self.registry.referrers(version).iter().find(|referrer| !referrer.deleted)
-        else {
-            return Ok(());
+    /// Fails if a version that stays needs one of these. A soft-deleted one does, as its id still decodes records.
+    pub(super) fn check_unreferenced(&self, versions: &[Arc<Version>], permanent: bool) -> Result<()> {
+        let leaving: BTreeSet<_> =
+            versions.iter().map(|version| (&version.subject, version.number)).collect();
+        let stays = |referrer: &&Arc<Version>| {
+            (permanent || !referrer.deleted) && !leaving.contains(&(&referrer.subject, referrer.number))
         };
+        let needed = versions
+            .iter()
+            .find_map(|version| Some((version, self.registry.referrers(version).iter().find(stays)?)));
+        let Some((version, referrer)) = needed else { return Ok(()) };
+        let (how, query) =
+            if permanent { (" permanently, if no records need them", "?deleted=true") } else { ("", "") };
         let referrer = if (self.readable)(&referrer.subject) {
             format!("version {} of subject {:?}", referrer.number, referrer.subject)
         } else {
             "another subject".to_owned()
         };
         Err(Code::ReferenceExists.because(format!(
-            "Version {} of subject {:?} is referred to by {referrer}. Delete the schemas that refer to it \
-             first; its referencedby path lists their ids.",
+            "Version {} of subject {:?} is referred to by {referrer}. First delete the schemas that refer to \
+             it{how}; its path referencedby{query} lists their ids.",
             version.number, version.subject
         )))
     }

@@ -34,6 +34,8 @@ pub struct Response {
     /// The `Allow` header.
     pub allow: Option<String>,
     pub body: String,
+    /// Those in the body, for the log: serializers do not show them.
+    pub warnings: Vec<String>,
 }
 
 impl Response {
@@ -44,12 +46,18 @@ impl Response {
 
     pub(super) fn failure(media_type: &'static str, Error { code, message }: &Error) -> Self {
         let body = to_text(&json!({"error_code": *code as u16, "message": message}));
-        Self { status: code.status(), content_type: Some(media_type), allow: None, body }
+        Self {
+            status: code.status(),
+            content_type: Some(media_type),
+            allow: None,
+            body,
+            warnings: Vec::new(),
+        }
     }
 
     pub(super) fn success(media_type: &'static str, body: String) -> Self {
         let (status, content_type) = if body.is_empty() { (204, None) } else { (200, Some(media_type)) };
-        Self { status, content_type, allow: None, body }
+        Self { status, content_type, allow: None, body, warnings: Vec::new() }
     }
 
     pub(super) fn options(methods: &str) -> Self {

@@ -1,5 +1,6 @@
 //! Finding a submitted schema among a subject's versions.
 
+use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use crate::config::Config;
 use crate::contract::Metadata;
 use crate::definition::{Definition, LATEST};
 use crate::error::{Code, Result};
-use crate::parsed::{Dependencies, Parsed};
+use crate::parsed::{AnySchema, Dependencies, Fingerprint, Parsed};
 use crate::state::Version;
 use crate::subject;
 
@@ -22,6 +23,7 @@ use crate::subject;
 pub struct Candidate {
     pub definition: Definition,
     pub parsed: Arc<Parsed>,
+    fingerprint: OnceCell<Fingerprint>,
 }
 
 /// A version that has a candidate's schema.
@@ -71,7 +73,7 @@ impl<'a> Decider<'a> {
         let dependencies = Dependencies::of(self.registry, subject, &references, deleted)?;
         dependencies.subjects().try_for_each(|subject| self.check_referable(subject))?;
         let dependencies = dependencies.texts();
-        let mut parsed = Parsed::new(&definition, &dependencies, origin)?;
+        let mut parsed = Parsed::new(&definition.schema_type, &definition.text, &dependencies, origin)?;
         if config.validate_fields == Some(true)
             && !self.registry.mode(subject).is_import()
             && let Some(name) = parsed.forbidden_property()
@@ -80,10 +82,17 @@ impl<'a> Decider<'a> {
                 "schema: with validateFields, the name of property {name:?} cannot start with $$. Rename it."
             )));
         }
+        if config.validate_fields == Some(true) && origin == Origin::New {
+            parsed.check_enforceable()?;
+            if let AnySchema::Protobuf(schema) = &parsed.format {
+                schema.check_imports()?;
+            }
+        }
         if normalize || config.normalize == Some(true) {
             definition.text = parsed.normalized()?;
             if definition.text != parsed.canonical() {
-                parsed = Parsed::new(&definition, &dependencies, Origin::Stored)?;
+                parsed =
+                    Parsed::new(&definition.schema_type, &definition.text, &dependencies, Origin::Stored)?;
             }
             let references = &mut definition.references;
             references.sort_by(|a, b| java_order(&a.subject, &b.subject).then(a.version.cmp(&b.version)));
@@ -92,7 +101,7 @@ impl<'a> Decider<'a> {
         } else {
             parsed.canonical().clone_into(&mut definition.text);
         }
-        Ok(Candidate { definition, parsed: Arc::new(parsed) })
+        Ok(Candidate { definition, parsed: Arc::new(parsed), fingerprint: OnceCell::new() })
     }
 
     /// `format=resolved` and error messages show what a reference contains.
@@ -119,18 +128,21 @@ impl<'a> Decider<'a> {
     /// the order of properties and in references that the candidate has inlined.
     pub(super) fn is_equivalent(&self, candidate: &Candidate, version: &Version) -> bool {
         let (new, old) = (&candidate.definition, &*version.definition);
-        let same_text = || {
-            new.text == old.text
-                || self.registry.parsed(version).is_ok_and(|parsed| match parsed.meaning() {
-                    Some(meaning) => candidate.parsed.meaning() == Some(meaning),
-                    None => parsed.canonical() == new.text,
-                })
+        let fingerprint = || Fingerprint::new(&new.text, candidate.parsed.meaning().unwrap_or(&new.text));
+        let same_meaning = |parsed: Arc<Parsed>| {
+            let meaning = parsed.meaning();
+            self.registry.cache.settle(&parsed);
+            meaning.map_or_else(
+                || parsed.canonical() == new.text,
+                |meaning| candidate.parsed.meaning() == Some(meaning),
+            )
         };
         new.schema_type == old.schema_type
             && (new.references.is_empty() || new.references == old.references)
             && new.rule_set == old.rule_set
             && has_same_metadata(new, version)
-            && same_text()
+            && self.registry.may_match(version, *candidate.fingerprint.get_or_init(fingerprint))
+            && (new.text == old.text || self.registry.parsed(version).is_ok_and(same_meaning))
     }
 
     pub(super) fn look_up(

@@ -1,5 +1,6 @@
 //! The REST API, as a translation of requests into responses and records.
 
+mod admission;
 mod body;
 mod compatibility;
 mod delete;
@@ -139,6 +140,7 @@ enum OnSubject {
     },
     Referrers {
         number: i32,
+        deleted: bool,
         page: Page,
     },
     WithProperties {
@@ -272,6 +274,7 @@ struct Decider<'a> {
     registry: &'a Registry,
     readable: &'a dyn Fn(&str) -> bool,
     records: Records<'a>,
+    warnings: Vec<String>,
 }
 
 impl Registry {
@@ -296,9 +299,11 @@ impl Registry {
     /// subject. It is asked about all subjects that [`Operation::access`] does not name: those in lists, behind ids, in
     /// other contexts, and in a submitted schema's references.
     ///
-    /// This may parse and compare schemas, so it can take as long as their limits allow.
+    /// This may parse and compare schemas, so it can take as long as their limits allow, and wait for
+    /// the memory that other threads use for that.
     pub fn decide(&self, operation: &Operation, readable: &dyn Fn(&str) -> bool) -> Decision {
-        let mut decider = Decider { registry: self, readable, records: Records::new(self) };
+        let mut decider =
+            Decider { registry: self, readable, records: Records::new(self), warnings: Vec::new() };
         let body = match &operation.action {
             Action::Server(Fact::Options(methods)) => {
                 return Decision { response: Response::options(methods), records: Vec::new() };
@@ -310,7 +315,10 @@ impl Registry {
         };
         match body {
             Ok(body) => Decision {
-                response: Response::success(operation.media_type, body),
+                response: Response {
+                    warnings: decider.warnings,
+                    ..Response::success(operation.media_type, body)
+                },
                 records: decider.records.finish(),
             },
             Err(error) => {
@@ -353,12 +361,22 @@ impl Decider<'_> {
     }
 
     fn on_subject(&mut self, subject: &str, action: &OnSubject) -> Result<String> {
+        let _claim = if let OnSubject::LookUp { schema, .. }
+        | OnSubject::Compatibility { schema, .. }
+        | OnSubject::Register { schema, .. } = action
+        {
+            self.admit(subject, &schema.definition)?
+        } else {
+            None
+        };
         match action {
             OnSubject::Versions { deleted, negative, page } => {
                 self.versions(subject, *deleted, *negative, *page)
             }
             OnSubject::Version { number, deleted, view } => self.version(subject, *number, *deleted, *view),
-            OnSubject::Referrers { number, page } => self.referrers(subject, *number, *page),
+            OnSubject::Referrers { number, deleted, page } => {
+                self.referrers(subject, *number, *deleted, *page)
+            }
             OnSubject::WithProperties { properties, deleted, view } => {
                 self.with_properties(subject, properties, *deleted, *view)
             }

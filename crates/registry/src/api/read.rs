@@ -47,6 +47,7 @@ impl<'a> Decider<'a> {
             listed().skip(older).filter(has_rule).map(move |version| {
                 let mut shown = Shown::brief(version);
                 shown.aliases = aliases;
+                shown.deleted = filter.deleted.then_some(version.deleted);
                 shown
             })
         }))
@@ -236,10 +237,11 @@ impl<'a> Decider<'a> {
         self.show(version, Shown::full(version), view)
     }
 
-    pub(super) fn referrers(&self, subject: &str, number: i32, page: Page) -> Result<String> {
+    pub(super) fn referrers(&self, subject: &str, number: i32, deleted: bool, page: Page) -> Result<String> {
         let referrers = self.registry.referrers(self.find_version(subject, number, true)?).iter();
-        let live = referrers.filter(|referrer| !referrer.deleted && (self.readable)(&referrer.subject));
-        Ok(page.of(live.map(|referrer| referrer.id).collect::<BTreeSet<_>>()))
+        let listed =
+            referrers.filter(|referrer| (deleted || !referrer.deleted) && (self.readable)(&referrer.subject));
+        Ok(page.of(listed.map(|referrer| referrer.id).collect::<BTreeSet<_>>()))
     }
 
     pub(super) fn with_properties(

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use klamm_schema::Origin;
 
 use super::Decider;
-use super::body::Submission;
+use super::body::{NO_ENCRYPTION, Submission, unsupported_tags};
 use super::lookup::{Candidate, Found};
 use super::render::{Shown, View};
 use crate::config::{Config, Mode};
-use crate::contract::Metadata;
+use crate::contract::{Metadata, RuleSet};
 use crate::definition::{Definition, LATEST};
 use crate::error::{Code, Error, Result};
 use crate::record::Key;
@@ -41,6 +41,9 @@ impl<'a> Decider<'a> {
             .version(subject, LATEST, false)
             .filter(|_| !is_import)
             .map(|latest| &*latest.definition);
+        if schema.propagate_tags && given.is_some() && previous.is_some_and(Definition::has_inline_tags) {
+            return Err(unsupported_tags("propagateSchemaTags"));
+        }
         let candidate = given.unwrap_or_else(|| {
             // Without a text, the request gives the latest schema other metadata or rules.
             let Definition { metadata, rule_set, .. } = schema.definition.clone();
@@ -170,8 +173,20 @@ impl<'a> Decider<'a> {
                 self.records.remove(&Key::Schema(subject.to_owned(), old.number));
             }
         }
-        Shown::new(number, id, guid, definition).render(subject, view, || Ok(Arc::clone(&candidate.parsed)))
+        self.warnings = warnings(candidate);
+        let mut shown = Shown::new(number, id, guid, definition);
+        shown.warnings = &self.warnings;
+        shown.render(subject, view, || Ok(Arc::clone(&candidate.parsed)))
     }
+}
+
+/// The parts of a valid schema that will not work with klamm.
+fn warnings(candidate: &Candidate) -> Vec<String> {
+    let payloads = candidate.parsed.check_enforceable().err().map(|cause| {
+        format!("The schema cannot be enforced, so payload validation may reject valid records: {cause}.")
+    });
+    let rule = candidate.definition.rule_set.as_ref().and_then(RuleSet::encryption);
+    payloads.into_iter().chain(rule.map(|name| format!("Rule {name:?}: {NO_ENCRYPTION}"))).collect()
 }
 
 fn incompatible(subject: &str, faults: &[String]) -> Error {

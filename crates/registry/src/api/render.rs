@@ -10,7 +10,7 @@ use super::Decider;
 use super::body::unsupported_tags;
 use super::http::Query;
 use crate::definition::{AVRO, Definition, PROTOBUF};
-use crate::error::{Code, Result};
+use crate::error::Result;
 use crate::json::to_text;
 use crate::parsed::{AnySchema, Dependencies, Parsed};
 use crate::state::Version;
@@ -27,7 +27,7 @@ pub struct View {
 }
 
 /// The value of `format`. A schema of another type than the form is for is shown as stored, because a client that looks
-/// up an id does not know the type yet.
+/// up an id does not know the type yet. For the same reason, an unknown format counts as one for another type.
 #[derive(Clone, Copy, Debug)]
 enum Form {
     Stored,
@@ -45,16 +45,10 @@ impl View {
             return Err(unsupported_tags("findTags"));
         }
         let form = match query.text("format").trim().to_ascii_lowercase().as_str() {
-            "" | "default" => Form::Stored,
             "resolved" => Form::Resolved,
             "serialized" => Form::Serialized,
             "ignore_extensions" => Form::IgnoreExtensions,
-            other => {
-                return Err(Code::Unprocessable.because(format!(
-                    "format: {other:?} is not supported. Use resolved for Avro, or serialized or \
-                     ignore_extensions for Protobuf."
-                )));
-            }
+            _ => Form::Stored,
         };
         Ok(Self { raw, form, qualified: query.text("referenceFormat") == "qualified" })
     }
@@ -83,9 +77,11 @@ pub struct Shown<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     ts: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    deleted: Option<bool>,
+    pub deleted: Option<bool>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     pub aliases: &'a [&'a str],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub warnings: &'a [String],
 }
 
 impl<'a> Shown<'a> {
@@ -100,6 +96,7 @@ impl<'a> Shown<'a> {
             ts: None,
             deleted: None,
             aliases: &[],
+            warnings: &[],
         }
     }
 

@@ -166,9 +166,7 @@ impl<'a> Path<'a> {
                 ));
             }
             ["dek-registry", ..] => {
-                return Err(unknown(
-                    "The DEK registry is not supported, so rules cannot encrypt fields.".to_owned(),
-                ));
+                return Err(unknown(body::NO_ENCRYPTION.to_owned()));
             }
             _ => {
                 return Err(unknown(format!(
@@ -298,9 +296,11 @@ impl Router<'_> {
             (Below::Text(version), _) => {
                 OnSubject::Version { number: version_number(version)?, deleted, view: view(true)? }
             }
-            (Below::Referrers(version), _) => {
-                OnSubject::Referrers { number: version_number(version)?, page: query.page(SCHEMAS_PER_PAGE)? }
-            }
+            (Below::Referrers(version), _) => OnSubject::Referrers {
+                number: version_number(version)?,
+                deleted,
+                page: query.page(SCHEMAS_PER_PAGE)?,
+            },
             (Below::Tags, _) => return Err(unsupported_tags("POST …/tags")),
             (Below::Compatibility(version), _) => OnSubject::Compatibility {
                 schema: schema()?,

@@ -122,7 +122,7 @@ impl<'a> Decider<'a> {
                  import next to them.",
             ));
         }
-        versions.iter().try_for_each(|version| self.check_unreferenced(version))?;
+        self.check_unreferenced(&versions, true)?;
         self.records.purge(&versions);
         self.records.clear(scope);
         Ok(())

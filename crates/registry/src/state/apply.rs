@@ -1,7 +1,7 @@
 //! Replay of the log. It parses no schema.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
 
@@ -149,7 +149,18 @@ impl Registry {
         let guid = guid.unwrap_or_else(|| definition.guid());
         self.remove(subject, number);
         let subject = subject.to_owned();
-        self.insert(Version { subject, number, id, guid, definition, deleted, timestamp, offset, original });
+        self.insert(Version {
+            subject,
+            number,
+            id,
+            guid,
+            definition,
+            deleted,
+            timestamp,
+            fingerprint: OnceLock::new(),
+            offset,
+            original,
+        });
         Ok(applied)
     }
 
@@ -178,6 +189,9 @@ impl Registry {
         let ids = self.see_id(subject::context(&version.subject), version.id);
         put(ids.versions.entry(version.id).or_default(), &version);
         put(self.guids.entry(version.guid).or_default(), &version);
+        if let Some(guid) = version.definition.former_guid() {
+            put(self.former_guids.entry(guid).or_default(), &version);
+        }
         for target in targets(&version) {
             put(self.referrers.entry(target).or_default(), &version);
         }
@@ -188,6 +202,9 @@ impl Registry {
         unindex(&mut self.subjects, &version.subject, &version);
         unindex(&mut self.see_id(subject::context(subject), version.id).versions, &version.id, &version);
         unindex(&mut self.guids, &version.guid, &version);
+        if let Some(guid) = version.definition.former_guid() {
+            unindex(&mut self.former_guids, &guid, &version);
+        }
         for target in targets(&version) {
             unindex(&mut self.referrers, &target, &version);
         }

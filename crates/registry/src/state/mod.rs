@@ -6,16 +6,17 @@ mod rewind;
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 pub use append::Records;
 pub use apply::Applied;
 use imbl::{OrdMap, OrdSet};
 use uuid::Uuid;
 
+use crate::cache::{self, Cache};
 use crate::config::{Config, Level, Mode};
 use crate::definition::{Definition, LATEST};
-use crate::parsed::Cache;
+use crate::parsed::Fingerprint;
 use crate::record::Key;
 use crate::subject::{self, ALL_SUBJECTS, ANY_CONTEXT, DEFAULT_CONTEXT, GLOBAL_CONTEXT, GLOBAL_SCOPE};
 
@@ -45,6 +46,8 @@ pub struct Version {
     /// Soft-deleted: hidden from lists, while its id still resolves.
     pub deleted: bool,
     pub timestamp: i64,
+    /// See [`Registry::may_match`].
+    pub fingerprint: OnceLock<(Option<cache::Key>, Fingerprint)>,
     offset: i64,
     /// See [`crate::record::SchemaValue::original`].
     original: Option<Box<str>>,
@@ -82,6 +85,8 @@ pub struct Registry {
     subjects: OrdMap<String, Versions>,
     ids: OrdMap<String, Ids>,
     guids: OrdMap<Uuid, Versions>,
+    /// By [`Definition::former_guid`].
+    former_guids: OrdMap<Uuid, Versions>,
     /// The versions that refer to a subject's version.
     referrers: OrdMap<(String, i32), Versions>,
     /// Without the default context.
@@ -103,6 +108,7 @@ impl Registry {
             subjects: OrdMap::new(),
             ids: OrdMap::new(),
             guids: OrdMap::new(),
+            former_guids: OrdMap::new(),
             referrers: OrdMap::new(),
             contexts: OrdSet::new(),
             configs: OrdMap::new(),
@@ -182,7 +188,7 @@ impl Registry {
 
     /// In all contexts.
     pub(crate) fn with_guid(&self, guid: Uuid) -> &[Arc<Version>] {
-        self.guids.get(&guid).map_or(&[], Vec::as_slice)
+        self.guids.get(&guid).or_else(|| self.former_guids.get(&guid)).map_or(&[], Vec::as_slice)
     }
 
     /// The id that `definition` has in a context. After imports it may have several: then the last one written.
@@ -216,10 +222,12 @@ impl Registry {
         self.configs.get(scope)
     }
 
-    /// The nearest configuration applies as a whole: settings that it lacks have their defaults, not the values of a
-    /// wider scope.
+    /// The nearest configuration. That of a subject [inherits](Config::inheriting) from the next one.
     pub(crate) fn config(&self, scope: &str) -> Arc<Config> {
-        nearest(&self.configs, scope).cloned().unwrap_or_default()
+        match (self.configs.get(scope), nearest(&self.configs, &subject::join(subject::context(scope), ""))) {
+            (Some(own), Some(wider)) => Arc::new(Config::clone(own).inheriting(wider)),
+            (own, wider) => own.or(wider).cloned().unwrap_or_default(),
+        }
     }
 
     pub(crate) fn own_mode(&self, scope: &str) -> Option<Mode<'_>> {

@@ -72,10 +72,8 @@ fn missing_features_are_refused_by_name() {
     for (line, body, code, name) in [
         ("POST /subjects/s/versions", json!({"schemaTagsToAdd": tags}), 422, "schemaTagsToAdd"),
         ("POST /subjects/s/versions", json!({"schemaTagsToRemove": tags}), 422, "schemaTagsToRemove"),
-        ("POST /subjects/s/versions", json!({"propagateSchemaTags": true}), 422, "propagateSchemaTags"),
         ("POST /subjects/s/versions/1/tags", json!({}), 422, "tags"),
         ("GET /schemas/ids/1?findTags=PII", Value::Null, 422, "findTags"),
-        ("GET /schemas/ids/1?format=yaml", Value::Null, 422, "yaml"),
         ("PUT /config", json!({"validateRules": true}), 422, "validateRules"),
         ("PUT /config", json!({"compatibilityPolicy": "logical"}), 42203, "LOGICAL"),
         ("GET /associations/resources/-/orders?resourceType=topic", Value::Null, 404, "Associations"),
@@ -219,6 +217,13 @@ fn a_version_stays_while_a_schema_needs_it() {
 
     server.ok("DELETE /subjects/b", &Value::Null);
     server.ok("DELETE /subjects/inner", &Value::Null);
+    for line in ["DELETE /subjects/inner?permanent=true", "DELETE /subjects/inner/versions/1?permanent=true"]
+    {
+        assert_error(&server.ask(line), 42206, "referencedby?deleted=true");
+    }
+    assert_error(&server.call("PUT /mode/inner", &json!({"mode": "IMPORT"})), 42206, "permanently");
+    assert_eq!(server.ask("GET /subjects/inner/versions/1/referencedby"), json!([]));
+    assert_eq!(server.ask("GET /subjects/inner/versions/1/referencedby?deleted=true"), json!([outer]));
     server.register("inner", &avro("Inner", "a"));
     assert_eq!(server.ask("GET /subjects/inner/versions?deleted=true"), json!([1, 2]));
     let resolved = server.ask(&format!("GET /schemas/ids/{outer}/schema?format=resolved"));
@@ -270,4 +275,97 @@ fn avro_schemas_that_differ_in_a_default_of_a_later_branch_are_not_equivalent() 
     };
     let mut server = Server::new();
     assert_eq!(["x", "y"].map(|default| server.register("s", &schema(default))), [1, 2]);
+}
+
+#[test]
+fn a_subject_that_refers_to_itself_is_deleted_as_a_whole() {
+    let mut server = Server::new();
+    server.ok("PUT /config", &json!({"compatibility": "NONE"}));
+    server.register("s", &avro("Inner", "a"));
+    server.register("s", &referring("Outer", "Inner", "s"));
+    assert_error(&server.ask("DELETE /subjects/s/versions/1"), 42206, "version 2");
+    assert_eq!(server.ask("GET /schemas?deleted=true")[0]["deleted"], false);
+    assert_eq!(server.ask("DELETE /subjects/s"), json!([1, 2]));
+    assert_eq!(server.ask("GET /schemas?deleted=true")[0]["deleted"], true);
+    assert_eq!(server.ask("DELETE /subjects/s?permanent=true"), json!([1, 2]));
+}
+
+#[test]
+fn contracts_keep_all_their_fields() {
+    let mut server = Server::new();
+    let rule =
+        json!({"name": "r", "kind": "CONDITION", "mode": "READ", "type": "CEL", "disabled": false, "new": 1});
+    let contract =
+        json!({"metadata": {"new": [2]}, "ruleSet": {"domainRules": [rule], "enableAt": "NONE", "new": "3"}});
+    server.register("s", &with(avro("R", "a"), &contract));
+    server.register("s", &avro("R", "b"));
+    let latest = server.compacted().ask("GET /subjects/s/versions/2");
+    assert_eq!(with(latest.clone(), &contract), latest);
+}
+
+#[test]
+fn enable_at_is_part_of_the_guid() {
+    // The MD5 digests of `"int"` and the byte 1, with and without `NONE`.
+    let [guid, former] = ["ccf354a7-0af7-22ce-b8a1-6d4a44706cfd", "1d1d1f70-2ee5-5e03-8ce5-4f3b6703c50f"];
+    let mut server = Server::new();
+    server.register("s", &json!({"schema": "\"int\"", "ruleSet": {"enableAt": "NONE"}}));
+    for known in [guid, former] {
+        assert_eq!(server.ask(&format!("GET /schemas/guids/{known}"))["guid"], guid);
+    }
+    server.purge("s");
+    assert_error(&server.ask(&format!("GET /schemas/guids/{former}")), 40403, "GUID");
+}
+
+#[test]
+fn a_subject_with_its_own_level_inherits_other_settings() {
+    let mut server = Server::new();
+    server.ok("PUT /config", &json!({"normalize": true, "validateFields": true}));
+    server.ok("PUT /config/s", &json!({"compatibility": "FULL", "validateFields": false}));
+    let expected = json!({"compatibilityLevel": "FULL", "normalize": true, "validateFields": false});
+    assert_eq!(server.ask("GET /config/s?defaultToGlobal=true"), expected);
+}
+
+#[test]
+fn options_are_refused_only_where_they_would_have_an_effect() {
+    let mut server = Server::new();
+    let propagating = |schema: &str| json!({"schema": schema, "propagateSchemaTags": true});
+    server.register("s", &propagating("\"int\""));
+    server.register("s", &propagating(r#"{"type":"int","confluent:tags":["PII"]}"#));
+    assert_error(
+        &server.call("POST /subjects/s/versions", &propagating("\"long\"")),
+        422,
+        "propagateSchemaTags",
+    );
+    assert_eq!(server.ask("GET /schemas/ids/1?format=other")["schema"], "\"int\"");
+}
+
+#[test]
+fn the_error_for_an_avro_name_gives_the_setting_that_admits_it() {
+    let (mut server, schema) = (Server::new(), avro("my-db.R", "a"));
+    assert_error(&server.call("POST /subjects/s/versions", &schema), 42201, "validateNewSchemas");
+    server.ok("PUT /config/s", &json!({"validateNewSchemas": false}));
+    server.register("s", &schema);
+}
+
+#[test]
+fn a_schema_that_cannot_be_enforced_is_reported_when_it_is_registered() {
+    let proto = |text: &str| json!({"schemaType": "PROTOBUF", "schema": text});
+    let mut server = Server::new();
+    server.ok("PUT /config/strict", &json!({"validateFields": true}));
+    for (subject, schema, words) in [
+        ("a", json!({"schemaType": "JSON", "schema": r#"{"pattern":"(?x)a"}"#}), "the flag `x`"),
+        ("b", proto("message M { optional bool a = 1; optional bool b = 1; }"), "number"),
+    ] {
+        let answer = server.ok(&format!("POST /subjects/{subject}/versions"), &schema);
+        assert!(answer["warnings"][0].as_str().unwrap().contains(words), "{answer}");
+        assert_error(&server.call("POST /subjects/strict/versions", &schema), 42201, words);
+    }
+    let (import, message) =
+        ("import \"google/type/date.proto\";", "message M { optional google.type.Date a = 1; }");
+    assert_error(&server.call("POST /subjects/strict/versions", &proto(message)), 42201, import);
+    server.register("strict", &proto(&format!("{import} {message}")));
+
+    let rules = json!({"ruleSet": {"domainRules": [{"name": "pii", "type": "ENCRYPT"}]}});
+    let answer = server.ok("POST /subjects/c/versions", &with(avro("R", "a"), &rules));
+    assert!(answer["warnings"][0].as_str().unwrap().contains("no DEK registry"), "{answer}");
 }

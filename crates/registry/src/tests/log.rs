@@ -199,7 +199,8 @@ fn an_id_does_not_change_its_meaning_through_a_deleted_reference() {
     let outer = referring("Outer", "Inner", "inner");
     let id = server.register("outer", &outer);
     server.ok("DELETE /subjects/outer", &Value::Null);
-    server.purge("inner");
+    // Older registries allowed this deletion.
+    server.produce(r#"{"keytype":"SCHEMA","subject":"inner","version":1,"magic":1}"#, None);
 
     let mut server = server.compacted();
     assert_eq!(server.ok("POST /subjects/inner/versions", &avro("Inner", "after"))["version"], 2);

@@ -1,5 +1,6 @@
 mod api;
 mod log;
+mod memory;
 mod model;
 mod recorded;
 mod rewind;

@@ -26,6 +26,11 @@ fn kinds(messages: &Value) -> Value {
     let messages = messages.as_array().unwrap().iter();
     let kinds =
         messages.filter_map(|message| message.as_str()?.strip_prefix("{errorType:'")?.split('\'').next());
+    // 8.2.0 had one kind for all properties that are added to an open model.
+    let open = "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL";
+    let kinds = kinds.map(|kind| {
+        if kind.contains("PROPERTY") && kind.ends_with("_TO_OPEN_CONTENT_MODEL") { open } else { kind }
+    });
     json!(kinds.collect::<BTreeSet<_>>())
 }
 
@@ -61,6 +66,12 @@ fn compare(server: &Server, line: &str, call: &Value, written: Vec<Record>) {
     let Decision { response, records } = server.decide(&request, &|_| true);
     let mut answer = without_messages(if request.method == "HEAD" { String::new() } else { response.body });
     let mut expected = call["answer"].clone();
+    // 8.2.0 did not mark deleted versions in this list.
+    if request.path.ends_with("/schemas") {
+        for schema in answer.as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut) {
+            schema.remove("deleted");
+        }
+    }
     // Confluent lists the users of an id in the order of a hash table.
     if let (true, Some(ours), Some(theirs)) =
         (line.contains("/schemas/ids/"), answer.as_array_mut(), expected.as_array_mut())
@@ -98,7 +109,7 @@ fn replay(server: &mut Server, name: &str) -> usize {
 fn calls_get_the_recorded_answers_and_write_the_recorded_bytes() {
     let mut server = Server::new();
     assert_eq!(replay(&mut server, "registry/fixtures/calls"), 139);
-    assert_eq!(replay(&mut server, "registry/fixtures/session"), 3_246);
+    assert_eq!(replay(&mut server, "registry/fixtures/session"), 3_245);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use uuid::Uuid;
 use super::{Server, avro};
 use crate::{Part, Strategy, Validation, Violation};
 
-const ORDERS: Validation<'static> = Validation {
+pub const ORDERS: Validation<'static> = Validation {
     topic: "orders",
     context: ".",
     part: Part::Value,
@@ -12,7 +12,7 @@ const ORDERS: Validation<'static> = Validation {
     payload: false,
 };
 
-fn framed(id: i32, payload: &[u8]) -> Vec<u8> {
+pub fn framed(id: i32, payload: &[u8]) -> Vec<u8> {
     [&[0], &id.to_be_bytes()[..], payload].concat()
 }
 
@@ -21,7 +21,7 @@ fn header(server: &mut Server, id: i32, indexes: &[u8]) -> Vec<u8> {
     [&[1], &guid.as_bytes()[..], indexes].concat()
 }
 
-fn check(server: &Server, validation: Validation<'_>, bytes: &[u8]) -> Result<(), Violation> {
+pub fn check(server: &Server, validation: Validation<'_>, bytes: &[u8]) -> Result<(), Violation> {
     server.registry.validator(validation).check(Some(bytes), None)
 }
 
@@ -129,21 +129,4 @@ fn payloads_are_checked_in_each_format_and_both_forms() {
             assert_invalid(checked, if at < guid.len() { "indexes" } else { "__value_schema_id" });
         }
     }
-}
-
-#[test]
-fn compiled_patterns_count_towards_the_cache() {
-    let mut server = Server::new();
-    let mut stays_cached = |pattern: &str| {
-        let schema = json!({"schemaType": "JSON", "schema": json!({"pattern": pattern}).to_string()});
-        let subject = format!("t{}-value", pattern.len());
-        let id = server.register(&subject, &schema);
-        let version = server.registry.version(&subject, 1, false).unwrap();
-        let before = server.registry.parsed(version).unwrap();
-        let validation = Validation { topic: subject.trim_end_matches("-value"), payload: true, ..ORDERS };
-        assert_eq!(check(&server, validation, &framed(id, b"1")), Ok(()));
-        std::sync::Arc::ptr_eq(&before, &server.registry.parsed(version).unwrap())
-    };
-    assert!(stays_cached("^a+$"));
-    assert!(!stays_cached("^(?:[a-z]{100}){200}$"));
 }

@@ -3,7 +3,7 @@
 
 use klamm_schema::SchemaError;
 
-use super::rules::added;
+use super::rules::{added, compare_contains};
 use super::solver::Solver;
 use super::{Findings, Pair};
 use crate::excerpt;
@@ -48,7 +48,7 @@ const PROPERTIES: Members = Members {
     rest_keyword: "additionalProperties",
     open_fix: "write schemas with `\"additionalProperties\": false` from their first version on, or use a \
                compatibility level that does not check this direction",
-    added_to_open: "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    added_to_open: "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
     added_not_covered: "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
     removed_from_closed: "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
     removed_not_covered: "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
@@ -67,6 +67,29 @@ const ITEMS: Members = Members {
     removed_not_covered: "ITEM_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
     rest_removed: "ADDITIONAL_ITEMS_REMOVED",
     rest_narrowed: "ADDITIONAL_ITEMS_NARROWED",
+};
+
+const REQUIRED_PROPERTIES: Members = Members {
+    added_to_open: "REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    open_fix: "they may also lack it, so make it optional or give it a `default`, and set `compatibilityPolicy` to LENIENT",
+    ..PROPERTIES
+};
+
+const DEFAULTED_PROPERTIES: Members =
+    Members { added_to_open: "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL", ..PROPERTIES };
+
+const UNEVALUATED_PROPERTIES: Members = Members {
+    rest_keyword: "unevaluatedProperties",
+    rest_removed: "UNEVALUATED_PROPERTIES_REMOVED",
+    rest_narrowed: "UNEVALUATED_PROPERTIES_NARROWED",
+    ..PROPERTIES
+};
+
+const UNEVALUATED_ITEMS: Members = Members {
+    rest_keyword: "unevaluatedItems",
+    rest_removed: "UNEVALUATED_ITEMS_REMOVED",
+    rest_narrowed: "UNEVALUATED_ITEMS_NARROWED",
+    ..ITEMS
 };
 
 /// A property or the position of an item.
@@ -115,11 +138,16 @@ impl<'a> Solver<'a> {
             }
         }
         for (name, &schema) in read {
-            let member = Member { of: &PROPERTIES, name, schema };
             // Confluent does not see a `default` beside a `$ref`.
             let has_default = readers.nodes[schema].has_default
                 && !matches!(readers.shapes.get(schema), Shape::Reference(_));
             let is_needed = reader.set("required").contains(name) && !has_default;
+            let of = match (reader.set("required").contains(name), has_default) {
+                (false, _) => &PROPERTIES,
+                (true, true) => &DEFAULTED_PROPERTIES,
+                (true, false) => &REQUIRED_PROPERTIES,
+            };
+            let member = Member { of, name, schema };
             let fix = "remove it from `required`, or give it a `default`";
             if let Some(&before) = written.get(name) {
                 if is_needed && !writer.set("required").contains(name) {
@@ -144,8 +172,13 @@ impl<'a> Solver<'a> {
             }
         }
         self.compare_dependencies(pair, writer, reader, out)?;
+        // Unlike `unevaluatedProperties`, `additionalProperties` also applies to the properties of subschemas.
         let rest = |model, node: &Node| Rest::of(model, node.schema("additionalProperties"));
-        self.compare_rests(pair, &PROPERTIES, (rest(writers, writer), rest(readers, reader)), out)
+        let (of, written) = match reader.get("additionalProperties") {
+            Some(_) => (&PROPERTIES, rest(writers, writer)),
+            None => (&UNEVALUATED_PROPERTIES, other_properties(writers, writer)),
+        };
+        self.compare_rests(pair, of, (written, other_properties(readers, reader)), out)
     }
 
     /// The constraints of `node` on the property `name`, which it does not list. Where a pattern cannot be evaluated, there is
@@ -162,7 +195,7 @@ impl<'a> Solver<'a> {
                 return Ok(rests);
             }
         }
-        rests.push(match Rest::of(model, node.schema("additionalProperties")) {
+        rests.push(match other_properties(model, node) {
             // For Confluent, any pattern ends the open content model.
             Rest::Open if !patterns.is_empty() => Rest::Closed,
             rest @ (Rest::Open | Rest::Closed | Rest::Partial(_)) => rest,
@@ -248,7 +281,14 @@ impl<'a> Solver<'a> {
         if reader.flag("uniqueItems") && !writer.flag("uniqueItems") {
             added("UNIQUE_ITEMS_ADDED", "uniqueItems", out);
         }
-        self.compare_rests(pair, &ITEMS, (writer_rest, reader_rest), out)
+        compare_contains(writer, reader, out);
+        let is_stated = reader.get("items").or(reader.get("additionalItems")).is_some();
+        self.compare_rests(
+            pair,
+            if is_stated { &ITEMS } else { &UNEVALUATED_ITEMS },
+            (writer_rest, reader_rest),
+            out,
+        )
     }
 
     /// Only the reader lists `member`, and the writer says `rest` about it.
@@ -349,6 +389,14 @@ fn items(model: &Model, node: &Node) -> (Option<Id>, Rest) {
     match (node.draft, Rest::of(model, every)) {
         // In the new drafts, Confluent reads a boolean as being about what follows an empty tuple.
         (Draft::Modern, rest @ (Rest::Open | Rest::Closed)) if every.is_some() => (None, rest),
-        _ => (every, Rest::of(model, node.schema("additionalItems"))),
+        _ => {
+            let unevaluated = node.schema("unevaluatedItems").filter(|_| every.is_none());
+            (every, Rest::of(model, node.schema("additionalItems").or(unevaluated)))
+        }
     }
+}
+
+/// The constraint on properties that match neither a name nor a pattern.
+fn other_properties(model: &Model, node: &Node) -> Rest {
+    Rest::of(model, node.schema("additionalProperties").or(node.schema("unevaluatedProperties")))
 }

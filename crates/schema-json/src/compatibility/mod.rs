@@ -1,7 +1,7 @@
-//! Whether one schema can read what was written with another, by the rules of Confluent's registry 8.2.
+//! Whether one schema can read what was written with another, by the rules of Confluent's registry.
 //!
-//! Those rules compare keyword by keyword, so they refuse some safe changes, and do not look at `format`, `contains`,
-//! `propertyNames`, `if` and `unevaluated…`. klamm differs only where Confluent fails or overlooks a change by accident:
+//! Those rules compare keyword by keyword, so they refuse some safe changes, and do not look at `format`, `if`,
+//! `propertyNames` and the schema of `contains`. klamm differs only where Confluent fails or overlooks a change by accident:
 //! it follows a `$ref` to a `$ref`, compares recursive schemas at every depth, reads a lowered `exclusiveMaximum` as
 //! such, and keeps the fraction of a `multipleOf`.
 
@@ -26,10 +26,14 @@ const PATH_BYTES: usize = 1_000;
 const CAUSE_DEPTH: usize = 16;
 
 /// The additional changes that the policy `LENIENT` allows, though not within the branch of a combination.
-const LENIENT: [&str; 5] = [
+const LENIENT: [&str; 9] = [
     "ADDITIONAL_PROPERTIES_NARROWED",
     "ADDITIONAL_PROPERTIES_REMOVED",
-    "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    "UNEVALUATED_PROPERTIES_NARROWED",
+    "UNEVALUATED_PROPERTIES_REMOVED",
+    "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL",
+    "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
     "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
     "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
 ];

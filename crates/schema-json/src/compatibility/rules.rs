@@ -6,7 +6,7 @@ use super::solver::Solver;
 use super::{Findings, Pair};
 use crate::decimal::Decimal;
 use crate::excerpt;
-use crate::model::{Combinator, Model, Node, Shape, Type};
+use crate::model::{Combinator, Draft, Model, Node, Shape, Type};
 
 /// A keyword that bounds a number or a size, with the kinds of error for adding it and for tightening it.
 type Bound = (&'static str, &'static str, &'static str);
@@ -56,7 +56,9 @@ impl Solver<'_> {
                     Type::Array => self.compare_arrays(pair, writer, reader, out)?,
                     Type::Object => self.compare_objects(pair, writer, reader, out)?,
                 }
-                bounds(*read).iter().for_each(|bound| compare_bounds(*bound, writer, reader, out));
+                for bound in bounds(*read) {
+                    compare_bounds(*bound, [writer, reader].map(|node| node.number(bound.0)), out);
+                }
                 Ok(())
             }
             (Shape::Keyword("not", writer), Shape::Keyword(_, reader)) => {
@@ -226,14 +228,26 @@ pub fn added(kind: &'static str, keyword: &str, out: &mut Findings) {
     });
 }
 
+pub fn compare_contains(writer: &Node, reader: &Node, out: &mut Findings) {
+    if reader.draft != Draft::Modern {
+        return;
+    }
+    for (bound, default) in [
+        (("minContains", "MIN_CONTAINS_ADDED", "MIN_CONTAINS_INCREASED"), Some(1.0)),
+        (("maxContains", "MAX_CONTAINS_ADDED", "MAX_CONTAINS_DECREASED"), None),
+    ] {
+        let value = |node: &Node| node.get("contains").and(node.number(bound.0).or(default));
+        compare_bounds(bound, [writer, reader].map(value), out);
+    }
+}
+
 fn compare_bounds(
     (keyword, if_added, if_tightened): Bound,
-    writer: &Node,
-    reader: &Node,
+    [written, read]: [Option<f64>; 2],
     out: &mut Findings,
 ) {
-    let Some(read) = reader.number(keyword) else { return };
-    let Some(written) = writer.number(keyword) else { return added(if_added, keyword, out) };
+    let Some(read) = read else { return };
+    let Some(written) = written else { return added(if_added, keyword, out) };
     let is_upper = if_tightened.ends_with("DECREASED");
     if if is_upper { read < written } else { read > written } {
         out.add(if_tightened, || {

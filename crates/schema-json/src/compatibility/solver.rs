@@ -84,9 +84,11 @@ impl<'a> Solver<'a> {
     /// `None` if the pattern cannot be evaluated.
     pub fn is_match(&mut self, source: &'a str, text: &str) -> Result<Option<bool>, SchemaError> {
         let pattern = self.patterns.entry(source).or_insert_with(|| self.compiler.compile(source).ok());
-        let cost = pattern.as_ref().map_or(0, |pattern| pattern.cost(text));
-        self.spend(1 + cost / 16 + source.len() / 64)?;
-        Ok(self.patterns[source].as_ref().map(|pattern| pattern.regex.is_match(text)))
+        let allowed = COMPARISON_STEPS.saturating_sub(self.steps) * 16;
+        let mut budget = allowed;
+        let is_match = pattern.as_ref().and_then(|pattern| pattern.is_match(text, &mut budget));
+        self.spend(1 + (allowed - budget) / 16 + source.len() / 64)?;
+        Ok(is_match)
     }
 
     /// The verdict so far. If it changes, the pair that asks is examined again.

@@ -81,6 +81,7 @@ impl Type {
                 "maxItems",
                 "uniqueItems",
                 "contains",
+                "unevaluatedItems",
             ],
             Self::Object => &[
                 "properties",
@@ -92,6 +93,7 @@ impl Type {
                 "dependentRequired",
                 "dependentSchemas",
                 "propertyNames",
+                "unevaluatedProperties",
             ],
         }
     }

@@ -49,6 +49,7 @@ pub fn load(
     while let Some(reference) = loader.references.pop_front() {
         loader.link(&reference)?;
     }
+    loader.nodes.iter_mut().for_each(|node| node.keywords.shrink_to_fit());
     Ok((loader.nodes, root))
 }
 

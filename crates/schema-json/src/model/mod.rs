@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use klamm_schema::json::{Dialect, Json};
 use klamm_schema::{Dependency, Origin, SchemaError};
 
-pub use keywords::{Draft, Type};
+pub use keywords::{Draft, Type, is_metaschema};
 pub use shape::{Combinator, Shape, Shapes};
 
 use crate::excerpt;
@@ -23,6 +23,8 @@ pub struct Model {
     pub nodes: Vec<Node>,
     pub root: Id,
     pub shapes: Shapes,
+    /// Estimated bytes.
+    pub memory: usize,
 }
 
 impl Model {
@@ -34,7 +36,9 @@ impl Model {
             documents.push((*name, Json::parse(text, Dialect::JsonSchema).map_err(invalid)?));
         }
         let (nodes, root) = load::load(root, &documents, origin)?;
-        Ok(Self { shapes: Shapes::new(&nodes)?, nodes, root })
+        let operands = nodes.iter().flat_map(|node| &node.keywords).map(|(_, operand)| operand.memory());
+        let memory = nodes.capacity() * (size_of::<Node>() + size_of::<Shape>()) + operands.sum::<usize>();
+        Ok(Self { shapes: Shapes::new(&nodes)?, nodes, root, memory })
     }
 }
 
@@ -76,7 +80,25 @@ pub enum Operand {
     Reference(Id),
 }
 
+/// Estimated bytes of a B-tree with these keys. Its smallest node has room for eleven.
+pub fn set_bytes<'a>(keys: impl IntoIterator<Item = &'a String>) -> usize {
+    320 + keys.into_iter().map(|key| 64 + key.capacity()).sum::<usize>()
+}
+
 impl Operand {
+    fn memory(&self) -> usize {
+        size_of::<(&str, Self)>()
+            + match self {
+                Self::Flag(_) | Self::Number(_) | Self::Type(_) | Self::Schema(_) | Self::Reference(_) => 0,
+                Self::Text(text) => text.len(),
+                Self::Set(set) => set_bytes(set),
+                Self::NamedSets(sets) => set_bytes(sets.keys()) + sets.values().map(set_bytes).sum::<usize>(),
+                Self::Types(list) => list.capacity() * size_of::<Shape>(),
+                Self::Schemas(list) => 2 * list.capacity() * size_of::<Id>(),
+                Self::NamedSchemas(named) => set_bytes(named.keys()),
+            }
+    }
+
     /// The subschemas that are nested in it.
     pub fn nested(&self) -> impl Iterator<Item = Id> {
         let one = if let Self::Schema(id) = self { Some(*id) } else { None };

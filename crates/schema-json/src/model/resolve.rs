@@ -189,7 +189,13 @@ impl<'a> Resolver<'a> {
         }
         let pointer = percent_decode_str(fragment).decode_utf8().ok()?;
         let is_old = self.resources[resource].draft != Draft::Modern;
-        let mut tokens = if is_old { pointer.trim_end_matches('/') } else { &pointer }.split('/');
+        // In the old drafts, Confluent ignores slashes at the end.
+        let trimmed = || self.point(resource, pointer.trim_end_matches('/')).filter(|_| is_old);
+        self.point(resource, &pointer).or_else(trimmed)
+    }
+
+    fn point(&self, resource: usize, pointer: &str) -> Option<Place<'a>> {
+        let mut tokens = pointer.split('/');
         tokens.next().filter(|first| first.is_empty())?;
         tokens.try_fold(self.top(resource), |place, token| {
             let json = match place.json.as_array() {

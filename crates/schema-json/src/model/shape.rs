@@ -201,7 +201,10 @@ impl Builder<'_> {
 
     fn hash(&self, node: &Node, keywords: &[&str]) -> u64 {
         let mut hasher = DefaultHasher::new();
-        for (keyword, operand) in node.keywords.iter().filter(|(keyword, _)| keywords.contains(keyword)) {
+        let counts = |keyword: &str| {
+            keywords.contains(&if keyword.ends_with("Contains") { "contains" } else { keyword })
+        };
+        for (keyword, operand) in node.keywords.iter().filter(|(keyword, _)| counts(keyword)) {
             let content = match operand {
                 // These say the same as no keyword.
                 Operand::Flag(false) => continue,

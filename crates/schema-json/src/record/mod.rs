@@ -1,82 +1,84 @@
-//! Validation of records, by `boon`.
+//! Validation of records.
 //!
-//! `boon` recurses and backtracks without a limit, and reads files for a `$ref`. So it never sees the user's text, but a
-//! flat equivalent from [`document`], and only records that [`guard`] has found to be affordable.
-//!
-//! Bounds are compared as doubles. So is a `multipleOf`, unless it is 1, 2 or 5 in one of twelve decimal places.
+//! Libraries recurse, backtrack and collect errors without a limit. So [`evaluate`] applies the model itself, within a
+//! budget and up to the first fault. Bounds are compared as doubles.
 
-mod document;
-mod guard;
+mod evaluate;
 mod report;
+mod standard;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::{panic, thread};
 
-use boon::{Compiler, Draft, SchemaIndex, Schemas, SchemeUrlLoader};
-use klamm_schema::json::Json;
+use klamm_schema::RecordError;
+use klamm_schema::json::{Dialect, Json, write_string};
 use klamm_schema::limits::DEPTH;
-use klamm_schema::{RecordError, SchemaError};
-use serde_json::{Number, Value};
 
-use self::document::{Document, Patterns};
-use self::guard::Refusal;
+use self::report::Cause;
+use self::standard::Metaschemas;
 use crate::excerpt;
-use crate::model::Model;
-
-/// Never fetched. `boon` trusts documents of this host, and so does not compile five metaschemas to check this one.
-const LOCATION: &str = "https://json-schema.org/klamm";
+use crate::model::{Form, Id, Model, Node, set_bytes};
+use crate::pattern::{Compiler, Pattern};
 
 /// Subschemas that are applied within each other: eight for each level of the deepest record.
 pub const NESTING: usize = 8 * DEPTH;
 /// As many of those as the caller's stack has room for.
 const SHALLOW_NESTING: usize = 64;
-/// Bytes of stack for each. `boon` needs 11 KiB in a debug build.
+/// Bytes of stack for each, with room for a debug build.
 const FRAME_BYTES: usize = 24 << 10;
 
+/// The compiled parts of a model.
 pub struct Validator {
-    schemas: Schemas,
-    root: SchemaIndex,
-    patterns: Patterns,
+    /// By their text in the schema. The error says why one cannot be evaluated.
+    patterns: BTreeMap<String, Result<Pattern, String>>,
+    /// The [identities](identity) of the values of each `enum` and `const`.
+    values: BTreeMap<(Id, &'static str), BTreeSet<String>>,
+    metaschemas: Metaschemas,
+    memory: usize,
 }
 
 impl Validator {
-    pub fn new(model: &Model) -> Result<Self, SchemaError> {
-        let Document { value, order, root, patterns } = Document::new(model)?;
-        let failed = |error: boon::CompileError| SchemaError::Invalid(excerpt(&format!("{error:#}")));
-        let mut compiler = Compiler::new();
-        compiler.use_loader(Box::new(SchemeUrlLoader::new()));
-        compiler.set_default_draft(Draft::V2020_12);
-        compiler.enable_format_assertions();
-        document::formats().for_each(|format| compiler.register_format(format));
-        compiler.add_resource(LOCATION, value).map_err(failed)?;
-        let mut schemas = Schemas::new();
-        let mut compile =
-            |pointer: &str| compiler.compile(&format!("{LOCATION}#{pointer}"), &mut schemas).map_err(failed);
-        for pointer in order {
-            compile(&pointer)?;
+    pub fn new(model: &Model) -> Self {
+        let mut compiler = Compiler::default();
+        let (mut patterns, mut values, mut uris) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+        for (id, node) in reachable(model) {
+            let names = node.named_schemas("patternProperties").keys().map(String::as_str);
+            for source in names.chain(node.text("pattern")) {
+                patterns.entry(source.to_owned()).or_insert_with(|| {
+                    compiler
+                        .compile(source)
+                        .map_err(|cause| format!("the pattern `{}` {cause}", excerpt(source)))
+                });
+            }
+            for keyword in ["enum", "const"].into_iter().filter(|keyword| node.get(keyword).is_some()) {
+                let parsed =
+                    node.set(keyword).iter().filter_map(|text| Json::parse(text, Dialect::JsonSchema).ok());
+                values.insert((id, keyword), parsed.map(|value| identity(&value)).collect::<BTreeSet<_>>());
+            }
+            if let Form::Unknown(uri) = &node.form {
+                uris.insert(uri.as_str());
+            }
         }
-        let root = compile(&root)?;
-        Ok(Self { schemas, root, patterns })
+        let metaschemas = Metaschemas::new(uris);
+        let memory = patterns.values().flatten().map(Pattern::memory).chain(values.values().map(set_bytes));
+        Self { memory: memory.sum::<usize>() + metaschemas.memory(), patterns, values, metaschemas }
     }
 
-    /// Memory of the compiled patterns. `boon` has a copy of each.
-    pub fn pattern_bytes(&self) -> usize {
-        self.patterns.values().flatten().map(|pattern| 2 * pattern.regex.memory_usage()).sum()
+    pub fn memory(&self) -> usize {
+        self.memory
+    }
+
+    /// Why a part of the schema cannot be evaluated.
+    pub fn obstacle(&self) -> Option<&String> {
+        self.patterns.values().find_map(|pattern| pattern.as_ref().err()).or(self.metaschemas.obstacle())
     }
 
     /// `bytes` is the length of the record's text.
     pub fn check(&self, model: &Model, record: &Json, bytes: usize) -> Result<(), RecordError> {
-        let value = to_value(record);
-        let within = |nesting| {
-            guard::check(model, &self.patterns, &value, bytes, nesting)?;
-            let result = self.schemas.validate(&value, self.root);
-            result.map_err(|error| Refusal {
-                error: report::describe(&error, &self.patterns),
-                is_too_deep: false,
-            })
-        };
+        let within = |nesting| evaluate::check(model, self, record, bytes, nesting);
         let result = match within(SHALLOW_NESTING) {
             // A rare case, which can afford a stack of its own.
-            Err(Refusal { is_too_deep: true, .. }) => thread::scope(|scope| {
+            Err(fault) if matches!(fault.cause, Cause::TooDeep) => thread::scope(|scope| {
                 let builder =
                     thread::Builder::new().name("json-schema".to_owned()).stack_size(NESTING * FRAME_BYTES);
                 let thread = builder.spawn_scoped(scope, || within(NESTING));
@@ -86,8 +88,22 @@ impl Validator {
             })?,
             result => result,
         };
-        result.map_err(|refusal| refusal.error)
+        result.map_err(|fault| fault.describe())
     }
+}
+
+/// Without unused definitions.
+fn reachable(model: &Model) -> BTreeMap<Id, &Node> {
+    let (mut found, mut pending) = (BTreeMap::new(), vec![model.root]);
+    while let Some(id) = pending.pop() {
+        let node = &model.nodes[id];
+        if found.insert(id, node).is_none() {
+            pending.extend(
+                node.keywords.iter().flat_map(|(_, operand)| operand.nested().chain(operand.target())),
+            );
+        }
+    }
+    found
 }
 
 /// An error about the whole record.
@@ -95,26 +111,41 @@ pub fn error(description: String) -> RecordError {
     RecordError { path: "$".to_owned(), description }
 }
 
-fn to_value(json: &Json) -> Value {
-    match json {
-        Json::Null => Value::Null,
-        Json::Bool(value) => Value::Bool(*value),
-        Json::Number(number) => {
-            let exact = number
-                .as_i64()
-                .map(Value::from)
-                .or_else(|| number.literal().parse::<u64>().ok().map(Value::from));
-            exact.unwrap_or_else(|| float(number.as_f64()))
-        }
-        Json::String(text) => Value::String(text.clone()),
-        Json::Array(items) => items.iter().map(to_value).collect(),
-        Json::Object(object) => object.iter().map(|(key, member)| (key, to_value(member))).collect(),
-    }
+/// A text that only equal values share: `1.0` equals `1`, and members have no order. Arrays and objects sort last.
+fn identity(value: &Json) -> String {
+    let mut out = String::new();
+    write_identity(value, &mut out);
+    out
 }
 
-/// The nearest finite number, without a fraction if it has none, so that equal numbers are equal values.
-fn float(number: f64) -> Value {
-    let integer =
-        (number.fract() == 0.0).then(|| Number::from_i128(number.to_string().parse().ok()?)).flatten();
-    integer.or_else(|| Number::from_f64(number.clamp(f64::MIN, f64::MAX))).map_or(Value::Null, Value::Number)
+fn write_identity(value: &Json, out: &mut String) {
+    match value {
+        Json::Null => out.push('N'),
+        Json::Bool(flag) => out.push(if *flag { 'T' } else { 'F' }),
+        Json::Number(number) => {
+            out.push('#');
+            match number.as_f64() {
+                0.0 => out.push('0'),
+                double if double.fract() != 0.0 || double.abs() >= 1e20 => {
+                    out.push_str(&format!("{double:e}"))
+                }
+                _ if number.is_integer() => out.push_str(number.literal()),
+                double => out.push_str(&double.to_string()),
+            }
+        }
+        Json::String(text) => write_string(text, out),
+        Json::Array(items) => {
+            out.push('[');
+            items.iter().for_each(|item| write_identity(item, out));
+            out.push(']');
+        }
+        Json::Object(object) => {
+            out.push('{');
+            for (name, member) in object.sorted() {
+                write_string(name, out);
+                write_identity(member, out);
+            }
+            out.push('}');
+        }
+    }
 }

@@ -1,25 +1,23 @@
-//! Picks the most specific of `boon`'s errors, and names its field.
+//! Faults of records. Their descriptions quote no value of a record, as the broker shows them to operators.
 
-use std::cmp::Reverse;
-
-use boon::{ErrorKind, InstanceToken, ValidationError};
 use klamm_schema::RecordError;
 use klamm_schema::json::write_string;
 
-use super::document::Patterns;
+use super::NESTING;
 use crate::excerpt;
+use crate::model::{Node, Type};
 
 /// One step from a value to one in it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy)]
 pub enum Step<'a> {
     Property(&'a str),
     Item(usize),
 }
 
 /// A path such as `$.lines[0]["unit price"]`.
-pub fn path(steps: &[Step<'_>]) -> String {
+fn path(steps: &[Step<'_>]) -> String {
     let mut out = "$".to_owned();
-    for step in steps {
+    for step in steps.iter().rev() {
         match step {
             Step::Item(index) => out.push_str(&format!("[{index}]")),
             Step::Property(name)
@@ -38,105 +36,120 @@ pub fn path(steps: &[Step<'_>]) -> String {
     out
 }
 
-pub fn describe(error: &ValidationError<'_, '_>, patterns: &Patterns) -> RecordError {
-    let Fault { mut steps, kind, types, .. } = fault(error, &[]);
-    let description = if let ErrorKind::Required { want } = kind {
-        steps.extend(want.first().map(|name| Step::Property(name)));
-        "the property is required, but missing".to_owned()
-    } else if let ErrorKind::AdditionalProperties { got } = kind {
-        steps.extend(got.first().map(|name| Step::Property(name)));
-        "the schema does not list this property, and its `additionalProperties` is false".to_owned()
-    } else if let ErrorKind::PropertyName { prop } = kind {
-        steps.push(Step::Property(prop));
-        "`propertyNames` does not allow this name".to_owned()
-    } else if let ErrorKind::Type { got, .. } = kind {
-        format!("expected {}, but found {got}", types.join(" or "))
-    } else if let ErrorKind::Pattern { want, .. } = kind {
-        let source = patterns
-            .iter()
-            .find(|(_, pattern)| pattern.as_ref().is_ok_and(|pattern| pattern.translated == *want));
-        format!(
-            "the string does not match the pattern `{}`",
-            excerpt(source.map_or(*want, |(source, _)| source))
-        )
-    } else if let ErrorKind::Format { want, err, .. } = kind {
-        format!("the value is not a valid {want}: {}", excerpt(&err.to_string()))
-    } else if let ErrorKind::FalseSchema = kind {
-        "the schema allows no value here".to_owned()
-    } else if let ErrorKind::Not = kind {
-        "the value matches the schema of `not`".to_owned()
-    } else {
-        excerpt(&kind.to_string())
-    };
-    RecordError { path: path(&steps), description }
+pub enum Cause<'a> {
+    /// `expected` has a bit for each [`Type`].
+    Type {
+        expected: u8,
+        found: Type,
+    },
+    /// The value violates this keyword of the node.
+    Keyword(&'static str, &'a Node),
+    Other(&'static str),
+    /// The property is missing beside this one.
+    RequiredWith(&'a str),
+    EqualItems(usize, usize),
+    TooDeep,
+    TooLong,
+    /// The record reaches a part of the schema that cannot be evaluated.
+    Unusable(&'a str),
 }
 
-struct Fault<'a> {
+pub struct Fault<'a> {
+    /// The innermost first.
     steps: Vec<Step<'a>>,
-    kind: &'a ErrorKind<'a, 'a>,
-    /// The expected types, if the value has none of them.
-    types: Vec<String>,
-    /// How many faults it stands for.
-    count: usize,
+    pub cause: Cause<'a>,
 }
 
-/// The fault to report for `error`, whose parent is at `outer`.
-fn fault<'a>(error: &'a ValidationError<'a, 'a>, outer: &'a [InstanceToken<'a>]) -> Fault<'a> {
-    let own = error.instance_location.tokens.as_slice();
-    let location = if own.len() < outer.len() { outer } else { own };
-    let kind = &error.kind;
-    let is_choice = matches!(kind, ErrorKind::AnyOf | ErrorKind::OneOf(None));
-    let mut best: Option<Fault<'a>> = None;
-    if is_choice
-        || matches!(
-            kind,
-            ErrorKind::Group | ErrorKind::Schema { .. } | ErrorKind::Reference { .. } | ErrorKind::AllOf
-        )
-    {
-        for cause in &error.causes {
-            let next = fault(cause, location);
-            best = Some(match best {
-                None => next,
-                Some(best) if is_choice => closer(best, next, location.len()),
-                Some(best) => first(best, next, location.len()),
-            });
+impl<'a> From<Cause<'a>> for Fault<'a> {
+    fn from(cause: Cause<'a>) -> Self {
+        Self { steps: Vec::new(), cause }
+    }
+}
+
+impl<'a> Fault<'a> {
+    pub fn within(mut self, step: Step<'a>) -> Self {
+        self.steps.push(step);
+        self
+    }
+
+    /// False if it is unknown whether the value matches, which neither `not` nor an alternative may hide.
+    pub fn is_verdict(&self) -> bool {
+        !matches!(self.cause, Cause::TooDeep | Cause::TooLong | Cause::Unusable(_))
+    }
+
+    /// Of the faults of two alternatives, that of the one which was probably meant.
+    pub fn closer(mut self, other: Self) -> Self {
+        if let ([], Cause::Type { expected, .. }, [], Cause::Type { expected: more, .. }) =
+            (&self.steps[..], &mut self.cause, &other.steps[..], &other.cause)
+        {
+            *expected |= more;
         }
+        let rank = |Self { steps, cause }: &Self| {
+            let is_other_type = steps.is_empty() && matches!(cause, Cause::Type { .. });
+            // A wrong constant is usually the tag of another alternative.
+            let is_tag = matches!(cause, Cause::Keyword(keyword @ ("const" | "enum"), node) if node.set(keyword).len() == 1);
+            (!is_other_type, !is_tag, steps.len())
+        };
+        if rank(&other) > rank(&self) { other } else { self }
     }
-    best.unwrap_or_else(|| leaf(kind, location))
-}
 
-fn leaf<'a>(kind: &'a ErrorKind<'a, 'a>, location: &'a [InstanceToken<'a>]) -> Fault<'a> {
-    let steps = location.iter().map(|token| match token {
-        InstanceToken::Prop(name) => Step::Property(name),
-        InstanceToken::Item(index) => Step::Item(*index),
-    });
-    let types = if let ErrorKind::Type { want, .. } = kind {
-        want.iter().map(|each| each.to_string()).collect()
-    } else {
-        Vec::new()
-    };
-    Fault { steps: steps.collect(), kind, types, count: 1 }
-}
-
-/// Of two faults of the value at `depth` that both count. `boon` finds some in a random order.
-fn first<'a>(a: Fault<'a>, b: Fault<'a>, depth: usize) -> Fault<'a> {
-    let count = a.count + b.count;
-    Fault { count, ..if b.steps[depth..] < a.steps[depth..] { b } else { a } }
-}
-
-/// Of the faults of two alternatives for the value at `depth`, that of the one which was probably meant.
-fn closer<'a>(mut a: Fault<'a>, b: Fault<'a>, depth: usize) -> Fault<'a> {
-    let is_other_type = |fault: &Fault<'_>| fault.steps.len() == depth && !fault.types.is_empty();
-    if is_other_type(&a) && is_other_type(&b) {
-        let more: Vec<_> = b.types.into_iter().filter(|each| !a.types.contains(each)).collect();
-        a.types.extend(more);
-        return a;
+    pub fn describe(&self) -> RecordError {
+        let description = match self.cause {
+            Cause::Type { expected: 0, .. } => NO_VALUE.to_owned(),
+            Cause::Type { expected, found } => {
+                let expected = Type::ALL.into_iter().filter(|kind| expected & (1 << *kind as u8) != 0);
+                let names: Vec<_> = expected.map(Type::name).collect();
+                format!("expected {}, but found {}", names.join(" or "), found.name())
+            }
+            Cause::Keyword(keyword, node) => violation(keyword, node),
+            Cause::Other(text) => text.to_owned(),
+            Cause::RequiredWith(name) => {
+                format!("the property is required with `{}`, but missing", excerpt(name))
+            }
+            Cause::EqualItems(first, second) => {
+                format!("must have unique items, but the items {first} and {second} are equal")
+            }
+            Cause::TooDeep => format!(
+                "more than {NESTING} subschemas apply within each other; nest the record less deeply, or shorten \
+                 chains and cycles of `$ref`s"
+            ),
+            Cause::TooLong => {
+                "it takes too many steps; use fewer or less deeply nested alternatives, simpler patterns, \
+                               or smaller records"
+                    .to_owned()
+            }
+            Cause::Unusable(cause) => cause.to_owned(),
+        };
+        let prefix = if self.is_verdict() { "" } else { "cannot be validated: " };
+        RecordError { path: path(&self.steps), description: format!("{prefix}{description}") }
     }
-    let rank = |fault: &Fault<'_>| {
-        // A wrong constant is usually the tag of another alternative.
-        let is_tag = matches!(fault.kind, ErrorKind::Const { .. })
-            || matches!(fault.kind, ErrorKind::Enum { want } if want.len() == 1);
-        (is_other_type(fault), is_tag, fault.count, Reverse(fault.steps.len()))
+}
+
+pub const NO_VALUE: &str = "the schema allows no value here";
+
+fn violation(keyword: &str, node: &Node) -> String {
+    // Only `minContains` can be violated without being stated.
+    let bound = node.number(keyword).unwrap_or(1.0);
+    let text = excerpt(node.text(keyword).unwrap_or_default());
+    let size = |unit| {
+        format!("must have at {} {bound} {unit}", if keyword.starts_with("min") { "least" } else { "most" })
     };
-    if rank(&b) < rank(&a) { b } else { a }
+    match keyword {
+        "enum" | "const" if node.set(keyword).is_empty() => NO_VALUE.to_owned(),
+        "enum" | "const" => {
+            let values: Vec<_> = node.set(keyword).iter().take(100).map(|value| excerpt(value)).collect();
+            format!("value must be {}", excerpt(&values.join(" or ")))
+        }
+        "minimum" if !node.flag("exclusiveMinimum") => format!("must be >= {bound}"),
+        "maximum" if !node.flag("exclusiveMaximum") => format!("must be <= {bound}"),
+        "minimum" | "exclusiveMinimum" => format!("must be > {bound}"),
+        "maximum" | "exclusiveMaximum" => format!("must be < {bound}"),
+        "multipleOf" => format!("must be a multiple of {bound}"),
+        "pattern" => format!("the string does not match the pattern `{text}`"),
+        "format" => format!("the value is not a valid {text}"),
+        "minLength" | "maxLength" => size("characters"),
+        "minProperties" | "maxProperties" => size("properties"),
+        "minContains" | "maxContains" => size("items that match `contains`"),
+        _ => size("items"),
+    }
 }

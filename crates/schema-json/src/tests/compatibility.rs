@@ -1,7 +1,7 @@
 use klamm_schema::{Policy, Schema};
 use serde_json::{Value, json};
 
-use super::{faults, kinds, parse, parse_with, reference};
+use super::{DRAFT_2020, faults, kinds, parse, parse_with, reference};
 
 const NONE: [&str; 0] = [];
 
@@ -108,7 +108,7 @@ fn a_verdict_that_relied_on_a_wrong_assumption_is_revised() {
 #[test]
 fn a_pattern_that_cannot_be_evaluated_may_or_may_not_match() {
     let schema =
-        |properties| json!({"properties": properties, "patternProperties": {"^(?!x)": {"type": "string"}}});
+        |properties| json!({"properties": properties, "patternProperties": {"(?x)a": {"type": "string"}}});
     let with = |kind| schema(json!({"a": {"type": kind}}));
     assert_eq!(kinds(&schema(json!({})), &with("string")), NONE);
     assert!(
@@ -123,6 +123,43 @@ fn a_recursive_branch_does_not_repeat_the_faults_of_its_parent() {
     let next = json!({"oneOf": [{"type": "null"}, reference("a")]});
     let list = |properties| json!({"$ref": "#/definitions/a", "definitions": {"a": object(properties)}});
     let (old, new) = (list(json!({"next": next})), list(json!({"next": next, "name": {"type": "string"}})));
-    assert_eq!(kinds(&old, &new), ["PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"]);
+    assert_eq!(kinds(&old, &new), ["OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"]);
     assert_eq!(parse(&new).can_read(&parse(&old), Policy::Lenient), Ok(vec![]));
+}
+
+#[test]
+fn lenient_allows_no_required_property_without_a_default() {
+    let closed = |properties| json!({"properties": properties, "additionalProperties": false});
+    let requiring = |property| json!({"properties": {"a": property}, "required": ["a"]});
+    for (old, new, expected) in [
+        (
+            object(json!({})),
+            requiring(json!({"type": "string"})),
+            Some("REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"),
+        ),
+        (object(json!({})), requiring(json!({"type": "string", "default": ""})), None),
+        (closed(json!({"a": {}})), closed(json!({})), None),
+    ] {
+        let found = parse(&new).can_read(&parse(&old), Policy::Lenient).expect("a verdict");
+        assert_eq!(found.first().map(|fault| fault.kind), expected, "{new}");
+        assert_eq!(kinds(&old, &new).len(), 1, "{new}");
+    }
+}
+
+#[test]
+fn unevaluated_members_and_the_bounds_of_contains_count() {
+    let sealed = |properties| json!({"properties": properties, "unevaluatedProperties": false});
+    let tuple = |items| json!({"prefixItems": items, "unevaluatedItems": false});
+    let text = json!({"type": "string"});
+    for (mut narrow, mut wide, kind) in [
+        (sealed(json!({})), object(json!({})), "UNEVALUATED_PROPERTIES_REMOVED"),
+        (sealed(json!({})), sealed(json!({"a": text})), "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL"),
+        (json!({"unevaluatedItems": text}), json!({"type": "array"}), "UNEVALUATED_ITEMS_NARROWED"),
+        (tuple(json!([{}])), tuple(json!([{}, text])), "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL"),
+        (json!({"contains": {}, "minContains": 3}), json!({"contains": {}}), "MIN_CONTAINS_INCREASED"),
+        (json!({"contains": {}, "maxContains": 3}), json!({"contains": {}}), "MAX_CONTAINS_ADDED"),
+    ] {
+        (narrow["$schema"], wide["$schema"]) = (DRAFT_2020.into(), DRAFT_2020.into());
+        assert_eq!((kinds(&narrow, &wide), kinds(&wide, &narrow)), (vec![], vec![kind]));
+    }
 }

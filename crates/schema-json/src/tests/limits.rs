@@ -101,8 +101,7 @@ fn shared_definitions_take_no_exponential_time() {
 
 #[test]
 fn a_record_cannot_make_alternatives_multiply() {
-    let schema =
-        parse(&json!({"oneOf": [{"items": {"$ref": "#"}}, {"items": {"$ref": "#"}, "minItems": 2}]}));
+    let schema = parse(&json!({"oneOf": [{"items": {"$ref": "#"}}, {"items": {"$ref": "#"}, "not": {}}]}));
     assert_eq!(verdict(&schema, "[[[]]]"), "valid");
     assert!(verdict(&schema, &nested("[", "", "]", 60)).contains("too many steps"));
 }
@@ -139,6 +138,7 @@ fn expensive_patterns_end_quickly() {
     let letters = json!("a".repeat(10_000) + "!").to_string();
     for (pattern, expected) in [
         ("^(a+)+$".to_owned(), "does not match"),
+        (r"^(a+)+\1$".to_owned(), "too many steps"),
         ("((a{1000}){1000}){1000}".to_owned(), "too large"),
         (nested("(", "a", ")*", 5_000), "too deeply nested"),
         (format!("(?i){}", r"[\x00-\x{10FFFF}]".repeat(100)), "compiled patterns"),
@@ -158,8 +158,8 @@ fn a_large_record_has_no_larger_budget_than_the_limits() {
 }
 
 #[test]
-fn alternatives_of_another_type_pay_for_the_members() {
-    let schema = json!({"$schema": DRAFT_2020, "anyOf": vec![json!({"type": "null"}); 2_000], "unevaluatedItems": false});
+fn alternatives_pay_for_the_members_that_they_track() {
+    let schema = json!({"$schema": DRAFT_2020, "anyOf": vec![json!({"type": "array"}); 2_000], "unevaluatedItems": false});
     assert!(verdict(&parse(&schema), &json!(vec![0; 20_000]).to_string()).contains("too many steps"));
 }
 
@@ -170,4 +170,14 @@ fn items_that_differ_only_in_their_nesting_are_compared_in_linear_time() {
     let items: Vec<_> = (0..1 << 14).chain([7]).map(|bits| format!("[{}]", item(bits).join(","))).collect();
     let verdict = verdict(&parse(&json!({"uniqueItems": true})), &format!("[{}]", items.join(",")));
     assert!(verdict.ends_with("the items 7 and 16384 are equal"), "{verdict}");
+}
+
+#[test]
+fn validation_ends_at_the_first_fault() {
+    // All items together would exceed the budget.
+    let schema = parse(&json!({"items": {"oneOf": vec![json!({"type": "string"}); 1_000]}}));
+    assert_eq!(
+        verdict(&schema, &json!(vec![1; 10_000]).to_string()),
+        "$[0]: expected string, but found number"
+    );
 }

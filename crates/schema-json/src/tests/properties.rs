@@ -20,7 +20,7 @@ fn value() -> impl Strategy<Value = Value> {
     })
 }
 
-/// A schema of the keywords that mean the same in all drafts since 7. `target` is what a `$ref` refers to.
+/// A schema for all drafts since 7. `target` is what a `$ref` refers to.
 fn subschema(target: Value) -> impl Strategy<Value = Value> {
     let leaf = select(vec![
         json!(true),
@@ -34,7 +34,18 @@ fn subschema(target: Value) -> impl Strategy<Value = Value> {
         json!({"uniqueItems": true, "minItems": 1}),
     ]);
     leaf.prop_recursive(3, 16, 3, |inner| {
-        let one = ["not", "items", "contains", "additionalProperties", "propertyNames", "if", "then", "else"];
+        let one = [
+            "not",
+            "items",
+            "contains",
+            "additionalProperties",
+            "propertyNames",
+            "if",
+            "then",
+            "else",
+            "unevaluatedItems",
+            "unevaluatedProperties",
+        ];
         let keyword = prop_oneof![
             (select(one.to_vec()), inner.clone()),
             (select(vec!["allOf", "anyOf", "oneOf"]), vec(inner.clone(), 1..3).prop_map(Value::from)),
@@ -72,7 +83,7 @@ proptest! {
     }
 
     #[test]
-    fn the_flat_document_accepts_the_same_records(
+    fn boon_accepts_the_same_records(
         schema in schema(json!({"items": {"$ref": "#"}})),
         records in vec(value(), 8),
     ) {
@@ -110,7 +121,7 @@ proptest! {
 
     #[test]
     fn an_accepted_pattern_never_breaks_the_validator(
-        parts in vec(select(r"a é \ \d \W [ ] ^ - && ~ ( ) (?i) (?: * + ? { 1 , } | \p L \x \u \Q \E < $".split(' ').collect::<Vec<_>>()), 0..8),
+        parts in vec(select(r"a é \ \d \W [ ] ^ - && ~ ( ) (?i) (?: (?! (?<= \1 \b * + ? { 1 , } | \p L \x \u \Q \E < $".split(' ').collect::<Vec<_>>()), 0..8),
     ) {
         let text = json!({"items": {"pattern": parts.concat()}}).to_string();
         if let Ok(schema) = JsonSchema::parse(&text, &[], Origin::New) {

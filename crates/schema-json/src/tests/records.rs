@@ -53,7 +53,7 @@ fn errors_name_the_field() {
             (r#"{"lines":[{"sku":1}]}"#, "$.lines[0].sku: expected null or string, but found number"),
             (r#"{"lines":[1]}"#, "$.lines[0]: expected null or object, but found number"),
             (r#"{"lines":[{"sku":"","x":1}]}"#, "$.lines[0].x: the schema does not list this property"),
-            (r#"{"lines":[{"sku":"","unit price":-1}]}"#, r#"$.lines[0]["unit price"]: must be >=0"#),
+            (r#"{"lines":[{"sku":"","unit price":-1}]}"#, r#"$.lines[0]["unit price"]: must be >= 0"#),
             (
                 r#"{"lines":[{"sku":"","a/~%é":"٣"}]}"#,
                 r#"$.lines[0]["a/~%é"]: the string does not match the pattern `^\d+$`"#,
@@ -84,11 +84,14 @@ fn each_draft_has_its_own_keywords() {
     );
     assert_verdicts(
         &json!({"format": "regex"}),
-        &[(r#""(?=a)""#, "valid"), (r#""(""#, "$: the value is not a valid regular")],
+        &[(r#""(?=a)""#, "valid"), (r#""(""#, "$: the value is not a valid regex")],
     );
     assert_verdicts(&json!({"$schema": DRAFT_2020, "format": "date"}), &[(r#""soon""#, "valid")]);
     let dependencies = json!({"dependencies": {"a": ["b"], "c": {"required": ["d"]}}});
-    assert_verdicts(&dependencies, &[(r#"{"a":1}"#, "$: properties 'b' required"), (r#"{"c":1}"#, "$.d: ")]);
+    assert_verdicts(
+        &dependencies,
+        &[(r#"{"a":1}"#, "$.b: the property is required with `a`"), (r#"{"c":1}"#, "$.d: ")],
+    );
     let closed = json!({"$schema": DRAFT_2020, "allOf": [{"properties": {"a": true}}], "unevaluatedProperties": false});
     assert_verdicts(
         &closed,
@@ -116,13 +119,13 @@ fn a_dynamic_reference_leads_to_the_outermost_anchor() {
             parse_with(&json!({"$schema": DRAFT_2020, anchor: value, "$ref": "tree", "maxItems": 1}), &tree)
                 .expect("a valid schema");
         assert_eq!(verdict(&schema, "[[1]]"), "valid");
-        assert!(verdict(&schema, "[[1,2]]").starts_with("$[0]: maximum 1 items"));
+        assert!(verdict(&schema, "[[1,2]]").starts_with("$[0]: must have at most 1 items"));
     }
 }
 
 #[test]
 fn decimal_fractions_divide_exactly() {
-    let invalid = "$: the value is not a valid multiple of";
+    let invalid = "$: must be a multiple of";
     assert_verdicts(
         &json!({"multipleOf": 0.01}),
         &[("19.99", "valid"), ("-0.07", "valid"), ("3", "valid"), ("0.001", invalid)],
@@ -131,7 +134,11 @@ fn decimal_fractions_divide_exactly() {
         &json!({"multipleOf": 0.05}),
         &[("1.15", "valid"), ("1.16", invalid), ("\"text\"", "valid")],
     );
-    assert_verdicts(&json!({"multipleOf": 3}), &[("9", "valid"), ("10", "$: 10 is not")]);
+    assert_verdicts(
+        &json!({"multipleOf": 3}),
+        &[("9", "valid"), ("10", invalid), ("9007199254740993", "valid")],
+    );
+    assert_verdicts(&json!({"multipleOf": 0.03}), &[("0.27", "valid"), ("0.28", invalid)]);
 }
 
 #[test]
@@ -143,6 +150,14 @@ fn patterns_are_read_as_in_java() {
         (r"^[a-z&&[^b]]\p{Upper}\p{L}$", "aAé", "bAé"),
         (r"(?i)^(?<name>a)\x41\u0041\0101\s\S$", "AaAa x", "AaAa  "),
         (r"^\ud83d\ude00\b", "😀a", "😀"),
+        (r"^(?!tmp-)[a-z-]+$", "order", "tmp-order"),
+        (r"^(?=.)[+\-/&~\]\^]\p{Upper}\<\ $", "-A< ", ",A< "),
+        (r"(?<!\d)x", "ax", "1x"),
+        (r"^(?!.*\bnew\b)", "renew", "énew"),
+        (r"^(a|b)(?<second>.)\10\k<second>$", "axa0x", "axb0x"),
+        (r"^a++.", "aab", "aaa"),
+        (r"^(?>a|ab)c", "ac", "abc"),
+        (r"^[\p{L} ]{1,100}$", "é é", "1"),
     ] {
         let schema = parse(&json!({"pattern": pattern}));
         assert_eq!(verdict(&schema, &json!(good).to_string()), "valid", "{pattern}");
@@ -154,14 +169,15 @@ fn patterns_are_read_as_in_java() {
 
 #[test]
 fn a_pattern_that_cannot_be_evaluated_stops_only_the_records_that_need_it() {
-    let refused = "$.a: cannot be validated: the pattern `^(?!x)` uses a lookahead";
-    let schema = json!({"properties": {"a": {"not": {"pattern": "^(?!x)"}}}});
+    let refused = "$.a: cannot be validated: the pattern `(?x)a` uses the flag `x`";
+    let schema = json!({"properties": {"a": {"not": {"pattern": "(?x)a"}}}});
+    assert!(parse(&schema).check_enforceable().is_err());
     assert_verdicts(&schema, &[(r#"{"b":"y"}"#, "valid"), (r#"{"a":"y"}"#, refused)]);
 }
 
 #[test]
 fn unique_items_are_compared_by_value() {
-    let equal = "$: the value is not a valid array of unique items: the items 0 and 1 are equal";
+    let equal = "$: must have unique items, but the items 0 and 1 are equal";
     assert_verdicts(
         &json!({"uniqueItems": true}),
         &[
@@ -173,4 +189,47 @@ fn unique_items_are_compared_by_value() {
             (r#"[{"a":1,"b":[2]},{"b":[2.0],"a":1}]"#, equal),
         ],
     );
+}
+
+#[test]
+fn branches_that_do_not_apply_cost_nothing() {
+    let tag = |op: u8| json!({"properties": {"op": {"const": op}}});
+    let conditions: Vec<_> =
+        (0..8).map(|op| json!({"if": tag(op), "then": {"properties": {"arg": {"$ref": "#"}}}})).collect();
+    let alternatives: Vec<_> =
+        (0..8).map(|op| json!({"properties": {"arg": {"$ref": "#"}, "op": {"const": op}}})).collect();
+    let tree = (0..40).fold(json!({"op": 0}), |arg, _| json!({"arg": arg, "op": 7})).to_string();
+    assert_verdicts(&json!({"allOf": conditions}), &[(&tree, "valid")]);
+    assert_verdicts(&json!({"oneOf": alternatives}), &[(&tree, "valid")]);
+    assert_verdicts(&json!({"if": {"const": "x"}, "then": {"pattern": "(?x)a"}}), &[(r#""z""#, "valid")]);
+}
+
+#[test]
+fn a_record_can_hold_a_schema() {
+    for draft in [DRAFT_4, "http://json-schema.org/draft-07/schema#", DRAFT_2020] {
+        let deep = (0..120).fold(json!({}), |inner, _| json!({"items": inner})).to_string();
+        assert_verdicts(
+            &json!({"$ref": draft}),
+            &[
+                (r#"{"items":{"pattern":"(?!a)"}}"#, "valid"),
+                (&deep, "valid"),
+                (r#"{"type":1}"#, "$: the value does not match"),
+            ],
+        );
+    }
+}
+
+#[test]
+fn errors_quote_no_value() {
+    for schema in [
+        json!({"maximum": 1, "maxLength": 1}),
+        json!({"multipleOf": 2, "format": "ipv4"}),
+        json!({"enum": [1, 2]}),
+        json!({"type": "string", "pattern": "a"}),
+    ] {
+        for record in ["4111", r#""4111""#] {
+            let verdict = verdict(&parse(&schema), record);
+            assert!(verdict.starts_with("$: ") && !verdict.contains("4111"), "{verdict}");
+        }
+    }
 }

@@ -12,7 +12,7 @@ use crate::builtin::DESCRIPTOR;
 pub const META: &str = "meta";
 
 /// Message, label, type, name and number. `params` is a list, as a map would lose its order.
-const FIELDS: [(&str, Label, &str, &str, i32); 16] = [
+const FIELDS: [(&str, Label, &str, &str, i32); 21] = [
     ("FileOptions", Label::Optional, "Meta", META, 1088),
     ("MessageOptions", Label::Optional, "Meta", META, 1088),
     ("FieldOptions", Label::Optional, "Meta", META, 1088),
@@ -21,6 +21,11 @@ const FIELDS: [(&str, Label, &str, &str, i32); 16] = [
     ("Meta", Label::Optional, "string", "doc", 1),
     ("Meta", Label::Repeated, "Parameter", "params", 2),
     ("Meta", Label::Repeated, "string", "tags", 3),
+    ("Meta", Label::Repeated, "Rule", "rules", 4),
+    ("Rule", Label::Optional, "string", "name", 1),
+    ("Rule", Label::Optional, "string", "doc", 2),
+    ("Rule", Label::Optional, "string", "expr", 3),
+    ("Rule", Label::Optional, "string", "sql", 4),
     ("Parameter", Label::Optional, "string", "key", 1),
     ("Parameter", Label::Optional, "string", "value", 2),
     ("FieldOptions", Label::Optional, "FeatureSupport", "feature_support", 22),
@@ -31,8 +36,13 @@ const FIELDS: [(&str, Label, &str, &str, i32); 16] = [
     ("FeatureSupport", Label::Optional, "Edition", "edition_removed", 4),
 ];
 
-const EDITIONS: [(&str, i32); 3] =
-    [("EDITION_LEGACY", 900), ("EDITION_2024", 1001), ("EDITION_MAX", i32::MAX)];
+const EDITIONS: [(&str, i32); 5] = [
+    ("EDITION_LEGACY", 900),
+    ("EDITION_2024", 1001),
+    ("EDITION_2026", 1002),
+    ("EDITION_UNSTABLE", 9999),
+    ("EDITION_MAX", i32::MAX),
+];
 
 pub fn file_descriptor() -> MessageDescriptor {
     static DEFINITION: LazyLock<MessageDescriptor> =
@@ -42,7 +52,7 @@ pub fn file_descriptor() -> MessageDescriptor {
 
 fn define() -> Option<MessageDescriptor> {
     let mut file = DescriptorPool::global().get_file_by_name(DESCRIPTOR)?.file_descriptor_proto().clone();
-    let added = ["Meta", "Parameter", "FeatureSupport"];
+    let added = ["Meta", "Rule", "Parameter", "FeatureSupport"];
     file.message_type
         .extend(added.map(|name| DescriptorProto { name: Some(name.to_owned()), ..Default::default() }));
     for (message, label, ty, name, number) in FIELDS {
@@ -63,6 +73,10 @@ fn define() -> Option<MessageDescriptor> {
         options: None,
     };
     file.enum_type.iter_mut().find(|known| known.name() == "Edition")?.value.extend(EDITIONS.map(edition));
+    // The copy has a number from before editions were released.
+    let features = file.message_type.iter_mut().find(|known| known.name() == "FeatureSet")?;
+    let validation = features.enum_type.iter_mut().find(|known| known.name() == "Utf8Validation")?;
+    validation.value.iter_mut().find(|known| known.name() == "NONE")?.number = Some(3);
     let mut pool = DescriptorPool::new();
     pool.add_file_descriptor_proto(file).ok()?;
     pool.get_message_by_name("google.protobuf.FileDescriptorProto")

@@ -35,7 +35,8 @@ fn carried(message: &MessageDescriptor) -> impl Iterator<Item = FieldDescriptor>
             "field_presence enum_type repeated_field_encoding utf8_validation message_encoding json_format"
         }
         "FeatureSupport" => "edition_introduced edition_deprecated deprecation_warning edition_removed",
-        "Meta" => "doc params tags",
+        "Meta" => "doc params tags rules",
+        "Rule" => "name doc expr sql",
         "Parameter" => "key value",
         _ => "features",
     };
@@ -85,7 +86,7 @@ fn read_value(value: &Dynamic, kind: &Kind) -> Option<Value> {
     })
 }
 
-/// Unlike other repeated options, `params` and `tags` are written as lists.
+/// Unlike other repeated options, `params`, `tags` and `rules` are written as lists.
 fn read_meta(options: &DynamicMessage) -> Option<Value> {
     let meta = options.get_field_by_name(META)?;
     let meta = meta.as_message()?;
@@ -103,7 +104,8 @@ fn read_meta(options: &DynamicMessage) -> Option<Value> {
         Some(Value::Aggregate(pair.into_iter().collect()))
     };
     let doc = text(meta, "doc").filter(|doc| !doc.is_empty()).map(|doc| ("doc", Value::Text(doc)));
-    let fields = [doc, list("params", &parameter), list("tags", &|tag| read_value(tag, &Kind::String))];
+    let item = |item: &Dynamic| read_value(item, &Kind::String);
+    let fields = [doc, list("params", &parameter), list("tags", &item), list("rules", &item)];
     let entries: Entries = fields.into_iter().flatten().collect();
     (entries != Entries::default()).then_some(Value::Aggregate(entries))
 }
@@ -113,6 +115,15 @@ pub fn write(descriptor: MessageDescriptor, settings: &[Setting]) -> Result<Dyna
     if settings.is_empty() {
         return Ok(options);
     }
+    // `features.a = B` is `features = { a: B }`.
+    let expand =
+        |setting: &Setting| match setting.name.strip_prefix("features.").filter(|_| !setting.is_custom) {
+            Some(name) => {
+                Setting::new("features", Value::Member(Box::new(Setting::new(name, setting.value.clone()))))
+            }
+            None => setting.clone(),
+        };
+    let settings: Vec<_> = settings.iter().map(expand).collect();
     let values = |name: &str| -> Vec<_> {
         settings
             .iter()

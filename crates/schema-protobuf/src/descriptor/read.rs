@@ -19,7 +19,7 @@ use crate::{Result, invalid};
 
 /// Names are not checked: print the file and parse that.
 pub fn read(bytes: &[u8]) -> Result<File> {
-    static LAYOUT: LazyLock<Layout> = LazyLock::new(|| Layout::new(file_descriptor().parent_pool()));
+    static LAYOUT: LazyLock<Layout> = LazyLock::new(|| Layout::new([file_descriptor()]));
     let descriptor = file_descriptor();
     let size = LAYOUT.check(&descriptor, bytes, 0).map_err(|fault| invalid(fault.into_error()))?;
     if size > DECODED_BYTES / 4 {

@@ -13,7 +13,12 @@ use super::definition::file_descriptor;
 use super::options;
 use crate::Result;
 use crate::symbols::{Kind, Name, Symbols};
-use crate::tree::{Enum, Field, Label, Members, Message, Service, Setting, Span, Type, Value, scalar};
+use crate::tree::{
+    Enum, Field, Label, Members, Message, Service, Setting, Span, Syntax, Type, Value, scalar,
+};
+
+/// Its number in descriptor.proto. That of 2024 follows it.
+const EDITION_2023: i32 = 1000;
 
 pub fn write(symbols: &Symbols<'_>) -> Result<Vec<u8>> {
     let root = symbols.root();
@@ -21,6 +26,9 @@ pub fn write(symbols: &Symbols<'_>) -> Result<Vec<u8>> {
     proto.text("name", "default");
     proto.optional_text("package", root.file.package.as_deref());
     proto.optional_text("syntax", root.file.syntax.map(|syntax| syntax.name()));
+    if let Some(Syntax::Edition(year)) = root.file.syntax {
+        proto.set("edition", Dynamic::EnumNumber(EDITION_2023 + year - 2023));
+    }
     // An import without a reference is left out.
     let known: HashSet<_> = symbols.files.iter().map(|source| source.path).collect();
     let mut indexes = HashMap::new();
@@ -240,7 +248,11 @@ impl Writer<'_> {
         if let Some(ty) = ty {
             proto.set("type", Dynamic::EnumNumber(ty.into()));
         }
-        proto.optional_text("default_value", scalar(&field.options, "default"));
+        let default = scalar(&field.options, "default");
+        let unquoted = default
+            .filter(|_| ty == Some(Scalar::Bytes))
+            .and_then(|text| text.strip_prefix('"')?.strip_suffix('"'));
+        proto.optional_text("default_value", unquoted.or(default));
         proto.optional_text("json_name", scalar(&field.options, "json_name"));
         proto.options(&field.options)
     }

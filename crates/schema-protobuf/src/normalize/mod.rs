@@ -22,11 +22,12 @@ pub fn normalize(symbols: &Symbols<'_>) -> Result<File> {
     let root = symbols.root();
     let (file, scope) = (root.file, Scope { symbols, name: root.package });
     Ok(File {
-        syntax: file.syntax.filter(|syntax| *syntax == Syntax::Proto3),
+        syntax: file.syntax.filter(|syntax| *syntax != Syntax::Proto2),
         package: file.package.clone(),
         imports: imports(&file.imports),
         public_imports: imports(&file.public_imports),
         options: scope.options(&file.options),
+        features: file.features.clone(),
         members: scope.members(&file.members)?,
         services: file.services.iter().map(|service| scope.service(service)).collect::<Result<_>>()?,
     })

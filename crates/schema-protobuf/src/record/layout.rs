@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 
 use prost::encoding::WireType;
-use prost_reflect::{Cardinality, DescriptorPool, FieldDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
 
 use super::pool::declared_name;
 use super::{ANY, Fault, any_name, wire};
@@ -21,6 +21,8 @@ const MESSAGE_BYTES: usize = 128;
 pub struct Layout {
     messages: Vec<Message>,
     by_name: HashMap<String, usize>,
+    /// Estimated bytes.
+    pub memory: usize,
 }
 
 #[derive(Debug)]
@@ -63,9 +65,15 @@ fn describe(wire_type: WireType) -> &'static str {
 }
 
 impl Layout {
-    pub fn new(pool: &DescriptorPool) -> Self {
-        let by_name: HashMap<_, _> =
-            pool.all_messages().map(|message| message.full_name().to_owned()).zip(0..).collect();
+    /// Has these messages, and those that their fields lead to.
+    pub fn new(roots: impl IntoIterator<Item = MessageDescriptor>) -> Self {
+        let (mut all, mut by_name, mut pending) = (Vec::new(), HashMap::new(), Vec::from_iter(roots));
+        while let Some(message) = pending.pop() {
+            if *by_name.entry(message.full_name().to_owned()).or_insert(all.len()) == all.len() {
+                pending.extend(message.fields().filter_map(|field| field.kind().as_message().cloned()));
+                all.push(message);
+            }
+        }
         let field = |field: FieldDescriptor| {
             let kind = field.kind();
             Field {
@@ -85,7 +93,18 @@ impl Layout {
             bytes: MESSAGE_BYTES + message.fields().map(|field| field.json_name().len() + 8).sum::<usize>(),
             is_any: message.full_name() == ANY,
         };
-        Self { messages: pool.all_messages().map(message).collect(), by_name }
+        let messages: Vec<_> = all.into_iter().map(message).collect();
+        let fields = messages
+            .iter()
+            .flat_map(|message| &message.fields)
+            .map(|field| size_of::<Field>() + field.name.len() + 8);
+        let memory = fields.chain(by_name.keys().map(|name| 3 * size_of::<Message>() + name.len())).sum();
+        Self { messages, by_name, memory }
+    }
+
+    pub fn validate(&self, name: &str, bytes: &[u8]) -> Result<(), Fault> {
+        self.check_message(*self.by_name.get(name).ok_or_else(|| Fault::no_message(name))?, bytes, 0)
+            .map(drop)
     }
 
     /// Returns an estimate of the bytes that decoding takes. `depth` is the number of messages around this one.

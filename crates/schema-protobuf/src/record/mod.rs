@@ -13,6 +13,7 @@ use std::collections::HashMap;
 use klamm_schema::RecordError;
 use klamm_schema::value::{Notation, Shape};
 pub use layout::Layout;
+pub use pool::check_imports;
 use prost::Message;
 use prost_reflect::{DescriptorPool, EnumDescriptor, MessageDescriptor};
 
@@ -49,6 +50,10 @@ impl Fault {
         Self { steps: Vec::new(), description: excerpt(description.as_ref(), 1_000) }
     }
 
+    fn no_message(name: &str) -> Self {
+        Self::new(format!("`{name}` is not a valid name for a message"))
+    }
+
     fn too_deep() -> Self {
         Self::new(format!("messages are nested more than {RECORD_DEPTH} levels deep; flatten the record"))
     }
@@ -67,6 +72,14 @@ impl Fault {
         let path = ["$".to_owned()].into_iter().chain(self.steps.into_iter().rev()).collect();
         RecordError { path, description: self.description }
     }
+}
+
+/// All that validation needs: the layout of the schema's own messages and of the imported ones that they use.
+pub fn own_layout(symbols: &Symbols<'_>) -> crate::Result<Layout> {
+    let own = symbols.root_index().to_string();
+    Ok(Layout::new(
+        pool::build(symbols)?.all_messages().filter(|message| message.parent_file().name() == own),
+    ))
 }
 
 /// A schema's record codec. A message is given by its full name, and its bytes are without indexes.
@@ -89,17 +102,16 @@ impl Records {
             )
         };
         let constants = pool.all_enums().map(first_names).collect();
-        Ok(Self { layout: Layout::new(&pool), constants, pool })
+        Ok(Self { layout: Layout::new(pool.all_messages()), constants, pool })
     }
 
     pub fn descriptor(&self, name: &str) -> Result<MessageDescriptor, Fault> {
-        self.pool
-            .get_message_by_name(name)
-            .ok_or_else(|| Fault::new(format!("`{name}` is not a valid name for a message")))
+        self.pool.get_message_by_name(name).ok_or_else(|| Fault::no_message(name))
     }
 
-    pub fn validate(&self, name: &str, bytes: &[u8]) -> Result<(), Fault> {
-        self.layout.check(&self.descriptor(name)?, bytes, 0).map(drop)
+    /// Estimated bytes. Descriptors take about twelve times as many as their layout.
+    pub fn memory(&self) -> usize {
+        13 * self.layout.memory
     }
 
     pub fn shape(&self, name: &str) -> Result<Shape, Fault> {
@@ -112,7 +124,7 @@ impl Records {
 
     pub fn encode(&self, name: &str, json: &str, notation: Notation) -> Result<Vec<u8>, Fault> {
         let mut bytes = encode::from_json(self.descriptor(name)?, json, notation)?.encode_to_vec();
-        self.validate(name, &bytes)?;
+        self.layout.validate(name, &bytes)?;
         self.layout.sort_maps(name, &mut bytes);
         Ok(bytes)
     }

@@ -14,8 +14,8 @@ use prost_reflect::prost_types::{
 use prost_reflect::{DescriptorPool, FieldDescriptor};
 
 use crate::builtin::DESCRIPTOR;
-use crate::symbols::{Name, Symbols};
-use crate::tree::{Enum, Field, Group, Label, Members, Message, Type, flag, scalar};
+use crate::symbols::{Kind, Name, Symbols};
+use crate::tree::{Enum, Field, File, Group, Label, Members, Message, Type, flag, scalar};
 use crate::{Result, invalid};
 
 /// Starts the suffix that makes a name unique. No declared name has it.
@@ -28,7 +28,7 @@ pub fn declared_name(field: &FieldDescriptor) -> &str {
 /// Has the schema's file, and those that it imports or uses.
 pub fn build(symbols: &Symbols<'_>) -> Result<DescriptorPool> {
     let mut builder =
-        Builder { symbols, extensions: HashMap::new(), used: BTreeSet::new(), is_proto3: false };
+        Builder { symbols, extensions: HashMap::new(), used: BTreeSet::new(), file: symbols.root().file };
     for source in &symbols.files {
         builder.collect_extensions(source.package, &source.file.members);
     }
@@ -38,7 +38,7 @@ pub fn build(symbols: &Symbols<'_>) -> Result<DescriptorPool> {
     let mut queue = vec![symbols.root_index()];
     while let Some(index) = queue.pop() {
         let source = &symbols.files[index];
-        builder.is_proto3 = source.file.is_proto3();
+        builder.file = source.file;
         let (message_type, enum_type) = builder.members(source.package, &source.file.members)?;
         let mut used = std::mem::take(&mut builder.used);
         // An `Any` can have a type that no field has.
@@ -51,7 +51,8 @@ pub fn build(symbols: &Symbols<'_>) -> Result<DescriptorPool> {
             name: Some(index.to_string()),
             package: source.file.package.clone(),
             dependency: used.iter().map(usize::to_string).collect(),
-            syntax: source.file.syntax.map(|syntax| syntax.name().to_owned()),
+            // prost-reflect has no editions, but its proto3 can express their features.
+            syntax: (source.file.is_proto3() || source.file.is_edition()).then(|| "proto3".to_owned()),
             message_type,
             enum_type,
             ..FileDescriptorProto::default()
@@ -62,13 +63,34 @@ pub fn build(symbols: &Symbols<'_>) -> Result<DescriptorPool> {
     Ok(pool)
 }
 
+/// Fails if the schema uses a type of a file that it imports neither directly nor through `import public`.
+pub fn check_imports(symbols: &Symbols<'_>) -> Result<()> {
+    let root = symbols.root();
+    let mut builder = Builder { symbols, extensions: HashMap::new(), used: BTreeSet::new(), file: root.file };
+    builder.members(root.package, &root.file.members)?;
+    let by_path: HashMap<_, _> = symbols.files.iter().map(|source| source.path).zip(0..).collect();
+    let mut visible = BTreeSet::from([symbols.root_index()]);
+    let mut paths: Vec<_> = root.file.imports.iter().chain(&root.file.public_imports).collect();
+    while let Some(path) = paths.pop() {
+        if let Some(&index) = by_path.get(path.as_str()).filter(|index| visible.insert(**index)) {
+            paths.extend(&symbols.files[index].file.public_imports);
+        }
+    }
+    builder.used.difference(&visible).next().map_or(Ok(()), |index| {
+        Err(invalid(format_args!(
+            "a type is used without its file; add `import {:?};`",
+            symbols.files[*index].path
+        )))
+    })
+}
+
 struct Builder<'a> {
     symbols: &'a Symbols<'a>,
     /// By extended message, with the scope in which they are declared.
     extensions: HashMap<Name, Vec<(Name, &'a Field)>>,
     /// The files whose types the current file uses.
     used: BTreeSet<usize>,
-    is_proto3: bool,
+    file: &'a File,
 }
 
 impl<'a> Builder<'a> {
@@ -98,7 +120,10 @@ impl<'a> Builder<'a> {
             let (nested_type, enum_type) = self.members(name, &message.members)?;
             self.message(name, message, nested_type, enum_type, &mut messages)?;
         }
-        Ok((messages, members.enums.iter().map(|declared| enumeration(declared, self.is_proto3)).collect()))
+        Ok((
+            messages,
+            members.enums.iter().map(|declared| enumeration(declared, self.file.is_proto3())).collect(),
+        ))
     }
 
     /// Apart from [`Self::members`], to keep the frames of its recursion small.
@@ -171,7 +196,8 @@ impl<'a> Builder<'a> {
         scope: Name,
         field: &Field,
     ) -> Result<FieldDescriptorProto> {
-        let mut proto = numbered(&field.name, field.number, field.label);
+        let label = self.file.label(field);
+        let mut proto = numbered(&field.name, field.number, label);
         if let Type::Map(key, value) = &field.ty {
             let name = format!("{}{MARK}entry", field.name);
             let mut entry = named(&name);
@@ -187,10 +213,27 @@ impl<'a> Builder<'a> {
             };
         } else {
             proto = self.typed(proto, scope, &field.ty, &field.name)?;
+            if let Type::Named(name) = &field.ty
+                && self.file.is_delimited(field)
+                && self.symbols.find_type(scope, absolute).is_none_or(|parent| parent.map.is_none())
+                && self
+                    .symbols
+                    .find_type(scope, name)
+                    .is_some_and(|declared| matches!(declared.kind, Kind::Message(_, false)))
+            {
+                proto.set_type(Scalar::Group);
+            }
         }
         proto.json_name = scalar(&field.options, "json_name").map(str::to_owned);
-        proto.proto3_optional = Some(self.is_proto3 && field.label == Some(Label::Optional));
+        proto.proto3_optional = Some(if self.file.is_edition() {
+            proto.label() != Label::Repeated.cardinality()
+                && self.file.feature(field, "field_presence") != Some("IMPLICIT")
+        } else {
+            self.file.is_proto3() && label == Some(Label::Optional)
+        });
+        let encoding = self.file.feature(field, "repeated_field_encoding");
         proto.options = flag(&field.options, "packed")
+            .or(encoding.map(|encoding| encoding == "PACKED"))
             .map(|packed| FieldOptions { packed: Some(packed), ..FieldOptions::default() });
         Ok(proto)
     }

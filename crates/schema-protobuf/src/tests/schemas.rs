@@ -5,19 +5,18 @@ use base64::prelude::BASE64_STANDARD;
 use klamm_schema::{Dependency, Origin, Policy, Schema};
 use prost::Message;
 use prost_reflect::DescriptorPool;
+use prost_reflect::prost_types::FileDescriptorProto;
 use protox::file::File;
 
-use super::{parse, proto3, schema, schema_with};
+use super::{delimited, parse, proto3, schema, schema_with};
 use crate::{ProtobufSchema, builtin};
 
 #[test]
 fn errors_name_the_place_and_the_fix() {
     for (text, expected) in [
         ("syntax = \"proto3\";\nmessage M {\n  int32 a = 1\n}", "line 4, column 1: expected `;`, found '}'"),
-        ("\u{feff}message M {}", "save the file as UTF-8 without one"),
         ("message M { int32 a = 1; }", "or start with `syntax = \"proto3\";`"),
         ("package p; message M { optional N a = 1; }", "the type `N` of `p.M.a` is unknown; declare it"),
-        ("message M { optional bytes a = 1 [default = \"\"]; }", "the `default` of a `bytes` field"),
         ("garbage", "neither a .proto file nor the base64"),
     ] {
         let error = parse(text).unwrap_err().to_string();
@@ -64,7 +63,7 @@ fn top_level_fields_are_those_of_any_outer_message() {
 
 #[test]
 fn all_builtin_files_work_for_records() {
-    assert_eq!(builtin::files().len(), 29);
+    assert_eq!(builtin::files().len(), 30);
     let imports: String = builtin::files().iter().map(|(path, _)| format!("import \"{path}\";")).collect();
     let schema = schema(&format!(
         "{imports} message M {{ google.type.Color c = 1; google.protobuf.FileOptions o = 2; }}"
@@ -90,5 +89,89 @@ fn a_descriptor_is_compatible_with_its_text_and_can_be_served() {
         pool.decode_file_descriptor_proto(&BASE64_STANDARD.decode(schema.serialized().unwrap()).unwrap()[..])
             .unwrap();
         assert!(pool.get_message_by_name("p.M").unwrap().get_field(1).unwrap().is_map());
+    }
+}
+
+#[test]
+fn fields_are_compared_wherever_they_move() {
+    for (old, new, expected) in [
+        ("string x = 1;", "oneof b { double x = 1; }", Some("FIELD_SCALAR_KIND_CHANGED")),
+        ("oneof a { string x = 1; }", "oneof b { double x = 1; }", Some("FIELD_SCALAR_KIND_CHANGED")),
+        ("oneof a { string x = 1; }", "double x = 1;", Some("FIELD_SCALAR_KIND_CHANGED")),
+        ("oneof a { bool x = 1; bool y = 2; }", "oneof b { bool x = 1; }", Some("ONEOF_FIELD_REMOVED")),
+        (
+            "oneof a { bool x = 1; } oneof b { bool y = 2; }",
+            "oneof a { bool x = 1; bool y = 2; }",
+            Some("FIELD_MOVED_TO_EXISTING_ONEOF"),
+        ),
+        ("oneof a { bool x = 1; bool y = 2; }", "oneof a { bool x = 1; } bool y = 2;", None),
+        ("oneof a { bool x = 1; }", "", None),
+    ] {
+        let [writer, reader] = [old, new].map(|body| schema(&format!("message M {{ {body} }}")));
+        let found = reader.can_read(&writer, Policy::Strict).unwrap();
+        assert_eq!(found.first().map(|found| found.kind), expected, "{old} to {new}");
+    }
+}
+
+#[test]
+fn the_syntax_of_protoc_is_accepted() {
+    for (text, stored) in [
+        ("\u{feff}message\x0cM {}", "message M {}"),
+        ("message M { optional bool a = 1; /* b */\r\n optional bool c = 2; /* d */ }", "bool c = 2;"),
+        ("message M { optional double a = 1 [default = -1e+06]; }", "[default = -1e+06]"),
+        ("option (a).b.(c) = 1;", "option (a).b.(c) = 1;"),
+        ("option (a) = { b <c: 1> d [{}] };", "c: 1"),
+        ("message M { optional confluent.type.Variant a = 1; }", "Variant a"),
+        (
+            "edition = '2024'; message M { reserved a, b; }",
+            "edition = \"2024\";\n\nmessage M {\n  reserved a, b;",
+        ),
+    ] {
+        let schema = parse(text).unwrap();
+        assert!(schema.canonical().contains(stored), "{}", schema.canonical());
+    }
+}
+
+#[test]
+fn defaults_of_bytes_survive_as_text_and_as_descriptor() {
+    let default = |file: &FileDescriptorProto| file.message_type[0].field[0].default_value.clone();
+    for literal in ["", "a b", r#"\001\xff\n\"\\"#, "é"] {
+        let text = format!("message M {{ optional bytes a = 1 [default = \"{literal}\"]; }}");
+        let expected = File::from_source("m.proto", &text).unwrap().file_descriptor_proto().clone();
+        for source in [text, BASE64_STANDARD.encode(expected.encode_to_vec())] {
+            let served = BASE64_STANDARD.decode(parse(&source).unwrap().serialized().unwrap()).unwrap();
+            assert_eq!(default(&Message::decode(&served[..]).unwrap()), default(&expected));
+        }
+    }
+}
+
+#[test]
+fn descriptors_keep_features_and_rules() {
+    // `features.utf8_validation = NONE`, and `(confluent.file_meta).rules` with a name.
+    let options =
+        [delimited(50, &[0x20, 3]), delimited(1088, &delimited(4, &delimited(1, b"positive")))].concat();
+    let schema = parse(&BASE64_STANDARD.encode(delimited(8, &options))).unwrap();
+    assert!(
+        ["utf8_validation: NONE", "name: \"positive\""].iter().all(|part| schema.canonical().contains(part))
+    );
+    assert!(BASE64_STANDARD.decode(schema.serialized().unwrap()).unwrap().ends_with(&options));
+}
+
+#[test]
+fn records_follow_the_features_of_an_edition() {
+    let text = "edition = '2023'; message M {
+        int32 a = 1; int32 b = 2 [features.field_presence = IMPLICIT];
+        repeated int32 c = 3; repeated int32 d = 4 [features.repeated_field_encoding = EXPANDED];
+        N e = 5 [features.message_encoding = DELIMITED]; }
+        message N { int32 f = 1 [features = { field_presence: LEGACY_REQUIRED }]; }";
+    let schema = parse(text).unwrap();
+    let payload = schema.encode(r#"{"a":0,"b":0,"c":[1],"d":[1],"e":{"f":0}}"#).unwrap();
+    assert_eq!(payload, [0, 0x08, 0, 0x1a, 1, 1, 0x20, 1, 0x2b, 0x08, 0, 0x2c]);
+    assert_eq!(schema.validate(&[0, 0x2b, 0x2c]).unwrap_err().path, "$.e.f");
+    for (old, new) in [("DELIMITED", "LENGTH_PREFIXED"), ("IMPLICIT", "LEGACY_REQUIRED")] {
+        assert_eq!(
+            parse(&text.replace(old, new)).unwrap().can_read(&schema, Policy::Strict).unwrap().len(),
+            1
+        );
     }
 }

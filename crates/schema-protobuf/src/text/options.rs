@@ -49,8 +49,8 @@ fn assignment(reader: &mut Reader<'_>, separator: u8) -> Result<Setting> {
         }
         reader.nested(members.len(), Reader::count)?;
     }
-    // The text format needs no colon before a message.
-    if separator != b':' || reader.peek()? != Some(b'{') {
+    // The text format needs no colon before a message or a list.
+    if separator != b':' || !matches!(reader.peek()?, Some(b'{' | b'<' | b'[')) {
         reader.require(separator)?;
     }
     let mut value = reader.nested(members.len(), value)?;
@@ -64,7 +64,7 @@ fn assignment(reader: &mut Reader<'_>, separator: u8) -> Result<Setting> {
 fn value(reader: &mut Reader<'_>) -> Result<Value> {
     reader.count()?;
     match reader.peek()? {
-        Some(b'{') => reader.nested(1, aggregate),
+        Some(b'{' | b'<') => reader.nested(1, aggregate),
         Some(b'[') => reader.nested(1, list),
         Some(b'"' | b'\'') => reader.string().map(Value::Text),
         Some(b'0'..=b'9' | b'-') => Ok(Value::Number(reader.word()?.to_owned())),
@@ -85,9 +85,9 @@ fn list(reader: &mut Reader<'_>) -> Result<Value> {
 }
 
 fn aggregate(reader: &mut Reader<'_>) -> Result<Value> {
-    reader.require(b'{')?;
+    let end = if reader.take(b'<')? { b'>' } else { reader.require(b'{').map(|()| b'}')? };
     let mut entries = Entries::default();
-    while !reader.take(b'}')? {
+    while !reader.take(end)? {
         let Setting { name, value, .. } = assignment(reader, b':')?;
         entries.update(name, |old| combined(old, value));
         if !reader.take(b',')? {

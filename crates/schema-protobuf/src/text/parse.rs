@@ -7,7 +7,7 @@ use super::reader::Reader;
 use crate::Result;
 use crate::tree::{
     Argument, Constant, Enum, Extend, Extensions, Field, File, Group, Label, Members, Message, Method,
-    NUMBER_MAX, Oneof, Service, Setting, Span, Syntax, Type, Value,
+    NUMBER_MAX, Oneof, Service, Setting, Span, Syntax, Type, Value, features,
 };
 
 /// Adds the file's elements to `elements`.
@@ -24,6 +24,8 @@ pub fn parse(text: &str, elements: &mut usize) -> Result<File> {
     let Members { messages, enums, .. } = &file.members;
     unique(messages.iter().map(|message| &message.name).chain(enums.iter().map(|known| &known.name)))?;
     unique(file.services.iter().map(|service| &service.name))?;
+    file.features =
+        features(&file.options).map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     Ok(file)
 }
 
@@ -44,8 +46,17 @@ fn top_level(reader: &mut Reader<'_>, file: &mut File, is_first: bool) -> Result
             }
             reader.require(b';')?;
         }
-        "syntax" => return Err(reader.error("`syntax` must be the first statement")),
-        "edition" => return Err(reader.error("editions are not supported; use `syntax = \"proto3\";`")),
+        "edition" if is_first => {
+            reader.require(b'=')?;
+            let Ok(year @ (2023 | 2024)) = reader.string()?.parse() else {
+                return Err(reader.error("the edition must be \"2023\" or \"2024\""));
+            };
+            (file.syntax, reader.is_edition) = (Some(Syntax::Edition(year)), true);
+            reader.require(b';')?;
+        }
+        word @ ("syntax" | "edition") => {
+            return Err(reader.error(format_args!("`{word}` must be the first statement")));
+        }
         "package" => {
             file.package = Some(reader.word()?.to_owned());
             reader.require(b';')?;
@@ -121,7 +132,7 @@ fn common(
         "option" => options.push(options::statement(reader)?),
         "reserved" => {
             reserved.push(spans(reader, true)?);
-            reader.end_statement()?;
+            reader.require(b';')?;
         }
         _ => return Ok(false),
     }
@@ -133,6 +144,10 @@ fn member(reader: &mut Reader<'_>, word: &str, is_proto3: bool, members: &mut Me
     match word {
         "message" => members.messages.push(message(reader, is_proto3)?),
         "enum" => members.enums.push(enumeration(reader)?),
+        "export" | "local" if reader.is_edition => {
+            return Err(reader
+                .error(format_args!("`{word}` is not supported; remove it, as it does not affect records")));
+        }
         "extend" => members.extends.push(extend(reader, is_proto3)?),
         _ => return Ok(false),
     }
@@ -225,7 +240,10 @@ fn label_and_type(
     let problem = match label {
         Some(Label::Required) if is_proto3 => "proto3 has no `required` fields; remove the label",
         Some(_) if name == "map" => "a map has no label; remove it",
-        None if !is_proto3 && name != "map" => {
+        Some(Label::Optional | Label::Required) if reader.is_edition => {
+            "editions have only the label `repeated`; use `features.field_presence`"
+        }
+        None if !is_proto3 && !reader.is_edition && name != "map" => {
             "a proto2 field needs `optional`, `required` or `repeated`; or start with `syntax = \"proto3\";`"
         }
         _ if name == "group" => return Ok((label, None)),
@@ -263,18 +281,38 @@ fn field(reader: &mut Reader<'_>, label: Option<Label>, ty: Type) -> Result<Fiel
     let name = identifier(reader, word)?;
     reader.require(b'=')?;
     let number = reader.integer()?;
+    let before = reader.rest();
     let mut options = options::bracketed(reader)?;
+    let source = &before[..before.len() - reader.rest().len()];
     // These two move to the end, and their quotes depend on the field, not on how they were written.
     for special in ["default", "json_name"] {
         let Some(last) = options.extract_if(.., |option| option.name == special).last() else { continue };
         let Some(text) = last.value.as_scalar().map(str::to_owned) else {
             return Err(reader.error(format_args!("the `{special}` of `{name}` must be a single value")));
         };
-        let value = if special == "default" { ty.default_value(text) } else { Value::Text(text) };
+        let value = match special {
+            "default" if ty == Type::of("bytes") => ty.default_value(escaped_bytes(&text, source)),
+            "default" => ty.default_value(text),
+            _ => Value::Text(text),
+        };
         options.push(Setting::new(special, value));
     }
-    reader.end_statement()?;
+    reader.require(b';')?;
     Ok(Field { label, ty, name, number, options })
+}
+
+/// A string of `source` as `protoc` writes bytes. A numeric escape was one byte, and a literal character is UTF-8.
+fn escaped_bytes(text: &str, source: &str) -> String {
+    let literal: HashSet<_> = source.chars().collect();
+    let bytes = text.chars().flat_map(|character| match u8::try_from(character) {
+        Ok(byte) if !literal.contains(&character) => vec![byte],
+        _ => character.to_string().into_bytes(),
+    });
+    let escape = |byte: u8| match byte {
+        b'\t' | b'\n' | b'\r' | b' '..=b'~' => byte.escape_ascii().to_string(),
+        _ => format!("\\{byte:03o}"),
+    };
+    bytes.map(escape).collect()
 }
 
 fn spans(reader: &mut Reader<'_>, allows_names: bool) -> Result<Vec<Span>> {
@@ -283,6 +321,11 @@ fn spans(reader: &mut Reader<'_>, allows_names: bool) -> Result<Vec<Span>> {
         reader.count()?;
         spans.push(if allows_names && reader.is_at_string()? {
             Span::Name(reader.string()?)
+        } else if allows_names
+            && reader.is_edition
+            && matches!(reader.peek()?, Some(b'A'..=b'Z' | b'a'..=b'z' | b'_'))
+        {
+            Span::Name(reader.word()?.to_owned())
         } else {
             range(reader)?
         });
@@ -319,7 +362,7 @@ fn enumeration(reader: &mut Reader<'_>) -> Result<Enum> {
             number: reader.integer()?,
             options: options::bracketed(reader)?,
         });
-        reader.end_statement()
+        reader.require(b';')
     })?;
     Ok(declared)
 }

@@ -7,7 +7,7 @@ use super::reader::ESCAPES;
 use crate::Result;
 use crate::tree::{
     Argument, Enum, Extend, Field, File, Group, Label, Members, Message, NUMBER_MAX, Oneof, Service, Setting,
-    Span, Value,
+    Span, Syntax, Value,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub enum Style {
 }
 
 pub fn print(file: &File, style: Style) -> Result<String> {
-    let mut printer = Printer { text: String::new(), level: 0, style };
+    let mut printer = Printer { text: String::new(), level: 0, style, is_edition: file.is_edition() };
     printer.file(file)?;
     Ok(printer.text)
 }
@@ -29,6 +29,7 @@ struct Printer {
     text: String,
     level: usize,
     style: Style,
+    is_edition: bool,
 }
 
 impl Printer {
@@ -92,7 +93,9 @@ impl Printer {
     }
 
     fn file(&mut self, file: &File) -> Result<()> {
-        if let Some(syntax) = file.syntax {
+        if let Some(Syntax::Edition(year)) = file.syntax {
+            self.write(&["edition = \"", &year.to_string(), "\";\n"])?;
+        } else if let Some(syntax) = file.syntax {
             self.write(&["syntax = \"", syntax.name(), "\";\n"])?;
         }
         if let Some(package) = &file.package {
@@ -181,6 +184,7 @@ impl Printer {
     fn spans(&mut self, keyword: &str, spans: &[Span]) -> Result<()> {
         for (index, span) in spans.iter().enumerate() {
             let text = match span {
+                Span::Name(name) if self.is_edition => name.clone(),
                 Span::Name(name) => format!("\"{name}\""),
                 Span::Number(number) => number.to_string(),
                 Span::Range(first, NUMBER_MAX..) => format!("{first} to max"),

@@ -7,21 +7,25 @@ use klamm_schema::limits::DEPTH;
 
 use crate::Result;
 use crate::limits::{ELEMENTS, NAME_BYTES};
+use crate::tree::is_in_word;
 
 pub struct Reader<'a> {
     text: &'a str,
     position: usize,
     depth: usize,
+    /// Whether the file has declared an edition.
+    pub is_edition: bool,
     /// Elements read so far, in this file and in those before it.
     elements: &'a mut usize,
 }
 
 impl<'a> Reader<'a> {
     pub fn new(text: &'a str, elements: &'a mut usize) -> Self {
-        Self { text, position: 0, depth: 0, elements }
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        Self { text, position: 0, depth: 0, is_edition: false, elements }
     }
 
-    fn rest(&self) -> &'a str {
+    pub fn rest(&self) -> &'a str {
         &self.text[self.position..]
     }
 
@@ -34,7 +38,6 @@ impl<'a> Reader<'a> {
 
     pub fn expected(&self, what: impl Display) -> SchemaError {
         match self.rest().chars().next() {
-            Some('\u{feff}') => self.error("found a byte order mark; save the file as UTF-8 without one"),
             Some(found) => self.error(format_args!("expected {what}, found {found:?}")),
             None => self.error(format_args!("expected {what}, found the end of the file")),
         }
@@ -67,7 +70,7 @@ impl<'a> Reader<'a> {
     pub fn peek(&mut self) -> Result<Option<u8>> {
         loop {
             match self.text.as_bytes().get(self.position) {
-                Some(b' ' | b'\t' | b'\r' | b'\n') => self.position += 1,
+                Some(b' ' | b'\t' | b'\r' | b'\n' | 0x0B | 0x0C) => self.position += 1,
                 Some(b'/') => self.comment()?,
                 next => return Ok(next.copied()),
             }
@@ -97,29 +100,20 @@ impl<'a> Reader<'a> {
         if self.take(symbol)? { Ok(()) } else { Err(self.expected(format_args!("`{}`", char::from(symbol)))) }
     }
 
-    /// Reads the `;` after a field, a constant or `reserved`. There, Confluent wants a block comment to end its line.
-    pub fn end_statement(&mut self) -> Result<()> {
-        self.require(b';')?;
-        let blanks = [' ', '\t'];
-        let after = self.rest().trim_start_matches(blanks);
-        if after.starts_with("/*") {
-            self.position = self.text.len() - after.len();
-            self.comment()?;
-            if !matches!(self.rest().trim_start_matches(blanks).chars().next(), None | Some('\n')) {
-                return Err(self.error(
-                    "only a line feed may follow a `/* */` comment after a declaration, not even CRLF; use `//`",
-                ));
-            }
-        }
-        Ok(())
-    }
-
     /// A name with its dots, a keyword or a number.
     pub fn word(&mut self) -> Result<&'a str> {
         self.peek()?;
         let rest = self.rest();
-        let length =
-            rest.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || b"_-.".contains(byte)).count();
+        let mut length = rest.bytes().take_while(|byte| is_in_word(*byte)).count();
+        let (word, after) = rest.split_at(length);
+        if let Some(exponent) = after.strip_prefix('+')
+            && word.strip_suffix(['e', 'E']).is_some_and(|mantissa| mantissa.parse::<f64>().is_ok())
+        {
+            length += 1 + exponent.bytes().take_while(u8::is_ascii_alphanumeric).count();
+        } else if word.ends_with('.') && after.starts_with('(') {
+            // The dot leads to an extension, as in `(a).b.(c)`.
+            length -= 1;
+        }
         if length == 0 {
             return Err(self.expected("a name or a number"));
         }

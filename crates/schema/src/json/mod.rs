@@ -139,6 +139,12 @@ impl FromIterator<(String, Json)> for Object {
     }
 }
 
+/// Estimated bytes of the tree of a text, without parsing it.
+pub fn tree_bytes(text: &[u8]) -> usize {
+    const VALUE_BYTES: usize = 112;
+    2 * text.len() + VALUE_BYTES * text.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count()
+}
+
 /// The order of Java's `String.compareTo`: by UTF-16 code units.
 pub fn java_order(a: &str, b: &str) -> Ordering {
     // U+E000 to U+FFFF, which start with 0xEE or 0xEF, sort after the surrogates of all higher characters.

@@ -185,6 +185,7 @@ impl<'de> Visitor<'de> for Builder<'_> {
         while let Some(item) = access.next_element_seed(Builder(self.0))? {
             items.push(item);
         }
+        items.shrink_to_fit();
         Ok(Json::Array(items))
     }
 
@@ -193,6 +194,7 @@ impl<'de> Visitor<'de> for Builder<'_> {
         while let Some(key) = access.next_key()? {
             members.push((key, access.next_value_seed(Builder(self.0))?));
         }
+        members.shrink_to_fit();
         Ok(Json::Object(members.into_iter().collect()))
     }
 }
