@@ -329,6 +329,20 @@ fn a_voter_that_founds_a_second_cluster_refuses_clients_until_it_rejoins() {
 }
 
 #[test]
+fn a_node_joins_through_a_standby_controller() {
+    let cluster = &mut Cluster::start(Layout { voters: Voters::Initial, ..layout() });
+    let standby = cluster.controller() % 3 + 1;
+    let address = cluster.node(standby).controller_address();
+    let keys = [
+        "--override=process.roles=broker",
+        "--override=controller.listener.names=CONTROLLER",
+        "--override=node.id=4",
+    ];
+    let _joined = Klamm::spawn(&[&keys[..], &["--join", &address]].concat());
+    cluster.until("four brokers", |cluster| cluster.routes().brokers().filter(|brokers| brokers.len() == 4));
+}
+
+#[test]
 fn a_single_node_cluster_refuses_clients_if_it_is_told_to_join_another() {
     let (first, cluster) = (
         Klamm::spawn(&[]),

@@ -40,7 +40,8 @@ const SAME_SECURITY: &str = "All nodes need the same security settings. With --t
                              node the options of the first node, and a copy of its secrets directory (--secrets-dir)";
 /// `DescribeClusterRequest.EndpointType`: the request may go to a broker or to a controller, and each accepts only
 /// its own type.
-const ENDPOINT_TYPES: [i8; 2] = [1, 2];
+const ENDPOINT_TYPES: [i8; 2] = [1, CONTROLLERS];
+const CONTROLLERS: i8 = 2;
 
 /// Description of a cluster by one of its nodes.
 pub(crate) struct Cluster {
@@ -239,7 +240,7 @@ pub(crate) async fn find(
             return Err(StartError::Join(problem));
         }
         if !said {
-            klamm_base::warn!("waiting for the cluster: {problem}. Its first node has no --join");
+            klamm_base::warn!("waiting for the cluster: {problem}");
             said = true;
         }
         clock.sleep_until(clock.steady_ms() + ROUND_MS).await;
@@ -320,12 +321,13 @@ async fn ask(peer: &Peer) -> Result<Cluster, Problem> {
         let request = DescribeClusterRequest::default().with_endpoint_type(endpoint_type);
         let answer = peer.call(request, 1..=2, RESPONSE_TIMEOUT_MS).await?.response;
         if answer.error_code == 0 {
-            let ids = answer.brokers.iter().map(|broker| broker.broker_id.0).collect::<BTreeSet<_>>();
-            cluster = Ok((answer.cluster_id.to_string(), ids));
+            cluster = Ok(answer);
             break;
         }
     }
-    let (id, mut node_ids) = cluster?;
+    let cluster = cluster?;
+    let id = cluster.cluster_id.to_string();
+    let mut node_ids: BTreeSet<_> = cluster.brokers.iter().map(|node| node.broker_id.0).collect();
     let answer = peer.call(quorum_request(), 2..=2, RESPONSE_TIMEOUT_MS).await?.response;
     if answer.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
         let text = format!(
@@ -337,6 +339,14 @@ async fn ask(peer: &Peer) -> Result<Cluster, Problem> {
     let described = answer.topics.first().and_then(|topic| topic.partitions.first());
     let described =
         described.filter(|one| one.error_code == 0 && answer.error_code == 0 && one.leader_id.0 >= 0);
+    // Unlike a broker, a standby controller forwards nothing, but it has listed the other controllers.
+    if described.is_none() && cluster.endpoint_type == CONTROLLERS && cluster.controller_id.0 >= 0 {
+        let controllers = cluster
+            .brokers
+            .iter()
+            .filter_map(|node| Some((node.host.to_string(), node.port.try_into().ok()?)));
+        return Ok(Cluster { id, controllers: controllers.collect(), node_ids, ticket: None });
+    }
     let described = described.ok_or_else(|| format!("{} knows no active controller", peer.address()))?;
     let replicas = described.current_voters.iter().chain(&described.observers);
     node_ids.extend(replicas.map(|replica| replica.replica_id.0));
