@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use klamm_schema::value::connect::Envelope;
 use rusqlite::types::ValueRef;
 
 use crate::columns::{self, Column, Content, Contents};
@@ -80,7 +81,11 @@ impl<'a> Loader<'a> {
         match record.key.as_deref() {
             Some(key) if self.source.has_latest => {
                 push(ValueRef::Blob(key))?;
-                for number in [partition.into(), record.timestamp, record.value.is_none().into()] {
+                for number in [
+                    partition.into(),
+                    record.timestamp,
+                    record.value.as_deref().is_none_or(is_null_envelope).into(),
+                ] {
                     push(ValueRef::Integer(number))?;
                 }
             }
@@ -126,6 +131,12 @@ impl<'a> Loader<'a> {
             .await?;
         Ok(self.input)
     }
+}
+
+/// Connect's `JsonConverter` writes the tombstone of a flattened Debezium record so, and reads it as null.
+fn is_null_envelope(value: &[u8]) -> bool {
+    value.ends_with(br#""payload":null}"#)
+        && str::from_utf8(value).is_ok_and(|text| Envelope::split(text).is_some())
 }
 
 fn text(text: Option<&str>) -> ValueRef<'_> {

@@ -39,7 +39,7 @@ COLUMNS = {
     "channel": ("text", ["null", "string"], ".google.protobuf.StringValue", {"type": ["null", "string"]}),
 }
 GROUPS = ["{country}", "{channel}", "{due}", "{fee} % 3", "cast({paid_at} as date)", "{amount} > 100"]
-NUMBERS = ["{amount}", "{fee}", "{rate}", "{amount} * 1.19", "{amount} - {fee}", "coalesce({amount}, 0)", "-{amount}"]
+NUMBERS = ["{amount}", "{fee}", "{rate}", "{amount} * 1.19", "{amount} - {fee}", "coalesce({amount}, 0)", "-({amount})"]
 # Paths for the JSON of Confluent's tools, and what they mean.
 RELEASED = {
     "avro": [

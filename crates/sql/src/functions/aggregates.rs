@@ -7,7 +7,7 @@ use rusqlite::functions::{Aggregate, Context, WindowAggregate};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Result};
 
-use super::exact::nearest;
+use super::exact::{nearest, quotient};
 use super::{PURE, failed, number, packed, to_decimal};
 use crate::supervisor::Limits;
 
@@ -98,12 +98,11 @@ impl WindowAggregate<Sums, Value> for Statistic {
                 .ok_or_else(|| failed("integer overflow: use sum(cast(… as decimal))".to_owned()))?
                 .into(),
             (Self::Average, [0, 0]) => quotient(sum, count.into()).into(),
-            (Self::Deviation { correction }, [0, 0]) if count > correction => quotient(
-                &sums.squares * count - &sum * &sum,
-                i128::from(count) * i128::from(count - correction),
-            )
-            .sqrt()
-            .into(),
+            (Self::Deviation { correction }, [0, 0]) if count > correction => {
+                quotient(&sums.squares * count - &sum * &sum, BigDecimal::from(count) * (count - correction))
+                    .sqrt()
+                    .into()
+            }
             (Self::Sum | Self::Average, [0, _]) => f64::INFINITY.into(),
             (Self::Sum | Self::Average, [_, 0]) => f64::NEG_INFINITY.into(),
             _ => Value::Null,
@@ -113,13 +112,6 @@ impl WindowAggregate<Sums, Value> for Statistic {
     fn inverse(&self, call: &mut Context<'_>, sums: &mut Sums) -> Result<()> {
         self.add(call.get_raw(0), sums, -1)
     }
-}
-
-/// The library's division computes 100 digits, one at a time.
-fn quotient(dividend: BigDecimal, divisor: i128) -> f64 {
-    const PLACES: u32 = 38;
-    let (unscaled, scale) = dividend.into_bigint_and_exponent();
-    nearest(&BigDecimal::new(unscaled * 10_u128.pow(PLACES) / divisor, scale + i64::from(PLACES)))
 }
 
 struct Median {

@@ -49,6 +49,17 @@ pub fn nearest(value: &BigDecimal) -> f64 {
     value.to_scientific_notation().parse().unwrap_or(f64::NAN)
 }
 
+/// The nearest double. The library's division computes 100 digits, one at a time.
+pub fn quotient(dividend: BigDecimal, divisor: BigDecimal) -> f64 {
+    const DIGITS: i64 = 30;
+    let scale = dividend.fractional_digit_count() + divisor.digits().cast_signed() + DIGITS;
+    let (divisor, own_scale) = divisor.into_bigint_and_exponent();
+    nearest(&BigDecimal::new(
+        dividend.with_scale(scale).into_bigint_and_exponent().0 / divisor,
+        scale - own_scale,
+    ))
+}
+
 pub fn pack_time(nanos: i128) -> Vec<u8> {
     (nanos ^ i128::MIN).to_be_bytes().into()
 }

@@ -22,10 +22,13 @@ const EXACT_INTEGERS: u64 = 1 << 53;
 /// The end of the year 9999. For a larger number, SQLite's date functions give NULL.
 const LAST_JULIAN_DAY: f64 = 5_373_484.5;
 
+/// How Debezium writes the ends of time with a zone.
+const INFINITIES: [(&str, i128); 2] = [("-infinity", i128::MIN), ("infinity", i128::MAX)];
+
 type Scalar = fn(&Context<'_>) -> Result<Value>;
 
 /// Each is NULL if an argument is.
-const SCALARS: [(&str, i32, Scalar); 18] = [
+const SCALARS: [(&str, i32, Scalar); 19] = [
     ("regexp", 2, |call| {
         let pattern = call.get_or_create_aux(0, |pattern| regex::Regex::new(&text(pattern)))?;
         Ok(pattern.is_match(&text(call.get_raw(1))).into())
@@ -59,6 +62,10 @@ const SCALARS: [(&str, i32, Scalar); 18] = [
         compute(call, |value, places| {
             Some(value.with_scale_round(places.to_i16()?.into(), RoundingMode::HalfUp))
         })
+    }),
+    ("klamm_divide", 2, |call| {
+        let (dividend, divisor) = (to_decimal(call.get_raw(0))?, to_decimal(call.get_raw(1))?);
+        Ok((!divisor.is_zero()).then(|| exact::quotient(dividend, divisor)).into())
     }),
     ("klamm_abs", 1, |call| packed(&to_decimal(call.get_raw(0))?.abs())),
     ("klamm_julian", 1, |call| match call.get::<f64>(0) {
@@ -169,7 +176,7 @@ fn kind(call: &Context<'_>) -> Result<Kind> {
         .unwrap_or(Kind::Utc))
 }
 
-/// Takes a text or a number, the kind, and the nanoseconds of a tick; 0 if numbers have no known unit.
+/// Takes a text, a number or a packed time, the kind, and the nanoseconds of a tick; 0 if numbers have no known unit.
 fn time(call: &Context<'_>) -> Result<Value> {
     let (value, kind, tick) = (call.get_raw(0), kind(call)?, call.get::<i64>(2)?);
     let counted = || match value.as_i64() {
@@ -177,16 +184,24 @@ fn time(call: &Context<'_>) -> Result<Value> {
         Ok(ticks) => Some(i128::from(ticks) * i128::from(tick)),
         Err(_) => (to_decimal(value).ok()? * tick).to_i128(),
     };
-    let nanos = value.as_str().ok().and_then(|text| Some(kind.parse(text)?.0)).or_else(counted);
+    let nanos = value.as_str().ok().and_then(|text| parse_time(text, kind));
+    let nanos = nanos.or_else(|| unpack_time(value.as_blob().ok()?)).or_else(counted);
     nanos
         .map(|nanos| pack_time(nanos).into())
         .ok_or_else(|| not_a(value, &format!("a time such as '{}'", kind.example())))
+}
+
+pub fn parse_time(text: &str, kind: Kind) -> Option<i128> {
+    kind.parse(text)
+        .map(|(nanos, _)| nanos)
+        .or_else(|| Some(INFINITIES.iter().find(|(name, _)| *name == text)?.1))
 }
 
 /// The text of a time, or else its ticks.
 pub fn show_time(bytes: &[u8], time: Temporal) -> Option<Value> {
     let nanos = unpack_time(bytes)?;
     time.format_nanos(nanos)
+        .or_else(|| Some(INFINITIES.iter().find(|(_, end)| *end == nanos)?.0.to_owned()))
         .map(Value::Text)
         .or_else(|| i64::try_from(nanos / time.tick()).ok().map(Value::Integer))
 }

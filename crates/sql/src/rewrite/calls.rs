@@ -8,6 +8,7 @@ use sqlite3_parser::ast::{
 use super::compare::Test;
 use super::term::unify;
 use super::{Result, Rewriter, Term, Type, folded, listed, optional, refuse};
+use klamm_schema::value::Shape;
 use klamm_schema::value::time::Kind;
 
 const AGGREGATES: &str = "avg count group_concat json_group_array json_group_object jsonb_group_array jsonb_group_object max median min \
@@ -17,6 +18,9 @@ const OF_TEXT: &str =
     "concat concat_ws group_concat lower ltrim replace rtrim string_agg substr substring trim upper";
 const OF_NUMBERS: &str = "abs ceil ceiling exp floor ln log median mod pow power round sign sqrt total trunc";
 const COUNTS: &str = "dense_rank glob instr length like ntile rank regexp row_number";
+
+/// Functions that return one of their first argument's values.
+const PICKING: &str = "coalesce first_value ifnull lag last_value lead max min nth_value";
 
 fn is_among(names: &str, name: &str) -> bool {
     names.split(' ').any(|known| known == name)
@@ -40,6 +44,10 @@ impl<'a> Rewriter<'a, '_> {
             return Ok(scalar);
         }
         let kind = self.convert_arguments(&mut name, &mut terms)?;
+        let origin = terms
+            .first()
+            .and_then(|term| term.origin.clone())
+            .filter(|_| kind == Type::Unknown && is_among(PICKING, &name));
         let name = crate::database::quoted(&name);
         if !is_aggregate
             && let [first, rest @ ..] = &terms[..]
@@ -58,7 +66,7 @@ impl<'a> Rewriter<'a, '_> {
             Some(Over::Window(window)) => sql += &format!(" OVER {}", self.window(window)?),
             None => {}
         }
-        Ok(Term::new(sql, kind))
+        Ok(Term { origin, ..Term::new(sql, kind) })
     }
 
     /// Returns the type of the result. The function may be replaced by an exact one.
@@ -85,12 +93,25 @@ impl<'a> Rewriter<'a, '_> {
                 name.insert_str(0, "klamm_");
                 first
             }
-            ("round", _) if first.scale().is_some() => {
+            // The shortest form of a quotient is exact if it ends in a half.
+            ("round", [value, ..]) if first.scale().is_some() || value.sql.contains("klamm_divide(") => {
                 name.insert_str(0, "klamm_");
                 terms.resize(2, Term::new("0".to_owned(), Type::Number));
                 Type::Decimal(terms[1].sql.parse().unwrap_or(0))
             }
-            ("min" | "max" | "coalesce" | "ifnull" | "first_value" | "last_value", all) => unify(all),
+            ("min" | "max", all) => {
+                each(all, |term| {
+                    if let Type::Json(shape) = term.kind
+                        && *shape != Shape::Any
+                    {
+                        term.wrap("(", ")", term.kind).extract("'$'", shape, false).checked()
+                    } else {
+                        term.checked()
+                    }
+                });
+                unify(all)
+            }
+            ("coalesce" | "ifnull" | "first_value" | "last_value", all) => unify(all),
             ("nullif", all)
                 if all.iter().any(|term| term.kind.is_packed())
                     && all.iter().all(|term| term.literal.as_deref() != Some("")) =>

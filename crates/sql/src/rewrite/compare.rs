@@ -4,7 +4,7 @@ use super::term::is_time;
 use super::{Origin, Result, Rewriter, Term, Type, refuse};
 use crate::columns::is_json;
 use crate::database::quoted;
-use crate::functions::parse_number;
+use crate::functions::{parse_number, parse_time};
 use klamm_schema::value::time::Kind;
 
 /// Values that tell whether a field without a schema has numbers.
@@ -117,7 +117,7 @@ fn unquote(terms: &mut [&mut Term<'_>]) -> Result<()> {
 /// Returns false if the terms are no times, or are comparable as they are.
 fn compare_times(terms: &mut [&mut Term<'_>]) -> Result<bool> {
     let packed = terms.iter().find_map(|term| term.kind.time());
-    let kind = packed.map_or(Kind::Utc, |time| time.kind);
+
     let unit = terms.iter().find_map(|term| {
         if let Type::Epoch(time) | Type::Time { time, has_ticks: true } = term.kind {
             Some(time)
@@ -125,12 +125,19 @@ fn compare_times(terms: &mut [&mut Term<'_>]) -> Result<bool> {
             None
         }
     });
+    let kind = packed.or(unit).map_or(Kind::Utc, |time| time.kind);
     let is_number = |term: &Term<'_>| {
         matches!(term.kind, Type::Number | Type::Decimal(_))
             || term.literal.as_ref().is_some_and(|text| parse_number(text).is_some())
     };
+    // Only a time that is stored as text has a literal for infinity.
+    let is_text = packed.is_some_and(|time| time == Kind::Utc.with_digits(0));
     let is_wrong = |term: &Term<'_>| match is_number(term) {
-        true => unit.is_none(),
+        // 2026-01-31 without quotes is 1994.
+        true => unit.is_none() || Kind::Date.parse(&term.sql.replace(' ', "")).is_some(),
+        false if is_text && term.literal.as_ref().is_some_and(|text| parse_time(text, kind).is_some()) => {
+            false
+        }
         false => {
             !is_time(term, kind)
                 && (term.literal.is_some() || is_time(term, Kind::Utc) || term.kind.is_packed())
@@ -139,7 +146,9 @@ fn compare_times(terms: &mut [&mut Term<'_>]) -> Result<bool> {
     let wrong = terms.iter().find(|term| is_wrong(term));
     let is_needed = match unit {
         _ if packed.is_some() => true,
-        Some(unit) => terms.iter().any(|term| term.kind != Type::Epoch(unit) && !is_number(term)),
+        Some(unit) => {
+            wrong.is_some() || terms.iter().any(|term| term.kind != Type::Epoch(unit) && !is_number(term))
+        }
         // A prefix such as '2026-01' compares well as text.
         None => wrong.is_none() && terms.iter().any(|term| term.kind == Type::DateText),
     };

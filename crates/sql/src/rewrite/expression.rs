@@ -76,7 +76,10 @@ impl<'a> Rewriter<'a, '_> {
             Expr::IsNull(operand) => number(format!("{} ISNULL", self.term(operand)?.sql)),
             Expr::NotNull(operand) => number(format!("{} NOTNULL", self.term(operand)?.sql)),
             Expr::Like { lhs, not, op, rhs, escape } => {
-                let (text, pattern) = (self.term(lhs)?.text().sql, self.term(rhs)?.text().sql);
+                let (text, pattern) = (self.term(lhs)?, self.term(rhs)?.text().sql);
+                let is_date =
+                    text.kind == Type::MILLISECONDS && pattern.contains('-') && !pattern.contains('[');
+                let text = if is_date { text.time(Kind::Utc, None) } else { text }.text().sql;
                 number(format!(
                     "{text}{} {} {pattern}{}",
                     negation(*not),
@@ -99,7 +102,7 @@ impl<'a> Rewriter<'a, '_> {
             Expr::Subquery(select) => {
                 let query = self.select(select)?;
                 match &query.columns()[..] {
-                    [(_, only)] => Term::new(format!("({query})"), only.kind),
+                    [(_, only)] => only.named(format!("({query})")),
                     _ => Term::new(format!("({})", query.native()?), Type::Blob),
                 }
             }
@@ -175,7 +178,14 @@ impl<'a> Rewriter<'a, '_> {
             | O::RightShift => return arithmetic(both()?, operator),
             O::Concat => (both()?.map(|term| term.text()).into(), Type::Text),
             O::Is | O::IsNot if is_truth => (both()?.map(|term| term.native()).into(), Type::Number),
-            O::And | O::Or => (both()?.map(|term| term.native()).into(), Type::Number),
+            O::And | O::Or => {
+                let mut terms = both()?.map(|term| term.native());
+                // The other condition may exclude the values that a conversion refuses.
+                terms.sort_by_key(|term| {
+                    term.sql.contains("klamm_number(") || term.sql.contains("klamm_time(")
+                });
+                (terms.into(), Type::Number)
+            }
             O::Equals | O::NotEquals | O::Is | O::IsNot => {
                 (self.operands(&[left, right], Test::Equality)?, Type::Number)
             }
@@ -257,11 +267,27 @@ fn unary<'a>(operator: UnaryOperator, term: &Term<'a>) -> Result<Term<'a>> {
 }
 
 fn arithmetic(terms: [Term<'_>; 2], operator: Operator) -> Result<Term<'_>> {
+    let is_sum = matches!(operator, Operator::Add | Operator::Subtract);
+    if is_sum
+        && terms[0].kind == (Type::Time { time: Temporal::DATE, has_ticks: false })
+        && terms[1].kind == Type::Number
+    {
+        return Ok(infix(&terms[0].ticks(Temporal::DATE), operator, &terms[1], Type::Epoch(Temporal::DATE))
+            .time(Kind::Date, None));
+    }
     let are_days =
         operator == Operator::Subtract && terms.iter().all(|term| term.kind.time() == Some(Temporal::DATE));
     let [left, right] =
         terms.map(|term| if are_days { Ok(term.ticks(Temporal::DATE)) } else { term.numeric() });
     let (left, right) = (left?, right?);
+    if is_sum
+        && matches!((left.kind, right.kind), (Type::Epoch(one), Type::Epoch(other)) if one.tick() != other.tick())
+    {
+        return refuse("these times have different units: convert both with unixepoch(…) or julianday(…)");
+    }
+    if operator == Operator::Divide && (left.kind.is_packed() || right.kind.is_packed()) {
+        return Ok(number(format!("klamm_divide({}, {})", left.sql, right.sql)));
+    }
     let exact = [
         (Operator::Add, "add"),
         (Operator::Subtract, "subtract"),
@@ -278,8 +304,7 @@ fn arithmetic(terms: [Term<'_>; 2], operator: Operator) -> Result<Term<'_>> {
         return Ok(Term::new(format!("klamm_{name}({})", listed(&terms)), Type::Decimal(scale)));
     }
     // Only a constant is surely a duration: the difference of two times is no time.
-    let is_shift = matches!((left.kind, operator), (Type::Epoch(_), Operator::Add | Operator::Subtract))
-        && !right.sql.contains(char::is_alphabetic);
+    let is_shift = is_sum && matches!(left.kind, Type::Epoch(_)) && !right.sql.contains(char::is_alphabetic);
     Ok(infix(&left.native(), operator, &right.native(), if is_shift { left.kind } else { Type::Number }))
 }
 
@@ -300,13 +325,7 @@ fn cast<'a>(term: &Term<'a>, target: Option<&ast::Type<'_>>) -> Result<Term<'a>>
         }
         ("decimal", None) => term.numeric()?.decimal(),
         ("numeric", None) if term.kind.scale().is_some() => term.clone(),
-        ("date", _) => {
-            let days = Term {
-                kind: Type::Epoch(Temporal::DATE),
-                ..term.time(Kind::Date, None).ticks(Temporal::DATE)
-            };
-            days.time(Kind::Date, None)
-        }
+        ("date", _) => term.time(Kind::Date, None).ticks(Temporal::DATE).time(Kind::Date, None),
         _ if has("timestamp datetime") => Term {
             kind: Type::Time { time: Kind::Utc.with_digits(0), has_ticks: false },
             unpacked: None,

@@ -105,8 +105,11 @@ impl<'a> Rewriter<'a, '_> {
                     ));
                 }
                 (None, _) => {
-                    let warning =
-                        format!("the schemas of the records have no field '{name}' at the path {}", path.sql);
+                    let names: Vec<_> = fields.iter().take(10).map(|field| field.name.as_str()).collect();
+                    let warning = format!(
+                        "the records' schemas have no field '{name}' at the path {}, but {names:?}",
+                        path.sql
+                    );
                     self.done.warnings.extend(json.origin.as_ref().map(|origin| (origin.topic, warning)));
                     &Shape::Any
                 }
@@ -121,11 +124,7 @@ impl<'a> Rewriter<'a, '_> {
     /// The result of `->`, or of `->>`, which gives an SQL value.
     pub(super) fn member(&mut self, json: &Term<'a>, path: &Term<'a>, is_value: bool) -> Result<Term<'a>> {
         let stored = |term: Term<'a>| {
-            if let Type::Time { time, has_ticks: true } = term.kind {
-                Term { kind: Type::Epoch(time), ..term.ticks(time) }
-            } else {
-                term
-            }
+            if let Type::Time { time, has_ticks: true } = term.kind { term.ticks(time) } else { term }
         };
         if matches!(steps(path).as_deref(), Some([Step::Name(name)]) if json.labels.contains(name)) {
             return Ok(stored(json.clone()));
@@ -140,7 +139,10 @@ impl<'a> Rewriter<'a, '_> {
                 json.wrap("CAST(substr(", &format!(" ->> {}, {place}) AS INTEGER)", path.sql), Type::Number)
             }
             (None, true, true) => stored(json.extract(&path.sql, shape, true)),
-            (None, true, false) => json.extract(&path.sql, shape, true),
+            // No released version could run a statement that has fields as columns.
+            (None, true, false) => {
+                json.extract(&path.sql, shape, self.topics.iter().all(|topic| topic.named.is_none()))
+            }
             (None, false, true) => {
                 json.wrap("nullif(", &format!(" -> {}, 'null')", path.sql), Type::Json(shape))
             }

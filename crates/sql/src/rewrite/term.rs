@@ -145,7 +145,7 @@ impl<'a> Term<'a> {
     }
 
     pub fn ticks(&self, time: Temporal) -> Self {
-        self.wrap("klamm_ticks(", &format!(", {})", time.tick()), Type::Number)
+        self.wrap("klamm_ticks(", &format!(", {})", time.tick()), Type::Epoch(time))
     }
 
     /// For arithmetic, in which SQLite would take the year of a date, and 0 for an object. A decimal stays packed.
@@ -181,10 +181,18 @@ impl<'a> Term<'a> {
         )
     }
 
+    /// Fails for the text of a field that is no valid time, which would sort before all others.
+    pub fn checked(&self) -> Self {
+        self.kind.time().map_or_else(
+            || self.clone(),
+            |time| self.wrap("klamm_time(", &format!(", {}, 0)", time.kind as u8), self.kind),
+        )
+    }
+
     /// A packed time. Numbers count in their own unit, or else in `unit`.
     pub fn time(&self, kind: Kind, unit: Option<Temporal>) -> Self {
         if self.kind.time().is_some() {
-            return self.clone();
+            return self.checked();
         }
         let unit = if let Type::Epoch(own) = self.kind { Some(own) } else { unit };
         let arguments = format!(", {}, {})", kind as u8, unit.map_or(0, Temporal::tick));
@@ -241,10 +249,10 @@ pub fn unify<'a>(terms: &mut [Term<'a>]) -> Type<'a> {
 
 /// True for a time that is comparable with this kind.
 pub fn is_time(term: &Term<'_>, kind: Kind) -> bool {
-    let own = if matches!(term.kind, Type::DateText | Type::Epoch(_)) {
-        Some(Kind::Utc)
+    let own = if let Type::Epoch(time) | Type::Time { time, .. } = term.kind {
+        Some(time.kind)
     } else {
-        term.kind.time().map(|time| time.kind)
+        (term.kind == Type::DateText).then_some(Kind::Utc)
     };
     own.is_some_and(|own| (own == Kind::TimeOfDay) == (kind == Kind::TimeOfDay))
         || term.literal.as_ref().is_some_and(|text| kind.parse(text).is_some())

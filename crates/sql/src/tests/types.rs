@@ -15,12 +15,14 @@ fn topics() -> Batches {
     let schema = r#"{"type":"struct","fields":[{"field":"id","type":"int32"},{"field":"zip","type":"string"},
         {"field":"amount","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}},
         {"field":"day","type":"int32","name":"io.debezium.time.Date"},{"field":"at","type":"string","name":"io.debezium.time.ZonedTimestamp"}]}"#;
+    let wrap = |payload| format!(r#"{{"schema":{schema},"payload":{payload}}}"#);
     let typed = [
         r#"{"id":1,"zip":"9","amount":0.10,"day":0,"at":"2026-01-01T00:00:00.5Z"}"#,
         r#"{"id":2,"zip":"10","amount":12345678901234567890.20,"day":31,"at":"2026-01-01T01:00:00+01:00"}"#,
         r#"{"id":3,"zip":null,"amount":null,"day":null,"at":null}"#,
     ]
-    .map(|payload| format!(r#"{{"schema":{schema},"payload":{payload}}}"#));
+    .map(wrap);
+    let ends = [r#"{"at":"infinity"}"#, r#"{"at":"2026-01-01T00:00:00Z"}"#, "null"].map(wrap);
     let plain = [r#"{"id":"1","n":0.1,"s":"a"}"#, r#"{"id":"2","n":0.2,"s":"b"}"#].map(str::to_owned);
     let keyed = |values: &[String]| {
         batch(
@@ -31,7 +33,7 @@ fn topics() -> Batches {
                 .collect::<Vec<_>>(),
         )
     };
-    vec![("t", 0, keyed(&typed)), ("j", 0, keyed(&plain))]
+    vec![("t", 0, keyed(&typed)), ("e", 0, keyed(&ends)), ("j", 0, keyed(&plain))]
 }
 
 #[tokio::test]
@@ -68,7 +70,7 @@ async fn values_keep_their_meaning() {
             "select id, strftime('%m', day), cast(at as date) from t where at = '2026-01-01 00:00' and day >= '1970-02-01'",
             "2|02|2026-01-01",
         ),
-        ("select id from t where value->>'$.payload.day' + 1 = 32 and value->>'$.payload.day' > 30", "2"),
+        ("select key from t where value->>'$.payload.day' + 1 = 32 and value->>'$.payload.day' > 30", "2"),
         (
             "select distinct date(timestamp), timestamp > '2023-11-14 22:13', timestamp > datetime('now'), timestamp > unixepoch() - 60 from t",
             "2023-11-14|1|0|0",
@@ -81,6 +83,20 @@ async fn values_keep_their_meaning() {
         ("select count(*) from t join j on t.id = j.id", "2"),
         ("select median(id), stddev(id), stddev(nullif(id > 2, 0)) from t", "2.0|1.0|NULL"),
         ("select median(id) over (order by id desc rows 1 preceding) from t", "3.0 2.5 1.5"),
+        ("select day + 30, day + 30 < at, round(amount / 4, 2) from t where id = 1", "1970-01-31|1|0.03"),
+        (
+            "select date(value->>'$.payload.day' + 30), min(value->'$.payload.amount') from t",
+            "1970-01-31|0.10",
+        ),
+        (
+            "select max(at), sum(at > '2030-01-01'), sum(at = 'infinity'), count(*) from latest.e",
+            "infinity|1|1|2",
+        ),
+        (
+            "select max(n) > '0.1', min(id) > (select max(n) * 10 from j), min(timestamp like '2023-11%') from j",
+            "1|0|1",
+        ),
+        ("select count(*) from j where s > 1 and typeof(s) = 'integer'", "0"),
         // Valid without fields, so the name still means the alias.
         ("select length(value->>'s') as s, count(*) from j group by s", "1|2"),
     ] {
@@ -95,6 +111,8 @@ async fn what_has_no_meaning_is_refused() {
         ("select 1 from t where day > 2026-01-01", "with the quotes"),
         ("select 1 from t where id > 'one'", "compared with the text 'one'"),
         ("select 1 from j where n > '2026-01-01'", "compared with the text"),
+        ("select 1 from t where timestamp > 2026-01-01", "with the quotes"),
+        ("select timestamp - value->>'$.payload.day' from t", "different units"),
         ("select at - 1 from t", "not a number"),
         ("select sum(s) from j", "'a' is not a number"),
         ("select sum(value) from t", "select a member"),
@@ -127,7 +145,7 @@ fn the_rest_of_the_dialect_is_written_as_it_was() {
         "select case a when 1 then 'one' else b end, iif(a > 1, b, 0), cast(a as varchar(3)), b = 'X' collate nocase from r",
         "select count(*) filter (where a > 1), count(distinct b), group_concat(b, '' order by a desc), sum(a), avg(a) from r having 1",
         "select lag(a, 1, 0) over w, sum(a) over (w range between 1 preceding and current row exclude ties) from r window w as (order by a)",
-        "select * from r x natural full join (select 9 a) left join (r y cross join s) using (b) order by 1 desc nulls first, 2, 3, 4 limit 1, 5",
+        "select * from r x natural full join (select 9 a) left join ((select b from r) y cross join s) using (b) order by 1 desc nulls first, 2, 3 limit 1, 5",
         "select 7 as [the key], \"count(*)\" from (select count(*) from r) group by [the key] order by `the key`",
         "select a + 1 from r union values (7), (8) except select 3 order by a + 1 desc",
         "select a in s, (a, b) in (select * from r), (a, b) = (select * from r), exists (select 1 from s where s.c = r.a) from r",
