@@ -211,7 +211,9 @@ impl Schema {
 
     /// Refuses a schema with a rule for `direction`, `READ` or `WRITE`. It may encrypt a field, or forbid a record.
     pub(super) fn check_rules(&self, direction: &str) -> Result<(), Error> {
-        let Some(rule_set) = &self.definition.rule_set else { return Ok(()) };
+        let is_for_clients =
+            |rules: &&Value| !matches!(rules["enableAt"].as_str(), Some("NONE" | "GATEWAY" | "SERVER"));
+        let Some(rule_set) = self.definition.rule_set.as_ref().filter(is_for_clients) else { return Ok(()) };
         let rules = ["domainRules", "encodingRules"].into_iter().filter_map(|kind| rule_set[kind].as_array());
         let applies = |rule: &&Value| {
             rule["disabled"] != true && rule["mode"].as_str().is_none_or(|mode| mode.contains(direction))
