@@ -39,14 +39,17 @@ COLUMNS = {
     "channel": ("text", ["null", "string"], ".google.protobuf.StringValue", {"type": ["null", "string"]}),
 }
 GROUPS = ["{country}", "{channel}", "{due}", "{fee} % 3", "cast({paid_at} as date)", "{amount} > 100"]
-NUMBERS = ["{amount}", "{fee}", "{rate}", "{amount} * 1.19", "{amount} - {fee}", "coalesce({amount}, 0)", "-({amount})"]
+NUMBERS = ["{amount}", "{fee}", "{rate}", "{amount} * (1 - 0.07)", "{amount} - {fee}"]
+NUMBERS += ["coalesce({amount}, 0)", "-({amount})"]
 # Paths for the JSON of Confluent's tools, and what they mean.
 RELEASED = {
     "avro": [
         ("value->>'$.country.string', value->'fee'->>'int', value->>'fee'->>'int'", "country, fee, fee"),
         ("value->>'paid_at' / 1000, value->>'due' > 20454", "epoch_us(paid_at) // 1000, due > '2026-01-01'"),
     ],
-    "protobuf": [("value->>'orderId', value->>'orderId' = '97', value->>'$.due.year'", "order_id, order_id = 97, year(due)")],
+    "protobuf": [
+        ("value->>'orderId', value->>'orderId' = '97', value->>'$.due.year'", "order_id, order_id = 97, year(due)"),
+    ],
     "json_schema": [("substr(value->>'paid_at', -6)", "'+00:00'")],
 }
 
@@ -75,8 +78,8 @@ def avro(registry, names):
 def protobuf(registry, names):
     pool = descriptor_pool.DescriptorPool()
     file = descriptor_pb2.FileDescriptorProto(name="payment.proto", syntax="proto3")
-    for imported in [decimal_to_protobuf(Decimal(1), 0), date_pb2.Date, timestamp_pb2.Timestamp, wrappers_pb2.BoolValue]:
-        file.dependency.append(pool.AddSerializedFile(imported.DESCRIPTOR.file.serialized_pb).name)
+    for used in [decimal_to_protobuf(Decimal(1), 0), date_pb2.Date, timestamp_pb2.Timestamp, wrappers_pb2.BoolValue]:
+        file.dependency.append(pool.AddSerializedFile(used.DESCRIPTOR.file.serialized_pb).name)
     declared = file.message_type.add(name="Payment")
     for number, name in enumerate(names, 1):
         kind = COLUMNS[name][2]

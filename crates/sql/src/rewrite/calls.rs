@@ -16,7 +16,7 @@ const AGGREGATES: &str = "avg count group_concat json_group_array json_group_obj
 /// Functions from text to text, from numbers to a number, and from anything to a number.
 const OF_TEXT: &str =
     "concat concat_ws group_concat lower ltrim replace rtrim string_agg substr substring trim upper";
-const OF_NUMBERS: &str = "abs ceil ceiling exp floor ln log median mod pow power round sign sqrt total trunc";
+const OF_NUMBERS: &str = "abs median round sign total";
 const COUNTS: &str = "dense_rank glob instr length like ntile rank regexp row_number";
 
 /// Functions that return one of their first argument's values.
@@ -136,6 +136,9 @@ impl<'a> Rewriter<'a, '_> {
                 kind
             }
             ("date" | "datetime" | "time" | "julianday" | "unixepoch" | "strftime" | "timediff", all) => {
+                if name != "timediff" {
+                    self.check_modifiers(all.get(usize::from(name == "strftime") + 1..).unwrap_or_default())?;
+                }
                 date_arguments(name, all)
             }
             (
@@ -173,6 +176,18 @@ impl<'a> Rewriter<'a, '_> {
                 Type::Unknown
             }
         })
+    }
+
+    /// SQLite gives NULL for a modifier that it does not know.
+    fn check_modifiers(&self, modifiers: &[Term<'a>]) -> Result<()> {
+        for text in modifiers.iter().filter_map(|term| term.literal.as_ref()) {
+            if self.database.query_row("SELECT date(2461000, ?) IS NULL", [text], |row| row.get(0))? {
+                return refuse(format!(
+                    "'{text}' is no date modifier: use one such as '+7 days' or 'start of month'"
+                ));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn order(

@@ -114,6 +114,11 @@ fn unquote(terms: &mut [&mut Term<'_>]) -> Result<()> {
     Ok(())
 }
 
+fn is_date_prefix(term: &Term<'_>) -> bool {
+    let pattern = term.literal.as_ref().map(|text| text.replace(|digit: char| digit.is_ascii_digit(), "0"));
+    term.kind == Type::Text && matches!(pattern.as_deref(), Some("" | "0000" | "0000-00"))
+}
+
 /// Returns false if the terms are no times, or are comparable as they are.
 fn compare_times(terms: &mut [&mut Term<'_>]) -> Result<bool> {
     let packed = terms.iter().find_map(|term| term.kind.time());
@@ -133,11 +138,9 @@ fn compare_times(terms: &mut [&mut Term<'_>]) -> Result<bool> {
     // Only a time that is stored as text has a literal for infinity.
     let is_text = packed.is_some_and(|time| time == Kind::Utc.with_digits(0));
     let is_wrong = |term: &Term<'_>| match is_number(term) {
+        _ if is_text && term.literal.as_ref().is_some_and(|text| parse_time(text, kind).is_some()) => false,
         // 2026-01-31 without quotes is 1994.
         true => unit.is_none() || Kind::Date.parse(&term.sql.replace(' ', "")).is_some(),
-        false if is_text && term.literal.as_ref().is_some_and(|text| parse_time(text, kind).is_some()) => {
-            false
-        }
         false => {
             !is_time(term, kind)
                 && (term.literal.is_some() || is_time(term, Kind::Utc) || term.kind.is_packed())
@@ -150,7 +153,10 @@ fn compare_times(terms: &mut [&mut Term<'_>]) -> Result<bool> {
             wrong.is_some() || terms.iter().any(|term| term.kind != Type::Epoch(unit) && !is_number(term))
         }
         // A prefix such as '2026-01' compares well as text.
-        None => wrong.is_none() && terms.iter().any(|term| term.kind == Type::DateText),
+        None => {
+            !wrong.is_some_and(|term| is_date_prefix(term))
+                && terms.iter().any(|term| term.kind == Type::DateText)
+        }
     };
     if let Some(wrong) = wrong.filter(|_| is_needed) {
         return refuse(format!(

@@ -6,6 +6,7 @@ use super::compare::Test;
 use super::narrow::integer;
 use super::term::unify;
 use super::{Result, Rewriter, Term, Type, listed, optional, refuse, unquoted, verbatim};
+use klamm_schema::value::decimal;
 use klamm_schema::value::time::{Kind, Temporal};
 
 /// Aliases are replaced by their expressions, which can multiply a statement's size.
@@ -91,6 +92,7 @@ impl<'a> Rewriter<'a, '_> {
                 [only] => Term {
                     literal: only.literal.clone(),
                     labels: only.labels,
+                    exact: only.exact.clone(),
                     ..only.wrap("(", ")", only.kind)
                 },
                 row => Term::new(
@@ -286,26 +288,46 @@ fn arithmetic(terms: [Term<'_>; 2], operator: Operator) -> Result<Term<'_>> {
         return refuse("these times have different units: convert both with unixepoch(…) or julianday(…)");
     }
     if operator == Operator::Divide && (left.kind.is_packed() || right.kind.is_packed()) {
-        return Ok(number(format!("klamm_divide({}, {})", left.sql, right.sql)));
+        return Ok(number(format!("klamm_divide({})", listed(&[left.decimal(), right.decimal()]))));
     }
-    let exact = [
+    if let Some(constant) = fold(&left, operator, &right) {
+        return Ok(constant);
+    }
+    let is_exact = left.kind.is_packed() || right.kind.is_packed();
+    let names = [
         (Operator::Add, "add"),
         (Operator::Subtract, "subtract"),
         (Operator::Multiply, "multiply"),
         (Operator::Modulus, "remainder"),
     ];
-    if let Some((_, name)) = exact
-        .iter()
-        .find(|(known, _)| *known == operator && (left.kind.is_packed() || right.kind.is_packed()))
-    {
+    let exact = names.iter().find(|(known, _)| *known == operator).map(|(_, name)| {
         let terms = [left.decimal(), right.decimal()];
         let [one, other] = terms.each_ref().map(|term| term.kind.scale().unwrap_or(0));
         let scale = if operator == Operator::Multiply { one.saturating_add(other) } else { one.max(other) };
-        return Ok(Term::new(format!("klamm_{name}({})", listed(&terms)), Type::Decimal(scale)));
+        Term::new(format!("klamm_{name}({})", listed(&terms)), Type::Decimal(scale))
+    });
+    if is_exact && let Some(exact) = exact {
+        return Ok(exact);
     }
     // Only a constant is surely a duration: the difference of two times is no time.
     let is_shift = is_sum && matches!(left.kind, Type::Epoch(_)) && !right.sql.contains(char::is_alphabetic);
-    Ok(infix(&left.native(), operator, &right.native(), if is_shift { left.kind } else { Type::Number }))
+    let kind = if is_shift { left.kind } else { Type::Number };
+    Ok(Term { exact: exact.map(Box::new), ..infix(&left.native(), operator, &right.native(), kind) })
+}
+
+/// Computes constants with a fraction exactly: as doubles, 0.06 + 0.01 is less than 0.07.
+fn fold<'a>(left: &Term<'a>, operator: Operator, right: &Term<'a>) -> Option<Term<'a>> {
+    let (one, other) = (decimal::parse(left.literal.as_ref()?)?, decimal::parse(right.literal.as_ref()?)?);
+    let scale =
+        Some(one.fractional_digit_count().max(other.fractional_digit_count())).filter(|scale| *scale > 0)?;
+    let results = [
+        (Operator::Add, &one + &other),
+        (Operator::Subtract, &one - &other),
+        (Operator::Multiply, one * other),
+    ];
+    let (_, result) = results.into_iter().find(|(known, _)| *known == operator)?;
+    let digits = decimal::format(&result.with_scale(result.fractional_digit_count().max(scale)));
+    Some(Term { sql: format!("({digits})"), literal: Some(digits), ..number(String::new()) })
 }
 
 /// SQLite reads the names of types that it lacks as "numeric", so that a date would become its year.

@@ -18,7 +18,8 @@ use std::fmt;
 use rusqlite::Connection;
 use sqlite3_parser::ast::fmt::ToTokens;
 use sqlite3_parser::ast::{Cmd, Stmt};
-use sqlite3_parser::lexer::sql::Parser;
+use sqlite3_parser::lexer::Scanner;
+use sqlite3_parser::lexer::sql::{Parser, TokenType, Tokenizer};
 use sqlite3_parser::{Bump, FallibleIterator as _};
 
 use crate::error::Error;
@@ -58,6 +59,7 @@ struct Rewriter<'a, 'd> {
 /// The database tells the types of fields without a schema.
 pub fn rewrite<'a>(database: &Connection, sql: &str, topics: &'a [Topic]) -> Result<Rewritten<'a>> {
     let arena = Bump::new();
+    let sql = std::iter::successors(Some(sql.to_owned()), |sql| spell_offset(sql)).last().unwrap_or_default();
     let command = Parser::new(&arena, sql.as_bytes())
         .next()
         .map_err(|error| Error::Failed(format!("this syntax is not supported: {error}")))?;
@@ -84,6 +86,34 @@ pub fn rewrite<'a>(database: &Connection, sql: &str, topics: &'a [Topic]) -> Res
             narrow::enough(select, topics).filter(|_| done.reads.len() == 1 && !rewriter.has_aggregate);
     }
     Ok(done)
+}
+
+/// Writes one `LIMIT a, b` as `LIMIT b OFFSET a`. The parser would take `b` for the offset.
+fn spell_offset(sql: &str) -> Option<String> {
+    // For each open parenthesis, the ends of its `LIMIT` and of the comma after that.
+    let (mut scanner, mut levels, mut last) =
+        (Scanner::new(Tokenizer::new()), vec![(None::<usize>, None::<usize>)], 0);
+    loop {
+        let (_, token, end) = scanner.scan(sql.as_bytes()).ok()?;
+        match (token.map(|(_, kind)| kind), levels.last_mut()?) {
+            (None | Some(TokenType::TK_RP | TokenType::TK_SEMI), &mut (Some(limit), Some(comma))) => {
+                return Some(format!(
+                    "{} {} OFFSET {} {}",
+                    &sql[..limit],
+                    &sql[comma..last],
+                    &sql[limit..comma - 1],
+                    &sql[last..]
+                ));
+            }
+            (None, _) => return None,
+            (Some(TokenType::TK_LIMIT), (limit, _)) => *limit = Some(end),
+            (Some(TokenType::TK_COMMA), (Some(_), comma)) => *comma = Some(end),
+            (Some(TokenType::TK_LP), _) => levels.push((None, None)),
+            (Some(TokenType::TK_RP), _) => drop(levels.pop()),
+            _ => {}
+        }
+        last = end;
+    }
 }
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T> {

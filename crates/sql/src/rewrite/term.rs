@@ -70,6 +70,8 @@ pub struct Term<'a> {
     pub labels: &'a [String],
     /// The text that a time was packed from, which may have another zone.
     pub unpacked: Option<Box<Self>>,
+    /// The same arithmetic on decimals, in case that the result meets one.
+    pub exact: Option<Box<Self>>,
 }
 
 impl<'a> Term<'a> {
@@ -170,6 +172,9 @@ impl<'a> Term<'a> {
     pub fn decimal(&self) -> Self {
         if self.kind.scale().is_some() {
             return self.clone();
+        }
+        if let Some(exact) = &self.exact {
+            return Self::clone(exact);
         }
         // SQLite would round a long literal to a double.
         let Some(exact) = self.literal.as_deref().and_then(klamm_schema::value::decimal::parse) else {

@@ -97,6 +97,11 @@ async fn values_keep_their_meaning() {
             "1|0|1",
         ),
         ("select count(*) from j where s > 1 and typeof(s) = 'integer'", "0"),
+        (
+            "select amount * (1 - 0.07), amount * (id - 0.93), 0.07 <= 0.06 + 0.01, 1.0 * 3 / 2 from t where id = 1",
+            "0.0930|0.0070|1|1.5",
+        ),
+        ("select date(timestamp / 1000, 'unixepoch', 'start of month') > '2023-10' from t limit 1", "1"),
         // Valid without fields, so the name still means the alias.
         ("select length(value->>'s') as s, count(*) from j group by s", "1|2"),
     ] {
@@ -113,6 +118,8 @@ async fn what_has_no_meaning_is_refused() {
         ("select 1 from j where n > '2026-01-01'", "compared with the text"),
         ("select 1 from t where timestamp > 2026-01-01", "with the quotes"),
         ("select timestamp - value->>'$.payload.day' from t", "different units"),
+        ("select 1 from t where date(at) > '2026-2-1'", "write it as"),
+        ("select date(day, '+1 week') from t", "no date modifier"),
         ("select at - 1 from t", "not a number"),
         ("select sum(s) from j", "'a' is not a number"),
         ("select sum(value) from t", "select a member"),
@@ -147,6 +154,7 @@ fn the_rest_of_the_dialect_is_written_as_it_was() {
         "select lag(a, 1, 0) over w, sum(a) over (w range between 1 preceding and current row exclude ties) from r window w as (order by a)",
         "select * from r x natural full join (select 9 a) left join ((select b from r) y cross join s) using (b) order by 1 desc nulls first, 2, 3 limit 1, 5",
         "select 7 as [the key], \"count(*)\" from (select count(*) from r) group by [the key] order by `the key`",
+        "select (select a from r limit max(0, 2), 1), a from r limit 1, 2",
         "select a + 1 from r union values (7), (8) except select 3 order by a + 1 desc",
         "select a in s, (a, b) in (select * from r), (a, b) = (select * from r), exists (select 1 from s where s.c = r.a) from r",
         "select e.value, json_array(json_extract('{\"k\":[1]}', '$.k'), '[[2]]' -> 0) from r, json_each('[1, \"b\"]') e",
