@@ -116,7 +116,7 @@ impl Comparison {
         let text = if operator == Operator::Contains { text.to_lowercase() } else { text };
         let (number, time) = (decimal::parse(&text), time_in(&text));
         // Numbers and times have many spellings, and so has a string with an escape.
-        let has_hint = operator == Operator::Equal && number.is_none() && time.is_none();
+        let has_hint = operator == Operator::Equal && number.is_none() && time.is_none() && text != "null";
         let hint = has_hint.then(|| Regex::new(&format!(r"{}|\\", regex::escape(&text))).ok()).flatten();
         Self { path, operator, text, is_quoted, is_verbatim: false, number, time, hint, best: None }
     }
@@ -161,7 +161,14 @@ impl Comparison {
             }
         }
         self.best = self.best.max(Some(verdict));
-        verdict != Verdict::Absent && (verdict == Verdict::True) != (self.operator == Operator::Unequal)
+        if verdict == Verdict::Absent {
+            // Protobuf leaves out a field that is not set.
+            return value.has_schema
+                && self.operator == Operator::Equal
+                && self.text == "null"
+                && !self.is_quoted;
+        }
+        (verdict == Verdict::True) != (self.operator == Operator::Unequal)
     }
 
     fn is_equality(&self) -> bool {

@@ -185,7 +185,8 @@ fn payment(cents: &[u8]) -> Vec<u8> {
 async fn avro_is_filtered_in_both_notations() {
     let (_mock, client) = registry("AVRO", &[PAYMENT]).await;
     let read = decoded(&client, record(b"", &payment(b"12"), &[])).await;
-    let found = "amount=125.94; amount>100; amount != 12; day=1970-01-02; day=1; note=12; note.string=12";
+    let found =
+        "amount=125.94; amount>100; amount != 12; day=1970-01-02; day=1; note=12; note.string=12; unset=null";
     check(&read, "field", found, "amount=12; amount<13; amount<x; day != 1; note.string != 12");
     let value = json!(row(read).value);
     assert_eq!(value["text"], r#"{"amount":"12","day":1,"note":{"string":"12"}}"#);
