@@ -70,7 +70,8 @@ async fn only_the_registrys_own_not_found_is_a_fault_of_the_record() {
         let pairs =
             [("schema.registry.url", server.url.as_str()), ("max.retries", "2"), ("retries.wait.ms", "0")];
         let error = decode(mock.client(&pairs).await, SEVEN).await.expect_err(body);
-        assert!(matches!(&error, Error::Unavailable(text) if text.contains(words)), "{error:?}");
+        let kind = if status == 403 { Error::Denied } else { Error::Unavailable };
+        assert!(error == kind(error.to_string()) && error.to_string().contains(words), "{error:?}");
         assert_eq!(server.requests().len(), attempts, "{status}");
     }
 }

@@ -33,7 +33,7 @@ async fn refused_records_have_a_cause_and_a_fix() {
     let mut by_id = produce("", batch(1));
     by_id.topic_data[0].topic_id = node.broker.handles.metadata.image().topics.get("table").unwrap().id;
     node.call(by_id, 13).await;
-    node.refusal("INVALID_RECORD", &["without key", "--topic table"]).await;
+    node.refusal("INVALID_RECORD", &["without key", "not compacted"]).await;
     node.call(produce("strict", BatchBuilder::new().record(5, None, None).build()), 12).await;
     node.refusal("INVALID_TIMESTAMP", &["Timestamp 5 ", "message.timestamp.before.max.ms"]).await;
     node.call(produce("short", batch(1_500_000)), 12).await;

@@ -85,6 +85,8 @@ async fn users_see_only_their_own_activity_and_asking_is_no_denial() {
         worker.find_coordinator(klamm_client::cluster::Coordinator::Group, GROUP).await.unwrap();
     klamm_client::groups::committed(&worker, GROUP).await.unwrap();
     worker.ask_node(coordinator, heartbeat.with_subscribed_topic_names(Some(vec![text("t")]))).await.unwrap();
+    // It may have connected before its node knew all brokers.
+    admin.metadata(Some(Vec::new()), false).await.unwrap();
     assert_eq!(report(&admin, coordinator).await.groups.len(), 1);
     crate::exporter::sampler::Sampler::new(handles).sample(handles, 5_000).await;
     let denials = || {
