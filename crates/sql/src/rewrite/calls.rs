@@ -100,15 +100,7 @@ impl<'a> Rewriter<'a, '_> {
                 Type::Decimal(terms[1].sql.parse().unwrap_or(0))
             }
             ("min" | "max", all) => {
-                each(all, |term| {
-                    if let Type::Json(shape) = term.kind
-                        && *shape != Shape::Any
-                    {
-                        term.wrap("(", ")", term.kind).extract("'$'", shape, false).checked()
-                    } else {
-                        term.checked()
-                    }
-                });
+                each(all, ordered);
                 unify(all)
             }
             ("coalesce" | "ifnull" | "first_value" | "last_value", all) => unify(all),
@@ -234,6 +226,17 @@ impl<'a> Rewriter<'a, '_> {
             optional(window.base.as_ref()),
             optional(window.frame_clause.as_ref())
         ))
+    }
+}
+
+/// An argument of `min` or `max`. JSON would be compared as text.
+fn ordered<'a>(term: &Term<'a>) -> Term<'a> {
+    if let Type::Json(shape) = term.kind
+        && *shape != Shape::Any
+    {
+        term.wrap("(", ")", term.kind).extract("'$'", shape, false).checked()
+    } else {
+        term.checked()
     }
 }
 
