@@ -125,14 +125,15 @@ def query(chance, rows):
     group, number, field = chance.choice(GROUPS), chance.choice(NUMBERS), f"{{{chance.choice(list(COLUMNS))}}}"
     statistics = f"sum({number}), avg({number}), median({number} / 1.0), stddev({number})"
     part = f"select {field} f, {{amount}} a from {{t}}"
-    return chance.choice([
+    queries = [
         f"select {group}, sum({{amount}}), {statistics} from {{t}} {where} group by 1 order by 1 nulls first",
         f"select min({field}), max({field}), count(distinct {field}), {statistics} from {{t}} {where}",
         f"select {field}, {number}, {{order_id}} from {{t}} {where} order by 1 desc nulls last, 3 limit 9",
         f"select {{order_id}}, sum({number}) over (order by {field} nulls first) from {{t}} {where} order by 1",
         f"select count(*), sum(y.a) from ({part} {where}) x left join ({part}) y on x.f = y.f",
         f"{part} except {part} {where} order by 1 nulls first, 2 nulls first",
-    ])
+    ]
+    return chance.choice(queries)
 
 
 def is_same(actual, expected, is_exact=True):
