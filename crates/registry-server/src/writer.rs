@@ -65,7 +65,7 @@ fn bytes(record: &Record) -> usize {
     record.key.len() + record.value.as_ref().map_or(0, Vec::len)
 }
 
-/// The most [`bytes`] of a record in a batch of this size.
+/// The most [`bytes()`] of a record in a batch of this size.
 pub fn record_bytes(batch_bytes: usize) -> usize {
     batch_bytes.saturating_sub(HEADER_BYTES + RECORD_OVERHEAD)
 }
