@@ -111,9 +111,9 @@ async fn check_addresses(
     };
 
     for (host, port) in controllers {
-        let Ok(mut addresses) = tokio::net::lookup_host((host.as_str(), *port)).await else { continue };
-        if !addresses.any(|address| address.ip().is_loopback() || UdpSocket::bind((address.ip(), 0)).is_ok())
-        {
+        let addresses = tokio::net::lookup_host((host.as_str(), *port)).await.into_iter().flatten();
+        let are_local = addresses.map(|one| one.ip().is_loopback() || UdpSocket::bind((one.ip(), 0)).is_ok());
+        if are_local.max() == Some(false) {
             return Err(StartError::Join(format!(
                 "{host} is another machine, and cannot reach the loopback address of listener {}: \
                  correct --listen and --advertise, or listeners and advertised.listeners",

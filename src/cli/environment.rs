@@ -49,6 +49,10 @@ impl Environment {
         Ok(None)
     }
 
+    pub(super) fn is_defined(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
     pub(super) fn path(&self, name: &str) -> Option<PathBuf> {
         self.0.get(name).filter(|value| !value.is_empty()).map(PathBuf::from)
     }

@@ -42,16 +42,10 @@ impl Options {
     }
 }
 
-/// The warning for a new node that takes the address of `--join` for its own. A file's localhost counts as that whatever the
-/// listener is, but here it may be another node.
+/// The warning for a node that founds a cluster despite `--join`. Unlike in a file, localhost may be another node there.
 pub(super) fn check_founding(config: &BrokerConfig, listeners: &[Listener]) -> Result<String, ConfigError> {
-    for (host, port) in config.quorum_bootstrap_servers().into_iter().filter(|(host, _)| is_localhost(host)) {
-        let is_own = |own: &Listener| {
-            own.advertised == Some((host.clone(), port))
-                || own.port == port
-                    && (is_localhost(&own.host) || ["", "0.0.0.0", "::"].contains(&&*own.host))
-        };
-        if !listeners.iter().any(is_own) {
+    for (host, port) in config.quorum_bootstrap_servers() {
+        if !listeners.iter().any(|own| own.has_address(&host, port)) {
             return Err(ConfigError(format!(
                 "--join {host}:{port} has this node's own port: listen on another one, or remove --join to found a cluster"
             )));

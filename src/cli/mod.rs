@@ -379,8 +379,11 @@ impl Options {
         security::check_inter_broker(&broker, &listeners)?;
         let (topics, factors) = self.seed_topics(environment, &broker, is_alone, &mut warnings)?;
         let controllers = broker.controllers(&listeners);
-        if given(&self.join) && controllers == Controllers::ThisNode && !data_dir.join(FILE).exists() {
+        let is_founding = controllers == Controllers::ThisNode && !data_dir.join(FILE).exists();
+        if is_founding && given(&self.join) {
             warnings.push(join::check_founding(&broker, &listeners)?);
+        } else if is_founding && (!self.join.is_empty() || environment.is_defined("KLAMM_JOIN")) {
+            warnings.push("--join or KLAMM_JOIN is empty, so this node founds a new cluster".to_owned());
         }
         let settings = Settings {
             controllers,

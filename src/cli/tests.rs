@@ -232,8 +232,10 @@ fn a_topic_cannot_be_named_twice_with_different_settings() {
 
 #[test]
 fn join_sets_the_bootstrap_servers() {
-    let itself = settings(&["--join", "localhost:9092"]).warnings;
-    assert!(itself[0].contains("founds a new cluster"), "{itself:?}");
+    let variable = settings_with(&[], &[("KLAMM_JOIN", "")]).unwrap();
+    for alone in [settings(&["--join", "localhost:9092"]), settings(&["--join", ""]), variable] {
+        assert!(alone.warnings[0].contains("founds a new cluster"), "{:?}", alone.warnings);
+    }
     let beside = settings(&["--join", "127.0.0.1:9092", "--listen", "127.0.0.2:9092"]);
     assert_eq!(beside.controllers, Controllers::Bootstrap(vec![("127.0.0.1".to_owned(), 9092)]));
     let settings = settings(&["--join", "localhost:9092", "--listen", "localhost:0"]);

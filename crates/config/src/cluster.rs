@@ -108,6 +108,15 @@ pub fn is_localhost(host: &str) -> bool {
     ["localhost", "127.0.0.1", "::1"].contains(&host)
 }
 
+impl Listener {
+    /// True if it advertises this address, or listens on it.
+    pub fn has_address(&self, host: &str, port: u16) -> bool {
+        let is_local = is_localhost(&self.host) || ["", "0.0.0.0", "::"].contains(&&*self.host);
+        self.advertised == Some((host.to_owned(), port))
+            || self.port == port && (self.host == host || is_local && is_localhost(host))
+    }
+}
+
 fn list(value: &Value) -> &[String] {
     let Value::List(items) = value else { return &[] };
     items
@@ -181,12 +190,10 @@ impl BrokerConfig {
         let own = |(host, port): &(String, u16)| {
             let mut controllers = listeners.iter().filter(|listener| listener.kind.serves_controller());
 
-            controllers.any(|listener| {
-                let advertised = listener.advertised.as_ref().is_some_and(|(h, p)| (h, p) == (host, port));
-                // Kafka's default file names localhost whatever the listener is, but 127.0.0.2 is a second node on this machine.
-                let local = is_localhost(host)
-                    && (is_localhost(&listener.host) || !listener.host.starts_with("127."));
-                advertised || listener.port == *port && (local || listener.host == *host)
+            // Kafka's default file names localhost whatever the listener is, but 127.0.0.2 is a second node on this machine.
+            controllers.any(|own| {
+                own.has_address(host, *port)
+                    || own.port == *port && is_localhost(host) && !own.host.starts_with("127.")
             })
         };
         if self.roles().controller && servers.iter().all(own) {

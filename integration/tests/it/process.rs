@@ -232,7 +232,9 @@ fn a_node_that_waits_for_others_can_be_stopped() {
         let mut klamm = Process::start("", &["--data-dir", &data, "--join", &nobody], Stdio::piped());
         let stderr = BufReader::new(klamm.child.stderr.take().expect("standard error is a pipe"));
         let mut lines = stderr.lines().map_while(Result::ok);
-        assert!(lines.any(|line| line.contains("waiting for the cluster")));
+        assert!(
+            lines.any(|line| line.contains("waiting for the cluster") && line.contains("without --join"))
+        );
         assert_eq!(klamm.stop(name).code(), Some(0), "{name}");
     }
     // One of three voters, with its directory and metadata but without a majority.

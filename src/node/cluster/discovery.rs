@@ -36,6 +36,8 @@ const ROUND_MS: i64 = 250;
 const REFUSED_MS: i64 = 2_000;
 /// Time that a restarting node waits for another one to check its secret.
 const CHECK_TIMEOUT_MS: i64 = 500;
+const FIRST_NODE: &str =
+    "If no cluster exists yet, start one node without --join, or format it with --standalone";
 const SAME_SECURITY: &str = "All nodes need the same security settings. With --tls, --user or --allow, give this \
                              node the options of the first node, and a copy of its secrets directory (--secrets-dir)";
 /// `DescribeClusterRequest.EndpointType`: the request may go to a broker or to a controller, and each accepts only
@@ -240,7 +242,7 @@ pub(crate) async fn find(
             return Err(StartError::Join(problem));
         }
         if !said {
-            klamm_base::warn!("waiting for the cluster: {problem}");
+            klamm_base::warn!("waiting for the cluster: {problem}. {FIRST_NODE}");
             said = true;
         }
         clock.sleep_until(clock.steady_ms() + ROUND_MS).await;
