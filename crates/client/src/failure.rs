@@ -60,6 +60,13 @@ impl Failure {
         self.is_temporary() || self.code().is_some_and(|code| code.is_retriable())
     }
 
+    /// Names what a broker has refused, which the standard messages do not.
+    #[must_use]
+    pub fn about(self, subject: &str) -> Self {
+        let Self::Refused { code, message } = self else { return self };
+        Self::Refused { code, message: format!("{subject}: {message}") }
+    }
+
     /// The error code of the broker that refused the request.
     pub fn code(&self) -> Option<ErrorCode> {
         if let Self::Refused { code, .. } = self { Some(*code) } else { None }

@@ -154,7 +154,9 @@ impl Consumer {
         for (partition, start) in partitions {
             let offset = match start {
                 StartAt::Offset(offset) => offset,
-                StartAt::Time(_) => found[&partition].clone()?.offset,
+                StartAt::Time(_) => {
+                    found[&partition].clone().map_err(|failure| failure.about(&partition.to_string()))?.offset
+                }
             };
             positions.push(Position::new(partition, offset));
         }

@@ -205,6 +205,13 @@ impl Options {
         match (&self.topic, self.partition) {
             (Some(topic), Some(partition)) => {
                 let partition = TopicPartition { topic: topic.as_str().into(), partition };
+                // With an offset, the consumer would wait for a mistyped partition.
+                if self.is_short_form {
+                    cluster
+                        .retry(|| cluster.leader(&partition))
+                        .await
+                        .map_err(|failure| failure.about(&partition.to_string()))?;
+                }
                 Consumer::assign(&cluster, config, vec![(partition, start)]).await
             }
             _ => Ok(Consumer::subscribe(&cluster, config, group, subscription)),
