@@ -187,6 +187,11 @@ impl RuleSet {
         self.enable_at.is_some().then(|| Self { enable_at: None, ..self.clone() })
     }
 
+    /// True if clients execute its rules, as they do without `enableAt`.
+    pub fn is_for_clients(&self) -> bool {
+        matches!(self.enable_at.as_deref(), None | Some("ALL" | "CLIENT"))
+    }
+
     /// The name of an enabled rule that needs the DEK registry.
     pub fn encryption(&self) -> Option<&str> {
         let rule = self

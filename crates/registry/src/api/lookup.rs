@@ -155,7 +155,14 @@ impl<'a> Decider<'a> {
         let normalize = schema.normalize || self.registry.config(subject).normalize == Some(true);
         let look_in = |subject: &str| self.look_in(subject, &schema.definition, normalize, deleted);
         let elsewhere = || self.namesakes(subject).iter().find_map(|other| look_in(other).ok()?);
-        if let Some(found) = look_in(subject)?.or_else(elsewhere) {
+        // klamm 0.1.0 stored no `enableAt`.
+        let as_formerly_stored = || {
+            let rules = schema.definition.rule_set.as_ref().filter(|rules| rules.is_for_clients())?;
+            let former =
+                Definition { rule_set: Some(rules.without_enable_at()?), ..schema.definition.clone() };
+            self.look_in(subject, &former, normalize, deleted).ok()?
+        };
+        if let Some(found) = look_in(subject)?.or_else(elsewhere).or_else(as_formerly_stored) {
             return self.show(found.version, found.shown(), view);
         }
         self.check_exists(subject, deleted)?;

@@ -304,6 +304,16 @@ fn contracts_keep_all_their_fields() {
 }
 
 #[test]
+fn a_schema_stored_without_enable_at_is_found_unless_its_rules_should_be_off() {
+    let mut server = Server::new();
+    let rule = json!({"name": "r", "kind": "CONDITION", "type": "CEL"});
+    let at = |place: Option<&str>| json!({"schema": "\"int\"", "ruleSet": {"domainRules": [rule], "enableAt": place}});
+    server.register("s", &at(None));
+    assert_eq!(server.ok("POST /subjects/s", &at(Some("CLIENT")))["id"], 1);
+    assert_error(&server.call("POST /subjects/s", &at(Some("NONE"))), 40403, "must all match");
+}
+
+#[test]
 fn enable_at_is_part_of_the_guid() {
     // The MD5 digests of `"int"` and the byte 1, with and without `NONE`.
     let [guid, former] = ["ccf354a7-0af7-22ce-b8a1-6d4a44706cfd", "1d1d1f70-2ee5-5e03-8ce5-4f3b6703c50f"];

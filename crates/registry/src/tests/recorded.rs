@@ -26,11 +26,6 @@ fn kinds(messages: &Value) -> Value {
     let messages = messages.as_array().unwrap().iter();
     let kinds =
         messages.filter_map(|message| message.as_str()?.strip_prefix("{errorType:'")?.split('\'').next());
-    // 8.2.0 had one kind for all properties that are added to an open model.
-    let open = "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL";
-    let kinds = kinds.map(|kind| {
-        if kind.contains("PROPERTY") && kind.ends_with("_TO_OPEN_CONTENT_MODEL") { open } else { kind }
-    });
     json!(kinds.collect::<BTreeSet<_>>())
 }
 

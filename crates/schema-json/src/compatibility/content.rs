@@ -48,7 +48,7 @@ const PROPERTIES: Members = Members {
     rest_keyword: "additionalProperties",
     open_fix: "write schemas with `\"additionalProperties\": false` from their first version on, or use a \
                compatibility level that does not check this direction",
-    added_to_open: "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    added_to_open: super::ADDED_TO_OPEN,
     added_not_covered: "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
     removed_from_closed: "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
     removed_not_covered: "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
@@ -70,13 +70,10 @@ const ITEMS: Members = Members {
 };
 
 const REQUIRED_PROPERTIES: Members = Members {
-    added_to_open: "REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    added_to_open: super::REQUIRED_ADDED_TO_OPEN,
     open_fix: "they may also lack it, so make it optional or give it a `default`, and set `compatibilityPolicy` to LENIENT",
     ..PROPERTIES
 };
-
-const DEFAULTED_PROPERTIES: Members =
-    Members { added_to_open: "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL", ..PROPERTIES };
 
 const UNEVALUATED_PROPERTIES: Members = Members {
     rest_keyword: "unevaluatedProperties",
@@ -142,11 +139,7 @@ impl<'a> Solver<'a> {
             let has_default = readers.nodes[schema].has_default
                 && !matches!(readers.shapes.get(schema), Shape::Reference(_));
             let is_needed = reader.set("required").contains(name) && !has_default;
-            let of = match (reader.set("required").contains(name), has_default) {
-                (false, _) => &PROPERTIES,
-                (true, true) => &DEFAULTED_PROPERTIES,
-                (true, false) => &REQUIRED_PROPERTIES,
-            };
+            let of = if is_needed { &REQUIRED_PROPERTIES } else { &PROPERTIES };
             let member = Member { of, name, schema };
             let fix = "remove it from `required`, or give it a `default`";
             if let Some(&before) = written.get(name) {

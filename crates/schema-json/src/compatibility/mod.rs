@@ -25,14 +25,17 @@ const PATH_BYTES: usize = 1_000;
 /// Levels of branches that are searched for the reason why a combination does not match.
 const CAUSE_DEPTH: usize = 16;
 
+const ADDED_TO_OPEN: &str = "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL";
+/// Reported only under `LENIENT`: scripts match the general kind, which is all that Confluent's 8.2.0 has.
+const REQUIRED_ADDED_TO_OPEN: &str = "REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL";
+
 /// The additional changes that the policy `LENIENT` allows, though not within the branch of a combination.
-const LENIENT: [&str; 9] = [
+const LENIENT: [&str; 8] = [
     "ADDITIONAL_PROPERTIES_NARROWED",
     "ADDITIONAL_PROPERTIES_REMOVED",
     "UNEVALUATED_PROPERTIES_NARROWED",
     "UNEVALUATED_PROPERTIES_REMOVED",
-    "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
-    "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL",
+    ADDED_TO_OPEN,
     "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
     "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
     "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
@@ -147,6 +150,8 @@ fn collect(
                     let path = Some(join(&base, &path))
                         .filter(|path| path != "#")
                         .unwrap_or_else(|| "#/".to_owned());
+                    let is_general = policy == Policy::Strict && kind == REQUIRED_ADDED_TO_OPEN;
+                    let kind = if is_general { ADDED_TO_OPEN } else { kind };
                     found.push(Incompatibility { kind, path, description });
                     if found.len() == REPORTED {
                         return Ok(());

@@ -123,7 +123,7 @@ fn a_recursive_branch_does_not_repeat_the_faults_of_its_parent() {
     let next = json!({"oneOf": [{"type": "null"}, reference("a")]});
     let list = |properties| json!({"$ref": "#/definitions/a", "definitions": {"a": object(properties)}});
     let (old, new) = (list(json!({"next": next})), list(json!({"next": next, "name": {"type": "string"}})));
-    assert_eq!(kinds(&old, &new), ["OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"]);
+    assert_eq!(kinds(&old, &new), ["PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"]);
     assert_eq!(parse(&new).can_read(&parse(&old), Policy::Lenient), Ok(vec![]));
 }
 

@@ -28,16 +28,13 @@ fn parse(case: &Value, side: &str, origin: Origin) -> Result<JsonSchema, SchemaE
     JsonSchema::parse(case[side].as_str().expect("a text"), &dependencies, origin)
 }
 
-/// In the terms of 8.2.0, which had one kind for all properties that are added to an open model, and allowed it under
-/// LENIENT.
+/// Without a kind that 8.2.0 allowed under LENIENT.
 fn kinds(reader: &JsonSchema, writer: &JsonSchema, policy: Policy) -> Value {
     let faults = reader.can_read(writer, policy).expect("a verdict");
-    let kinds = faults.iter().filter_map(|fault| {
-        if fault.kind.contains("PROPERTY") && fault.kind.ends_with("_TO_OPEN_CONTENT_MODEL") {
-            return (policy == Policy::Strict).then_some("PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL");
-        }
-        Some(fault.kind)
-    });
+    let kinds = faults
+        .iter()
+        .map(|fault| fault.kind)
+        .filter(|kind| *kind != "REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL");
     json!(kinds.collect::<BTreeSet<_>>())
 }
 
