@@ -21,11 +21,12 @@ impl RegistryOptions {
     pub async fn open(&self) -> Result<Option<Arc<Client>>, Failure> {
         let Some(url) = &self.schema_registry else { return Ok(None) };
         let mut properties = merged(self.registry_config.as_ref(), &[])?;
-        let scheme = if url.contains("://") || self.registry_config.is_some() || url.contains('@') {
-            ""
-        } else {
-            "http://"
-        };
+        let scheme = if url.contains("://") { "" } else { "http://" };
+        if !scheme.is_empty() && (self.registry_config.is_some() || url.contains('@')) {
+            return Err(Failure::Usage(
+                "--schema-registry: with credentials, the URL must start with https:// or http://".to_owned(),
+            ));
+        }
         properties.insert("schema.registry.url".to_owned(), format!("{scheme}{url}"));
         let settings = Settings::take(&mut properties)?;
         if let Some(name) = properties.keys().next() {

@@ -34,6 +34,11 @@ impl SchemaId {
         format!("schema {} {self}", if matches!(self, Self::Id(_)) { "id" } else { "GUID" })
     }
 
+    /// True if the bytes seem to start with an id. No registry gives out 0, and small binary numbers start like it.
+    pub fn is_at_start(bytes: &[u8]) -> bool {
+        !matches!(Self::split(bytes), None | Some((Self::Id(..=0), _)))
+    }
+
     /// Splits off a magic byte and what it announces.
     pub fn split(bytes: &[u8]) -> Option<(Self, &[u8])> {
         match bytes.split_first()? {

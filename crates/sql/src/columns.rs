@@ -187,8 +187,7 @@ impl Contents {
         let header = record.headers().filter(|(name, _)| name == part.header()).last().and_then(|(_, id)| id);
         let (text, side) = (as_text(bytes), usize::from(part == Part::Value));
         // The magic byte of a GUID is a character too.
-        if header.is_none() && (SchemaId::split(bytes).is_none() || text.is_some() && self.decoder.is_none())
-        {
+        if header.is_none() && (!SchemaId::is_at_start(bytes) || text.is_some() && self.decoder.is_none()) {
             return Ok(Some(
                 text.map_or(Content::Undecoded("it is binary".into()), |text| self.text(side, text)),
             ));

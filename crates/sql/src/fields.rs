@@ -37,7 +37,7 @@ pub(crate) struct Topic {
 }
 
 /// True if the lowercase statement has the name, other than within a word or as a string.
-fn mentions(sql: &str, name: &str) -> bool {
+pub(crate) fn mentions(sql: &str, name: &str) -> bool {
     let is_of_word = |character: char| character.is_alphanumeric() || matches!(character, '_' | '\'');
     let mut places = sql.match_indices(name).filter(|_| !name.is_empty());
     places.any(|(at, _)| !sql[..at].ends_with(is_of_word) && !sql[at + name.len()..].starts_with(is_of_word))

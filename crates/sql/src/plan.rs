@@ -13,7 +13,7 @@ use crate::columns::Column;
 use crate::database::{LATEST, quoted};
 use crate::describe::Described;
 use crate::error::Error;
-use crate::fields::Topic;
+use crate::fields::{Topic, mentions};
 use crate::rewrite::narrow::Area;
 use crate::rewrite::{Rewritten, rewrite};
 use klamm_base::types::invalid_topic_name;
@@ -112,7 +112,7 @@ pub(crate) fn plan(
         let is_read = |column: &Column| {
             has_natural
                 || has_fields && *column == Column::Value
-                || has_using && lower.contains(column.name())
+                || has_using && mentions(&lower, column.name())
                 || reads.contains(&(source.topic.clone(), column.name().to_owned()))
         };
         source.columns = declared.iter().copied().filter(is_read).collect();

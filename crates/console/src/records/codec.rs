@@ -120,12 +120,9 @@ impl Codec {
         for (side, part) in PARTS.into_iter().enumerate() {
             let (Some(bytes), encoding) = (read.stored(part), self.encodings[side]) else { continue };
             let header = self.decoder.as_ref().and_then(|_| read.schema_header(part));
-            // No registry gives out the id 0, and small binary numbers start like it.
-            let has_id = SchemaId::split(header.as_ref().unwrap_or(bytes))
-                .is_some_and(|(id, _)| !matches!(id, SchemaId::Id(..=0)));
             found[side] = if !matches!(encoding, Encoding::Automatic | Encoding::Confluent) {
                 Some(as_chosen(encoding, bytes, part))
-            } else if has_id {
+            } else if SchemaId::is_at_start(header.as_ref().unwrap_or(bytes)) {
                 Box::pin(self.with_schema(side, header.as_deref(), bytes)).await
             } else {
                 self.envelope(side, bytes).map(Ok)

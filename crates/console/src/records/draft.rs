@@ -16,7 +16,7 @@ use klamm_registry::{Part, SchemaId, Strategy};
 use klamm_registry_client::{
     self as registry, Client, Decoder, Encoder, Format, Notation, Source, Target, part_name,
 };
-use klamm_schema::value::connect::{Envelope, from_plain};
+use klamm_schema::value::connect::{Envelope, from_plain, to_base64};
 
 pub(crate) const FIELDS: [&str; 7] =
     ["key", "key_encoding", "value", "value_encoding", "headers", "headers_encoding", "partition"];
@@ -139,10 +139,24 @@ fn quoted_numbers(text: &str) -> HashMap<String, usize> {
     counts
 }
 
-/// Converts the logical types in a Connect envelope. Text that has none stays as it is.
-fn stored_text(text: &str) -> Result<String> {
+/// True for a Connect envelope in which no decimal is a number.
+fn has_default_decimal_format(bytes: &Bytes) -> bool {
+    str::from_utf8(bytes).ok().and_then(Envelope::split).is_some_and(|envelope| {
+        let shape = envelope.shape();
+        envelope.convert(&shape, to_base64).ok()
+            == envelope.convert(&shape, |_, value| Ok(value.clone())).ok()
+    })
+}
+
+/// Converts the logical types in a Connect envelope, with decimals as in the original. Text that has none stays as it is.
+fn stored_text(text: &str, original: Option<&Bytes>) -> Result<String> {
     let Some(envelope) = Envelope::split(text) else { return Ok(text.to_owned()) };
-    let stored = envelope.convert(&envelope.shape(), from_plain).map_err(|error| {
+    let stored = if original.is_some_and(has_default_decimal_format) {
+        envelope.convert(&envelope.shape(), |shape, value| to_base64(shape, &from_plain(shape, value)?))
+    } else {
+        envelope.convert(&envelope.shape(), from_plain)
+    };
+    let stored = stored.map_err(|error| {
         Error::invalid(format!("the payload does not match the schema beside it: {error}"))
     })?;
     Ok(if json::compact(&stored) == json::compact(text) { text.to_owned() } else { json::compact(&stored) })
@@ -206,7 +220,9 @@ impl Draft {
         } else if matches!(encoding, Encoding::Schema | Encoding::Original | Encoding::Confluent) {
             Box::pin(self.with_schema(part, encoding, text)).await?
         } else if encoding == Encoding::Text && !self.is_scripted && !is_as_stored {
-            Some(stored_text(text)?.into_bytes())
+            Some(
+                stored_text(text, self.original.as_ref().and_then(|one| one.read.stored(part)))?.into_bytes(),
+            )
         } else {
             Some(encoding.read(text).map_err(Error::invalid)?)
         };

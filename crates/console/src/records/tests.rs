@@ -1,4 +1,4 @@
-//! Stored records on their way to a page, and the page's texts on their way back through filters and forms.
+//! The round trip of stored records through pages, filters and forms.
 
 #![expect(clippy::unwrap_used, reason = "a test")]
 
@@ -157,6 +157,17 @@ fn a_connect_envelope_is_plain_on_pages_and_in_forms() {
     let typed = || draft(None, None, &[("value", &value.shown().text)]);
     assert_eq!(written(typed()).value.unwrap(), value.text);
     assert_eq!(written(Draft { is_scripted: true, ..typed() }).value.unwrap(), value.shown().text);
+}
+
+#[test]
+fn an_edited_envelope_keeps_its_decimal_format() {
+    let schema =
+        r#"{"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}}"#;
+    let envelope = |amount: &str| format!(r#"{{"schema":{schema},"payload":{amount}}}"#);
+    for (before, after) in [(r#""AQ==""#, r#""BOI=""#), ("0.01", "12.50")] {
+        let edited = draft(None, Some(read(b"k", &envelope(before))), &[("value", &envelope("12.5"))]);
+        assert_eq!(written(edited).value.unwrap(), envelope(after));
+    }
 }
 
 async fn registry(kind: &str, versions: &[&str]) -> (Mock, Arc<Client>) {

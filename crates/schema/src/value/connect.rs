@@ -117,6 +117,14 @@ pub fn from_plain(shape: &Shape, value: &Json) -> Result<Json, RecordError> {
     })
 }
 
+/// Writes the decimals of a stored value in Base64, as Connect does by default.
+pub fn to_base64(shape: &Shape, value: &Json) -> Result<Json, RecordError> {
+    convert(shape, value, |shape, value| {
+        let (Shape::Decimal(scale @ Some(_)), Json::Number(_)) = (shape, value) else { return Ok(None) };
+        Ok(Some(Json::String(BASE64_STANDARD.encode(decimal::store(value, *scale)?.bytes))))
+    })
+}
+
 /// A record of `JsonConverter` with `schemas.enable=true`, which is Connect's default.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

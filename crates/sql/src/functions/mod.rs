@@ -28,11 +28,13 @@ const INFINITIES: [(&str, i128); 2] = [("-infinity", i128::MIN), ("infinity", i1
 type Scalar = fn(&Context<'_>) -> Result<Value>;
 
 /// Each is NULL if an argument is.
-const SCALARS: [(&str, i32, Scalar); 19] = [
+const SCALARS: [(&str, i32, Scalar); 21] = [
     ("regexp", 2, |call| {
         let pattern = call.get_or_create_aux(0, |pattern| regex::Regex::new(&text(pattern)))?;
         Ok(pattern.is_match(&text(call.get_raw(1))).into())
     }),
+    ("floor", 1, |call| whole(call.get_raw(0), RoundingMode::Floor, f64::floor)),
+    ("ceil", 1, |call| whole(call.get_raw(0), RoundingMode::Ceiling, f64::ceil)),
     ("klamm_number", 1, |call| number(call.get_raw(0))),
     ("klamm_try_number", 1, |call| number(call.get_raw(0)).or_else(|_| call.get(0))),
     ("klamm_float", 1, |call| match number(call.get_raw(0)) {
@@ -161,6 +163,15 @@ fn to_decimal(value: ValueRef<'_>) -> Result<BigDecimal> {
 fn packed(value: &BigDecimal) -> Result<Value> {
     let bytes = decimal::is_within_limits(value).then(|| pack_decimal(value).into());
     bytes.ok_or_else(|| failed(format!("a decimal has more than {} digits: round it", decimal::DIGITS_MAX)))
+}
+
+/// Rounds to a whole number of the same type.
+fn whole(value: ValueRef<'_>, mode: RoundingMode, round: fn(f64) -> f64) -> Result<Value> {
+    if let ValueRef::Blob(_) = value {
+        return packed(&to_decimal(value)?.with_scale_round(0, mode));
+    }
+    let number = number(value)?;
+    Ok(if let Value::Real(real) = number { round(real).into() } else { number })
 }
 
 fn compute(call: &Context<'_>, operation: fn(BigDecimal, BigDecimal) -> Option<BigDecimal>) -> Result<Value> {

@@ -16,7 +16,7 @@ const AGGREGATES: &str = "avg count group_concat json_group_array json_group_obj
 /// Functions from text to text, from numbers to a number, and from anything to a number.
 const OF_TEXT: &str =
     "concat concat_ws group_concat lower ltrim replace rtrim string_agg substr substring trim upper";
-const OF_NUMBERS: &str = "abs median round sign total";
+const OF_NUMBERS: &str = "abs ceil floor median round sign total";
 const COUNTS: &str = "dense_rank glob instr length like ntile rank regexp row_number";
 
 /// Functions that return one of their first argument's values.
@@ -24,6 +24,12 @@ const PICKING: &str = "coalesce first_value ifnull lag last_value lead max min n
 
 fn is_among(names: &str, name: &str) -> bool {
     names.split(' ').any(|known| known == name)
+}
+
+/// The index of the first modifier among the arguments of a date function.
+fn first_modifier(name: &str) -> Option<usize> {
+    is_among("date datetime julianday strftime time unixepoch", name)
+        .then(|| usize::from(name == "strftime") + 1)
 }
 
 impl<'a> Rewriter<'a, '_> {
@@ -35,7 +41,12 @@ impl<'a> Rewriter<'a, '_> {
         order: Option<&FunctionCallOrder<'_>>,
         tail: Option<&FunctionTail<'_>>,
     ) -> Result<Term<'a>> {
-        let (mut name, mut terms) = (folded(name.0), self.terms(arguments)?);
+        let (mut name, mut terms, outer) = (folded(name.0), Vec::new(), self.is_in_modifier);
+        for (index, argument) in arguments.iter().enumerate() {
+            self.is_in_modifier = first_modifier(&name).is_some_and(|first| index >= first);
+            terms.push(self.term(argument)?);
+        }
+        self.is_in_modifier = outer;
         let is_aggregate = tail.is_some() || is_among(AGGREGATES, &name);
         self.has_aggregate |= is_aggregate;
         if let ("json_extract", [json, path]) = (&*name, &terms[..])
@@ -93,6 +104,7 @@ impl<'a> Rewriter<'a, '_> {
                 name.insert_str(0, "klamm_");
                 first
             }
+            ("floor" | "ceil", _) if first.scale().is_some() => Type::Decimal(0),
             // The shortest form of a quotient is exact if it ends in a half.
             ("round", [value, ..]) if first.scale().is_some() || value.sql.contains("klamm_divide(") => {
                 name.insert_str(0, "klamm_");
@@ -127,10 +139,10 @@ impl<'a> Rewriter<'a, '_> {
                 (0..count).filter(is_result).zip(results).for_each(|(index, result)| all[index] = result);
                 kind
             }
-            ("date" | "datetime" | "time" | "julianday" | "unixepoch" | "strftime" | "timediff", all) => {
-                if name != "timediff" {
-                    self.check_modifiers(all.get(usize::from(name == "strftime") + 1..).unwrap_or_default())?;
-                }
+            (name, all) if name == "timediff" || first_modifier(name).is_some() => {
+                self.check_modifiers(
+                    first_modifier(name).and_then(|first| all.get(first..)).unwrap_or_default(),
+                )?;
                 date_arguments(name, all)
             }
             (
@@ -248,6 +260,7 @@ fn date_arguments<'a>(name: &str, terms: &mut [Term<'a>]) -> Type<'a> {
     let (wants_seconds, has_unit) = (has("unixepoch"), has("unixepoch") || has("auto") || has("julianday"));
     let kind = match name {
         "date" | "datetime" => Type::DateText,
+        "time" => Type::TimeText,
         "unixepoch" => Type::SECONDS,
         "strftime" if terms.first().is_some_and(|format| format.literal.as_deref() == Some("%s")) => {
             Type::SECONDS
@@ -273,6 +286,7 @@ fn date_arguments<'a>(name: &str, terms: &mut [Term<'a>]) -> Type<'a> {
             | Type::Decimal(_)
             | Type::Time { .. }
             | Type::DateText
+            | Type::TimeText
             | Type::Json(_)
             | Type::Key(_) => term.native(),
         };

@@ -114,9 +114,10 @@ fn unquote(terms: &mut [&mut Term<'_>]) -> Result<()> {
     Ok(())
 }
 
-fn is_date_prefix(term: &Term<'_>) -> bool {
-    let pattern = term.literal.as_ref().map(|text| text.replace(|digit: char| digit.is_ascii_digit(), "0"));
-    term.kind == Type::Text && matches!(pattern.as_deref(), Some("" | "0000" | "0000-00"))
+/// A literal text with 0 for each digit.
+fn pattern(term: &Term<'_>) -> Option<String> {
+    let text = term.literal.as_ref().filter(|_| term.kind == Type::Text)?;
+    Some(text.replace(|digit: char| digit.is_ascii_digit(), "0"))
 }
 
 /// Returns false if the terms are no times, or are comparable as they are.
@@ -130,7 +131,8 @@ fn compare_times(terms: &mut [&mut Term<'_>]) -> Result<bool> {
             None
         }
     });
-    let kind = packed.or(unit).map_or(Kind::Utc, |time| time.kind);
+    let has_clock = terms.iter().any(|term| term.kind == Type::TimeText);
+    let kind = packed.or(unit).map_or(if has_clock { Kind::TimeOfDay } else { Kind::Utc }, |time| time.kind);
     let is_number = |term: &Term<'_>| {
         matches!(term.kind, Type::Number | Type::Decimal(_))
             || term.literal.as_ref().is_some_and(|text| parse_number(text).is_some())
@@ -152,9 +154,12 @@ fn compare_times(terms: &mut [&mut Term<'_>]) -> Result<bool> {
         Some(unit) => {
             wrong.is_some() || terms.iter().any(|term| term.kind != Type::Epoch(unit) && !is_number(term))
         }
+        // A text such as '09' or '24:00' compares well as it is.
+        None if has_clock => !wrong
+            .is_some_and(|term| pattern(term).is_some_and(|text| text == "00" || text.starts_with("00:"))),
         // A prefix such as '2026-01' compares well as text.
         None => {
-            !wrong.is_some_and(|term| is_date_prefix(term))
+            !wrong.is_some_and(|term| matches!(pattern(term).as_deref(), Some("" | "0000" | "0000-00")))
                 && terms.iter().any(|term| term.kind == Type::DateText)
         }
     };

@@ -178,7 +178,10 @@ impl<'a> Rewriter<'a, '_> {
             | O::BitwiseOr
             | O::LeftShift
             | O::RightShift => return arithmetic(both()?, operator),
-            O::Concat => (both()?.map(|term| term.text()).into(), Type::Text),
+            O::Concat => (
+                both()?.map(|term| if self.is_in_modifier { term.stored() } else { term }.text()).into(),
+                Type::Text,
+            ),
             O::Is | O::IsNot if is_truth => (both()?.map(|term| term.native()).into(), Type::Number),
             O::And | O::Or => {
                 let mut terms = both()?.map(|term| term.native());
@@ -238,7 +241,8 @@ fn literal<'a>(value: &Literal<'_>) -> Term<'a> {
         Literal::Blob(_) => (Type::Blob, None),
         Literal::Null => (Type::Null, None),
         Literal::CurrentDate | Literal::CurrentTimestamp => (Type::DateText, None),
-        Literal::Keyword(_) | Literal::CurrentTime => (Type::Text, None),
+        Literal::CurrentTime => (Type::TimeText, None),
+        Literal::Keyword(_) => (Type::Text, None),
     };
     Term { literal, ..Term::new(verbatim(value), kind) }
 }

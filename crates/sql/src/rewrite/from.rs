@@ -224,7 +224,7 @@ impl<'a> Rewriter<'a, '_> {
                     Type::Decimal(_) => Some("a decimal"),
                     Type::Time { .. } => Some("a time"),
                     Type::Number | Type::Epoch(_) => Some("a number"),
-                    Type::Text | Type::DateText => Some("a text"),
+                    Type::Text | Type::DateText | Type::TimeText => Some("a text"),
                     Type::Unknown | Type::Null | Type::Blob | Type::Json(_) | Type::Key(_) => {
                         self.has_numbers(term).map(|has| if has { "a number" } else { "a text" })
                     }

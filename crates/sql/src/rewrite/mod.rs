@@ -53,6 +53,8 @@ struct Rewriter<'a, 'd> {
     commons: Vec<Common<'a>>,
     has_aggregate: bool,
     has_packed_window: bool,
+    /// True within the modifier of a date function, where a time can only mean its number.
+    is_in_modifier: bool,
     done: Rewritten<'a>,
 }
 
@@ -76,6 +78,7 @@ pub fn rewrite<'a>(database: &Connection, sql: &str, topics: &'a [Topic]) -> Res
         commons: Vec::new(),
         has_aggregate: false,
         has_packed_window: false,
+        is_in_modifier: false,
         done: Rewritten::default(),
     };
     let query = rewriter.select(select)?;

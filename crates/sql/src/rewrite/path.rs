@@ -123,11 +123,8 @@ impl<'a> Rewriter<'a, '_> {
 
     /// The result of `->`, or of `->>`, which gives an SQL value.
     pub(super) fn member(&mut self, json: &Term<'a>, path: &Term<'a>, is_value: bool) -> Result<Term<'a>> {
-        let stored = |term: Term<'a>| {
-            if let Type::Time { time, has_ticks: true } = term.kind { term.ticks(time) } else { term }
-        };
         if matches!(steps(path).as_deref(), Some([Step::Name(name)]) if json.labels.contains(name)) {
-            return Ok(stored(json.clone()));
+            return Ok(json.clone().stored());
         }
         if json.kind.is_packed() {
             return refuse(format!("a decimal or a time has no member {}: remove it", path.sql));
@@ -138,7 +135,7 @@ impl<'a> Rewriter<'a, '_> {
             (Some(place), ..) => {
                 json.wrap("CAST(substr(", &format!(" ->> {}, {place}) AS INTEGER)", path.sql), Type::Number)
             }
-            (None, true, true) => stored(json.extract(&path.sql, shape, true)),
+            (None, true, true) => json.extract(&path.sql, shape, true).stored(),
             // No released version could run a statement that has fields as columns.
             (None, true, false) => {
                 json.extract(&path.sql, shape, self.topics.iter().all(|topic| topic.named.is_none()))

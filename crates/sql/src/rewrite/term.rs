@@ -22,6 +22,8 @@ pub enum Type<'a> {
     },
     /// A result of `date` or `datetime`.
     DateText,
+    /// A result of `time`.
+    TimeText,
     /// A number of ticks since 1970.
     Epoch(Temporal),
     Json(&'a Shape),
@@ -150,12 +152,17 @@ impl<'a> Term<'a> {
         self.wrap("klamm_ticks(", &format!(", {})", time.tick()), Type::Epoch(time))
     }
 
+    /// The number behind a time at a JSON path; any other value as it is.
+    pub fn stored(self) -> Self {
+        if let Type::Time { time, has_ticks: true } = self.kind { self.ticks(time) } else { self }
+    }
+
     /// For arithmetic, in which SQLite would take the year of a date, and 0 for an object. A decimal stays packed.
     pub fn numeric(&self) -> Result<Self> {
         if let Type::Time { time, has_ticks: true } = self.kind {
             return Ok(self.ticks(time));
         }
-        if matches!(self.kind, Type::Time { .. } | Type::DateText) {
+        if matches!(self.kind, Type::Time { .. } | Type::DateText | Type::TimeText) {
             return refuse(
                 "a date or time is not a number: compare it with a text such as '2026-01-31', or use unixepoch(…), julianday(…) or date(…, '+1 day')",
             );
@@ -256,6 +263,8 @@ pub fn unify<'a>(terms: &mut [Term<'a>]) -> Type<'a> {
 pub fn is_time(term: &Term<'_>, kind: Kind) -> bool {
     let own = if let Type::Epoch(time) | Type::Time { time, .. } = term.kind {
         Some(time.kind)
+    } else if term.kind == Type::TimeText {
+        Some(Kind::TimeOfDay)
     } else {
         (term.kind == Type::DateText).then_some(Kind::Utc)
     };

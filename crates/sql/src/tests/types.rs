@@ -102,6 +102,18 @@ async fn values_keep_their_meaning() {
             "0.0930|0.0070|1|1.5",
         ),
         ("select date(timestamp / 1000, 'unixepoch', 'start of month') > '2023-10' from t limit 1", "1"),
+        (
+            "select floor(-amount), ceil(amount), floor(id), ceil(id / 4.0) from t where id = 2",
+            "-12345678901234567891|12345678901234567891|2|1.0",
+        ),
+        (
+            "select date('2000-01-01', '+' || (value->>'$.payload.day') || ' days') from t where key = 2",
+            "2000-02-01",
+        ),
+        (
+            "select time(at) = '00:00', time(at) < '24:00', time(at) < '09', time(at) from t where id = 2",
+            "1|1|1|00:00:00",
+        ),
         // Valid without fields, so the name still means the alias.
         ("select length(value->>'s') as s, count(*) from j group by s", "1|2"),
     ] {
@@ -120,6 +132,7 @@ async fn what_has_no_meaning_is_refused() {
         ("select timestamp - value->>'$.payload.day' from t", "different units"),
         ("select 1 from t where date(at) > '2026-2-1'", "write it as"),
         ("select date(day, '+1 week') from t", "no date modifier"),
+        ("select 1 from t where time(at) > '9:00'", "write it as"),
         ("select at - 1 from t", "not a number"),
         ("select sum(s) from j", "'a' is not a number"),
         ("select sum(value) from t", "select a member"),

@@ -115,10 +115,7 @@ impl Schemas {
                 let named =
                     record.headers().filter(|(name, _)| !side.ignores_header && name == part.header());
                 let header: Option<Bytes> = named.last().and_then(|(_, value)| value);
-                if self.notation == Notation::Plain
-                    && header.is_none()
-                    && matches!(SchemaId::split(bytes), None | Some((SchemaId::Id(..=0), _)))
-                {
+                if self.notation == Notation::Plain && header.is_none() && !SchemaId::is_at_start(bytes) {
                     return Ok(None);
                 }
                 let source = Source { topic, part, strategy: side.strategy, header: header.as_deref() };

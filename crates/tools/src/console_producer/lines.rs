@@ -21,7 +21,7 @@ const KEYS: [&str; 8] = [
 /// Splits lines into headers, key and value.
 #[derive(Debug)]
 pub(super) struct LineReader {
-    parses_key: bool,
+    pub(super) parses_key: bool,
     key_separator: String,
     parses_headers: bool,
     headers_delimiter: String,

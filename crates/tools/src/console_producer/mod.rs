@@ -172,7 +172,7 @@ impl Options {
         let mut reader =
             Reader::new(self.line_reader.as_deref().unwrap_or(reader), of_reader, &self.topic).await?;
         if let Some(registry) = &self.registry {
-            reader.schemas = Some(Schemas::latest(registry, &self.topic).await?);
+            reader.schemas = Some(Schemas::latest(registry, &self.topic, reader.lines.parses_key).await?);
         }
         let properties = self.properties()?;
         let client = ClientConfig::new(&properties, "console-producer")?;

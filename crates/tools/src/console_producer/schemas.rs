@@ -54,7 +54,7 @@ struct Common<'a> {
 
 impl Schemas {
     /// Encodes the plain notation with the topic's latest schemas. Keys without one are text.
-    pub(super) async fn latest(client: &Arc<Client>, topic: &str) -> Result<Self, Failure> {
+    pub(super) async fn latest(client: &Arc<Client>, topic: &str, has_keys: bool) -> Result<Self, Failure> {
         let encoder = async |part| {
             let schema = client.schema_of(topic, part, -1).await?;
             schema
@@ -69,10 +69,8 @@ impl Schemas {
             ))
         };
         let values = encoder(Part::Value).await?.ok_or_else(missing)?;
-        Ok(Self {
-            values,
-            keys: encoder(Part::Key).await?.map_or(Keys::Text, |keys| Keys::Encoded(Box::new(keys))),
-        })
+        let keys = if has_keys { encoder(Part::Key).await? } else { None };
+        Ok(Self { values, keys: keys.map_or(Keys::Text, |keys| Keys::Encoded(Box::new(keys))) })
     }
 
     /// Takes the properties that Kafka's reader does not have, and parses the schemas. It registers nothing.

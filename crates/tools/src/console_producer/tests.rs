@@ -143,6 +143,9 @@ async fn a_schema_with_rules_is_refused_as_they_may_encrypt_fields() {
     let rules = json!({"domainRules": [{"name": "pii", "type": "ENCRYPT", "tags": ["PII"]}]});
     mock.register("t-value", &json!({"schema": ORDER, "ruleSet": rules}));
     assert_refused(&mock, AVRO, &[OF_ORDERS], r#"{"n": 7}"#, r#"the rule "pii""#).await;
+    let disabled = json!({"domainRules": rules["domainRules"], "enableAt": "NONE"});
+    mock.register("t-value", &json!({"schema": ORDER, "ruleSet": disabled}));
+    assert_eq!(value(&mock, AVRO, &[OF_ORDERS], r#"{"n": 7}"#).await, b"\0\0\0\0\x02\x0e");
 }
 
 #[tokio::test]
