@@ -44,14 +44,7 @@ fn describe(types: &Types, id: Id, nesting: &mut Nesting) -> Shape {
         Kind::Primitive(Primitive::Boolean) => Shape::Boolean,
         Kind::Primitive(Primitive::Int | Primitive::Long) => Shape::Integer,
         Kind::Primitive(Primitive::Float | Primitive::Double) => Shape::Float,
-        Kind::Primitive(_)
-            if types.nodes[id]
-                .properties
-                .get("logicalType")
-                .is_some_and(|name| name.as_str() == Some("uuid")) =>
-        {
-            uuid()
-        }
+        Kind::Primitive(_) if types.is_uuid_string(id) => uuid(),
         Kind::Primitive(_) => {
             types.connect_type(id).filter(|shape| matches!(shape, Shape::Time(_))).unwrap_or(Shape::TEXT)
         }

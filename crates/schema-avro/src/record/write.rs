@@ -172,8 +172,14 @@ impl<'a> Writer<'a> {
 
     fn value(&mut self, id: Id, value: &Json) -> Result<()> {
         self.spend(1 + value.as_str().map_or(0, str::len))?;
-        if self.is_plain
-            && self.defaults == 0
+        let is_typed = self.is_plain && self.defaults == 0;
+        if is_typed
+            && self.types.is_uuid_string(id)
+            && value.as_str().is_some_and(|text| text.parse::<uuid::fmt::Hyphenated>().is_err())
+        {
+            return Err(Fault::new("expected a UUID with hyphens"));
+        }
+        if is_typed
             && let Some(logical) = self.types.logical(id)
             && self.logical(logical, value)?
         {
