@@ -5,6 +5,7 @@
 
 mod decoder;
 mod encoder;
+mod history;
 mod http;
 mod options;
 mod schema;
@@ -18,6 +19,7 @@ use std::io;
 
 pub use decoder::{Decoded, Decoder, Source, Writer};
 pub use encoder::{Choice, Encoded, Encoder, Target, part_name};
+pub use history::History;
 pub use http::{Client, InProcess};
 use klamm_client::failure::Failure;
 use klamm_registry::SchemaId;

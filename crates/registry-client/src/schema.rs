@@ -82,12 +82,15 @@ impl Client {
 
     /// Fetches and parses a version of the subject `TOPIC-key` or `TOPIC-value`; -1 is the latest. `None` if there is none.
     pub async fn schema_of(&self, topic: &str, part: Part, version: i32) -> Result<Option<Schema>, Error> {
-        let subject = super::encoder::topic_subject(topic, part);
-        let found = match self.version(&subject, version).await {
+        self.schema_in(&super::encoder::topic_subject(topic, part), version).await
+    }
+
+    pub(super) async fn schema_in(&self, subject: &str, version: i32) -> Result<Option<Schema>, Error> {
+        let found = match self.version(subject, version).await {
             Err(Error::NotFound(_)) => return Ok(None),
             found => found?,
         };
-        self.resolve(found.definition, Some(found.subject.as_deref().unwrap_or(&subject)), Origin::Stored)
+        self.resolve(found.definition, Some(found.subject.as_deref().unwrap_or(subject)), Origin::Stored)
             .await
             .map(Some)
     }

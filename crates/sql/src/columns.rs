@@ -1,7 +1,7 @@
 //! The columns of a topic's table, and how a record's bytes become their values.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use serde::de::IgnoredAny;
@@ -13,7 +13,7 @@ use crate::fields::Shapes;
 use crate::table::hex;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
-use klamm_registry_client::{Client, Decoder, Notation, Source};
+use klamm_registry_client::{Client, Decoder, History, Notation, Source, Writer};
 use klamm_schema::value::Shape;
 use klamm_schema::value::connect::{self, Envelope};
 
@@ -84,6 +84,8 @@ impl Column {
 pub(crate) enum Content<'a> {
     /// JSON that was decoded with a schema.
     Decoded(String),
+    /// The same, and with the fields that newer schemas have renamed or added.
+    Evolved { written: String, completed: String },
     /// Text, which may be JSON.
     Text(&'a str),
     /// With the reason.
@@ -97,16 +99,23 @@ impl Content<'_> {
             Self::Decoded(json) if json.starts_with('"') => {
                 Some(serde_json::from_str(json).map_or(Cow::Borrowed(json), Cow::Owned))
             }
-            Self::Decoded(json) => Some(Cow::Borrowed(json)),
+            Self::Decoded(json) | Self::Evolved { written: json, .. } => Some(Cow::Borrowed(json)),
             Self::Text(text) => Some(Cow::Borrowed(text)),
             Self::Undecoded(_) => None,
         }
     }
 
+    /// The names in a JSON object.
+    pub fn members(&self) -> impl Iterator<Item = String> {
+        let members =
+            self.text().and_then(|text| serde_json::from_str::<BTreeMap<String, IgnoredAny>>(&text).ok());
+        members.unwrap_or_default().into_keys()
+    }
+
     /// Valid JSON: the content itself, or an owned JSON string with any other text.
     pub fn json(&self) -> Option<Cow<'_, str>> {
         let text = match self {
-            Self::Decoded(json) => json.as_str(),
+            Self::Decoded(json) | Self::Evolved { completed: json, .. } => json.as_str(),
             Self::Text(text) => text,
             Self::Undecoded(_) => return None,
         };
@@ -116,9 +125,8 @@ impl Content<'_> {
 
 /// Decodes the keys and values of a topic, with a registry if there is one.
 pub(crate) struct Contents {
-    decoder: Option<Decoder>,
-    /// Of the values' subject, whose newest version decides on names and defaults.
-    declared: Shape,
+    topic: String,
+    registry: Option<(Decoder, History)>,
     /// Of the keys and of the values so far.
     shapes: [Option<Shape>; 2],
     seen: [HashSet<(SchemaId, Option<String>)>; 2],
@@ -129,11 +137,18 @@ fn widen(known: &mut Option<Shape>, shape: Option<Shape>) {
     *known = known.take().into_iter().chain(shape).reduce(Shape::merge);
 }
 
+async fn declared(history: &mut History, writer: Option<&Writer<'_>>) -> Result<Option<Shape>, Error> {
+    let shape =
+        Box::pin(history.shape(writer)).await.map_err(|error| Error::Unavailable(error.to_string()))?;
+    Ok((*shape != Shape::Any).then(|| shape.clone()))
+}
+
 impl Contents {
-    pub fn new(registry: Option<Arc<Client>>, declared: Shape) -> Self {
+    pub fn new(registry: Option<Arc<Client>>, topic: &str) -> Self {
         Self {
-            decoder: registry.map(Decoder::guessing),
-            declared,
+            topic: topic.to_owned(),
+            registry: registry
+                .map(|client| (Decoder::guessing(Arc::clone(&client)), History::new(client, topic))),
             shapes: [None, None],
             seen: Default::default(),
             envelopes: Default::default(),
@@ -141,15 +156,16 @@ impl Contents {
     }
 
     pub fn shapes(&self) -> Shapes {
-        let [key, mut value] = self.shapes.clone();
-        widen(&mut value, (self.declared != Shape::Any).then(|| self.declared.clone()));
-        Shapes { key: key.unwrap_or_default(), value: value.unwrap_or_default() }
+        let [key, value] = self.shapes.clone().map(Option::unwrap_or_default);
+        Shapes { key, value, ..Shapes::default() }
     }
 
-    /// The Protobuf messages of the values so far, or else `None` for a schema's first.
-    pub fn messages(&self) -> BTreeSet<Option<String>> {
-        let [_, seen] = &self.seen;
-        seen.iter().map(|(_, message)| message.clone()).chain(seen.is_empty().then_some(None)).collect()
+    /// Takes the type of the values from the subject, if no record has given one.
+    pub async fn consult_subject(&mut self) -> Result<(), Error> {
+        if let (Some((_, history)), [_, value @ None]) = (&mut self.registry, &mut self.shapes) {
+            *value = declared(history, None).await?;
+        }
+        Ok(())
     }
 
     /// Text may carry its own schema.
@@ -171,7 +187,6 @@ impl Contents {
     /// The registry is unavailable, or the bytes are too many.
     pub async fn decode<'a>(
         &mut self,
-        topic: &str,
         record: &'a RecordView,
         part: Part,
         bytes_max: usize,
@@ -187,21 +202,31 @@ impl Contents {
         let header = record.headers().filter(|(name, _)| name == part.header()).last().and_then(|(_, id)| id);
         let (text, side) = (as_text(bytes), usize::from(part == Part::Value));
         // The magic byte of a GUID is a character too.
-        if header.is_none() && (!SchemaId::is_at_start(bytes) || text.is_some() && self.decoder.is_none()) {
+        if header.is_none() && (!SchemaId::is_at_start(bytes) || text.is_some() && self.registry.is_none()) {
             return Ok(Some(
                 text.map_or(Content::Undecoded("it is binary".into()), |text| self.text(side, text)),
             ));
         }
-        let Some(decoder) = &mut self.decoder else {
+        let Some((decoder, history)) = &mut self.registry else {
             return Ok(Some(Content::Undecoded("it is binary or needs a schema registry".into())));
         };
-        let source = Source { topic, part, strategy: Strategy::TopicName, header: header.as_deref() };
+        let source =
+            Source { topic: &self.topic, part, strategy: Strategy::TopicName, header: header.as_deref() };
         Ok(Some(match (decoder.decode_as(source, bytes, Notation::Plain).await, text) {
             (Ok((decoded, writer)), _) => {
                 if self.seen[side].insert((decoded.id, writer.message.clone())) {
                     widen(&mut self.shapes[side], writer.schema.shape(writer.message.as_deref()));
+                    if part == Part::Value {
+                        widen(&mut self.shapes[side], declared(history, Some(&writer)).await?);
+                    }
                 }
-                Content::Decoded(decoded.json)
+                let completed =
+                    if part == Part::Value { history.complete(&decoded, &writer).await } else { Ok(None) };
+                match completed {
+                    Ok(None) => Content::Decoded(decoded.json),
+                    Ok(Some(completed)) => Content::Evolved { written: decoded.json, completed },
+                    Err(error) => Content::Undecoded(error.to_string().into()),
+                }
             }
             (Err(klamm_registry_client::Error::Unavailable(reason)), _) => {
                 return Err(Error::Unavailable(reason));

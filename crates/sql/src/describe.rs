@@ -9,14 +9,12 @@ use klamm_client::cluster::Cluster;
 use klamm_client::reader::{Extent, Scan};
 use klamm_protocol::batch::RecordView;
 use klamm_registry::Part;
-use klamm_registry_client::{Client, Error as RegistryError};
+use klamm_registry_client::Client;
 use klamm_schema::value::{Field, Shape};
 
 /// Partitions to look at, and offsets at each of their ends.
 const PARTITIONS: usize = 4;
 const OFFSETS: i64 = 100;
-/// The newest versions of a subject that are fetched.
-const VERSIONS_MAX: usize = 100;
 /// Names that are taken from records without a schema.
 const NAMES_MAX: usize = 10_000;
 
@@ -27,19 +25,17 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    pub fn new(registry: Option<Arc<Client>>) -> Self {
-        Self { contents: Contents::new(registry, Shape::Any), names: BTreeSet::new(), problem: None }
+    pub fn new(registry: Option<Arc<Client>>, topic: &str) -> Self {
+        Self { contents: Contents::new(registry, topic), names: BTreeSet::new(), problem: None }
     }
 
-    pub async fn add(&mut self, topic: &str, record: &RecordView, bytes_max: usize) -> Result<(), Error> {
-        match self.contents.decode(topic, record, Part::Value, bytes_max).await? {
-            Some(Content::Text(text)) => {
-                let members: std::collections::BTreeMap<String, serde::de::IgnoredAny> =
-                    serde_json::from_str(text).unwrap_or_default();
-                self.names.extend(members.into_keys().take(NAMES_MAX - self.names.len()));
+    pub async fn add(&mut self, record: &RecordView, bytes_max: usize) -> Result<(), Error> {
+        match self.contents.decode(record, Part::Value, bytes_max).await? {
+            Some(text @ Content::Text(_)) => {
+                self.names.extend(text.members().take(NAMES_MAX - self.names.len()))
             }
             Some(Content::Undecoded(reason)) => self.problem = Some(reason.into_owned()),
-            Some(Content::Decoded(_)) | None => {}
+            Some(Content::Decoded(_) | Content::Evolved { .. }) | None => {}
         }
         Ok(())
     }
@@ -60,53 +56,30 @@ impl Sample {
                     else {
                         break;
                     };
-                    self.add(topic, &record, bytes_max).await?;
+                    self.add(&record, bytes_max).await?;
                 }
             }
         }
         Ok(())
     }
 
-    pub async fn finish(self, registry: Option<&Client>, topic: &str) -> Result<Described, Error> {
-        let (mut declared, messages) = (self.contents.shapes().value, self.contents.messages());
-        if let Some(registry) = registry {
-            let versions: Vec<i32> =
-                usable(registry.get(&["subjects", &format!("{topic}-value"), "versions"], &[]).await)?;
-            for version in &versions[versions.len().saturating_sub(VERSIONS_MAX)..] {
-                let Some(schema) = usable(registry.schema_of(topic, Part::Value, *version).await)? else {
-                    continue;
-                };
-                declared = messages
-                    .iter()
-                    .filter_map(|message| schema.shape(message.as_deref()))
-                    .fold(declared, Shape::merge);
-            }
-        }
+    /// The decoder goes on to read the topic, with the types found so far.
+    pub async fn finish(mut self) -> Result<(Described, Contents), Error> {
+        self.contents.consult_subject().await?;
+        let declared = self.contents.shapes().value;
         let fields = if declared.fields().is_empty() {
             Shape::record("", self.names.iter().map(|name| Field::new(name, Shape::Any)))
         } else {
-            declared.clone()
+            declared
         };
         let problem = self.problem.filter(|_| fields.fields().is_empty());
-        Ok(Described { fields, declared, problem })
+        Ok((Described { fields, problem }, self.contents))
     }
 }
 
 #[derive(Clone, Default, serde::Deserialize, serde::Serialize)]
 pub(crate) struct Described {
     pub fields: Shape,
-    /// What the schemas say, which is nothing for plain JSON.
-    #[serde(skip)]
-    pub declared: Shape,
     /// Why there are no fields.
     pub problem: Option<String>,
-}
-
-/// Records whose schema cannot be had are reported when they are read.
-fn usable<T: Default>(result: Result<T, RegistryError>) -> Result<T, Error> {
-    if let Err(RegistryError::Unavailable(reason)) = result {
-        Err(Error::Unavailable(reason))
-    } else {
-        Ok(result.unwrap_or_default())
-    }
 }

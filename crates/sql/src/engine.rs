@@ -38,11 +38,11 @@ impl Job {
     pub async fn run(self, context: &Context, sink: &mut impl Sink) -> Result<Vec<Input>, Error> {
         let Self { cluster, registry, sql, range } = self;
         context.report("compiling it".to_owned());
-        let mut declared = HashMap::new();
+        let mut sampled = HashMap::new();
         let describe = async |topic: &str| {
             context.report(format!("looking up the fields of topic {topic}"));
             let (mut sample, all) =
-                (Sample::new(registry.clone()), Range { since_ms: None, ..range.clone() });
+                (Sample::new(registry.clone(), topic), Range { since_ms: None, ..range.clone() });
             sample
                 .read(
                     &cluster,
@@ -50,8 +50,8 @@ impl Job {
                     context.limits.value_bytes(),
                 )
                 .await?;
-            let described = sample.finish(registry.as_deref(), topic).await?;
-            declared.insert(topic.to_owned(), described.declared.clone());
+            let (described, contents) = sample.finish().await?;
+            sampled.insert(topic.to_owned(), contents);
             Ok(described)
         };
         let (mut worker, sources) = Box::pin(Worker::start(&sql, context.limits, describe)).await?;
@@ -63,11 +63,10 @@ impl Job {
         }
         let mut inputs = Vec::new();
         for (source, snapshot) in sources.iter().zip(snapshots) {
-            let mut loader = Loader::new(
-                &mut worker,
-                source,
-                Contents::new(registry.clone(), declared.remove(&source.topic).unwrap_or_default()),
-            );
+            let contents = sampled
+                .remove(&source.topic)
+                .unwrap_or_else(|| Contents::new(registry.clone(), &source.topic));
+            let mut loader = Loader::new(&mut worker, source, contents);
             snapshot.read(context, &cluster, &range, &mut loader).await?;
             inputs.push(loader.finish().await?);
         }

@@ -22,6 +22,8 @@ const LISTED_MAX: usize = 30;
 pub(crate) struct Shapes {
     pub key: Shape,
     pub value: Shape,
+    /// The names in one value, which may have no schema.
+    pub members: Vec<String>,
 }
 
 /// A topic's table.
@@ -75,9 +77,9 @@ impl Topic {
 
     /// True if the value has a field of this name, but the name means something else.
     pub fn hides(&self, name: &str) -> bool {
-        let is_taken = is_reserved(name) && name != Column::Value.name()
-            || ROW_IDS.contains(&name) && self.named.is_none();
-        is_taken && self.fields().1.iter().any(|field| field.name.eq_ignore_ascii_case(name))
+        let is_taken = is_reserved(name) || ROW_IDS.contains(&name) && self.named.is_none();
+        let mut names = self.fields().1.iter().map(|field| &field.name).chain(&self.shapes.members);
+        is_taken && names.any(|field| field.eq_ignore_ascii_case(name))
     }
 
     /// A sentence for a user who has named an unknown column.
@@ -94,36 +96,13 @@ impl Topic {
         }
     }
 
-    /// A record without the field has it under an alias, or else its default, as for a consumer with the newest schema.
     fn field(&self, name: &str) -> Term<'_> {
         let (root, fields) = self.fields();
-        let path = |name: &str| string(&format!("{root}.{}", serde_json::Value::from(name)));
-        let json = |sql: &str| Term::new(sql.to_owned(), Type::Unknown);
-        let Some(field) = fields.iter().find(|field| field.name == name) else {
-            return json("value").extract(&path(name), &Shape::Any, false);
-        };
-        let default = field
-            .default
-            .iter()
-            .filter(|json| *json != "null")
-            .map(|json| format!("iif(value NOT NULL, {}, NULL)", string(json)));
-        let others: Vec<_> =
-            field.aliases.iter().map(|alias| format!("value -> {}", path(alias))).chain(default).collect();
-        let term = if others.is_empty() {
-            json("value").extract(&path(name), &field.shape, false)
-        } else {
-            json(&format!("coalesce(value -> {}, {})", path(name), others.join(", "))).extract(
-                "'$'",
-                &field.shape,
-                false,
-            )
-        };
+        let path = string(&format!("{root}.{}", serde_json::Value::from(name)));
+        let shape = fields.iter().find(|field| field.name == name).map_or(&Shape::Any, |field| &field.shape);
+        let term = Term::new("value".to_owned(), Type::Unknown).extract(&path, shape, false);
         // JSON has 5 for 5.0, which would divide as an integer.
-        if *field.shape.non_null() == Shape::Float {
-            term.wrap("klamm_float(", ")", Type::Number)
-        } else {
-            term
-        }
+        if *shape.non_null() == Shape::Float { term.wrap("klamm_float(", ")", Type::Number) } else { term }
     }
 
     /// The lowercase names and the types of all columns, in their order.

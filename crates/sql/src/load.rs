@@ -7,6 +7,7 @@ use rusqlite::types::ValueRef;
 
 use crate::columns::{self, Column, Content, Contents};
 use crate::error::Error;
+use crate::fields::Shapes;
 use crate::plan::Source;
 use crate::process::Worker;
 use crate::table::Input;
@@ -24,6 +25,8 @@ pub(crate) struct Loader<'a> {
     bytes_max: usize,
     /// Number of records at which to ask whether a `LIMIT` is reached.
     next_check: Option<u64>,
+    /// The names in the first value.
+    members: Option<Vec<String>>,
     pub input: Input,
 }
 
@@ -36,6 +39,7 @@ impl<'a> Loader<'a> {
             source,
             contents,
             row: Frame::default(),
+            members: None,
             next_check: source.enough.map(u64::from),
             input,
         }
@@ -44,6 +48,11 @@ impl<'a> Loader<'a> {
     /// Adds a record, as [`Tables::insert`](crate::database::Tables::insert) takes it. Those of a partition must come in
     /// their order.
     pub async fn add(&mut self, partition: i32, record: &RecordView) -> Result<(), Error> {
+        if self.members.is_none() && record.value.is_some() && !self.source.columns.is_empty() {
+            // This only serves a warning, and the query may not need values.
+            let first = self.contents.decode(record, Part::Value, self.bytes_max).await.ok().flatten();
+            self.members = Some(first.iter().flat_map(Content::members).collect());
+        }
         let uses = |column| self.source.columns.contains(&column);
         let (uses_key, uses_value) = (uses(Column::Key), uses(Column::Value) || uses(Column::ValueText));
         let key = if uses_key { self.decode(partition, record, Part::Key).await? } else { None };
@@ -101,7 +110,7 @@ impl<'a> Loader<'a> {
         record: &'r RecordView,
         part: Part,
     ) -> Result<Option<Content<'r>>, Error> {
-        let content = self.contents.decode(&self.source.topic, record, part, self.bytes_max).await?;
+        let content = self.contents.decode(record, part, self.bytes_max).await?;
         if let Some(Content::Undecoded(reason)) = &content {
             self.input.undecoded += 1;
             self.input.first_undecoded.get_or_insert_with(|| {
@@ -126,9 +135,8 @@ impl<'a> Loader<'a> {
 
     /// Ends the topic, and returns what was loaded.
     pub async fn finish(self) -> Result<Input, Error> {
-        self.worker
-            .send(&mut Frame::json(&Loaded { shapes: self.contents.shapes(), is_last: true })?)
-            .await?;
+        let shapes = Shapes { members: self.members.unwrap_or_default(), ..self.contents.shapes() };
+        self.worker.send(&mut Frame::json(&Loaded { shapes, is_last: true })?).await?;
         Ok(self.input)
     }
 }

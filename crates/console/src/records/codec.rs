@@ -10,7 +10,7 @@ use super::encoding::{Encoding, PARTS};
 use crate::ui::format::count;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
-use klamm_registry_client::{Client, Decoded, Decoder, Error, Format, Notation, Source};
+use klamm_registry_client::{Client, Decoded, Decoder, Error, Format, History, Notation, Source};
 use klamm_schema::value::Shape;
 use klamm_schema::value::connect::{Envelope, to_plain};
 
@@ -25,6 +25,8 @@ pub(crate) struct Content {
     pub(crate) schema: Option<Written>,
     /// The part of the text that is the payload of a Connect envelope.
     pub(crate) payload: Option<String>,
+    /// The value with the fields that newer schemas have renamed or added.
+    pub(crate) completed: Option<String>,
 }
 
 /// The registered type of a key or value.
@@ -41,7 +43,11 @@ pub(crate) struct Written {
 impl Content {
     /// Its notations, from the plainest to the one that is closest to the stored bytes.
     pub(crate) fn texts(&self) -> [Option<&str>; 3] {
-        [self.payload.as_deref(), Some(&self.text), self.schema.as_ref().map(|schema| &*schema.confluent)]
+        [
+            self.payload.as_deref().or(self.completed.as_deref()),
+            Some(&self.text),
+            self.schema.as_ref().map(|schema| &*schema.confluent),
+        ]
     }
 }
 
@@ -82,6 +88,7 @@ pub(crate) struct Codec {
     /// Of keys and of values.
     encodings: [Encoding; 2],
     decoder: Option<Decoder>,
+    history: Option<History>,
     /// Failure of the registry. It is not asked again, as each record would wait for its timeout.
     outage: Option<Error>,
     /// The schema in the last Connect envelope of a key and of a value.
@@ -105,6 +112,29 @@ fn as_chosen(mut encoding: Encoding, bytes: &[u8], part: Part) -> Result<Content
     Ok(Content { text, encoding, ..Content::default() })
 }
 
+async fn decode(
+    decoder: &mut Decoder,
+    history: Option<&mut History>,
+    source: Source<'_>,
+    bytes: &[u8],
+    encoding: Encoding,
+) -> Result<Content, Error> {
+    let (Decoded { id, json }, writer) = decoder.decode_as(source, bytes, Notation::Confluent).await?;
+    let schema = Written { id, format: writer.schema.format(), message: writer.message, confluent: json };
+    let (text, encoding, completed) = if encoding == Encoding::Automatic
+        && let Ok((plain, writer)) = decoder.decode_as(source, bytes, Notation::Plain).await
+    {
+        let completed = match history {
+            Some(history) => history.complete(&plain, &writer).await?,
+            None => None,
+        };
+        (plain.json, Encoding::Original, completed)
+    } else {
+        (schema.confluent.clone(), Encoding::Confluent, None)
+    };
+    Ok(Content { text, encoding, schema: Some(schema), payload: None, completed })
+}
+
 impl Codec {
     pub(crate) fn new(topic: &str, registry: Option<Arc<Client>>, encodings: [Encoding; 2]) -> Self {
         Self {
@@ -113,6 +143,11 @@ impl Codec {
             decoder: registry.map(Decoder::guessing),
             ..Self::default()
         }
+    }
+
+    /// Also reads values as a consumer with the newest schema does.
+    pub(crate) fn completing(self, registry: Option<Arc<Client>>) -> Self {
+        Self { history: registry.map(|client| History::new(client, &self.topic)), ..self }
     }
 
     pub(crate) async fn read(&mut self, record: RecordView) -> Read {
@@ -137,24 +172,11 @@ impl Codec {
             return Some(Err(outage.clone()));
         }
         let source = Source { topic: &self.topic, part: PARTS[side], strategy: Strategy::TopicName, header };
-        let decoder = self.decoder.as_mut()?;
-        let schema = match decoder.decode_as(source, bytes, Notation::Confluent).await {
-            Ok((Decoded { id, json }, writer)) => {
-                Written { id, format: writer.schema.format(), message: writer.message, confluent: json }
-            }
-            Err(error) => {
-                self.outage = matches!(error, Error::Unavailable(_)).then(|| error.clone());
-                return Some(Err(error));
-            }
-        };
-        let (text, encoding) = if self.encodings[side] == Encoding::Automatic
-            && let Ok((plain, _)) = decoder.decode_as(source, bytes, Notation::Plain).await
-        {
-            (plain.json, Encoding::Original)
-        } else {
-            (schema.confluent.clone(), Encoding::Confluent)
-        };
-        Some(Ok(Content { text, encoding, schema: Some(schema), payload: None }))
+        let (decoder, history) =
+            (self.decoder.as_mut()?, self.history.as_mut().filter(|_| source.part == Part::Value));
+        let content = decode(decoder, history, source, bytes, self.encodings[side]).await;
+        self.outage = content.as_ref().err().filter(|error| matches!(error, Error::Unavailable(_))).cloned();
+        Some(content)
     }
 
     fn envelope(&mut self, side: usize, bytes: &[u8]) -> Option<Content> {
@@ -169,6 +191,12 @@ impl Codec {
         }
         let text = envelope.convert(&last.1, to_plain).ok()?;
         let payload = serde_json::from_str::<Payload<'_>>(&text).ok()?.payload.get().to_owned();
-        Some(Content { text, encoding: Encoding::Text, schema: None, payload: Some(payload) })
+        Some(Content {
+            text,
+            encoding: Encoding::Text,
+            schema: None,
+            payload: Some(payload),
+            completed: None,
+        })
     }
 }

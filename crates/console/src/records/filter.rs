@@ -175,6 +175,10 @@ impl Filter {
         self.field.iter().flat_map(Condition::doubts).collect()
     }
 
+    pub(crate) fn reads_fields(&self) -> bool {
+        self.field.is_some()
+    }
+
     /// True if the result depends on decoding.
     pub(crate) fn reads_contents(&self) -> bool {
         self.text.is_some() || self.key.is_some() || self.field.is_some()

@@ -205,6 +205,35 @@ async fn avro_is_filtered_in_both_notations() {
 }
 
 #[tokio::test]
+async fn old_records_are_filtered_with_new_names_and_defaults() {
+    let order = |fields| {
+        format!(
+            r#"{{"type":"record","name":"O","fields":[{{"name":"lines","type":{{"type":"array","items":{{"type":"record","name":"L","fields":[{fields}]}}}}}}]}}"#
+        )
+    };
+    let avro = [
+        r#"{"name":"a","type":"int"}"#,
+        r#"{"name":"b","aliases":["a"],"type":"int"}"#,
+        r#"{"name":"c","aliases":["b"],"type":"int"},{"name":"fee","type":"int","default":0}"#,
+    ]
+    .map(order);
+    let protobuf = ["a = 1", "b = 1", "c = 1; int32 fee = 2"].map(|fields| {
+        format!(r#"syntax = "proto3"; message O {{ repeated L lines = 1; }} message L {{ int32 {fields}; }}"#)
+    });
+    for (kind, versions, value) in [
+        ("AVRO", avro, &b"\0\0\0\0\x01\x02\x0e\0"[..]),
+        ("PROTOBUF", protobuf, b"\0\0\0\0\x01\0\x0a\x02\x08\x07"),
+    ] {
+        let (_mock, client) = registry(kind, &versions.each_ref().map(String::as_str)).await;
+        let mut codec =
+            Codec::new("t", Some(Arc::clone(&client)), Default::default()).completing(Some(client));
+        let read = codec.read(record(b"", value, &[])).await;
+        check(&read, "field", "lines.a=7; lines.c=7; lines.fee=0", "lines.c=0; lines.fee=null");
+        assert_eq!(row(read).value.shown().text, r#"{"lines":[{"a":7}]}"#);
+    }
+}
+
+#[tokio::test]
 async fn a_decimal_is_taken_as_bytes_only_where_it_cannot_be_a_number() {
     let (_mock, client) = registry("AVRO", &[PAYMENT]).await;
     for (amount, encoding, is_scripted, cents) in [

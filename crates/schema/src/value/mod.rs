@@ -4,12 +4,14 @@
 
 pub mod connect;
 pub mod decimal;
+mod evolution;
 mod json_schema;
 mod shape;
 #[cfg(test)]
 mod tests;
 pub mod time;
 
+pub use evolution::Evolution;
 pub use shape::{Field, Nesting, Record, Shape};
 
 /// The JSON that stands for a record.

@@ -44,7 +44,7 @@ impl<'a> Rewriter<'a, '_> {
         let (mut name, mut terms, outer) = (folded(name.0), Vec::new(), self.is_in_modifier);
         for (index, argument) in arguments.iter().enumerate() {
             self.is_in_modifier = first_modifier(&name).is_some_and(|first| index >= first);
-            terms.push(self.term(argument)?);
+            terms.push(if name.starts_with("json") { self.document(argument) } else { self.term(argument) }?);
         }
         self.is_in_modifier = outer;
         let is_aggregate = tail.is_some() || is_among(AGGREGATES, &name);
@@ -138,6 +138,9 @@ impl<'a> Rewriter<'a, '_> {
                 each(all, Term::native);
                 (0..count).filter(is_result).zip(results).for_each(|(index, result)| all[index] = result);
                 kind
+            }
+            ("strftime", [_, time, ..]) if time.literal.as_ref().is_some_and(|text| text.contains('%')) => {
+                return refuse("the format comes first, as in strftime('%Y', timestamp)");
             }
             (name, all) if name == "timediff" || first_modifier(name).is_some() => {
                 self.check_modifiers(

@@ -34,7 +34,7 @@ impl<'a> Rewriter<'a, '_> {
         let term = match expression {
             Expr::Literal(value) => literal(value),
             Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..) => {
-                self.column(expression)
+                self.column(expression, true)
             }
             Expr::Binary(left, operator, right) => self.binary(left, *operator, right)?,
             Expr::Unary(operator, operand) => unary(*operator, &self.term(operand)?)?,
@@ -166,7 +166,7 @@ impl<'a> Rewriter<'a, '_> {
         let is_truth = matches!(right, Expr::Id(name) if super::from::is_boolean(name.0));
         let (terms, kind): (Vec<_>, _) = match operator {
             O::ArrowRight | O::ArrowRightShift => {
-                let [json, path] = both()?;
+                let (json, path) = (self.document(left)?, self.term(right)?);
                 return self.member(&json, &path, operator == O::ArrowRightShift);
             }
             O::Add

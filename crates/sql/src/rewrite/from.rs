@@ -63,7 +63,16 @@ impl<'a> Rewriter<'a, '_> {
         self.scopes.last_mut().expect("a SELECT has begun")
     }
 
-    pub(super) fn column(&mut self, expression: &Expr<'_>) -> Term<'a> {
+    /// The operand of a JSON path or function, where `value` plainly means the whole value.
+    pub(super) fn document(&mut self, expression: &Expr<'_>) -> Result<Term<'a>> {
+        if reference(expression).is_some_and(|(_, name)| name == "value") {
+            Ok(self.column(expression, false))
+        } else {
+            self.term(expression)
+        }
+    }
+
+    pub(super) fn column(&mut self, expression: &Expr<'_>, may_mean_field: bool) -> Term<'a> {
         let (sql, (table, name)) = (expression.to_string(), reference(expression).unwrap_or_default());
         for (level, scope) in self.scopes.iter().rev().enumerate() {
             for relation in scope
@@ -71,7 +80,9 @@ impl<'a> Rewriter<'a, '_> {
                 .iter()
                 .filter(|relation| table.as_ref().is_none_or(|table| *table == relation.name))
             {
-                if let Some(topic) = relation.topic.filter(|topic| self.topics[*topic].hides(&name)) {
+                if let Some(topic) =
+                    relation.topic.filter(|topic| may_mean_field && self.topics[*topic].hides(&name))
+                {
                     self.done.warnings.insert((topic, format!("{name} is a column of every topic. The value's field of that name is value->>'{name}'")));
                 }
                 if let Some(term) = find(&relation.columns, &name) {
@@ -110,7 +121,8 @@ impl<'a> Rewriter<'a, '_> {
         name: &QualifiedName<'_>,
         arguments: &[Expr<'_>],
     ) -> Result<(String, Relation<'a>)> {
-        let mut terms: Vec<_> = self.terms(arguments)?.iter().map(Term::native).collect();
+        let mut terms =
+            arguments.iter().map(|one| Ok(self.document(one)?.native())).collect::<Result<Vec<_>>>()?;
         let mut kind = terms.first().map(|json| json.kind);
         if let [json, path] = &terms[..] {
             let target = self.follow(json, path)?;

@@ -53,16 +53,16 @@ async fn compute(context: &Context, sql: &str, batches: &Batches, bounds: &Bound
         .collect()
     };
     let describe = async |topic: &str| {
-        let mut sample = Sample::new(None);
+        let mut sample = Sample::new(None, topic);
         for (_, record) in records(topic) {
-            sample.add(topic, &record, usize::MAX).await?;
+            sample.add(&record, usize::MAX).await?;
         }
-        sample.finish(None, topic).await
+        Ok(sample.finish().await?.0)
     };
     let (mut worker, sources) = Worker::start(sql, context.limits, describe).await?;
     let mut inputs = Vec::new();
     for source in &sources {
-        let mut loader = Loader::new(&mut worker, source, Contents::new(None, Default::default()));
+        let mut loader = Loader::new(&mut worker, source, Contents::new(None, &source.topic));
         for (partition, record) in records(&source.topic) {
             loader.add(partition, &record).await?;
             if loader.has_enough().await? {

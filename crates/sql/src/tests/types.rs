@@ -133,6 +133,7 @@ async fn what_has_no_meaning_is_refused() {
         ("select 1 from t where date(at) > '2026-2-1'", "write it as"),
         ("select date(day, '+1 week') from t", "no date modifier"),
         ("select 1 from t where time(at) > '9:00'", "write it as"),
+        ("select strftime(at, '%Y') from t", "format comes first"),
         ("select at - 1 from t", "not a number"),
         ("select sum(s) from j", "'a' is not a number"),
         ("select sum(value) from t", "select a member"),
@@ -146,6 +147,20 @@ async fn what_has_no_meaning_is_refused() {
     }
     let table = run("select value->>'$.payload.amuont' from t", topics()).await;
     assert!(table.inputs[0].warnings()[0].contains("no field 'amuont'"));
+}
+
+#[tokio::test]
+async fn a_column_that_hides_a_field_is_always_reported() {
+    for (selected, warnings) in [
+        ("date(timestamp)", 1),
+        ("n, timestamp", 1),
+        ("max(value)", 1),
+        ("value->>'value', json_type(value), key", 0),
+    ] {
+        let table =
+            run(&format!("select {selected} from t"), values(&[br#"{"timestamp":5,"value":9,"n":1}"#])).await;
+        assert_eq!(table.inputs[0].warnings().len(), warnings, "{selected}");
+    }
 }
 
 #[test]

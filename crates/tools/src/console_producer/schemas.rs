@@ -124,8 +124,13 @@ async fn encode(
 ) -> Result<(), Error> {
     let Some(json) = data else { return Ok(()) };
     let encoded = encoder.encode(&String::from_utf8_lossy(json)).await;
+    let hint = if json.trim_ascii() == b"null" {
+        ". For a tombstone, add --reader-property null.marker=null"
+    } else {
+        ""
+    };
     let Encoded { bytes, header } =
-        encoded.map_err(|error| error.map(|text| format!("{}: {text}", part_name(part))))?;
+        encoded.map_err(|error| error.map(|text| format!("{}: {text}{hint}", part_name(part))))?;
     *data = bytes.map(Bytes::from);
     headers.extend(header.map(|header| (part.header().to_owned(), Some(header.into()))));
     Ok(())

@@ -71,7 +71,7 @@ async fn the_null_of_avro_is_a_tombstone() {
     let mock = Mock::start().await;
     let record = read(&mock, AVRO, &[("value.schema", r#"["null","int"]"#)], "null").await;
     assert_eq!(record.expect("a record").value, None);
-    assert_refused(&mock, AVRO, &[OF_ORDERS], "null", "does not match").await;
+    assert_refused(&mock, AVRO, &[OF_ORDERS], "null", "null.marker=null").await;
 }
 
 #[tokio::test]
