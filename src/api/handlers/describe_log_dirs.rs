@@ -24,28 +24,29 @@ pub(in crate::api) async fn handle(
     if let Err(code) = context.check_cluster(Operation::Describe) {
         return Ok(DescribeLogDirsResponse { error_code: code.code(), ..Default::default() });
     }
-    let asked: Option<HashSet<(String, i32)>> = request.topics.map(|topics| {
-        let partitions = topics.into_iter().flat_map(|topic| {
-            let name = topic.topic;
-            topic.partitions.into_iter().map(move |partition| (name.clone(), partition))
-        });
-        partitions.collect()
-    });
+    let (image, logs) = (context.broker.metadata.image(), &context.broker.logs);
+    let asked = request.topics.map_or_else(
+        || logs.all(),
+        |topics| {
+            let known = topics
+                .iter()
+                .filter_map(|asked| Some((image.topics.get(&asked.topic)?.id, &asked.partitions)));
+            let keys: HashSet<_> =
+                known.flat_map(|(id, indexes)| indexes.iter().map(move |index| (id, *index))).collect();
+            keys.into_iter().filter_map(|(id, index)| logs.get(id, index)).collect()
+        },
+    );
     let mut topics = BTreeMap::<Arc<str>, Vec<DescribeLogDirsPartition>>::new();
     // The metadata log belongs to the quorum and is omitted, as in Kafka.
-    let logs = context.broker.logs.all().into_iter();
-    for partition in logs.filter(|partition| partition.topic_id() != CLUSTER_METADATA_TOPIC_ID) {
-        let key = (partition.topic().to_string(), partition.index());
-        if asked.as_ref().is_none_or(|asked| asked.contains(&key)) {
-            topics.entry(Arc::clone(partition.topic())).or_default().push(described(&partition));
-        }
+    for partition in asked.iter().filter(|partition| partition.topic_id() != CLUSTER_METADATA_TOPIC_ID) {
+        topics.entry(Arc::clone(partition.topic())).or_default().push(described(partition));
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {
         partitions.sort_by_key(|partition| partition.partition_index);
         DescribeLogDirsTopic { name: name.to_string(), partitions, ..DescribeLogDirsTopic::default() }
     });
     let (total_bytes, usable_bytes) = volume(&context.broker.data_dir);
-    let image = context.broker.metadata.image();
+
     let own = image.brokers.get(&context.broker.node_id);
     let result = DescribeLogDirsResult {
         log_dir: context.broker.data_dir.display().to_string(),
