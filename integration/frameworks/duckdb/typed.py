@@ -192,6 +192,20 @@ def compare(binary, bootstrap, url, count="25", seed="1"):
         for actual, row in zip(shown, rows * 2, strict=True):
             assert all(is_same(actual.get(name), row.get(name)) for name in COLUMNS), (topic, actual, row)
     check_typed_back(bootstrap, registry, rows)
+    write_evolved(producer, registry)
+    for line in ["line", "value->'line'"]:
+        check(f"select sum({line}->>'amount'), sum({line}->>'fee') from evolved", "select 15, 3")
+
+
+def write_evolved(producer, registry):
+    """The second version renames a nested field, and adds one."""
+    new = [{"name": "amount", "aliases": ["amt"], "type": MONEY}, {"name": "fee", "type": "int", "default": 2}]
+    old = [{"name": "amt", "type": MONEY}]
+    for fields, line in [(old, {"amt": Decimal(10)}), (new, {"amount": Decimal(5), "fee": 1})]:
+        nested = {"name": "line", "type": {"type": "record", "name": "Line", "fields": fields}}
+        serialize = AvroSerializer(registry, json.dumps({"type": "record", "name": "Order", "fields": [nested]}))
+        producer.produce("evolved", serialize({"line": line}, SerializationContext("evolved", MessageField.VALUE)))
+    assert producer.flush(120) == 0
 
 
 def check_typed_back(bootstrap, registry, rows):
