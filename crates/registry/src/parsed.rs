@@ -1,12 +1,13 @@
 //! Schemas of any format, parsed on demand with their references.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 
 use klamm_schema::json::{Dialect, Json};
 use klamm_schema::limits::{DEPENDENCIES, TOTAL_BYTES};
+use klamm_schema::value::Shape;
 use klamm_schema::{Dependency, Incompatibility, Origin, Policy, RecordError, Schema, SchemaError};
 use klamm_schema_avro::AvroSchema;
 use klamm_schema_json::JsonSchema;
@@ -52,6 +53,25 @@ impl AnySchema {
         }
         let name = text("name").filter(|_| matches!(text("type"), Some("record" | "error")))?;
         Some(text("namespace").map_or_else(|| name.to_owned(), |namespace| format!("{namespace}.{name}")))
+    }
+}
+
+fn rescaled(old: &Shape, new: &Shape) -> Option<String> {
+    match (old.non_null(), new.non_null()) {
+        (Shape::Decimal(old), Shape::Decimal(new)) => (old != new).then(String::new),
+        (Shape::Ticks(old), Shape::Ticks(new)) => (old.tick() != new.tick()).then(String::new),
+        (Shape::Array(old), Shape::Array(new)) | (Shape::Map(old), Shape::Map(new)) => {
+            Some(format!("[*]{}", rescaled(old, new)?))
+        }
+        _ => {
+            let written: HashMap<_, _> =
+                old.fields().iter().map(|field| (&field.name, &field.shape)).collect();
+            new.fields().iter().find_map(|field| {
+                let old =
+                    [&field.name].into_iter().chain(&field.aliases).find_map(|name| written.get(name))?;
+                Some(format!(".{}{}", field.name, rescaled(old, &field.shape)?))
+            })
+        }
     }
 }
 
@@ -135,6 +155,12 @@ impl Parsed {
     pub fn memory(&self) -> usize {
         let meaning = self.meaning.get().and_then(Option::as_ref).map_or(0, String::capacity);
         any_format!(self, schema => schema.memory()) + meaning + size_of_val(&self.imports[..])
+    }
+
+    /// The path of a decimal with another scale than in `older`, or of a time with another unit. Avro converts neither.
+    pub fn rescaled(&self, older: &Self) -> Option<String> {
+        let (AnySchema::Avro(new), AnySchema::Avro(old)) = (&self.format, &older.format) else { return None };
+        rescaled(&old.shape(), &new.shape())
     }
 
     /// Fails if some records cannot be validated.

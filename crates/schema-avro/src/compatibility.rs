@@ -1,12 +1,11 @@
-//! Whether a reader's schema can resolve all data of a writer's, with the verdicts of Avro Java. Unlike that, it also
-//! compares the scales of decimals and the units of times.
+//! Whether a reader's schema can resolve all data of a writer's, with the verdicts of Avro Java.
 //!
 //! Each pair of types is compared once. The search keeps its own stack, as named types form chains of any length.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_schema::limits::{COMPARISON_STEPS, DEPTH};
-use klamm_schema::{Incompatibility, Policy, SchemaError};
+use klamm_schema::{Incompatibility, SchemaError};
 
 use crate::fault::{clipped, listed, quoted};
 use crate::model::{Body, Field, Id, Kind, Named, Primitive, Record, Types};
@@ -17,18 +16,12 @@ const REPORTED: usize = 100;
 const STEPS_PER_ENTRY: usize = 8;
 const NAME_BYTES_PER_STEP: usize = 64;
 
-const UNIT_FIX: &str = "add a new field instead, or set `compatibilityPolicy` to LENIENT if all consumers use the writer's schema";
-
 /// The reader's type and the writer's.
 type Pair = (Id, Id);
 
-pub fn check(
-    reader: (&Types, Id),
-    writer: (&Types, Id),
-    policy: Policy,
-) -> Result<Vec<Incompatibility>, SchemaError> {
+pub fn check(reader: (&Types, Id), writer: (&Types, Id)) -> Result<Vec<Incompatibility>, SchemaError> {
     let (failures, misnamed) = Default::default();
-    let mut search = Search { reader: reader.0, writer: writer.0, policy, failures, misnamed, steps: 0 };
+    let mut search = Search { reader: reader.0, writer: writer.0, failures, misnamed, steps: 0 };
     let root = (reader.1, writer.1);
     match search.run(root) {
         Ok(()) => Ok(search.report(root)),
@@ -59,7 +52,6 @@ enum Failure<'a> {
     Name,
     Size,
     Symbols,
-    Unit,
     NoDefault(&'a Field),
     /// No branch of the reader's union can read this type of the writer.
     NoBranch(Id),
@@ -79,7 +71,6 @@ struct Frame<'a> {
 struct Search<'a> {
     reader: &'a Types,
     writer: &'a Types,
-    policy: Policy,
     /// Empty for a compatible pair, and for one in progress: a cycle is no reason to fail.
     failures: BTreeMap<Pair, Vec<Failure<'a>>>,
     /// The pairs in progress whose names differ, with the writer's type first.
@@ -142,13 +133,6 @@ impl<'a> Search<'a> {
             (Kind::Named(a), Kind::Named(b)) => self.open_named(a, b, &mut frame)?,
             (Kind::Primitive(a), Kind::Primitive(b)) if promotes(*b, *a) => {}
             _ => frame.failures.push(Failure::Type),
-        }
-        let units = self.reader.unit(reader).zip(self.writer.unit(writer));
-        if self.policy == Policy::Strict
-            && frame.failures.is_empty()
-            && units.is_some_and(|(read, written)| read != written)
-        {
-            frame.failures.push(Failure::Unit);
         }
         self.spend(STEPS_PER_ENTRY + 2 * frame.parts.len())?;
         frame.parts.reverse();
@@ -267,11 +251,6 @@ impl<'a> Search<'a> {
         let (reads, written) = (self.reader.describe(reader), self.writer.describe(writer));
         let bodies = (self.reader.named(reader).map(|a| &a.body), self.writer.named(writer).map(|b| &b.body));
         let (kind, description) = match (failure, bodies) {
-            (Failure::Unit, _) => {
-                let [new, old] =
-                    [self.reader.unit(reader), self.writer.unit(writer)].map(Option::unwrap_or_default);
-                ("TYPE_MISMATCH", format!("the reader's {new} would misread the writer's {old}; {UNIT_FIX}"))
-            }
             (Failure::Name, _) => {
                 let old = quoted(self.writer.label(writer));
                 let fix = format!("keep the name, or add {old} to the reader's \"aliases\"");
@@ -303,14 +282,6 @@ impl<'a> Search<'a> {
             }
             (Failure::NoBranch(branch), _) => {
                 let written = self.writer.describe(branch);
-                let is_rescaled = |id: &Id| {
-                    matches!(self.failures.get(&(*id, branch)).map(Vec::as_slice), Some([Failure::Unit]))
-                };
-                if let Kind::Union(branches) = self.reader.kind(reader)
-                    && let Some(id) = branches.iter().copied().find(is_rescaled)
-                {
-                    return self.explain(Failure::Unit, (id, branch), path);
-                }
                 let fix = "add that branch to the reader's union, or make the existing one compatible";
                 ("MISSING_UNION_BRANCH", format!("no branch of the reader's union can read {written}; {fix}"))
             }

@@ -122,8 +122,8 @@ impl Schema for AvroSchema {
         Ok(print::text(&parser.types, root, &self.referenced, SCHEMA_BYTES)?)
     }
 
-    fn can_read(&self, writer: &Self, policy: Policy) -> Result<Vec<Incompatibility>, SchemaError> {
-        compatibility::check((&self.types, self.root), (&writer.types, writer.root), policy)
+    fn can_read(&self, writer: &Self, _: Policy) -> Result<Vec<Incompatibility>, SchemaError> {
+        compatibility::check((&self.types, self.root), (&writer.types, writer.root))
     }
 
     fn validate(&self, payload: &[u8]) -> Result<(), RecordError> {

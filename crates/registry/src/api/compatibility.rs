@@ -75,7 +75,10 @@ impl Decider<'_> {
             Level::BackwardTransitive | Level::ForwardTransitive | Level::FullTransitive => usize::MAX,
         };
         for version in versions.into_iter().rev().take(checked) {
-            let faults = self.compare(candidate, version, level, policy)?;
+            let mut faults = self.compare(candidate, version, level, policy)?;
+            if validate_fields {
+                faults.extend(self.rescaled(candidate, version));
+            }
             if !faults.is_empty() {
                 let text = &version.definition.text;
                 let quoted = &text[..text.floor_char_boundary(QUOTED_BYTES)];
@@ -91,6 +94,16 @@ impl Decider<'_> {
                 .push(format!("{{validateFields: '{validate_fields}', compatibility: '{}'}}", level.name()));
         }
         Ok(messages)
+    }
+
+    /// A change that Confluent's rules accept, as it harms only consumers with a schema of their own.
+    pub(super) fn rescaled(&self, candidate: &Candidate, version: &Version) -> Option<String> {
+        let path = candidate.parsed.rescaled(&*self.registry.parsed(version).ok()?)?;
+        Some(format!(
+            "${} has another scale or time unit than in version {}, so consumers with generated classes will misread it. Add a new field instead.",
+            path.escape_debug(),
+            version.number
+        ))
     }
 
     fn compare(

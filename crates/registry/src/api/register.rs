@@ -10,7 +10,7 @@ use super::lookup::{Candidate, Found};
 use super::render::{Shown, View};
 use crate::config::{Config, Mode};
 use crate::contract::{Metadata, RuleSet};
-use crate::definition::{Definition, LATEST};
+use crate::definition::{AVRO, Definition, LATEST};
 use crate::error::{Code, Error, Result};
 use crate::record::Key;
 use crate::subject;
@@ -174,6 +174,8 @@ impl<'a> Decider<'a> {
             }
         }
         self.warnings = warnings(candidate);
+        let previous = live().next_back().filter(|_| checks.is_some() && definition.schema_type == AVRO);
+        self.warnings.extend(previous.and_then(|previous| self.rescaled(candidate, previous)));
         let mut shown = Shown::new(number, id, guid, definition);
         shown.warnings = &self.warnings;
         shown.render(subject, view, || Ok(Arc::clone(&candidate.parsed)))

@@ -358,6 +358,29 @@ fn the_error_for_an_avro_name_gives_the_setting_that_admits_it() {
 }
 
 #[test]
+fn another_scale_or_time_unit_is_reported_or_refused() {
+    let decimal = |precision, scale| json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale});
+    let time = |name| json!(["null", {"type": "long", "logicalType": name}]);
+    for (old, new, is_misread) in [
+        (decimal(9, 2), decimal(9, 4), true),
+        (decimal(9, 2), decimal(12, 2), false),
+        (time("timestamp-millis"), time("timestamp-micros"), true),
+        (json!("long"), time("timestamp-millis"), false),
+    ] {
+        let record = |kind| json!({"type": "record", "name": "R", "fields": [{"name": "a", "type": kind}]});
+        let [old, new] = [old, new].map(|kind| json!({"schema": record(kind).to_string()}));
+        let mut server = Server::new();
+        server.ok("PUT /config/strict", &json!({"validateFields": true}));
+        let [warned, strict] = ["s", "strict"].map(|subject| {
+            server.register(subject, &old);
+            server.call(&format!("POST /subjects/{subject}/versions"), &new)
+        });
+        assert_eq!(warned["warnings"].to_string().contains("$.a has another"), is_misread, "{warned}");
+        assert_eq!(strict["id"].is_null(), is_misread, "{strict}");
+    }
+}
+
+#[test]
 fn a_schema_that_cannot_be_enforced_is_reported_when_it_is_registered() {
     let proto = |text: &str| json!({"schemaType": "PROTOBUF", "schema": text});
     let mut server = Server::new();

@@ -31,15 +31,6 @@ impl Types {
         others.next().filter(|_| others.next().is_none())
     }
 
-    /// The scale of a decimal, or the nanoseconds of a time's tick, as a text for people. Avro's libraries convert neither.
-    pub fn unit(&self, id: Id) -> Option<String> {
-        match self.logical(id)? {
-            Logical::Decimal { scale, .. } => Some(format!("scale {scale}")),
-            Logical::Ticks(time) => Some(format!("unit of {} ns", time.tick())),
-            Logical::BigDecimal | Logical::VariableDecimal | Logical::Uuid => None,
-        }
-    }
-
     pub fn is_uuid_string(&self, id: Id) -> bool {
         self.nodes[id].properties.get("logicalType").and_then(Json::as_str) == Some("uuid")
             && self.primitive(id) == Some(Primitive::String)

@@ -2,7 +2,7 @@
 
 use klamm_schema::json::Dialect;
 use klamm_schema::value::Notation::{Confluent, Plain};
-use klamm_schema::{Origin, Policy, Schema as _};
+use klamm_schema::{Origin, Schema as _};
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -61,26 +61,6 @@ fn a_uuid_string_has_the_form_that_java_reads() {
     let valid = "123e4567-e89b-12d3-a456-426614174000";
     for text in [valid, &valid[1..], &valid.replace('-', "")] {
         assert_eq!(schema.encode_as(&json!({"u": text}).to_string(), Plain).is_ok(), text == valid, "{text}");
-    }
-}
-
-#[test]
-fn another_scale_or_time_unit_is_incompatible() {
-    let decimal = |precision, scale| json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale});
-    let time = |name| json!(["null", {"type": "long", "logicalType": name}]);
-    for (old, new, is_misread) in [
-        (decimal(9, 2), decimal(9, 4), true),
-        (decimal(9, 2), decimal(12, 2), false),
-        (time("timestamp-millis"), time("timestamp-micros"), true),
-        (json!("long"), time("timestamp-millis"), false),
-    ] {
-        let [old, new] = [old, new].map(|kind| parse(&json!([{"name": "a", "type": kind}])));
-        let faults = new.can_read(&old, Policy::Strict).expect("a verdict");
-        assert_eq!(
-            faults.first().map(|fault| fault.description.contains("misread")),
-            is_misread.then_some(true)
-        );
-        assert_eq!(new.can_read(&old, Policy::Lenient), Ok(vec![]));
     }
 }
 
