@@ -78,7 +78,9 @@ impl View<'_> {
         let Excerpt { text, is_truncated } = field.brief();
         let text = if field.is_json(part) { json::compact(&text) } else { text };
         let start = clipped(&text, PREVIEW_MAX);
-        html! { (self.badges(field, part)) code { (start) @if is_truncated && start == text { "…" } } }
+        // A line break within a number would read as two numbers.
+        let pieces = html! { @for piece in start.split_inclusive(',') { (piece) @if piece.ends_with(',') { wbr; } } };
+        html! { (self.badges(field, part)) code { (pieces) @if is_truncated && start == text { "…" } } }
     }
 
     fn rest(self, what: &str) -> Markup {
