@@ -242,7 +242,9 @@ pub(crate) async fn find(
             return Err(StartError::Join(problem));
         }
         if !said {
-            klamm_base::warn!("waiting for the cluster: {problem}. {FIRST_NODE}");
+            let advice =
+                if problems.iter().any(|problem| problem.is_refusal) { SAME_SECURITY } else { FIRST_NODE };
+            klamm_base::warn!("waiting for the cluster: {problem}. {advice}");
             said = true;
         }
         clock.sleep_until(clock.steady_ms() + ROUND_MS).await;

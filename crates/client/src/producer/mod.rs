@@ -115,7 +115,7 @@ impl Producer {
                 Err(failure) if failure.is_retriable() && start.elapsed() < config.max_block => {
                     sleep(TOPIC_BACKOFF).await;
                 }
-                found => break found.map_err(|failure| failure.about(&format!("topic {topic}")))?,
+                found => break found?,
             }
         };
         let (deliveries, outcome) = mpsc::unbounded_channel();

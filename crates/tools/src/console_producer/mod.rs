@@ -299,8 +299,11 @@ impl Writer<'_> {
             let record = self.reader.read(&line).await?;
             let (producer, _) = match &mut self.open {
                 Some(open) => open,
-                none => none
-                    .insert(Producer::open(&self.cluster, &self.options.topic, self.config.clone()).await?),
+                none => none.insert(
+                    Producer::open(&self.cluster, &self.options.topic, self.config.clone())
+                        .await
+                        .map_err(|failure| self.options.explain(failure))?,
+                ),
             };
             let (key, value) = (record.key.clone(), record.value.clone());
             match producer.send(record).await {
@@ -336,10 +339,20 @@ impl Options {
             .try_for_each(|sent| self.lose(sent.key.as_ref(), sent.value.as_ref(), &failure))
     }
 
+    /// A user who may write to no topic is refused a producer id, with an error that names the cluster.
+    fn explain(&self, failure: Failure) -> Failure {
+        let is_denied = failure.code() == Some(ErrorCode::ClusterAuthorizationFailed);
+        failure.about(&format!(
+            "topic {}{}",
+            self.topic,
+            if is_denied { " needs the Write permission" } else { "" }
+        ))
+    }
+
     /// Reports a record that was not written.
     fn lose(&self, key: Option<&Bytes>, value: Option<&Bytes>, failure: &Failure) -> Result<(), Failure> {
         if self.sync || self.is_strict {
-            return Err(failure.clone());
+            return Err(self.explain(failure.clone()));
         }
         let shown = |bytes: Option<&Bytes>| {
             bytes.map_or_else(|| "null".to_owned(), |bytes| format!("{} bytes", bytes.len()))
