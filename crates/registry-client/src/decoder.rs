@@ -37,6 +37,14 @@ pub struct Writer<'a> {
     pub schema: &'a Schema,
     /// Full name of a Protobuf message.
     pub message: Option<String>,
+    /// Full name of an Avro record.
+    record: Option<&'a str>,
+}
+
+impl Writer<'_> {
+    pub fn name(&self) -> Option<&str> {
+        self.message.as_deref().or(self.record)
+    }
 }
 
 /// Decodes records of any format, each with the schema that it was written with.
@@ -142,11 +150,11 @@ impl Decoder {
         let payload = payload.map_err(mismatch)?;
         let json = schema.decode(&payload, self.validates, notation).map_err(mismatch)?;
         guesses.has_decoded = true;
-        let message = if let AnySchema::Protobuf(file) = &schema.parsed {
-            file.message_name(&payload).ok()
-        } else {
-            None
+        let (message, record) = match &schema.parsed {
+            AnySchema::Protobuf(file) => (file.message_name(&payload).ok(), None),
+            AnySchema::Avro(types) => (None, types.record_name(&payload)),
+            AnySchema::Json(_) => (None, None),
         };
-        Ok((Decoded { id, json }, Writer { schema, message }))
+        Ok((Decoded { id, json }, Writer { schema, message, record }))
     }
 }

@@ -229,11 +229,14 @@ impl Schema {
         })
     }
 
-    /// The types of its records in the plain notation. `None` if a Protobuf schema lacks the message, by default its first.
-    pub fn shape(&self, message: Option<&str>) -> Option<Shape> {
+    /// The types of its records in the plain notation. `None` if it lacks the named record type or message.
+    /// The default is all of an Avro schema, and the first message of a Protobuf file.
+    pub fn shape(&self, name: Option<&str>) -> Option<Shape> {
         match &self.parsed {
-            AnySchema::Avro(schema) => Some(schema.shape()),
-            AnySchema::Protobuf(schema) => schema.shape(message).ok(),
+            AnySchema::Avro(schema) => {
+                name.map_or_else(|| Some(schema.shape()), |name| schema.shape_of(name))
+            }
+            AnySchema::Protobuf(schema) => schema.shape(name).ok(),
             AnySchema::Json(_) => Some(self.json_shape.clone()),
         }
     }

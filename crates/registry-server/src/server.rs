@@ -260,7 +260,7 @@ impl Server {
                             principal,
                             path,
                             warning,
-                            "a registered schema has a part that klamm does not support"
+                            "a registered schema may not work as intended"
                         );
                     }
                 }

@@ -60,6 +60,15 @@ impl AvroSchema {
         record::shape(&self.types, self.root)
     }
 
+    /// Of the type that reads a record of this full name.
+    pub fn shape_of(&self, name: &str) -> Option<Shape> {
+        record::shape_of(&self.types, self.root, name)
+    }
+
+    pub fn record_name(&self, payload: &[u8]) -> Option<&str> {
+        record::record_name(&self.types, self.root, payload)
+    }
+
     pub fn decode_as(&self, payload: &[u8], notation: Notation) -> Result<String, RecordError> {
         let mut json = String::new();
         record::read(&self.types, self.root, payload, Some((&mut json, notation)))?;

@@ -1,7 +1,7 @@
 //! The columns of a topic's table, and how a record's bytes become their values.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use serde::de::IgnoredAny;
@@ -13,9 +13,9 @@ use crate::fields::Shapes;
 use crate::table::hex;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
-use klamm_registry_client::{Client, Decoder, History, Notation, Source, Writer};
-use klamm_schema::value::Shape;
+use klamm_registry_client::{Client, Decoder, History, Notation, Source};
 use klamm_schema::value::connect::{self, Envelope};
+use klamm_schema::value::{Reading, Shape};
 
 /// Declared type of the columns that hold JSON. It has numeric affinity, so a number is stored and compared as one.
 pub(crate) const JSON_TYPE: &str = "JSON";
@@ -84,8 +84,8 @@ impl Column {
 pub(crate) enum Content<'a> {
     /// JSON that was decoded with a schema.
     Decoded(String),
-    /// The same, and with the fields that newer schemas have renamed or added.
-    Evolved { written: String, completed: String },
+    /// The same, and in terms of the newest schema.
+    Evolved { written: String, resolved: String },
     /// Text, which may be JSON.
     Text(&'a str),
     /// With the reason.
@@ -115,7 +115,7 @@ impl Content<'_> {
     /// Valid JSON: the content itself, or an owned JSON string with any other text.
     pub fn json(&self) -> Option<Cow<'_, str>> {
         let text = match self {
-            Self::Decoded(json) | Self::Evolved { completed: json, .. } => json.as_str(),
+            Self::Decoded(json) | Self::Evolved { resolved: json, .. } => json.as_str(),
             Self::Text(text) => text,
             Self::Undecoded(_) => return None,
         };
@@ -129,6 +129,7 @@ pub(crate) struct Contents {
     registry: Option<(Decoder, History)>,
     /// Of the keys and of the values so far.
     shapes: [Option<Shape>; 2],
+    changed: BTreeSet<String>,
     seen: [HashSet<(SchemaId, Option<String>)>; 2],
     envelopes: [HashMap<String, Shape>; 2],
 }
@@ -137,19 +138,14 @@ fn widen(known: &mut Option<Shape>, shape: Option<Shape>) {
     *known = known.take().into_iter().chain(shape).reduce(Shape::merge);
 }
 
-async fn declared(history: &mut History, writer: Option<&Writer<'_>>) -> Result<Option<Shape>, Error> {
-    let shape =
-        Box::pin(history.shape(writer)).await.map_err(|error| Error::Unavailable(error.to_string()))?;
-    Ok((*shape != Shape::Any).then(|| shape.clone()))
-}
-
 impl Contents {
-    pub fn new(registry: Option<Arc<Client>>, topic: &str) -> Self {
+    pub fn new(registry: Option<Arc<Client>>, topic: &str, reading: Reading) -> Self {
         Self {
             topic: topic.to_owned(),
             registry: registry
-                .map(|client| (Decoder::guessing(Arc::clone(&client)), History::new(client, topic))),
+                .map(|client| (Decoder::guessing(Arc::clone(&client)), History::new(client, topic, reading))),
             shapes: [None, None],
+            changed: BTreeSet::new(),
             seen: Default::default(),
             envelopes: Default::default(),
         }
@@ -157,15 +153,7 @@ impl Contents {
 
     pub fn shapes(&self) -> Shapes {
         let [key, value] = self.shapes.clone().map(Option::unwrap_or_default);
-        Shapes { key, value, ..Shapes::default() }
-    }
-
-    /// Takes the type of the values from the subject, if no record has given one.
-    pub async fn consult_subject(&mut self) -> Result<(), Error> {
-        if let (Some((_, history)), [_, value @ None]) = (&mut self.registry, &mut self.shapes) {
-            *value = declared(history, None).await?;
-        }
-        Ok(())
+        Shapes { key, value, changed: self.changed.clone(), members: Vec::new() }
     }
 
     /// Text may carry its own schema.
@@ -214,18 +202,26 @@ impl Contents {
             Source { topic: &self.topic, part, strategy: Strategy::TopicName, header: header.as_deref() };
         Ok(Some(match (decoder.decode_as(source, bytes, Notation::Plain).await, text) {
             (Ok((decoded, writer)), _) => {
-                if self.seen[side].insert((decoded.id, writer.message.clone())) {
-                    widen(&mut self.shapes[side], writer.schema.shape(writer.message.as_deref()));
-                    if part == Part::Value {
-                        widen(&mut self.shapes[side], declared(history, Some(&writer)).await?);
-                    }
+                let is_new = self.seen[side].insert((decoded.id, writer.name().map(str::to_owned)));
+                if part == Part::Key {
+                    widen(
+                        &mut self.shapes[side],
+                        is_new.then(|| writer.schema.shape(writer.name())).flatten(),
+                    );
+                    return Ok(Some(Content::Decoded(decoded.json)));
                 }
-                let completed =
-                    if part == Part::Value { history.complete(&decoded, &writer).await } else { Ok(None) };
-                match completed {
+                let evolution = history
+                    .evolution(decoded.id, &writer)
+                    .await
+                    .map_err(|error| Error::Unavailable(error.to_string()))?;
+                if is_new {
+                    widen(&mut self.shapes[side], Some(evolution.shape.clone()));
+                    self.changed.extend(evolution.changed.iter().cloned());
+                }
+                match evolution.apply(&decoded.json) {
                     Ok(None) => Content::Decoded(decoded.json),
-                    Ok(Some(completed)) => Content::Evolved { written: decoded.json, completed },
-                    Err(error) => Content::Undecoded(error.to_string().into()),
+                    Ok(Some(resolved)) => Content::Evolved { written: decoded.json, resolved },
+                    Err(reason) => Content::Undecoded(reason.into()),
                 }
             }
             (Err(klamm_registry_client::Error::Unavailable(reason)), _) => {

@@ -9,8 +9,8 @@ use klamm_client::cluster::Cluster;
 use klamm_client::reader::{Extent, Scan};
 use klamm_protocol::batch::RecordView;
 use klamm_registry::Part;
-use klamm_registry_client::Client;
-use klamm_schema::value::{Field, Shape};
+use klamm_registry_client::{Client, Error as RegistryError, Format};
+use klamm_schema::value::{Field, Reading, Shape};
 
 /// Partitions to look at, and offsets at each of their ends.
 const PARTITIONS: usize = 4;
@@ -26,7 +26,11 @@ pub(crate) struct Sample {
 
 impl Sample {
     pub fn new(registry: Option<Arc<Client>>, topic: &str) -> Self {
-        Self { contents: Contents::new(registry, topic), names: BTreeSet::new(), problem: None }
+        Self {
+            contents: Contents::new(registry, topic, Reading::AsNewest),
+            names: BTreeSet::new(),
+            problem: None,
+        }
     }
 
     pub async fn add(&mut self, record: &RecordView, bytes_max: usize) -> Result<(), Error> {
@@ -64,9 +68,22 @@ impl Sample {
     }
 
     /// The decoder goes on to read the topic, with the types found so far.
-    pub async fn finish(mut self) -> Result<(Described, Contents), Error> {
-        self.contents.consult_subject().await?;
-        let declared = self.contents.shapes().value;
+    pub async fn finish(
+        self,
+        registry: Option<&Client>,
+        topic: &str,
+    ) -> Result<(Described, Contents), Error> {
+        let mut declared = self.contents.shapes().value;
+        if let Some(registry) = registry {
+            match registry.schema_of(topic, Part::Value, -1).await {
+                Err(RegistryError::Unavailable(reason)) => return Err(Error::Unavailable(reason)),
+                // The sample may lack some types of an Avro union, or be empty.
+                Ok(Some(schema)) if schema.format() == Format::Avro || declared == Shape::Any => {
+                    declared = schema.shape(None).into_iter().fold(declared, Shape::merge);
+                }
+                Ok(_) | Err(_) => {}
+            }
+        }
         let fields = if declared.fields().is_empty() {
             Shape::record("", self.names.iter().map(|name| Field::new(name, Shape::Any)))
         } else {

@@ -17,6 +17,7 @@ use crate::supervisor::Context;
 use crate::table::{Cell, Input};
 use klamm_client::cluster::Cluster;
 use klamm_registry_client::Client;
+use klamm_schema::value::Reading;
 
 /// Receiver of a result.
 pub(crate) trait Sink {
@@ -50,7 +51,7 @@ impl Job {
                     context.limits.value_bytes(),
                 )
                 .await?;
-            let (described, contents) = sample.finish().await?;
+            let (described, contents) = sample.finish(registry.as_deref(), topic).await?;
             sampled.insert(topic.to_owned(), contents);
             Ok(described)
         };
@@ -65,7 +66,7 @@ impl Job {
         for (source, snapshot) in sources.iter().zip(snapshots) {
             let contents = sampled
                 .remove(&source.topic)
-                .unwrap_or_else(|| Contents::new(registry.clone(), &source.topic));
+                .unwrap_or_else(|| Contents::new(registry.clone(), &source.topic, Reading::AsWritten));
             let mut loader = Loader::new(&mut worker, source, contents);
             snapshot.read(context, &cluster, &range, &mut loader).await?;
             inputs.push(loader.finish().await?);

@@ -1,5 +1,7 @@
 //! The fields of a topic's values as columns, which SQLite computes from `value` when it needs them.
 
+use std::collections::BTreeSet;
+
 use rusqlite::Connection;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +26,8 @@ pub(crate) struct Shapes {
     pub value: Shape,
     /// The names in one value, which may have no schema.
     pub members: Vec<String>,
+    /// The fields that some values have under another name, or only by a default.
+    pub changed: BTreeSet<String>,
 }
 
 /// A topic's table.

@@ -149,11 +149,11 @@ def is_same(actual, expected, is_exact=True):
 
 
 def compare(binary, bootstrap, url, count="25", seed="1"):
-    def klamm(*arguments, lines=""):
+    def klamm(*arguments, lines="", warning=""):
         command = [binary, *arguments, "-b", bootstrap, "--schema-registry", url]
         done = subprocess.run(command, input=lines, capture_output=True, text=True, check=False)
         assert done.returncode == 0, (arguments, done.stderr)
-        assert "Warning" not in done.stderr, (arguments, done.stderr)
+        assert warning in done.stderr if warning else "Warning" not in done.stderr, (arguments, done.stderr)
         return done.stdout
 
     def parsed(lines):
@@ -193,8 +193,9 @@ def compare(binary, bootstrap, url, count="25", seed="1"):
             assert all(is_same(actual.get(name), row.get(name)) for name in COLUMNS), (topic, actual, row)
     check_typed_back(bootstrap, registry, rows)
     write_evolved(producer, registry)
-    for line in ["line", "value->'line'"]:
-        check(f"select sum({line}->>'amount'), sum({line}->>'fee') from evolved", "select 15, 3")
+    check("select sum(line->>'amount'), sum(line->>'fee') from evolved", "select 15, 3")
+    as_written = "select sum(value->>'$.line.amt') from evolved"
+    assert klamm("sql", as_written, warning="'amt' differs between schema versions").split()[-1] == "10.00"
 
 
 def write_evolved(producer, registry):

@@ -11,8 +11,8 @@ use crate::ui::format::count;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
 use klamm_registry_client::{Client, Decoded, Decoder, Error, Format, History, Notation, Source};
-use klamm_schema::value::Shape;
 use klamm_schema::value::connect::{Envelope, to_plain};
+use klamm_schema::value::{Reading, Shape};
 
 /// `None` for bytes that are shown as they are.
 pub(crate) type Decoding = Option<Result<Content, Error>>;
@@ -25,8 +25,8 @@ pub(crate) struct Content {
     pub(crate) schema: Option<Written>,
     /// The part of the text that is the payload of a Connect envelope.
     pub(crate) payload: Option<String>,
-    /// The value with the fields that newer schemas have renamed or added.
-    pub(crate) completed: Option<String>,
+    /// The value in terms of the newest schema, if that differs.
+    pub(crate) resolved: Option<String>,
 }
 
 /// The registered type of a key or value.
@@ -44,7 +44,7 @@ impl Content {
     /// Its notations, from the plainest to the one that is closest to the stored bytes.
     pub(crate) fn texts(&self) -> [Option<&str>; 3] {
         [
-            self.payload.as_deref().or(self.completed.as_deref()),
+            self.payload.as_deref().or(self.resolved.as_deref()),
             Some(&self.text),
             self.schema.as_ref().map(|schema| &*schema.confluent),
         ]
@@ -121,18 +121,20 @@ async fn decode(
 ) -> Result<Content, Error> {
     let (Decoded { id, json }, writer) = decoder.decode_as(source, bytes, Notation::Confluent).await?;
     let schema = Written { id, format: writer.schema.format(), message: writer.message, confluent: json };
-    let (text, encoding, completed) = if encoding == Encoding::Automatic
+    let (text, encoding, resolved) = if encoding == Encoding::Automatic
         && let Ok((plain, writer)) = decoder.decode_as(source, bytes, Notation::Plain).await
     {
-        let completed = match history {
-            Some(history) => history.complete(&plain, &writer).await?,
+        let resolved = match history {
+            Some(history) => {
+                history.evolution(id, &writer).await?.apply(&plain.json).map_err(Error::Invalid)?
+            }
             None => None,
         };
-        (plain.json, Encoding::Original, completed)
+        (plain.json, Encoding::Original, resolved)
     } else {
         (schema.confluent.clone(), Encoding::Confluent, None)
     };
-    Ok(Content { text, encoding, schema: Some(schema), payload: None, completed })
+    Ok(Content { text, encoding, schema: Some(schema), payload: None, resolved })
 }
 
 impl Codec {
@@ -146,8 +148,8 @@ impl Codec {
     }
 
     /// Also reads values as a consumer with the newest schema does.
-    pub(crate) fn completing(self, registry: Option<Arc<Client>>) -> Self {
-        Self { history: registry.map(|client| History::new(client, &self.topic)), ..self }
+    pub(crate) fn resolving(self, registry: Option<Arc<Client>>) -> Self {
+        Self { history: registry.map(|client| History::new(client, &self.topic, Reading::AsNewest)), ..self }
     }
 
     pub(crate) async fn read(&mut self, record: RecordView) -> Read {
@@ -191,12 +193,6 @@ impl Codec {
         }
         let text = envelope.convert(&last.1, to_plain).ok()?;
         let payload = serde_json::from_str::<Payload<'_>>(&text).ok()?.payload.get().to_owned();
-        Some(Content {
-            text,
-            encoding: Encoding::Text,
-            schema: None,
-            payload: Some(payload),
-            completed: None,
-        })
+        Some(Content { text, encoding: Encoding::Text, schema: None, payload: Some(payload), resolved: None })
     }
 }

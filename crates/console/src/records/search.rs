@@ -179,7 +179,7 @@ impl Scanner {
     pub(crate) fn new(visit: &Visit, topic: &Topic, wanted: &Wanted) -> Self {
         let codec = wanted.encodings.map(|encodings| {
             Codec::new(&topic.name, visit.registry(), encodings)
-                .completing(visit.registry().filter(|_| wanted.filter.reads_fields()))
+                .resolving(visit.registry().filter(|_| wanted.filter.reads_fields()))
         });
         let (reader, codec, filter) = (topic.chunks(visit), codec.unwrap_or_default(), wanted.filter.clone());
         Self { reader, codec, filter, rest: None, window: None, throttle: Duration::ZERO, undecoded: 0 }

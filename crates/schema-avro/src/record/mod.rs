@@ -8,6 +8,6 @@ mod read;
 mod shape;
 mod write;
 
-pub use read::read;
-pub use shape::shape;
+pub use read::{read, record_name};
+pub use shape::{shape, shape_of};
 pub use write::write;

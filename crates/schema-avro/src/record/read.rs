@@ -332,3 +332,13 @@ fn unreadable(what: &str, rest: &[u8]) -> Box<Fault> {
         _ => format!("expected {what}, but found the bytes {:02x?}", &rest[..rest.len().min(10)]),
     })
 }
+
+/// The full name of a payload's record type, which may be a branch of a union.
+pub fn record_name<'a>(types: &'a Types, root: Id, payload: &[u8]) -> Option<&'a str> {
+    let id = if let Kind::Union(branches) = types.kind(root) {
+        *branches.get(usize::try_from(Reader::new(types, payload, None).long("a branch").ok()?).ok()?)?
+    } else {
+        root
+    };
+    types.record(id).map(|_| types.label(id))
+}

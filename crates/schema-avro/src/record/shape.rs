@@ -26,6 +26,20 @@ pub fn shape(types: &Types, root: Id) -> Shape {
         .unwrap_or_default()
 }
 
+/// Of the record type at the top that reads one of this full name. As in Avro, only an alias has a namespace.
+pub fn shape_of(types: &Types, root: Id, name: &str) -> Option<Shape> {
+    let branches = if let Kind::Union(branches) = types.kind(root) { &branches[..] } else { &[root] };
+    let find = |is_meant: &dyn Fn(&model::Named) -> bool| {
+        branches.iter().copied().find(|id| types.named(*id).is_some_and(is_meant))
+    };
+    let id = find(&|named| named.name.full == name).or_else(|| {
+        find(&|named| {
+            Some(named.name.simple()) == name.rsplit('.').next() || named.aliases.position(name).is_some()
+        })
+    })?;
+    Some(describe(types, id, &mut Nesting::default()))
+}
+
 fn non_null(types: &Types, branches: &[Id]) -> impl Iterator<Item = Id> {
     branches.iter().copied().filter(|id| types.primitive(*id) != Some(Primitive::Null))
 }
@@ -74,7 +88,7 @@ fn describe(types: &Types, id: Id, nesting: &mut Nesting) -> Shape {
             Body::Fixed(size) => Shape::Text("\0".repeat(SAMPLE_BYTES.min(*size))),
             Body::Record(record) => nesting.enter(Some(&named.name.full), record.fields.len(), |nesting| {
                 Shape::record(
-                    named.name.simple(),
+                    &named.name.full,
                     record.fields.iter().map(|declared| field(types, declared, nesting)),
                 )
             }),

@@ -146,8 +146,16 @@ fn field(declared: &FieldDescriptor, nesting: &mut Nesting) -> Field {
     };
     let zero =
         || if declared.is_list() { "[]".to_owned() } else { shape.sample().to_text(Dialect::Standard) };
+    let kind = declared.kind();
+    let kind = kind
+        .as_message()
+        .filter(|_| declared.is_map())
+        .map_or_else(|| kind.clone(), |entry| entry.map_entry_value_field().kind());
+    let constants =
+        kind.as_enum().into_iter().flat_map(|all| all.values().filter_map(|one| all.get_value(one.number())));
     Field {
         number: Some(declared.number()),
+        symbols: constants.map(|one| (one.number(), one.name().to_owned())).collect(),
         json_name: Some(declared.json_name().to_owned()),
         default: (!declared.supports_presence()).then(zero),
         is_alternative: declared

@@ -1,92 +1,229 @@
-//! What a consumer with the newest schema finds in an older record: renamed fields, and the defaults of added ones.
+//! Schema resolution on the plain notation: the records of one version in terms of a newer one.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::mem::discriminant;
 
-use super::Shape;
+use super::time::Temporal;
+use super::{Field, Record, Shape};
 use crate::json::{Dialect, Json};
 
-/// The additions to the records of one schema. Nothing is removed, so the names that were written keep working.
-#[derive(Clone, Debug)]
-pub struct Evolution(Change);
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reading {
+    /// With the writer's fields and values. A nullable value names its branch if the newer version has several.
+    AsWritten,
+    /// As a consumer with the newer schema reads it, but with the fields that were removed.
+    AsNewest,
+}
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
+pub struct Evolution {
+    /// Of the converted records. It remembers former names, so it can stand for both versions in a further step.
+    pub shape: Shape,
+    /// The old and new names of the fields whose values depend on the [`Reading`].
+    pub changed: BTreeSet<String>,
+    change: Option<Change>,
+}
+
+#[derive(Debug)]
 enum Change {
     /// Of each value of an array or a map.
     Items(Box<Self>),
-    Fields(Vec<(String, Source)>),
-}
-
-#[derive(Clone, Debug)]
-enum Source {
-    Default(Json),
-    Written { name: String, change: Option<Change> },
+    /// The new name and the change of written fields, and the defaults of the others. A field without a name is dropped.
+    Fields {
+        written: HashMap<String, (Option<String>, Option<Self>)>,
+        defaults: Vec<(String, Json)>,
+    },
+    Branch(String, Option<Box<Self>>),
+    Symbols(HashMap<String, String>),
+    Time(Temporal),
 }
 
 impl Evolution {
-    /// `None` if the writer's records lack nothing.
-    pub fn between(writer: &Shape, newest: &Shape) -> Option<Self> {
-        Change::between(writer, &writer.clone().merge(newest.clone())).map(Self)
+    pub fn between(old: &Shape, new: &Shape, reading: Reading) -> Self {
+        let mut resolver = Resolver { is_newest: true, changed: BTreeSet::new() };
+        let mut resolved = resolver.resolve(old, new);
+        if reading == Reading::AsWritten {
+            resolver.is_newest = false;
+            resolved = resolver.resolve(old, new);
+        }
+        Self { shape: resolved.0, changed: resolver.changed, change: resolved.1 }
     }
 
-    /// Completes a record in the plain notation. `None` if that is no JSON.
-    pub fn apply(&self, json: &str) -> Option<String> {
-        Some(self.0.apply(&Json::parse(json, Dialect::Standard).ok()?).to_text(Dialect::Standard))
+    /// `None` if the record stays as it is.
+    pub fn apply(&self, json: &str) -> Result<Option<String>, String> {
+        let Some(change) = &self.change else { return Ok(None) };
+        let record = Json::parse(json, Dialect::Standard).map_err(|error| format!("it is {error}"))?;
+        Ok(Some(change.apply(&record).to_text(Dialect::Standard)))
     }
 }
 
-impl Change {
-    fn between(writer: &Shape, reader: &Shape) -> Option<Self> {
-        match (writer.non_null(), reader.non_null()) {
-            (Shape::Array(old), Shape::Array(new)) | (Shape::Map(old), Shape::Map(new)) => {
-                Some(Self::Items(Self::between(old, new)?.into()))
-            }
-            (Shape::Record(old), Shape::Record(new)) => {
-                let written: HashMap<_, _> = old.fields.iter().map(|field| (&field.name, field)).collect();
-                let fields = new.fields.iter().filter_map(|field| {
-                    let Some(old) =
-                        [&field.name].into_iter().chain(&field.aliases).find_map(|name| written.get(name))
-                    else {
-                        let default = Json::parse(field.default.as_ref()?, Dialect::Standard).ok()?;
-                        // A missing field already reads as null.
-                        return (default != Json::Null)
-                            .then(|| (field.name.clone(), Source::Default(default)));
-                    };
-                    let change = Self::between(&old.shape, &field.shape);
-                    (old.name != field.name || change.is_some())
-                        .then(|| (field.name.clone(), Source::Written { name: old.name.clone(), change }))
-                });
-                Some(fields.collect::<Vec<_>>()).filter(|fields| !fields.is_empty()).map(Self::Fields)
-            }
-            _ => None,
+struct Resolver {
+    is_newest: bool,
+    changed: BTreeSet<String>,
+}
+
+/// True for an Avro union of several types.
+fn is_union(shape: &Shape) -> bool {
+    shape.fields().iter().any(|field| field.is_alternative && field.number.is_none())
+}
+
+impl Resolver {
+    fn resolve(&mut self, old: &Shape, new: &Shape) -> (Shape, Option<Change>) {
+        if let Some(union) = self.as_branch(old, new) {
+            let (shape, change) = self.resolve(&union, new);
+            return (shape, Some(Change::Branch(union.fields()[0].name.clone(), change.map(Box::new))));
         }
+        if let Some(union) = self.as_branch(new, old) {
+            return self.resolve(old, &union);
+        }
+        let mut items = |old, new, collection: fn(Box<Shape>) -> Shape| {
+            let (shape, change) = self.resolve(old, new);
+            (collection(shape.into()), change.map(|change| Change::Items(change.into())))
+        };
+        let (shape, change) = match (old.non_null(), new.non_null()) {
+            (Shape::Array(old), Shape::Array(new)) => items(old, new, Shape::Array),
+            (Shape::Map(old), Shape::Map(new)) => items(old, new, Shape::Map),
+            (Shape::Record(old), Shape::Record(new)) => self.record(old, new),
+            (Shape::Integer, Shape::Ticks(time)) => {
+                (Shape::Ticks(*time), self.is_newest.then_some(Change::Time(*time)))
+            }
+            (old, new) => (old.clone().merge(new.clone()), None),
+        };
+        let labels: BTreeSet<_> = [old, new].into_iter().flat_map(labels).cloned().collect();
+        (
+            if labels.is_empty() {
+                shape
+            } else {
+                Shape::Nullable(labels.into_iter().collect(), shape.into())
+            },
+            change,
+        )
     }
 
+    /// A single type as a union with one branch, if the other version has a union in its place.
+    fn as_branch(&self, single: &Shape, union: &Shape) -> Option<Shape> {
+        if is_union(single) || !is_union(union) {
+            return None;
+        }
+        let is_alike = |branch: &&Field| {
+            self.is_newest
+                && discriminant(&branch.shape) == discriminant(single)
+                && branch.shape.name() == single.name()
+        };
+        let label = labels(single).last().or_else(|| Some(&union.fields().iter().find(is_alike)?.name))?;
+        let branch = Field { is_alternative: true, ..Field::new(label, single.non_null().clone()) };
+        Some(Shape::record("", [branch].into_iter()))
+    }
+
+    /// For each new field, the old one that it reads. Protobuf's numbers and Avro's aliases come before names.
+    fn sources<'a>(&self, old: &'a Record, new: &Record) -> Vec<Option<&'a Field>> {
+        let by_number: HashMap<_, _> =
+            old.fields.iter().filter_map(|field| Some((field.number?, field))).collect();
+        let mut by_name: HashMap<_, _> = old.fields.iter().map(|field| (&field.name, field)).collect();
+        let mut renamed = HashMap::new();
+        for field in new.fields.iter().filter(|_| self.is_newest) {
+            if !by_name.contains_key(&field.name) {
+                renamed.extend(
+                    field
+                        .aliases
+                        .iter()
+                        .find_map(|alias| by_name.remove(alias))
+                        .map(|old| (&field.name, old)),
+                );
+            }
+        }
+        let source = |field: &Field| match field.number.filter(|_| self.is_newest) {
+            Some(number) => by_number.get(&number).copied(),
+            None => renamed.get(&field.name).or(by_name.get(&field.name)).copied(),
+        };
+        new.fields.iter().map(source).collect()
+    }
+
+    fn record(&mut self, old: &Record, new: &Record) -> (Shape, Option<Change>) {
+        let (mut record, mut written, mut defaults) = (new.clone(), HashMap::new(), Vec::new());
+        for (field, source) in record.fields.iter_mut().zip(self.sources(old, new)) {
+            if let Some(source) = source {
+                written.insert(source.name.clone(), (Some(field.name.clone()), self.field(source, field)));
+            } else if self.is_newest
+                && let Some(Ok(default)) =
+                    field.default.as_ref().map(|json| Json::parse(json, Dialect::Standard))
+            {
+                self.changed.extend((default != Json::Null).then(|| field.name.clone()));
+                defaults.push((field.name.clone(), default));
+            }
+        }
+        let taken: HashSet<_> = new.fields.iter().map(|field| &field.name).collect();
+        for field in &old.fields {
+            written.entry(field.name.clone()).or_insert_with(|| {
+                let kept = Some(field).filter(|field| !taken.contains(&field.name));
+                record.fields.extend(kept.map(|field| Field { default: None, ..field.clone() }));
+                (kept.map(|field| field.name.clone()), None)
+            });
+        }
+        written.retain(|old, (new, change)| new.as_ref() != Some(old) || change.is_some());
+        let is_changed = !written.is_empty() || !defaults.is_empty();
+        (Shape::Record(record), is_changed.then_some(Change::Fields { written, defaults }))
+    }
+
+    fn field(&mut self, old: &Field, new: &mut Field) -> Option<Change> {
+        let (shape, change) = self.resolve(&old.shape, &new.shape);
+        new.shape = shape;
+        for name in old.aliases.iter().chain([&old.name]) {
+            if *name != new.name && !new.aliases.contains(name) {
+                new.aliases.push(name.clone());
+            }
+        }
+        let symbols = old.symbols.iter().filter_map(|(number, old)| Some((old, new.symbols.get(number)?)));
+        let symbols: HashMap<_, _> = symbols
+            .filter(|(old, new)| self.is_newest && old != new)
+            .map(|(old, new)| (old.clone(), new.clone()))
+            .collect();
+        if old.name != new.name || !symbols.is_empty() {
+            self.changed.extend([old.name.clone(), new.name.clone()]);
+        }
+        if symbols.is_empty() {
+            return change;
+        }
+        let change = Change::Symbols(symbols);
+        Some(if matches!(old.shape, Shape::Text(_)) { change } else { Change::Items(change.into()) })
+    }
+}
+
+fn labels(shape: &Shape) -> &[String] {
+    if let Shape::Nullable(labels, _) = shape { labels } else { &[] }
+}
+
+impl Change {
     fn apply(&self, value: &Json) -> Json {
+        let changed = |change: Option<&Self>, value: &Json| {
+            change.map_or_else(|| value.clone(), |change| change.apply(value))
+        };
         match (self, value) {
+            (_, Json::Null) => Json::Null,
             (Self::Items(change), Json::Array(items)) => {
                 Json::Array(items.iter().map(|item| change.apply(item)).collect())
             }
             (Self::Items(change), Json::Object(map)) => {
                 Json::Object(map.iter().map(|(key, item)| (key.to_owned(), change.apply(item))).collect())
             }
-            (Self::Fields(fields), Json::Object(record)) => {
-                let changed = fields.iter().filter_map(|(field, source)| {
-                    let value = match source {
-                        Source::Default(value) => value.clone(),
-                        Source::Written { name, change: None } => record.get(name)?.clone(),
-                        Source::Written { name, change: Some(change) } => change.apply(record.get(name)?),
-                    };
-                    Some((field.clone(), value))
+            (Self::Fields { written, defaults }, Json::Object(record)) => {
+                let members = record.iter().filter_map(|(name, value)| match written.get(name) {
+                    Some((name, change)) => Some((name.clone()?, changed(change.as_ref(), value))),
+                    None => Some((name.to_owned(), value.clone())),
                 });
-                // Of two members with one name, the later one counts.
-                Json::Object(
-                    record
-                        .iter()
-                        .map(|(name, value)| (name.to_owned(), value.clone()))
-                        .chain(changed)
-                        .collect(),
-                )
+                Json::Object(members.chain(defaults.iter().cloned()).collect())
             }
+            (Self::Branch(label, change), _) => changed(
+                change.as_deref(),
+                &Json::Object([(label.clone(), value.clone())].into_iter().collect()),
+            ),
+            (Self::Symbols(renamed), Json::String(name)) => {
+                Json::String(renamed.get(name).unwrap_or(name).clone())
+            }
+            (Self::Time(time), Json::Number(ticks)) => ticks
+                .as_i64()
+                .and_then(|ticks| time.format(ticks))
+                .map_or_else(|| value.clone(), Json::String),
             _ => value.clone(),
         }
     }

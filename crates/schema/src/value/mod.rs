@@ -11,7 +11,7 @@ mod shape;
 mod tests;
 pub mod time;
 
-pub use evolution::Evolution;
+pub use evolution::{Evolution, Reading};
 pub use shape::{Field, Nesting, Record, Shape};
 
 /// The JSON that stands for a record.

@@ -1,6 +1,6 @@
 //! The types of a record in the plain notation.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +50,9 @@ pub struct Field {
     /// Protobuf's field number, and the name in Confluent's notation.
     pub number: Option<u32>,
     pub json_name: Option<String>,
+    /// The constants of a Protobuf enum, by their numbers.
+    #[serde(skip)]
+    pub symbols: BTreeMap<i32, String>,
     /// The JSON that a consumer gets from an older record, which lacks the field.
     pub default: Option<String>,
     /// True if it excludes an earlier field, as in a oneof.
@@ -101,6 +104,11 @@ impl Shape {
 
     pub fn non_null(&self) -> &Self {
         if let Self::Nullable(_, inner) = self { inner } else { self }
+    }
+
+    /// The name of a record type.
+    pub fn name(&self) -> Option<&str> {
+        if let Self::Record(record) = self { record.name.as_deref() } else { None }
     }
 
     /// Empty unless it is a record.
@@ -173,30 +181,15 @@ impl Shape {
 
 impl Record {
     fn merge(self, mut newer: Self) -> Self {
-        // Numbers and defaults mean nothing between different types, as in a topic with several kinds of events.
         newer.name.take_if(|name| self.name.as_ref() != Some(name));
-        let (mut by_name, mut by_alias, mut by_number) = (HashMap::new(), HashMap::new(), HashMap::new());
-        for (index, field) in newer.fields.iter_mut().enumerate() {
-            if newer.name.is_none() {
-                (field.default, field.number) = (None, None);
-            }
-            by_name.insert(field.name.clone(), index);
-            by_alias.extend(field.aliases.iter().map(|alias| (alias.clone(), index)));
-            by_number.extend(field.number.map(|number| (number, index)));
-        }
+        let by_name: HashMap<_, _> = newer.fields.iter().map(|field| field.name.clone()).zip(0..).collect();
         for old in self.fields {
-            let same = by_name.get(&old.name);
-            if let Some(&index) = same.or(by_alias.get(&old.name)).or_else(|| by_number.get(&old.number?)) {
-                let new = &mut newer.fields[index];
-                new.shape = old.shape.clone().merge(std::mem::take(&mut new.shape));
-                for name in old.aliases.iter().chain([&old.name]) {
-                    if !by_name.contains_key(name) && !new.aliases.contains(name) {
-                        new.aliases.push(name.clone());
-                    }
+            match by_name.get(&old.name) {
+                Some(&index) => {
+                    let new: &mut Field = &mut newer.fields[index];
+                    new.shape = old.shape.merge(std::mem::take(&mut new.shape));
                 }
-            }
-            if same.is_none() {
-                newer.fields.push(Field { default: None, number: None, ..old });
+                None => newer.fields.push(old),
             }
         }
         newer

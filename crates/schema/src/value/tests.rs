@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::connect::{Envelope, from_plain, to_plain};
 use super::time::{Kind, Temporal};
-use super::{Field, Shape, decimal};
+use super::{Shape, decimal};
 use crate::json::{Dialect, Json};
 
 fn json(text: &str) -> Json {
@@ -56,19 +56,6 @@ fn an_envelope_of_connect_has_typed_values() {
         stored.replace(r#""BOI=""#, "12.50")
     );
     assert!(Envelope::split(r#"{"schema":{},"payload":1,"other":2}"#).is_none());
-}
-
-#[test]
-fn only_versions_of_one_type_share_numbers_and_defaults() {
-    let record = |name, field| {
-        let field =
-            Field { number: Some(1), default: Some("0".to_owned()), ..Field::new(field, Shape::Integer) };
-        Shape::record(name, [field].into_iter())
-    };
-    let renamed = record("A", "old").merge(record("A", "new"));
-    assert_eq!((&renamed.fields()[0].aliases[0][..], renamed.fields()[0].default.is_some()), ("old", true));
-    let mixed = record("A", "old").merge(record("B", "new")).merge(record("B", "new"));
-    assert!(mixed.fields().iter().all(|field| field.aliases.is_empty() && field.default.is_none()));
 }
 
 #[test]

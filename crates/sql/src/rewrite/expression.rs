@@ -359,6 +359,10 @@ fn cast<'a>(term: &Term<'a>, target: Option<&ast::Type<'_>>) -> Result<Term<'a>>
         },
         ("string" | "uuid", _) => term.text().wrap("CAST(", " AS TEXT)", Type::Text),
         ("boolean" | "bool", _) => term.native().wrap("(klamm_number(", ") != 0)", Type::Number),
+        // The year, or the hour.
+        _ if has("int") && matches!(term.kind, Type::DateText | Type::TimeText) => {
+            native(term.clone(), Type::Number)
+        }
         _ if has("int") => native(
             term.numeric()?.text(),
             if let Type::Epoch(_) = term.kind { term.kind } else { Type::Number },

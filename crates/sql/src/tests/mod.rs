@@ -19,6 +19,7 @@ use crate::table::Collector;
 use crate::wire::{Frame, GREETING, Request};
 use crate::{Bounds, Cell, Table, database, plan, read};
 use klamm_protocol::batch::{BatchBuilder, BatchView};
+use klamm_schema::value::Reading;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const NUMBERS: &str = "with recursive n(i) as (select 1 union all select i + 1 from n)";
@@ -57,12 +58,13 @@ async fn compute(context: &Context, sql: &str, batches: &Batches, bounds: &Bound
         for (_, record) in records(topic) {
             sample.add(&record, usize::MAX).await?;
         }
-        Ok(sample.finish().await?.0)
+        Ok(sample.finish(None, topic).await?.0)
     };
     let (mut worker, sources) = Worker::start(sql, context.limits, describe).await?;
     let mut inputs = Vec::new();
     for source in &sources {
-        let mut loader = Loader::new(&mut worker, source, Contents::new(None, &source.topic));
+        let mut loader =
+            Loader::new(&mut worker, source, Contents::new(None, &source.topic, Reading::AsWritten));
         for (partition, record) in records(&source.topic) {
             loader.add(partition, &record).await?;
             if loader.has_enough().await? {

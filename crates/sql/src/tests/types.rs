@@ -114,6 +114,7 @@ async fn values_keep_their_meaning() {
             "select time(at) = '00:00', time(at) < '24:00', time(at) < '09', time(at) from t where id = 2",
             "1|1|1|00:00:00",
         ),
+        ("select cast(time(timestamp) as integer) from t limit 1", "22"),
         // Valid without fields, so the name still means the alias.
         ("select length(value->>'s') as s, count(*) from j group by s", "1|2"),
     ] {
