@@ -83,7 +83,7 @@ mod tests {
     use crate::{Decoder, Notation, Source};
     use klamm_registry::Strategy;
 
-    /// Reads a payload of the first version, as it was written and as the newest version does.
+    /// Reads a payload of the first version, as it was written and as the newest version does. The unresolved names follow.
     async fn read(kind: &str, versions: impl Iterator<Item = String>, payload: &[u8]) -> Value {
         let mock = Mock::start().await;
         for schema in versions {
@@ -102,6 +102,9 @@ mod tests {
             let evolution = history.evolution(decoded.id, &writer).await.expect("a registry");
             let json = evolution.apply(&decoded.json).expect("JSON");
             values.push(serde_json::from_str(json.as_ref().unwrap_or(&decoded.json)).expect("JSON"));
+            values.extend(
+                evolution.differing.iter().filter(|_| reading == Reading::AsNewest).map(|name| json!(name)),
+            );
         }
         Value::Array(values)
     }
@@ -148,10 +151,20 @@ mod tests {
     async fn protobuf_is_resolved_by_numbers() {
         for (versions, expected) in [
             (["int32 a = 1;", "int32 b = 1; int32 a = 2;"], json!([{"a": 1}, {"b": 1, "a": 0}])),
-            (["int32 a = 1;", "optional int32 a = 2;"], json!([{"a": 1}, {}])),
+            (
+                ["E e = 1; enum E { U = 0; }", "E e = 1; enum E { U = 0; Y = 1; }"],
+                json!([{"e": 1}, {"e": "Y"}]),
+            ),
+            (
+                ["optional int32 a = 1; optional int32 b = 2;", "int32 a = 1; int32 b = 2;"],
+                json!([{"a": 1}, {"a": 1, "b": 0}]),
+            ),
+            (["int32 a = 1;", "repeated int32 a = 1;"], json!([{"a": 1}, {"a": 1}, "a"])),
+            (["int32 a = 1; M m = 2;", "int32 b = 1; M m = 2;"], json!([{"a": 1}, {"b": 1}, "b"])),
+            (["int32 a = 1;", "optional int32 a = 2;"], json!([{"a": 1}, {}, "a"])),
             (
                 ["E e = 1; enum E { U = 0; X = 1; }", "E e = 1; enum E { U = 0; Y = 1; }"],
-                json!([{"e": "X"}, {"e": "Y"}]),
+                json!([{"e": "X"}, {"e": "Y"}, "X"]),
             ),
         ] {
             let files =

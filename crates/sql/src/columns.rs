@@ -129,7 +129,7 @@ pub(crate) struct Contents {
     registry: Option<(Decoder, History)>,
     /// Of the keys and of the values so far.
     shapes: [Option<Shape>; 2],
-    changed: BTreeSet<String>,
+    differing: BTreeSet<String>,
     seen: [HashSet<(SchemaId, Option<String>)>; 2],
     envelopes: [HashMap<String, Shape>; 2],
 }
@@ -145,7 +145,7 @@ impl Contents {
             registry: registry
                 .map(|client| (Decoder::guessing(Arc::clone(&client)), History::new(client, topic, reading))),
             shapes: [None, None],
-            changed: BTreeSet::new(),
+            differing: BTreeSet::new(),
             seen: Default::default(),
             envelopes: Default::default(),
         }
@@ -153,7 +153,7 @@ impl Contents {
 
     pub fn shapes(&self) -> Shapes {
         let [key, value] = self.shapes.clone().map(Option::unwrap_or_default);
-        Shapes { key, value, changed: self.changed.clone(), members: Vec::new() }
+        Shapes { key, value, differing: self.differing.clone(), members: Vec::new() }
     }
 
     /// Text may carry its own schema.
@@ -216,7 +216,7 @@ impl Contents {
                     .map_err(|error| Error::Unavailable(error.to_string()))?;
                 if is_new {
                     widen(&mut self.shapes[side], Some(evolution.shape.clone()));
-                    self.changed.extend(evolution.changed.iter().cloned());
+                    self.differing.extend(evolution.differing.iter().cloned());
                 }
                 match evolution.apply(&decoded.json) {
                     Ok(None) => Content::Decoded(decoded.json),

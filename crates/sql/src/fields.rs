@@ -26,8 +26,8 @@ pub(crate) struct Shapes {
     pub value: Shape,
     /// The names in one value, which may have no schema.
     pub members: Vec<String>,
-    /// The fields that some values have under another name, or only by a default.
-    pub changed: BTreeSet<String>,
+    /// Fields and enum constants whose meaning depends on the schema version.
+    pub differing: BTreeSet<String>,
 }
 
 /// A topic's table.
@@ -47,6 +47,11 @@ pub(crate) fn mentions(sql: &str, name: &str) -> bool {
     let is_of_word = |character: char| character.is_alphanumeric() || matches!(character, '_' | '\'');
     let mut places = sql.match_indices(name).filter(|_| !name.is_empty());
     places.any(|(at, _)| !sql[..at].ends_with(is_of_word) && !sql[at + name.len()..].starts_with(is_of_word))
+}
+
+/// Columns ignore case, and a path may have `orderId` for `order_id`.
+fn comparable(name: &str) -> String {
+    name.to_lowercase().replace('_', "")
 }
 
 fn is_reserved(name: &str) -> bool {
@@ -84,6 +89,22 @@ impl Topic {
         let is_taken = is_reserved(name) || ROW_IDS.contains(&name) && self.named.is_none();
         let mut names = self.fields().1.iter().map(|field| &field.name).chain(&self.shapes.members);
         is_taken && names.any(|field| field.eq_ignore_ascii_case(name))
+    }
+
+    /// Goes by the statement's words, as a name can reach a value through any function or subquery.
+    pub fn version_warnings(&self, sql: &str) -> Vec<String> {
+        let words: BTreeSet<_> =
+            sql.split(|one: char| !one.is_alphanumeric() && one != '_').map(comparable).collect();
+        let advice = if self.named.is_some() {
+            "check older records, which value_text has as they were written"
+        } else {
+            "value has each record as it was written. Fields as columns follow the newest schema"
+        };
+        let named =
+            self.shapes.differing.iter().filter(|name| {
+                self.source.columns.contains(&Column::Value) && words.contains(&comparable(name))
+            });
+        named.map(|name| format!("'{name}' differs between schema versions: {advice}")).collect()
     }
 
     /// A sentence for a user who has named an unknown column.

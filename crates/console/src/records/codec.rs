@@ -43,11 +43,7 @@ pub(crate) struct Written {
 impl Content {
     /// Its notations, from the plainest to the one that is closest to the stored bytes.
     pub(crate) fn texts(&self) -> [Option<&str>; 3] {
-        [
-            self.payload.as_deref().or(self.resolved.as_deref()),
-            Some(&self.text),
-            self.schema.as_ref().map(|schema| &*schema.confluent),
-        ]
+        [self.payload.as_deref(), Some(&self.text), self.schema.as_ref().map(|schema| &*schema.confluent)]
     }
 }
 

@@ -48,6 +48,8 @@ enum Verdict {
 pub(super) struct Notations<'a> {
     pub(super) texts: [Option<&'a [u8]>; 4],
     pub(super) has_schema: bool,
+    /// In terms of the newest schema. A value matches as it is shown, or as this.
+    pub(super) resolved: Option<&'a str>,
 }
 
 #[derive(Clone, Debug)]
@@ -145,7 +147,9 @@ impl Comparison {
     fn holds(&mut self, value: Notations<'_>) -> bool {
         let texts = || value.texts.into_iter().flatten();
         if self.best >= Some(Verdict::False)
-            && self.hint.as_ref().is_some_and(|hint| !texts().any(|json| hint.is_match(json)))
+            && self.hint.as_ref().is_some_and(|hint| {
+                !texts().chain(value.resolved.map(str::as_bytes)).any(|json| hint.is_match(json))
+            })
         {
             return false;
         }
@@ -159,6 +163,9 @@ impl Comparison {
             {
                 break;
             }
+        }
+        if let Some(json) = value.resolved {
+            verdict = verdict.max(self.at(json, &self.path, true, DEPTH_MAX));
         }
         self.best = self.best.max(Some(verdict));
         if verdict == Verdict::Absent {

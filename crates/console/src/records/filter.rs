@@ -136,7 +136,8 @@ fn notations(read: &Read, part: Part) -> Notations<'_> {
     let [payload, text, confluent] =
         content.map(Content::texts).unwrap_or_default().map(|text| text.map(str::as_bytes));
     let stored = read.stored(part).filter(|_| confluent.is_none()).map(|bytes| &**bytes);
-    Notations { texts: [payload, text, confluent, stored], has_schema: confluent.is_some() }
+    let resolved = content.and_then(|content| content.resolved.as_deref());
+    Notations { resolved, texts: [payload, text, confluent, stored], has_schema: confluent.is_some() }
 }
 
 impl Filter {

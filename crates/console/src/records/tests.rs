@@ -234,6 +234,20 @@ async fn old_records_are_filtered_with_new_names_and_defaults() {
 }
 
 #[tokio::test]
+async fn a_renamed_constant_is_found_by_both_names() {
+    let versions =
+        ["OLD", "NEW"].map(|name| format!("message M {{ optional E e = 1; }} enum E {{ {name} = 1; }}"));
+    let (_mock, client) = registry("PROTOBUF", &versions.each_ref().map(String::as_str)).await;
+    let mut codec = Codec::new("t", Some(Arc::clone(&client)), Default::default()).resolving(Some(client));
+    check(
+        &codec.read(record(b"", b"\0\0\0\0\x01\0\x08\x01", &[])).await,
+        "field",
+        "e=OLD; e=NEW",
+        "e != OLD; e != NEW",
+    );
+}
+
+#[tokio::test]
 async fn a_decimal_is_taken_as_bytes_only_where_it_cannot_be_a_number() {
     let (_mock, client) = registry("AVRO", &[PAYMENT]).await;
     for (amount, encoding, is_scripted, cents) in [

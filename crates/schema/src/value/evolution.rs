@@ -19,8 +19,8 @@ pub enum Reading {
 pub struct Evolution {
     /// Of the converted records. It remembers former names, so it can stand for both versions in a further step.
     pub shape: Shape,
-    /// The old and new names of the fields whose values depend on the [`Reading`].
-    pub changed: BTreeSet<String>,
+    /// Fields and enum constants that mean something else in these records than in newer ones, even after the conversion.
+    pub differing: BTreeSet<String>,
     change: Option<Change>,
 }
 
@@ -40,13 +40,13 @@ enum Change {
 
 impl Evolution {
     pub fn between(old: &Shape, new: &Shape, reading: Reading) -> Self {
-        let mut resolver = Resolver { is_newest: true, changed: BTreeSet::new() };
-        let mut resolved = resolver.resolve(old, new);
+        let mut newest = Resolver { is_newest: true, ..Resolver::default() };
+        let (mut shape, mut change) = newest.resolve(old, new);
         if reading == Reading::AsWritten {
-            resolver.is_newest = false;
-            resolved = resolver.resolve(old, new);
+            (shape, change) = Resolver::default().resolve(old, new);
+            newest.unresolved.append(&mut newest.converted);
         }
-        Self { shape: resolved.0, changed: resolver.changed, change: resolved.1 }
+        Self { shape, differing: newest.unresolved, change }
     }
 
     /// `None` if the record stays as it is.
@@ -57,14 +57,18 @@ impl Evolution {
     }
 }
 
+#[derive(Default)]
 struct Resolver {
     is_newest: bool,
-    changed: BTreeSet<String>,
+    /// The enclosing fields, each with the name of its record type.
+    path: Vec<(Option<String>, String)>,
+    converted: BTreeSet<String>,
+    unresolved: BTreeSet<String>,
 }
 
 /// True for an Avro union of several types.
-fn is_union(shape: &Shape) -> bool {
-    shape.fields().iter().any(|field| field.is_alternative && field.number.is_none())
+fn is_union(fields: &[Field]) -> bool {
+    fields.iter().any(|field| field.is_alternative && field.number.is_none())
 }
 
 impl Resolver {
@@ -87,7 +91,13 @@ impl Resolver {
             (Shape::Integer, Shape::Ticks(time)) => {
                 (Shape::Ticks(*time), self.is_newest.then_some(Change::Time(*time)))
             }
-            (old, new) => (old.clone().merge(new.clone()), None),
+            (old, new) => {
+                let both = old.clone().merge(new.clone());
+                if both == Shape::Any && old != new {
+                    self.give_up();
+                }
+                (both, None)
+            }
         };
         let labels: BTreeSet<_> = [old, new].into_iter().flat_map(labels).cloned().collect();
         (
@@ -100,9 +110,14 @@ impl Resolver {
         )
     }
 
+    /// Leaves the current field as it was written.
+    fn give_up(&mut self) {
+        self.unresolved.extend(self.path.last().map(|(_, field)| field.clone()));
+    }
+
     /// A single type as a union with one branch, if the other version has a union in its place.
     fn as_branch(&self, single: &Shape, union: &Shape) -> Option<Shape> {
-        if is_union(single) || !is_union(union) {
+        if is_union(single.fields()) || !is_union(union.fields()) {
             return None;
         }
         let is_alike = |branch: &&Field| {
@@ -110,7 +125,9 @@ impl Resolver {
                 && discriminant(&branch.shape) == discriminant(single)
                 && branch.shape.name() == single.name()
         };
-        let label = labels(single).last().or_else(|| Some(&union.fields().iter().find(is_alike)?.name))?;
+        let label = labels(single).last().or_else(|| {
+            Some(&union.fields().iter().filter(is_alike).min_by_key(|branch| branch.shape != *single)?.name)
+        })?;
         let branch = Field { is_alternative: true, ..Field::new(label, single.non_null().clone()) };
         Some(Shape::record("", [branch].into_iter()))
     }
@@ -143,12 +160,17 @@ impl Resolver {
         let (mut record, mut written, mut defaults) = (new.clone(), HashMap::new(), Vec::new());
         for (field, source) in record.fields.iter_mut().zip(self.sources(old, new)) {
             if let Some(source) = source {
+                self.path.push((old.name.clone(), field.name.clone()));
                 written.insert(source.name.clone(), (Some(field.name.clone()), self.field(source, field)));
-            } else if self.is_newest
+                self.path.pop();
+            }
+            // Protobuf leaves out an optional field that is not set.
+            if self.is_newest
+                && source.is_none_or(|source| source.number.is_some() && source.default.is_none())
                 && let Some(Ok(default)) =
                     field.default.as_ref().map(|json| Json::parse(json, Dialect::Standard))
             {
-                self.changed.extend((default != Json::Null).then(|| field.name.clone()));
+                self.converted.extend((default != Json::Null).then(|| field.name.clone()));
                 defaults.push((field.name.clone(), default));
             }
         }
@@ -156,12 +178,27 @@ impl Resolver {
         for field in &old.fields {
             written.entry(field.name.clone()).or_insert_with(|| {
                 let kept = Some(field).filter(|field| !taken.contains(&field.name));
+                self.unresolved.extend(kept.is_none().then(|| field.name.clone()));
+                // Avro may promote the value to another branch.
+                if is_union(&new.fields) {
+                    self.give_up();
+                }
                 record.fields.extend(kept.map(|field| Field { default: None, ..field.clone() }));
                 (kept.map(|field| field.name.clone()), None)
             });
         }
         written.retain(|old, (new, change)| new.as_ref() != Some(old) || change.is_some());
         let is_changed = !written.is_empty() || !defaults.is_empty();
+        // A shape has only the first levels of a recursive type.
+        if self.path.iter().any(|(outer, _)| *outer == old.name) && !is_union(&new.fields) {
+            self.unresolved.extend(
+                new.fields
+                    .iter()
+                    .map(|field| &field.name)
+                    .filter(|name| self.converted.contains(*name))
+                    .cloned(),
+            );
+        }
         (Shape::Record(record), is_changed.then_some(Change::Fields { written, defaults }))
     }
 
@@ -173,19 +210,25 @@ impl Resolver {
                 new.aliases.push(name.clone());
             }
         }
-        let symbols = old.symbols.iter().filter_map(|(number, old)| Some((old, new.symbols.get(number)?)));
-        let symbols: HashMap<_, _> = symbols
-            .filter(|(old, new)| self.is_newest && old != new)
-            .map(|(old, new)| (old.clone(), new.clone()))
-            .collect();
-        if old.name != new.name || !symbols.is_empty() {
-            self.changed.extend([old.name.clone(), new.name.clone()]);
+        // A constant that the writer's schema lacks is its number.
+        let written = |number: &i32| old.symbols.get(number).cloned().unwrap_or_else(|| number.to_string());
+        let symbols = new.symbols.iter().map(|(number, name)| (written(number), name.clone()));
+        let symbols: HashMap<_, _> = symbols.filter(|(old, new)| self.is_newest && old != new).collect();
+        let renamed: Vec<_> =
+            old.symbols.values().filter(|name| symbols.contains_key(*name)).cloned().collect();
+        if old.name != new.name || !renamed.is_empty() {
+            self.converted.extend([old.name.clone(), new.name.clone()]);
         }
+        self.unresolved.extend(renamed);
         if symbols.is_empty() {
             return change;
         }
         let change = Change::Symbols(symbols);
-        Some(if matches!(old.shape, Shape::Text(_)) { change } else { Change::Items(change.into()) })
+        Some(if matches!(old.shape, Shape::Text(_) | Shape::Integer) {
+            change
+        } else {
+            Change::Items(change.into())
+        })
     }
 }
 
@@ -211,7 +254,11 @@ impl Change {
                     Some((name, change)) => Some((name.clone()?, changed(change.as_ref(), value))),
                     None => Some((name.to_owned(), value.clone())),
                 });
-                Json::Object(members.chain(defaults.iter().cloned()).collect())
+                let members: Vec<_> = members.collect();
+                let present: HashSet<_> = members.iter().map(|(name, _)| name).collect();
+                let added: Vec<_> =
+                    defaults.iter().filter(|(name, _)| !present.contains(name)).cloned().collect();
+                Json::Object(members.into_iter().chain(added).collect())
             }
             (Self::Branch(label, change), _) => changed(
                 change.as_deref(),
@@ -219,6 +266,9 @@ impl Change {
             ),
             (Self::Symbols(renamed), Json::String(name)) => {
                 Json::String(renamed.get(name).unwrap_or(name).clone())
+            }
+            (Self::Symbols(renamed), Json::Number(number)) => {
+                renamed.get(number.literal()).cloned().map_or_else(|| value.clone(), Json::String)
             }
             (Self::Time(time), Json::Number(ticks)) => ticks
                 .as_i64()

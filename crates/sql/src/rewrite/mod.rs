@@ -83,6 +83,9 @@ pub fn rewrite<'a>(database: &Connection, sql: &str, topics: &'a [Topic]) -> Res
     };
     let query = rewriter.select(select)?;
     let mut done = Rewritten { sql: format!("{prefix}{query}"), ..rewriter.done };
+    for (index, topic) in topics.iter().enumerate() {
+        done.warnings.extend(topic.version_warnings(&sql).into_iter().map(|warning| (index, warning)));
+    }
     if prefix.is_empty() {
         done.types = query.columns().into_iter().map(|(_, term)| term.kind).collect();
         done.enough =

@@ -93,7 +93,7 @@ impl<'a> Rewriter<'a, '_> {
             }
             let declared = field.map_or(name, |field| &field.name);
             is_changed |= declared != name;
-            self.warn_if_evolved(json, declared);
+
             plain += &format!(".{}", serde_json::Value::from(declared.as_str()));
             target.shape = match (field, shape.non_null()) {
                 (Some(field), _) => &field.shape,
@@ -111,7 +111,9 @@ impl<'a> Rewriter<'a, '_> {
                         "the records' schemas have no field '{name}' at the path {}, but {names:?}",
                         path.sql
                     );
-                    self.done.warnings.extend(json.origin.as_ref().map(|origin| (origin.topic, warning)));
+                    self.done
+                        .warnings
+                        .insert((json.origin.as_ref().map_or(0, |origin| origin.topic), warning));
                     &Shape::Any
                 }
             };
@@ -120,23 +122,6 @@ impl<'a> Rewriter<'a, '_> {
             target.path.sql = string(&plain);
         }
         Ok(target)
-    }
-
-    /// A path into `value` may be meant for the records as they were written, or as the newest schema reads them.
-    fn warn_if_evolved(&mut self, json: &Term<'a>, name: &str) {
-        let Some(origin) =
-            json.origin.as_ref().filter(|origin| origin.sql.trim_start_matches('(').starts_with("\"value\""))
-        else {
-            return;
-        };
-        let topic = &self.topics[origin.topic];
-        if topic.shapes.changed.contains(name) {
-            let reading = if topic.named.is_some() { "the newest one" } else { "each record's own" };
-            let advice = "A field as a column always uses the newest, and value_text the record's own";
-            let warning =
-                format!("'{name}' differs between schema versions; value uses {reading} here. {advice}");
-            self.done.warnings.insert((origin.topic, warning));
-        }
     }
 
     /// The result of `->`, or of `->>`, which gives an SQL value.
