@@ -1,10 +1,10 @@
 //! The versions of a topic's value schema, as one type.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use super::{Client, Error, SchemaId, Writer};
+use super::{Client, Error, Format, SchemaId, Writer};
 use klamm_registry::Part;
 use klamm_schema::value::{Evolution, Reading, Shape};
 
@@ -16,9 +16,17 @@ pub struct History {
     client: Arc<Client>,
     topic: String,
     reading: Reading,
-    /// By the name of the record type.
-    newest: HashMap<Option<String>, Option<Shape>>,
+    /// By subject, and by the name of the record type.
+    versions: HashMap<(String, Option<String>), Vec<Version>>,
+    /// The first resolved shape of each record type.
+    firsts: HashMap<Option<String>, Shape>,
     evolutions: HashMap<(SchemaId, Option<String>), Evolution>,
+}
+
+struct Version {
+    format: Format,
+    text: String,
+    shape: Shape,
 }
 
 /// A topic need not have a subject, and records whose schema cannot be had are reported when they are decoded.
@@ -26,51 +34,86 @@ fn optional<T: Default>(result: Result<T, Error>) -> Result<T, Error> {
     if let Err(Error::Unavailable(_)) = result { result } else { Ok(result.unwrap_or_default()) }
 }
 
-/// Follows a type through the subject that one of the three naming strategies gives it.
-async fn newest(client: &Client, topic: &str, name: Option<&str>) -> Result<Option<Shape>, Error> {
-    let mut subjects = vec![super::encoder::topic_subject(topic, Part::Value)];
-    subjects.extend(name.iter().flat_map(|name| [format!("{topic}-{name}"), (*name).to_owned()]));
-    let mut shape = None::<Shape>;
-    for subject in subjects {
-        let versions: Vec<i32> = optional(client.get(&["subjects", &subject, "versions"], &[]).await)?;
-        for version in &versions[versions.len().saturating_sub(VERSIONS_MAX)..] {
-            let schema = optional(client.schema_in(&subject, *version).await)?;
-            // The type may have been renamed.
-            let next = schema.and_then(|schema| schema.shape(shape.as_ref().and_then(Shape::name).or(name)));
-            shape = shape
-                .into_iter()
-                .chain(next)
-                .reduce(|old, new| Evolution::between(&old, &new, Reading::AsNewest).shape);
-        }
-        if shape.is_some() {
-            break;
-        }
+/// The versions that have a type, oldest first.
+async fn versions(client: &Client, subject: &str, name: Option<&str>) -> Result<Vec<Version>, Error> {
+    let numbers: Vec<i32> = optional(client.get(&["subjects", subject, "versions"], &[]).await)?;
+    let mut versions = Vec::<Version>::new();
+    for number in &numbers[numbers.len().saturating_sub(VERSIONS_MAX)..] {
+        let Some(schema) = optional(client.schema_in(subject, *number).await)? else { continue };
+        // The type may have been renamed.
+        let renamed = || schema.shape(Some(versions.last()?.shape.name()?));
+        let shape = schema.shape(name).or_else(renamed);
+        versions.extend(shape.map(|shape| Version {
+            format: schema.format(),
+            text: schema.definition.text.clone(),
+            shape,
+        }));
     }
-    Ok(shape)
+    Ok(versions)
 }
 
 impl History {
     pub fn new(client: Arc<Client>, topic: &str, reading: Reading) -> Self {
-        Self { client, topic: topic.to_owned(), reading, newest: HashMap::new(), evolutions: HashMap::new() }
+        Self {
+            client,
+            topic: topic.to_owned(),
+            reading,
+            versions: HashMap::new(),
+            firsts: HashMap::new(),
+            evolutions: HashMap::new(),
+        }
     }
 
     /// # Errors
     /// The registry is unavailable.
     pub async fn evolution(&mut self, id: SchemaId, writer: &Writer<'_>) -> Result<&Evolution, Error> {
-        let entry = match self.evolutions.entry((id, writer.name().map(str::to_owned))) {
-            Entry::Occupied(known) => return Ok(known.into_mut()),
-            Entry::Vacant(entry) => entry,
-        };
-        let name = entry.key().1.clone().or_else(|| writer.schema.parsed.name());
-        if let Entry::Vacant(unknown) = self.newest.entry(name.clone()) {
-            unknown.insert(Box::pin(newest(&self.client, &self.topic, name.as_deref())).await?);
+        let key = (id, writer.name().map(str::to_owned));
+        if !self.evolutions.contains_key(&key) {
+            let written = writer.schema.shape(writer.name()).unwrap_or_default();
+            let mut differing = BTreeSet::new();
+            let mut step = |old: &Shape, new: &Shape, reading| {
+                let mut evolution = Evolution::between(old, new, reading);
+                differing.append(&mut evolution.differing);
+                evolution
+            };
+            let later = Box::pin(self.later(id, writer)).await?;
+            let newest = later.into_iter().reduce(|old, new| step(&old, &new, Reading::AsNewest).shape);
+            let mut evolution = step(&written, newest.as_ref().unwrap_or(&written), self.reading);
+            // Writers now agree, unless their subject is deleted or denied, or they have several.
+            let first = self.firsts.entry(key.1.clone()).or_insert_with(|| evolution.shape.clone());
+            step(first, &evolution.shape, Reading::AsWritten);
+            step(&evolution.shape, first, Reading::AsWritten);
+            evolution.differing = differing;
+            self.evolutions.insert(key.clone(), evolution);
         }
-        let written = writer.schema.shape(writer.name()).unwrap_or_default();
-        Ok(entry.insert(Evolution::between(
-            &written,
-            self.newest[&name].as_ref().unwrap_or(&written),
-            self.reading,
-        )))
+        Ok(&self.evolutions[&key])
+    }
+
+    /// The writer's type from its own version on. Copied records have their subject under another topic's name.
+    async fn later(&mut self, id: SchemaId, writer: &Writer<'_>) -> Result<Vec<Shape>, Error> {
+        let own = super::encoder::topic_subject(&self.topic, Part::Value);
+        let name = writer.name().map(str::to_owned).or_else(|| writer.schema.parsed.name());
+        let mut subjects = vec![own.clone()];
+        subjects.extend(name.iter().flat_map(|name| [format!("{}-{name}", self.topic), name.clone()]));
+        if let SchemaId::Id(id) = id {
+            let users: Vec<String> =
+                optional(self.client.get(&["schemas", "ids", &id.to_string(), "subjects"], &[]).await)?;
+            subjects.extend(users.into_iter().next());
+        }
+        for subject in subjects {
+            let all = match self.versions.entry((subject.clone(), name.clone())) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(entry) => {
+                    entry.insert(versions(&self.client, &subject, name.as_deref()).await?)
+                }
+            };
+            let start = all.iter().position(|version| version.text == writer.schema.definition.text);
+            // The writer's version may be deleted, or too old to be fetched.
+            let Some(start) = start.or((subject == own && !all.is_empty()).then_some(0)) else { continue };
+            let later = all[start..].iter().filter(|version| version.format == writer.schema.format());
+            return Ok(later.map(|version| version.shape.clone()).collect());
+        }
+        Ok(Vec::new())
     }
 }
 
@@ -82,6 +125,31 @@ mod tests {
     use crate::testing::Mock;
     use crate::{Decoder, Notation, Source};
     use klamm_registry::Strategy;
+
+    #[tokio::test]
+    async fn a_copied_record_follows_its_own_subject_or_is_reported() {
+        let mock = Mock::start().await;
+        for field in ["a", "b"] {
+            mock.register("source-value", &json!({"schemaType": "PROTOBUF", "schema": format!("message M {{ optional int32 {field} = 1; }}")}));
+        }
+        let client = mock.client(&[]).await;
+        let source = Source { topic: "copy", part: Part::Value, strategy: Strategy::TopicName, header: None };
+        let mut decoder = Decoder::new(Arc::clone(&client), false);
+        for (name, differing) in [("b", 0), ("a", 2)] {
+            let (mut history, mut last) =
+                (History::new(Arc::clone(&client), "copy", Reading::AsNewest), None);
+            for id in [2, 1].map(SchemaId::Id) {
+                let (_, writer) =
+                    decoder.decode_as(source, &id.prefix(&[0]), Notation::Plain).await.expect("a record");
+                let evolution = history.evolution(id, &writer).await.expect("a registry");
+                last = Some((evolution.shape.fields()[0].name.clone(), evolution.differing.len()));
+            }
+            assert_eq!(last, Some((name.to_owned(), differing)));
+            if differing == 0 {
+                mock.call("DELETE /subjects/source-value", &Value::Null);
+            }
+        }
+    }
 
     /// Reads a payload of the first version, as it was written and as the newest version does. The unresolved names follow.
     async fn read(kind: &str, versions: impl Iterator<Item = String>, payload: &[u8]) -> Value {

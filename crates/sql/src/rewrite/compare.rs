@@ -155,8 +155,9 @@ fn compare_times(terms: &mut [&mut Term<'_>]) -> Result<bool> {
             wrong.is_some() || terms.iter().any(|term| term.kind != Type::Epoch(unit) && !is_number(term))
         }
         // A text such as '09' or '24:00' compares well as it is.
-        None if has_clock => !wrong
-            .is_some_and(|term| pattern(term).is_some_and(|text| text == "00" || text.starts_with("00:"))),
+        None if has_clock => !wrong.is_some_and(|term| {
+            pattern(term).is_some_and(|text| matches!(&*text, "" | "00") || text.starts_with("00:"))
+        }),
         // A prefix such as '2026-01' compares well as text.
         None => {
             !wrong.is_some_and(|term| matches!(pattern(term).as_deref(), Some("" | "0000" | "0000-00")))
