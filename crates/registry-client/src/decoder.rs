@@ -47,6 +47,39 @@ impl Writer<'_> {
     }
 }
 
+/// A value for each type that records were written with. A lookup allocates nothing, as each record needs one.
+pub struct ByWriter<T> {
+    positions: HashMap<SchemaId, Vec<(Option<String>, usize)>>,
+    values: Vec<T>,
+}
+
+impl<T> Default for ByWriter<T> {
+    fn default() -> Self {
+        Self { positions: HashMap::new(), values: Vec::new() }
+    }
+}
+
+impl<T> ByWriter<T> {
+    /// The index in [`Self::values`].
+    pub fn position(&self, id: SchemaId, writer: &Writer<'_>) -> Option<usize> {
+        let found = self.positions.get(&id)?.iter().find(|(name, _)| name.as_deref() == writer.name());
+        found.map(|(_, position)| *position)
+    }
+
+    /// Adds a new writer, and returns its position.
+    pub fn push(&mut self, id: SchemaId, writer: &Writer<'_>, value: T) -> usize {
+        let position = self.values.len();
+        self.positions.entry(id).or_default().push((writer.name().map(str::to_owned), position));
+        self.values.push(value);
+        position
+    }
+
+    /// In the order in which they were added.
+    pub fn values(&self) -> &[T] {
+        &self.values
+    }
+}
+
 /// Decodes records of any format, each with the schema that it was written with.
 pub struct Decoder {
     client: Arc<Client>,

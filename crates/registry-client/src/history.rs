@@ -1,26 +1,30 @@
 //! The versions of a topic's value schema, as one type.
 
-use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use super::{Client, Error, Format, SchemaId, Writer};
+use super::{ByWriter, Client, Error, Format, Schema, SchemaId, Writer};
 use klamm_registry::Part;
 use klamm_schema::value::{Evolution, Reading, Shape};
 
 /// The newest versions of a subject that are fetched.
 const VERSIONS_MAX: usize = 100;
+/// Subjects that are compared for a copied record.
+const SUBJECTS_MAX: usize = 10;
 
 /// Resolves the values of one topic against the newest version of their type.
 pub struct History {
     client: Arc<Client>,
     topic: String,
+    /// The topic's own subject, and its latest version once that is fetched.
+    subject: String,
+    latest: Option<Schema>,
     reading: Reading,
     /// By subject, and by the name of the record type.
     versions: HashMap<(String, Option<String>), Vec<Version>>,
     /// The first resolved shape of each record type.
     firsts: HashMap<Option<String>, Shape>,
-    evolutions: HashMap<(SchemaId, Option<String>), Evolution>,
+    evolutions: ByWriter<Evolution>,
 }
 
 struct Version {
@@ -34,86 +38,131 @@ fn optional<T: Default>(result: Result<T, Error>) -> Result<T, Error> {
     if let Err(Error::Unavailable(_)) = result { result } else { Ok(result.unwrap_or_default()) }
 }
 
-/// The versions that have a type, oldest first.
-async fn versions(client: &Client, subject: &str, name: Option<&str>) -> Result<Vec<Version>, Error> {
-    let numbers: Vec<i32> = optional(client.get(&["subjects", subject, "versions"], &[]).await)?;
-    let mut versions = Vec::<Version>::new();
-    for number in &numbers[numbers.len().saturating_sub(VERSIONS_MAX)..] {
-        let Some(schema) = optional(client.schema_in(subject, *number).await)? else { continue };
-        // The type may have been renamed.
-        let renamed = || schema.shape(Some(versions.last()?.shape.name()?));
-        let shape = schema.shape(name).or_else(renamed);
-        versions.extend(shape.map(|shape| Version {
-            format: schema.format(),
-            text: schema.definition.text.clone(),
-            shape,
-        }));
-    }
-    Ok(versions)
-}
-
 impl History {
     pub fn new(client: Arc<Client>, topic: &str, reading: Reading) -> Self {
         Self {
             client,
             topic: topic.to_owned(),
+            subject: super::encoder::topic_subject(topic, Part::Value),
+            latest: None,
             reading,
             versions: HashMap::new(),
             firsts: HashMap::new(),
-            evolutions: HashMap::new(),
+            evolutions: ByWriter::default(),
         }
     }
 
     /// # Errors
     /// The registry is unavailable.
     pub async fn evolution(&mut self, id: SchemaId, writer: &Writer<'_>) -> Result<&Evolution, Error> {
-        let key = (id, writer.name().map(str::to_owned));
-        if !self.evolutions.contains_key(&key) {
-            let written = writer.schema.shape(writer.name()).unwrap_or_default();
-            let mut differing = BTreeSet::new();
-            let mut step = |old: &Shape, new: &Shape, reading| {
-                let mut evolution = Evolution::between(old, new, reading);
-                differing.append(&mut evolution.differing);
-                evolution
-            };
-            let later = Box::pin(self.later(id, writer)).await?;
-            let newest = later.into_iter().reduce(|old, new| step(&old, &new, Reading::AsNewest).shape);
-            let mut evolution = step(&written, newest.as_ref().unwrap_or(&written), self.reading);
-            // Writers now agree, unless their subject is deleted or denied, or they have several.
-            let first = self.firsts.entry(key.1.clone()).or_insert_with(|| evolution.shape.clone());
-            step(first, &evolution.shape, Reading::AsWritten);
-            step(&evolution.shape, first, Reading::AsWritten);
-            evolution.differing = differing;
-            self.evolutions.insert(key.clone(), evolution);
-        }
-        Ok(&self.evolutions[&key])
+        let position = if let Some(known) = self.evolutions.position(id, writer) {
+            known
+        } else {
+            let evolution = Box::pin(self.resolve(id, writer)).await?;
+            self.evolutions.push(id, writer, evolution)
+        };
+        Ok(&self.evolutions.values()[position])
     }
 
-    /// The writer's type from its own version on. Copied records have their subject under another topic's name.
+    /// Those of all writers so far, in the order of their first records.
+    pub fn evolutions(&self) -> &[Evolution] {
+        self.evolutions.values()
+    }
+
+    /// The latest version of the topic's own subject.
+    ///
+    /// # Errors
+    /// The registry is unavailable.
+    pub async fn latest(&mut self) -> Result<Option<&Schema>, Error> {
+        if self.latest.is_none() {
+            self.latest = optional(self.client.schema_in(&self.subject, -1).await)?;
+        }
+        Ok(self.latest.as_ref())
+    }
+
+    async fn resolve(&mut self, id: SchemaId, writer: &Writer<'_>) -> Result<Evolution, Error> {
+        let later = self.later(id, writer).await?;
+        let written = writer.schema.shape(writer.name()).unwrap_or_default();
+        let mut differing = BTreeSet::new();
+        let mut step = |old: &Shape, new: &Shape, reading| {
+            let mut evolution = Evolution::between(old, new, reading);
+            differing.append(&mut evolution.differing);
+            evolution
+        };
+        let newest = later.into_iter().reduce(|old, new| step(&old, &new, Reading::AsNewest).shape);
+        let mut evolution = step(&written, newest.as_ref().unwrap_or(&written), self.reading);
+        // Writers now agree, unless their subject is deleted or denied, or they have several.
+        let first =
+            self.firsts.entry(writer.name().map(str::to_owned)).or_insert_with(|| evolution.shape.clone());
+        step(first, &evolution.shape, Reading::AsWritten);
+        step(&evolution.shape, first, Reading::AsWritten);
+        evolution.differing = differing;
+        Ok(evolution)
+    }
+
+    /// The writer's type from its own version on.
     async fn later(&mut self, id: SchemaId, writer: &Writer<'_>) -> Result<Vec<Shape>, Error> {
-        let own = super::encoder::topic_subject(&self.topic, Part::Value);
         let name = writer.name().map(str::to_owned).or_else(|| writer.schema.parsed.name());
-        let mut subjects = vec![own.clone()];
+        let mut subjects = vec![self.subject.clone()];
         subjects.extend(name.iter().flat_map(|name| [format!("{}-{name}", self.topic), name.clone()]));
-        if let SchemaId::Id(id) = id {
-            let users: Vec<String> =
-                optional(self.client.get(&["schemas", "ids", &id.to_string(), "subjects"], &[]).await)?;
-            subjects.extend(users.into_iter().next());
-        }
         for subject in subjects {
-            let all = match self.versions.entry((subject.clone(), name.clone())) {
-                Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(entry) => {
-                    entry.insert(versions(&self.client, &subject, name.as_deref()).await?)
-                }
-            };
-            let start = all.iter().position(|version| version.text == writer.schema.definition.text);
-            // The writer's version may be deleted, or too old to be fetched.
-            let Some(start) = start.or((subject == own && !all.is_empty()).then_some(0)) else { continue };
-            let later = all[start..].iter().filter(|version| version.format == writer.schema.format());
-            return Ok(later.map(|version| version.shape.clone()).collect());
+            if let Some(later) = self.later_in(subject, name.as_deref(), writer.schema).await? {
+                return Ok(later);
+            }
         }
-        Ok(Vec::new())
+        // Copied records have their subject under another topic's name. Other copies may have registered only some versions.
+        let SchemaId::Id(id) = id else { return Ok(Vec::new()) };
+        let users: Vec<String> =
+            optional(self.client.get(&["schemas", "ids", &id.to_string(), "subjects"], &[]).await)?;
+        let mut longest = Vec::new();
+        for subject in users.into_iter().take(SUBJECTS_MAX) {
+            let later = self.later_in(subject, name.as_deref(), writer.schema).await?;
+            longest = later.filter(|later| later.len() > longest.len()).unwrap_or(longest);
+        }
+        Ok(longest)
+    }
+
+    /// `None` if the subject does not apply to the writer.
+    async fn later_in(
+        &mut self,
+        subject: String,
+        name: Option<&str>,
+        writer: &Schema,
+    ) -> Result<Option<Vec<Shape>>, Error> {
+        let key = (subject, name.map(str::to_owned));
+        if !self.versions.contains_key(&key) {
+            let versions = self.fetch(&key.0, name).await?;
+            self.versions.insert(key.clone(), versions);
+        }
+        let all = &self.versions[&key];
+        let start = all.iter().position(|version| version.text == writer.definition.text);
+        // The writer's version may be deleted, or too old to be fetched.
+        let start = start.or((key.0 == self.subject && !all.is_empty()).then_some(0));
+        Ok(start.map(|start| {
+            let later = all[start..].iter().filter(|version| version.format == writer.format());
+            later.map(|version| version.shape.clone()).collect()
+        }))
+    }
+
+    /// The versions that have a type, oldest first.
+    async fn fetch(&mut self, subject: &str, name: Option<&str>) -> Result<Vec<Version>, Error> {
+        let numbers: Vec<i32> = optional(self.client.get(&["subjects", subject, "versions"], &[]).await)?;
+        let mut versions = Vec::<Version>::new();
+        for number in &numbers[numbers.len().saturating_sub(VERSIONS_MAX)..] {
+            let Some(schema) = optional(self.client.schema_in(subject, *number).await)? else { continue };
+            // The type may have been renamed.
+            let renamed = || schema.shape(Some(versions.last()?.shape.name()?));
+            let shape = schema.shape(name).or_else(renamed);
+            versions.extend(shape.map(|shape| Version {
+                format: schema.format(),
+                text: schema.definition.text.clone(),
+                shape,
+            }));
+            if subject == self.subject && numbers.last() == Some(number) {
+                self.latest = Some(schema);
+            }
+        }
+        Ok(versions)
     }
 }
 
@@ -129,8 +178,8 @@ mod tests {
     #[tokio::test]
     async fn a_copied_record_follows_its_own_subject_or_is_reported() {
         let mock = Mock::start().await;
-        for field in ["a", "b"] {
-            mock.register("source-value", &json!({"schemaType": "PROTOBUF", "schema": format!("message M {{ optional int32 {field} = 1; }}")}));
+        for (subject, field) in [("archive-value", "a"), ("source-value", "a"), ("source-value", "b")] {
+            mock.register(subject, &json!({"schemaType": "PROTOBUF", "schema": format!("message M {{ optional int32 {field} = 1; }}")}));
         }
         let client = mock.client(&[]).await;
         let source = Source { topic: "copy", part: Part::Value, strategy: Strategy::TopicName, header: None };
@@ -149,6 +198,22 @@ mod tests {
                 mock.call("DELETE /subjects/source-value", &Value::Null);
             }
         }
+    }
+
+    #[tokio::test]
+    async fn a_topic_with_a_subject_needs_no_other_request() {
+        let mock = Mock::start().await;
+        mock.register("t-value", &json!({"schema": r#""int""#}));
+        let client = mock.client(&[]).await;
+        let source = Source { topic: "t", part: Part::Value, strategy: Strategy::TopicName, header: None };
+        let (mut decoder, id) = (Decoder::new(Arc::clone(&client), false), SchemaId::Id(1));
+        let (_, writer) =
+            decoder.decode_as(source, &id.prefix(&[2]), Notation::Plain).await.expect("a record");
+        let mut history = History::new(client, "t", Reading::AsNewest);
+        history.evolution(id, &writer).await.expect("a registry");
+        assert!(history.latest().await.expect("a registry").is_some());
+        // The id, the list of versions, and the version.
+        assert_eq!(mock.server.requests().len(), 3);
     }
 
     /// Reads a payload of the first version, as it was written and as the newest version does. The unresolved names follow.

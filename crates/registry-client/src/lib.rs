@@ -17,7 +17,7 @@ mod tests;
 
 use std::io;
 
-pub use decoder::{Decoded, Decoder, Source, Writer};
+pub use decoder::{ByWriter, Decoded, Decoder, Source, Writer};
 pub use encoder::{Choice, Encoded, Encoder, Target, part_name};
 pub use history::History;
 pub use http::{Client, InProcess};

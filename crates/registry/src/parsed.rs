@@ -1,13 +1,13 @@
 //! Schemas of any format, parsed on demand with their references.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 
 use klamm_schema::json::{Dialect, Json};
 use klamm_schema::limits::{DEPENDENCIES, TOTAL_BYTES};
-use klamm_schema::value::Shape;
+use klamm_schema::value::{Reading, Shape};
 use klamm_schema::{Dependency, Incompatibility, Origin, Policy, RecordError, Schema, SchemaError};
 use klamm_schema_avro::AvroSchema;
 use klamm_schema_json::JsonSchema;
@@ -64,13 +64,8 @@ fn rescaled(old: &Shape, new: &Shape) -> Option<String> {
             Some(format!("[*]{}", rescaled(old, new)?))
         }
         _ => {
-            let written: HashMap<_, _> =
-                old.fields().iter().map(|field| (&field.name, &field.shape)).collect();
-            new.fields().iter().find_map(|field| {
-                let old =
-                    [&field.name].into_iter().chain(&field.aliases).find_map(|name| written.get(name))?;
-                Some(format!(".{}{}", field.name, rescaled(old, &field.shape)?))
-            })
+            let mut pairs = new.fields().iter().zip(Reading::AsNewest.sources(old.fields(), new.fields()));
+            pairs.find_map(|(new, old)| Some(format!(".{}{}", new.name, rescaled(&old?.shape, &new.shape)?)))
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The columns of a topic's table, and how a record's bytes become their values.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use serde::de::IgnoredAny;
@@ -13,7 +13,7 @@ use crate::fields::Shapes;
 use crate::table::hex;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
-use klamm_registry_client::{Client, Decoder, History, Notation, Source};
+use klamm_registry_client::{ByWriter, Client, Decoder, History, Notation, Schema, Source};
 use klamm_schema::value::connect::{self, Envelope};
 use klamm_schema::value::{Reading, Shape};
 
@@ -127,10 +127,9 @@ impl Content<'_> {
 pub(crate) struct Contents {
     topic: String,
     registry: Option<(Decoder, History)>,
-    /// Of the keys and of the values so far.
+    keys: ByWriter<Option<Shape>>,
+    /// Of the keys and of the values so far that carry their own schema.
     shapes: [Option<Shape>; 2],
-    differing: BTreeSet<String>,
-    seen: [HashSet<(SchemaId, Option<String>)>; 2],
     envelopes: [HashMap<String, Shape>; 2],
 }
 
@@ -144,16 +143,33 @@ impl Contents {
             topic: topic.to_owned(),
             registry: registry
                 .map(|client| (Decoder::guessing(Arc::clone(&client)), History::new(client, topic, reading))),
+            keys: ByWriter::default(),
             shapes: [None, None],
-            differing: BTreeSet::new(),
-            seen: Default::default(),
             envelopes: Default::default(),
         }
     }
 
     pub fn shapes(&self) -> Shapes {
-        let [key, value] = self.shapes.clone().map(Option::unwrap_or_default);
-        Shapes { key, value, differing: self.differing.clone(), members: Vec::new() }
+        let ([mut key, mut value], mut differing) = (self.shapes.clone(), BTreeSet::new());
+        for shape in self.keys.values() {
+            widen(&mut key, shape.clone());
+        }
+        for evolution in self.registry.iter().flat_map(|(_, history)| history.evolutions()) {
+            widen(&mut value, Some(evolution.shape.clone()));
+            differing.extend(evolution.differing.iter().cloned());
+        }
+        Shapes {
+            key: key.unwrap_or_default(),
+            value: value.unwrap_or_default(),
+            differing,
+            members: Vec::new(),
+        }
+    }
+
+    /// The latest version of the values' subject.
+    pub async fn latest(&mut self) -> Result<Option<&Schema>, Error> {
+        let Some((_, history)) = &mut self.registry else { return Ok(None) };
+        history.latest().await.map_err(|error| Error::Unavailable(error.to_string()))
     }
 
     /// Text may carry its own schema.
@@ -202,22 +218,16 @@ impl Contents {
             Source { topic: &self.topic, part, strategy: Strategy::TopicName, header: header.as_deref() };
         Ok(Some(match (decoder.decode_as(source, bytes, Notation::Plain).await, text) {
             (Ok((decoded, writer)), _) => {
-                let is_new = self.seen[side].insert((decoded.id, writer.name().map(str::to_owned)));
                 if part == Part::Key {
-                    widen(
-                        &mut self.shapes[side],
-                        is_new.then(|| writer.schema.shape(writer.name())).flatten(),
-                    );
+                    if self.keys.position(decoded.id, &writer).is_none() {
+                        self.keys.push(decoded.id, &writer, writer.schema.shape(writer.name()));
+                    }
                     return Ok(Some(Content::Decoded(decoded.json)));
                 }
                 let evolution = history
                     .evolution(decoded.id, &writer)
                     .await
                     .map_err(|error| Error::Unavailable(error.to_string()))?;
-                if is_new {
-                    widen(&mut self.shapes[side], Some(evolution.shape.clone()));
-                    self.differing.extend(evolution.differing.iter().cloned());
-                }
                 match evolution.apply(&decoded.json) {
                     Ok(None) => Content::Decoded(decoded.json),
                     Ok(Some(resolved)) => Content::Evolved { written: decoded.json, resolved },

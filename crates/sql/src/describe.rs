@@ -9,7 +9,7 @@ use klamm_client::cluster::Cluster;
 use klamm_client::reader::{Extent, Scan};
 use klamm_protocol::batch::RecordView;
 use klamm_registry::Part;
-use klamm_registry_client::{Client, Error as RegistryError, Format};
+use klamm_registry_client::{Client, Format};
 use klamm_schema::value::{Field, Reading, Shape};
 
 /// Partitions to look at, and offsets at each of their ends.
@@ -67,22 +67,14 @@ impl Sample {
         Ok(())
     }
 
-    /// The decoder goes on to read the topic, with the types found so far.
-    pub async fn finish(
-        self,
-        registry: Option<&Client>,
-        topic: &str,
-    ) -> Result<(Described, Contents), Error> {
+    /// The decoder continues to read the topic, with the types found so far.
+    pub async fn finish(mut self) -> Result<(Described, Contents), Error> {
         let mut declared = self.contents.shapes().value;
-        if let Some(registry) = registry {
-            match registry.schema_of(topic, Part::Value, -1).await {
-                Err(RegistryError::Unavailable(reason)) => return Err(Error::Unavailable(reason)),
-                // The sample may lack some types of an Avro union, or be empty.
-                Ok(Some(schema)) if schema.format() == Format::Avro || declared == Shape::Any => {
-                    declared = schema.shape(None).into_iter().fold(declared, Shape::merge);
-                }
-                Ok(_) | Err(_) => {}
-            }
+        // The sample may lack some types of an Avro union, or be empty.
+        if let Some(schema) = self.contents.latest().await?
+            && (schema.format() == Format::Avro || declared == Shape::Any)
+        {
+            declared = schema.shape(None).into_iter().fold(declared, Shape::merge);
         }
         let fields = if declared.fields().is_empty() {
             Shape::record("", self.names.iter().map(|name| Field::new(name, Shape::Any)))

@@ -51,7 +51,7 @@ impl Job {
                     context.limits.value_bytes(),
                 )
                 .await?;
-            let (described, contents) = sample.finish(registry.as_deref(), topic).await?;
+            let (described, contents) = sample.finish().await?;
             sampled.insert(topic.to_owned(), contents);
             Ok(described)
         };

@@ -101,7 +101,9 @@ pub(crate) fn plan(
     check_spellings(database, sql, &sources)?;
     let Rewritten { reads: areas, enough, .. } = rewrite(database, sql, &topics)?;
     // The authorizer is not told the columns of NATURAL and USING.
-    let (has_natural, has_using) = (lower.contains("natural"), lower.contains("using"));
+    let has_natural = lower.contains("natural");
+    // USING also takes a name in single quotes.
+    let after_using = lower.split_once("using").map(|(_, rest)| rest.replace('\'', " ")).unwrap_or_default();
     for (index, topic) in topics.iter_mut().enumerate() {
         topic.drop_fields(database)?;
         let (source, has_fields) =
@@ -112,7 +114,7 @@ pub(crate) fn plan(
         let is_read = |column: &Column| {
             has_natural
                 || has_fields && *column == Column::Value
-                || has_using && mentions(&lower, column.name())
+                || mentions(&after_using, column.name())
                 || reads.contains(&(source.topic.clone(), column.name().to_owned()))
         };
         source.columns = declared.iter().copied().filter(is_read).collect();

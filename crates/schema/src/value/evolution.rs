@@ -15,6 +15,27 @@ pub enum Reading {
     AsNewest,
 }
 
+impl Reading {
+    /// For each new field, the old one that it reads. Protobuf's numbers and Avro's aliases come before names.
+    pub fn sources<'a>(self, old: &'a [Field], new: &[Field]) -> Vec<Option<&'a Field>> {
+        let is_newest = self == Self::AsNewest;
+        let by_number: HashMap<_, _> = old.iter().filter_map(|field| Some((field.number?, field))).collect();
+        let mut by_name: HashMap<_, _> = old.iter().map(|field| (&field.name, field)).collect();
+        let mut renamed = HashMap::new();
+        for field in new.iter().filter(|_| is_newest) {
+            if !by_name.contains_key(&field.name) {
+                let source = field.aliases.iter().find_map(|alias| by_name.remove(alias));
+                renamed.extend(source.map(|old| (&field.name, old)));
+            }
+        }
+        let source = |field: &Field| match field.number.filter(|_| is_newest) {
+            Some(number) => by_number.get(&number).copied(),
+            None => renamed.get(&field.name).or(by_name.get(&field.name)).copied(),
+        };
+        new.iter().map(source).collect()
+    }
+}
+
 #[derive(Debug)]
 pub struct Evolution {
     /// Of the converted records. It remembers former names, so it can stand for both versions in a further step.
@@ -132,33 +153,10 @@ impl Resolver {
         Some(Shape::record("", [branch].into_iter()))
     }
 
-    /// For each new field, the old one that it reads. Protobuf's numbers and Avro's aliases come before names.
-    fn sources<'a>(&self, old: &'a Record, new: &Record) -> Vec<Option<&'a Field>> {
-        let by_number: HashMap<_, _> =
-            old.fields.iter().filter_map(|field| Some((field.number?, field))).collect();
-        let mut by_name: HashMap<_, _> = old.fields.iter().map(|field| (&field.name, field)).collect();
-        let mut renamed = HashMap::new();
-        for field in new.fields.iter().filter(|_| self.is_newest) {
-            if !by_name.contains_key(&field.name) {
-                renamed.extend(
-                    field
-                        .aliases
-                        .iter()
-                        .find_map(|alias| by_name.remove(alias))
-                        .map(|old| (&field.name, old)),
-                );
-            }
-        }
-        let source = |field: &Field| match field.number.filter(|_| self.is_newest) {
-            Some(number) => by_number.get(&number).copied(),
-            None => renamed.get(&field.name).or(by_name.get(&field.name)).copied(),
-        };
-        new.fields.iter().map(source).collect()
-    }
-
     fn record(&mut self, old: &Record, new: &Record) -> (Shape, Option<Change>) {
         let (mut record, mut written, mut defaults) = (new.clone(), HashMap::new(), Vec::new());
-        for (field, source) in record.fields.iter_mut().zip(self.sources(old, new)) {
+        let reading = if self.is_newest { Reading::AsNewest } else { Reading::AsWritten };
+        for (field, source) in record.fields.iter_mut().zip(reading.sources(&old.fields, &new.fields)) {
             if let Some(source) = source {
                 self.path.push((old.name.clone(), field.name.clone()));
                 written.insert(source.name.clone(), (Some(field.name.clone()), self.field(source, field)));

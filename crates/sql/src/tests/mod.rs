@@ -3,8 +3,10 @@
 mod types;
 
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use serde_json::json;
 use tokio::sync::oneshot;
 
 use crate::columns::Contents;
@@ -19,7 +21,9 @@ use crate::table::Collector;
 use crate::wire::{Frame, GREETING, Request};
 use crate::{Bounds, Cell, Table, database, plan, read};
 use klamm_protocol::batch::{BatchBuilder, BatchView};
-use klamm_schema::value::Reading;
+use klamm_registry::{Part, SchemaId};
+use klamm_registry_client::testing::Mock;
+use klamm_schema::value::{Reading, Shape};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const NUMBERS: &str = "with recursive n(i) as (select 1 union all select i + 1 from n)";
@@ -58,7 +62,7 @@ async fn compute(context: &Context, sql: &str, batches: &Batches, bounds: &Bound
         for (_, record) in records(topic) {
             sample.add(&record, usize::MAX).await?;
         }
-        Ok(sample.finish(None, topic).await?.0)
+        Ok(sample.finish().await?.0)
     };
     let (mut worker, sources) = Worker::start(sql, context.limits, describe).await?;
     let mut inputs = Vec::new();
@@ -134,6 +138,7 @@ async fn only_the_used_columns_are_loaded() {
         ("select key from latest.t", &["t+latest(key)"]),
         ("select a.key from a, b, json_each(b.value)", &["a(key)", "b(value)"]),
         ("select count(*) from a join b using (key)", &["a(key)", "b(key)"]),
+        ("select count(*) from a join b using ('key')", &["a(key)", "b(key)"]),
         ("with c as (select key from t) select count(*) from c", &["t(key)"]),
         (r#"select 1 from "a.b-c", latest."a.b-c", "latest.d""#, &["a.b-c+latest()", "latest.d()"]),
         ("select 'ORDERS' as Orders from orders", &["orders()"]),
@@ -142,6 +147,24 @@ async fn only_the_used_columns_are_loaded() {
     }
     let all = "a(partition offset timestamp key value headers)";
     assert_eq!(planned("select count(*) from a natural join b").await[0], all);
+}
+
+#[tokio::test]
+async fn a_brief_outage_of_the_registry_loses_no_types() {
+    static HAS_FAILED: AtomicBool = AtomicBool::new(false);
+    let mock = Mock::start_with(None, |request, body| {
+        let fails = request.contains("/versions") && !HAS_FAILED.swap(true, Ordering::Relaxed);
+        if fails { "down".to_owned() } else { body }
+    })
+    .await;
+    let decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2});
+    mock.register("t-value", &json!({"schema": decimal.to_string()}));
+    let batch = batch(&[(0, None, Some(&SchemaId::Id(1).prefix(&[2, 1])[..]))]);
+    let record = batch.records().expect("records").next().expect("a record").expect("a valid record");
+    let mut contents = Contents::new(Some(mock.client(&[]).await), "t", Reading::AsWritten);
+    contents.decode(&record, Part::Value, usize::MAX).await.expect_err("an outage");
+    contents.decode(&record, Part::Value, usize::MAX).await.expect("a value");
+    assert_eq!(contents.shapes().value, Shape::Decimal(Some(2)));
 }
 
 #[tokio::test]
