@@ -280,7 +280,7 @@ bench-sql: dist/klamm ## Measure klamm sql over a million records (or RECORDS), 
 	KLAMM_BIN=$(CURDIR)/dist/klamm integration/frameworks/duckdb/bench $(RECORDS)
 
 .PHONY: bench-console
-bench-console: dist/klamm setup-test ## Measure the console: its cost when idle, its pages with 10,000 topics, and a search of 1 GB
+bench-console: dist/klamm setup-test ## Measure the console: its cost when idle, its pages with 50,000 topics, and a search of 1 GB
 	KLAMM_BIN=$(CURDIR)/dist/klamm python3 -B integration/console/bench.py
 
 .PHONY: bench-tiered

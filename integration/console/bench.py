@@ -6,6 +6,8 @@ import json
 import os
 import random
 import re
+import socket
+import struct
 import subprocess
 import sys
 import tempfile
@@ -19,7 +21,7 @@ from typing import NamedTuple
 from urllib.request import Request, urlopen
 
 KLAMM = os.environ["KLAMM_BIN"]
-TOPICS = 10_000
+TOPICS = 50_000
 # Of 1,000 bytes each.
 RECORDS = 1_000_000
 IDLE_SECONDS = 30
@@ -94,15 +96,30 @@ def idle() -> None:
             print(f"| {mode} | {median(starts[mode]):.1f} ms | {broker.memory_mb('VmRSS'):.1f} MB | {share:.2%} |")
 
 
+def create_topics(broker: Broker, count: int) -> None:
+    """Sends CreateTopics in version 2, as `klamm seed` would take minutes to describe each topic."""
+    host, port = broker.bootstrap.rsplit(":", 1)
+    with socket.create_connection((host, int(port))) as connection, connection.makefile("rb") as responses:
+        for first in range(0, count, 2_000):
+            names = [b"t%d" % number for number in range(first, min(first + 2_000, count))]
+            topics = b"".join(struct.pack(f">h{len(name)}sihii", len(name), name, 1, 1, 0, 0) for name in names)
+            request = struct.pack(">hhihi", 19, 2, 0, 0, len(names)) + topics + struct.pack(">i?", 300_000, False)
+            connection.sendall(struct.pack(">i", len(request)) + request)
+            responses.read(int.from_bytes(responses.read(4), "big"))
+    # The logs are opened in the background.
+    for _ in range(300):
+        listed = json.loads(broker.get("/topics?sort=records", "application/json"))
+        if listed["total"] == count and listed["topics"][0]["records"] == 0:
+            return
+        time.sleep(1)
+    sys.exit("the topics were not created")
+
+
 def pages(topics: int) -> None:
-    with serve() as broker, tempfile.NamedTemporaryFile("w", suffix=".yaml") as seed:
-        json.dump({"topics": {f"t{number}": {} for number in range(topics)}}, seed)
-        seed.flush()
-        subprocess.run(
-            [KLAMM, "seed", seed.name, "--bootstrap-server", broker.bootstrap], check=True, capture_output=True
-        )
+    with serve() as broker:
+        create_topics(broker, topics)
         print(f"\n| page, with {topics:,} topics | time | CPU | size |\n|---|---:|---:|---:|")
-        for path in [*PAGES, "/topics?sort=-partitions", "/topics?sort=-records"]:
+        for path in [*PAGES, "/topics?sort=-partitions", "/topics?sort=-records", "/topics?sort=-size"]:
             before = broker.cpu_seconds()
             taken = seconds(partial(broker.get, path), 9)
             cpu = (broker.cpu_seconds() - before) / 9

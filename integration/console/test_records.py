@@ -135,6 +135,17 @@ def test_sql_opens_the_shown_part_of_a_topic_and_keeps_decimals(visit, busy):
     assert "[[142.67],[152.70]]" in busy.request("/sql?q=select+amount+from+refunds+limit+2&format=json").text
 
 
+def test_an_order_of_topics_continues_over_pages(single):
+    counts = {f"paged-{number:03}": number * 7 % 5 for number in range(130)}
+    single.seed(topics={name: {"records": [{"value": "x"}] * count} for name, count in counts.items()})
+    rising, falling = sorted(counts, key=counts.get), sorted(counts, key=counts.get, reverse=True)
+    for order, names in {"-name": list(counts)[::-1], "records": rising, "-records": falling, "-size": falling}.items():
+        pages = [single.get(f"/topics?q=paged&sort={order}&page={page}")["topics"] for page in (1, 2)]
+        listed = [(topic["name"], topic["records"]) for page in pages for topic in page]
+        assert [count for _, count in listed] == [counts[name] for name in names], order
+        assert order == "-size" or [name for name, _ in listed] == names, order
+
+
 def test_lists_are_sorted_and_a_partial_lag_is_marked(visit, single):
     records = [{"value": "x", "partition": number % 2} for number in range(8)]
     topics = {"sorted-a": 1, "sorted-b": {"partitions": 2, "records": records}}

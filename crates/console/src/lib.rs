@@ -31,7 +31,7 @@ pub use browser::{has_json_body, protect};
 pub use query::topics::Summary;
 pub use root::Root;
 pub use routes::{asset, has_path, landing, refusal, wants_json};
-pub use session::{LabApi, Listener, NodeInfo, Session};
+pub use session::{Detail, LabApi, Listener, NodeInfo, Session};
 
 /// Searches, downloads and SQL queries that run at once. Each has a thread.
 const SCANS_MAX: usize = 4;

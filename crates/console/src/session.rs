@@ -32,6 +32,17 @@ pub struct Listener {
     pub mechanisms: Vec<&'static str>,
 }
 
+/// What a list of topics has besides their names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Detail {
+    Nothing,
+    Partitions,
+    /// Only for topics of which this node has an in-sync replica of each partition.
+    Records,
+    /// Of those same replicas.
+    Bytes,
+}
+
 /// The user of one request.
 pub trait Session: Send + Sync {
     /// `None` on a broker without logins.
@@ -43,9 +54,14 @@ pub trait Session: Send + Sync {
     /// True if the node's ACLs allow the operation. It only avoids requests and buttons that would be denied.
     fn may(&self, operation: Operation, resource: (ResourceType, &str)) -> bool;
 
-    /// The topics that the user may describe, by name, without offsets and sizes. Lists refresh every few seconds, and a
-    /// Metadata response with all topics costs many times as much.
-    fn topics(&self) -> Vec<Summary>;
+    /// The topics that the user may describe, by name. Lists refresh every few seconds, and requests for all topics cost
+    /// many times as much.
+    fn topics_with(&self, detail: Detail) -> Vec<Summary>;
+
+    /// The same with [`Detail::Partitions`].
+    fn topics(&self) -> Vec<Summary> {
+        self.topics_with(Detail::Partitions)
+    }
 
     /// The built-in schema registry, if there is one that the user may use.
     fn registry(&self) -> Option<Arc<dyn InProcess>>;

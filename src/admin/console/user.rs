@@ -16,7 +16,9 @@ use klamm_base::types::{TimestampMs, is_internal_topic};
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_console::{LabApi, Session, Summary};
+use klamm_console::{Detail, LabApi, Session, Summary};
+use klamm_log::Partition;
+use klamm_metadata::TopicImage;
 use klamm_registry_client::InProcess;
 use klamm_registry_server::{Call, Server};
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
@@ -35,6 +37,16 @@ impl User {
     fn caller(&self) -> Caller {
         Caller::User { principal: self.rights.principal.clone(), host: self.rights.host }
     }
+
+    /// The sum over this node's replicas of a topic; `None` unless it has one in sync for each partition.
+    fn total(&self, topic: &TopicImage, amount: fn(&Partition) -> Option<i64>) -> Option<i64> {
+        let broker = &self.admin.broker;
+        (0..topic.partition_count()).try_fold(0_i64, |sum, index| {
+            let log = broker.logs.get(topic.id, index)?;
+            let is_in_sync = log.is_leader() || topic.partition(index)?.isr.contains(&broker.node_id);
+            sum.checked_add(amount(&log).filter(|_| is_in_sync)?)
+        })
+    }
 }
 
 impl Session for User {
@@ -50,7 +62,7 @@ impl Session for User {
         self.rights.would_pass(operation, resource)
     }
 
-    fn topics(&self) -> Vec<Summary> {
+    fn topics_with(&self, detail: Detail) -> Vec<Summary> {
         let image = self.admin.broker.metadata.image();
         let mut summaries = Vec::with_capacity(image.topics.len());
         for topic in image.topics.iter() {
@@ -60,10 +72,22 @@ impl Session for User {
             }
             let is_internal = is_internal_topic(name) || name == klamm_registry::TOPIC;
             let mut summary = Summary { name: name.to_owned(), is_internal, ..Summary::default() };
-            for (index, partition) in topic.partitions() {
-                let has_leader =
-                    image.brokers.get(&partition.serving_leader()).is_some_and(|one| !one.fenced);
-                summary.add_partition(index, has_leader, &partition.replicas, &partition.isr);
+            match detail {
+                Detail::Nothing => {}
+                Detail::Partitions => {
+                    for (index, partition) in topic.partitions() {
+                        let has_leader =
+                            image.brokers.get(&partition.serving_leader()).is_some_and(|one| !one.fenced);
+                        summary.add_partition(index, has_leader, &partition.replicas, &partition.isr);
+                    }
+                }
+                Detail::Records => {
+                    summary.records = self.total(topic, |log| {
+                        let offsets = log.offsets();
+                        Some((offsets.high_watermark - offsets.log_start).max(0))
+                    });
+                }
+                Detail::Bytes => summary.bytes = self.total(topic, |log| log.size_bytes().try_into().ok()),
             }
             summaries.push(summary);
         }

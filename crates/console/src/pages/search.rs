@@ -5,6 +5,7 @@ use maud::html;
 use serde::Serialize;
 
 use super::schemas;
+use crate::Detail;
 use crate::error::Result;
 use crate::form::{group_path, subject_path, topic_path, url};
 use crate::query::groups;
@@ -36,7 +37,9 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
         Matches { total: names.len(), names: names.into_iter().take(NAMES_SHOWN).collect() }
     };
     let found = Found {
-        topics: matches(visit.session.topics().into_iter().map(|topic| topic.name).collect()),
+        topics: matches(
+            visit.session.topics_with(Detail::Nothing).into_iter().map(|topic| topic.name).collect(),
+        ),
         groups: matches(groups.into_iter().map(|group| group.id).collect()),
         subjects: matches(visit.or_warn("the subjects", subjects).unwrap_or_default()),
     };

@@ -10,12 +10,14 @@ use super::topic::settle;
 use crate::error::{Error, Result};
 use crate::form::{pairs, topic_path};
 use crate::query::topics::{self, Summary};
+use crate::session::Detail;
 use crate::ui::format::{bytes, number, optional};
 use crate::ui::layout::{Done, Section};
 use crate::ui::sort::Sort;
 use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
 use klamm_client::admin::topics::NewTopic;
+use klamm_security::acl::Operation;
 
 /// Topics in one request for their offsets.
 const BATCH_TOPICS: usize = 2_000;
@@ -27,42 +29,76 @@ struct List {
     paging: Paging,
 }
 
-/// Fills in the records and sizes.
-async fn measure(visit: &Visit, summaries: &mut [Summary]) -> Result<()> {
+/// Asks the cluster for the summaries, with these of their records and sizes.
+async fn measure(visit: &Visit, mut summaries: Vec<&mut Summary>, details: &[Detail]) -> Result<()> {
     for batch in summaries.chunks_mut(BATCH_TOPICS) {
         let names: Vec<&str> = batch.iter().map(|topic| &*topic.name).collect();
         let mut found = topics::named(visit, names.into_iter()).await?;
-        topics::add_offsets(visit, &mut found).await;
-        topics::add_sizes(visit, &mut found).await;
+        if details.contains(&Detail::Records) {
+            topics::add_offsets(visit, &mut found).await;
+        }
+        if details.contains(&Detail::Bytes) {
+            topics::add_sizes(visit, &mut found).await;
+        }
         for summary in batch {
             if let Ok(index) = found.binary_search_by(|topic| topic.name.cmp(&summary.name)) {
-                *summary = found[index].summary();
+                **summary = found[index].summary();
             }
         }
     }
     Ok(())
 }
 
+/// A topic's place in an ascending order. An unknown amount comes first.
+type Rank = fn(&Summary) -> i64;
+
+fn signed(count: usize) -> i64 {
+    i32::try_from(count).unwrap_or(i32::MAX).into()
+}
+
+/// What an order needs of each topic. That by name has no rank.
+fn order(visit: &Visit, key: &str) -> (Detail, Option<Rank>) {
+    let (detail, rank): (Detail, Rank) = match key {
+        "status" => (Detail::Partitions, |topic| {
+            -((signed(topic.offline_partitions) << 32) + signed(topic.under_replicated_partitions))
+        }),
+        "partitions" => (Detail::Partitions, |topic| signed(topic.partitions)),
+        "replicas" => (Detail::Partitions, |topic| signed(topic.replication_factor)),
+        "records" => (Detail::Records, |topic| topic.records.unwrap_or(-1)),
+        "size" if visit.may_on_cluster(Operation::Describe) => {
+            (Detail::Bytes, |topic| topic.bytes.unwrap_or(-1))
+        }
+        "size" => (Detail::Nothing, |_| -1),
+        _ => return (Detail::Nothing, None),
+    };
+    (detail, Some(rank))
+}
+
 pub(crate) async fn list(visit: &Visit) -> Result<Response> {
     visit.form.only(&["q", "internal", "page", "sort"])?;
     let has_internal = visit.form.choice("internal", &["false", "true"])? == "true";
     let sort = Sort::parse(visit, &["name", "status", "partitions", "replicas", "records", "size"])?;
-    let mut topics = visit.session.topics();
-    topics.retain(|topic| (has_internal || !topic.is_internal) && ui::passes_filter(visit, &[&topic.name]));
-    let measured_rows = if matches!(sort.key, "records" | "size") { topics.len() } else { 0 };
-    measure(visit, &mut topics[..measured_rows]).await?;
-    let trouble = |topic: &Summary| (topic.offline_partitions, topic.under_replicated_partitions);
-    sort.apply(&mut topics, |one, other| match sort.key {
-        "status" => trouble(other).cmp(&trouble(one)),
-        "partitions" => one.partitions.cmp(&other.partitions),
-        "replicas" => one.replication_factor.cmp(&other.replication_factor),
-        "records" => one.records.cmp(&other.records),
-        "size" => one.bytes.cmp(&other.bytes),
-        _ => one.name.cmp(&other.name),
-    });
-    let paging = Paging::cut(visit, &mut topics)?;
-    if measured_rows == 0 {
-        measure(visit, &mut topics).await?;
+    let (detail, rank) = order(visit, sort.key);
+    let mut all = visit.session.topics_with(detail);
+    all.retain(|topic| (has_internal || !topic.is_internal) && ui::passes_filter(visit, &[&topic.name]));
+    let mut elsewhere = Vec::new();
+    if matches!(detail, Detail::Records | Detail::Bytes) {
+        elsewhere.extend(all.iter_mut().filter(|topic| topic.records.or(topic.bytes).is_none()));
+    }
+    let measured_rows = elsewhere.len();
+    measure(visit, elsewhere, &[detail]).await?;
+    let end = Paging::end(visit)?;
+    let ranks = all.iter().zip(0..).map(|(topic, position)| rank.map_or(position, |rank| rank(topic)));
+    let mut positions = sort.positions(ranks, end);
+    let paging = Paging::cut(visit, &mut positions)?;
+    let mut topics: Vec<_> = positions.into_iter().map(|position| all[position].clone()).collect();
+    drop(all);
+    let rows = topics.iter_mut().collect();
+    measure(visit, rows, &[Detail::Records, Detail::Bytes]).await?;
+    // Topics may have been deleted meanwhile, and the leaders' amounts may differ from this node's.
+    topics.retain(|topic| topic.partitions > 0);
+    if let Some(rank) = rank {
+        sort.apply(&mut topics, |one, other| rank(one).cmp(&rank(other)));
     }
     let list = List { topics, paging };
     Ok(visit.page(Section::Topics, "Topics", &list, || {

@@ -234,9 +234,18 @@ pub(crate) struct Paging {
 }
 
 impl Paging {
+    fn page(visit: &Visit) -> Result<usize> {
+        Ok(visit.form.number::<std::num::NonZero<usize>>("page")?.map_or(1, usize::from))
+    }
+
+    /// The number of rows up to the end of the requested page.
+    pub(crate) fn end(visit: &Visit) -> Result<usize> {
+        Ok(Self::page(visit)?.saturating_mul(PAGE_ROWS))
+    }
+
     /// Keeps the items of the page that the parameter `page` names.
     pub(crate) fn cut<T>(visit: &Visit, items: &mut Vec<T>) -> Result<Self> {
-        let page = visit.form.number::<std::num::NonZero<usize>>("page")?.map_or(1, usize::from);
+        let page = Self::page(visit)?;
         let total = items.len();
         items.drain(..(page - 1).saturating_mul(PAGE_ROWS).min(total));
         items.truncate(PAGE_ROWS);

@@ -36,6 +36,18 @@ impl<'a> Sort<'a> {
             .sort_by(|one, other| if self.is_descending { compare(other, one) } else { compare(one, other) });
     }
 
+    /// The positions of all ranks, in the order of [`Self::apply`] up to `count`. That takes linear time for a list's first pages.
+    pub(crate) fn positions(self, ranks: impl Iterator<Item = i64>, count: usize) -> Vec<usize> {
+        let mut all: Vec<_> =
+            ranks.map(|rank| if self.is_descending { !rank } else { rank }).zip(0..).collect();
+        let count = count.min(all.len());
+        if count < all.len() {
+            all.select_nth_unstable(count);
+        }
+        all[..count].sort_unstable();
+        all.into_iter().map(|(_, position)| position).collect()
+    }
+
     /// The head of a column that has an order. The first click puts the largest numbers first.
     pub(super) fn head(self, index: usize, label: &str, has_numbers: bool) -> Option<Markup> {
         let key = *self.keys.get(index).filter(|key| !key.is_empty())?;
