@@ -50,7 +50,7 @@ def lose_everything() -> None:
 def back_up(job: str) -> None:
     sh(f"kubectl create job {job} --from cronjob/kafka-backup")
     sh(f"kubectl wait job {job} --for condition=Complete --timeout 3m")
-    sh(f"kubectl delete job {job} --cascade foreground")
+    sh(f"kubectl delete job {job} --cascade=foreground")
 
 
 @pytest.mark.usefixtures("store")

@@ -40,6 +40,12 @@ env:
   - name: KAFKA_ADVERTISED_LISTENERS
     {{- $own := printf "%s://$(POD).%s-nodes.$(NAMESPACE).svc:9092" (include "klamm.listener" .) (include "klamm.name" .) }}
     value: {{ get .Values.config "advertised.listeners" | default $own | quote }}
+  {{- /* Otherwise a leader tells its followers its IP address, which is not in the certificate. */}}
+  {{- $listeners := get (include "klamm.config" . | fromJson) "listeners" | nospace | upper | splitList "," }}
+  {{- if and .Values.tls.secretName (has "CONTROLLER://:9093" $listeners) (not (contains "CONTROLLER:" (get .Values.config "advertised.listeners" | upper))) }}
+  - name: ADVERTISED_CONTROLLER
+    value: CONTROLLER://$(POD).{{ include "klamm.name" . }}-nodes.$(NAMESPACE).svc:9093
+  {{- end }}
   - name: KLAMM_CONFIG
     value: /etc/klamm/server.properties
   # IPv4 and IPv6, as the probes use the pod's address.
