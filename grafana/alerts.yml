@@ -80,6 +80,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "tiered storage fails for {{ $value }} partitions on {{ $labels.instance }}, whose records stay on the disk"
+      - alert: KlammTieredStorageCheckFails
+        expr: klamm_remote_probe_failed > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot write, read, list or delete in tiered storage: its log has the error"
+      - alert: KlammTieredCopyIsBehind
+        expr: max by (job, topic) (klamm_remote_uncopied_age_seconds) > 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "tiered storage lacks up to {{ $value | humanizeDuration }} of {{ $labels.topic }}"
+          description: >-
+            Those records would be lost with the disks. Unless copies fail or a transaction is open, lower the topic's
+            segment.ms and remote.copy.lag.ms.
       - alert: KlammTieredStorageStalls
         expr: klamm_remote_stalled_seconds > 60
         labels: { severity: warning }

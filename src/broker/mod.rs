@@ -333,6 +333,7 @@ impl Broker {
             lifecycle::unfenced(handles, lifecycle).await?;
             handles.metadata.remember_registration(lifecycle.broker_epoch()).await?;
         }
+        remote::warn_if_missing(handles);
         lifecycle::voting(handles).await;
         topics::create_in_cluster(handles, topics).await?;
         // A registration during the seed could take one of its schema ids.

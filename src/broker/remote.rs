@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 
 use super::Node;
-use crate::node::BrokerHandles;
+use crate::node::{BrokerHandles, problems};
 use klamm_base::clock::Clock;
 use klamm_config::remote::URL;
 use klamm_config::{BrokerConfig, ConfigError, unused};
@@ -86,5 +86,14 @@ impl Opened {
                 storage.run().await;
             }
         });
+    }
+}
+
+/// The broker starts anyway: it can serve the other topics, and its vote may be needed.
+pub(super) fn warn_if_missing(handles: &BrokerHandles) {
+    if problems::lacks_tiered_storage(handles) {
+        klamm_base::warn!(
+            "the cluster has tiered topics, whose replicas this broker cannot take: restart it with the --remote of the other nodes"
+        );
     }
 }

@@ -176,12 +176,41 @@ fn of_tiered_storage(broker: &BrokerHandles) -> Option<Problem> {
                    on the local disk, which may fill up.";
         return remote.problem().map(|cause| warning(cause, fix));
     }
-    let count = tiered_partitions(broker);
-    (count > 0).then(|| {
-        critical(
+    let fix = "Restart it with the `--remote` of the other nodes. Until then, it cannot serve or save anything in the bucket.";
+    match tiered_partitions(broker) {
+        0 => lacks_tiered_storage(broker).then(|| {
+            warning("The node has no tiered storage, but the cluster has tiered topics.".to_owned(), fix)
+        }),
+        count => Some(critical(
             format!("The node has no tiered storage, but {count} of its partitions need it."),
-            "Restart it with the `--remote` of the other nodes. Until then, it cannot serve or save anything in the bucket.",
-        )
+            fix,
+        )),
+    }
+}
+
+/// True for a broker without tiered storage in a cluster with tiered topics.
+pub(crate) fn lacks_tiered_storage(broker: &BrokerHandles) -> bool {
+    let image = broker.metadata.image();
+    broker.remote.get().is_none()
+        && broker.metadata.broker_config().roles().broker
+        && image.topics.iter().any(|topic| image.is_tiered(&topic.name))
+}
+
+/// Tries tiered storage now. Unlike the other problems, the result has the object store's error.
+pub(crate) async fn probe_tiered_storage(broker: &BrokerHandles) -> Option<Problem> {
+    let Some(remote) = broker.remote.get() else {
+        let fix = "Its log says why. Restart it with the --remote of the other nodes.";
+        return Some(critical("It has no tiered storage.".to_owned(), fix));
+    };
+    let flaw = remote.probe().await.err()?;
+    Some(Problem {
+        is_critical: flaw.is_blocking,
+        cause: format!(
+            "Its check of tiered storage fails, as {}: {}.",
+            flaw.summary,
+            flaw.error.to_string().trim_end_matches('.')
+        ),
+        fix: "Check its --remote, the endpoint, and the credentials with their permissions.".to_owned(),
     })
 }
 

@@ -24,6 +24,8 @@ pub struct Query {
     pub clients: bool,
     pub refusals: bool,
     pub history: bool,
+    /// Tries the node's tiered storage. Needs ALTER on the cluster.
+    pub probe: bool,
     /// Groups whose events and lag history are wanted.
     pub groups: Vec<String>,
 }
@@ -37,6 +39,11 @@ pub struct Report {
     pub started_ms: TimestampMs,
     /// Needs DESCRIBE on the cluster.
     pub problems: Vec<Problem>,
+    /// What the probe of tiered storage has found. It is critical if the node must not get tiered replicas.
+    pub probe: Option<Problem>,
+    /// Age of the oldest record that is not in tiered storage, or 0; `None` if the node leads no partition that is copied there.
+    /// Needs DESCRIBE on the cluster.
+    pub uncopied_ms: Option<i64>,
     /// True if the user has ALTER on the cluster. Other users get only their own clients and refusals.
     pub sees_all_users: bool,
     pub clients: Vec<Client>,

@@ -16,6 +16,7 @@ use crate::rebalance::elect_preferred;
 use crate::report::{self, DRY_RUN, note, say};
 use crate::survey::{self, FETCHES_WITHIN_MS, Survey, about, is_too_new, patiently, survey};
 use crate::throttle::Throttle;
+use crate::tiered;
 use klamm_base::error::{CONTROLLER_ID_NOT_REGISTERED, ErrorCode};
 use klamm_base::types::NodeId;
 use klamm_client::admin::configs::{Kind, alter};
@@ -152,6 +153,7 @@ impl Job<'_> {
         }
         let snapshot = snapshot.after(&outcomes);
         let plan = plan(&snapshot, &self.goal).map_err(Failure::Failed)?;
+        tiered::check(self.cluster, found, &plan.moves).await?;
         Ok((snapshot, plan))
     }
 

@@ -12,5 +12,6 @@ mod rebalance;
 mod report;
 mod survey;
 mod throttle;
+mod tiered;
 
 pub use command::COMMANDS;

@@ -85,7 +85,7 @@ impl<'a> Mover<'a> {
             let next = take_next(&mut pending, &self.running, self.limit);
             let has_advanced = self.running.len() < before || !next.is_empty();
             is_whole &= self.start(next, &moving).await?;
-            progress.update(self.cluster, &self.running).await;
+            progress.update(self.cluster, &self.running, self.throttle.has_rate()).await;
             pause = if has_advanced { PAUSE_MIN } else { (pause * 2).min(PAUSE_MAX) };
             sleep(pause).await;
         }

@@ -11,7 +11,7 @@ use crate::survey::sizes;
 use klamm_base::types::NodeId;
 use klamm_client::admin::nodes;
 use klamm_client::cluster::Cluster;
-use klamm_command::progress;
+use klamm_command::{join, progress};
 use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
 
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
@@ -19,8 +19,6 @@ const MEASURE_EVERY: Duration = Duration::from_secs(1);
 const STALLED_AFTER: Duration = Duration::from_secs(60);
 /// Bytes that a move counts for in the bar besides its data, so that empty partitions advance it too.
 const MOVE_BYTES: u64 = 1 << 20;
-const STALLED: &str = "The new replicas have not gained on their leaders for a minute. If producers write faster than \
-                       the throttle allows, run the command again with a higher --throttle.";
 
 pub struct Progress {
     bar: progress::Progress,
@@ -61,7 +59,7 @@ impl Progress {
         self.advanced = Instant::now();
     }
 
-    pub async fn update(&mut self, cluster: &Cluster, running: &[Move]) {
+    pub async fn update(&mut self, cluster: &Cluster, running: &[Move], is_throttled: bool) {
         if self.measured.elapsed() >= MEASURE_EVERY {
             let (copied, lag) = measure(cluster, running).await;
             self.measured = Instant::now();
@@ -72,7 +70,7 @@ impl Progress {
         }
         if self.advanced.elapsed() >= STALLED_AFTER {
             self.advanced = Instant::now();
-            self.bar.say(STALLED);
+            self.bar.say(&stalled(running, is_throttled));
         }
         self.bar.show(self.finished_bytes + self.copied + self.finished_moves * MOVE_BYTES, &self.text());
     }
@@ -87,6 +85,16 @@ impl Progress {
         let (copied, bytes) = (HumanBytes(self.finished_bytes + self.copied), HumanBytes(self.bytes));
         format!("{} of {} partition(s) done, {copied} of {bytes} copied", self.finished_moves, self.moves)
     }
+}
+
+fn stalled(running: &[Move], is_throttled: bool) -> String {
+    let receivers: BTreeSet<_> = running.iter().flat_map(Move::added).collect();
+    let throttle = " If producers write faster than the throttle allows, run the command again with a higher --throttle.";
+    format!(
+        "The new replicas have not gained on their leaders for a minute. Look for errors in the log of broker(s) {}.{}",
+        join(receivers, ", "),
+        if is_throttled { throttle } else { "" }
+    )
 }
 
 /// The planned bytes that the new replicas have, and the bytes that they lack now.

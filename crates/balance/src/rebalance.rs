@@ -8,6 +8,7 @@ use crate::plan::{Goal, Partition, Snapshot, named, plan};
 use crate::report::{self, DRY_RUN, note, say};
 use crate::survey::{self, Survey, about, patiently, survey};
 use crate::throttle::Throttle;
+use crate::tiered;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
 use klamm_client::admin::reassignments::{Election, elect};
@@ -57,6 +58,7 @@ pub async fn run(options: &Rebalance) -> Result<(), Failure> {
         if found.ongoing.is_empty() {
             mover.remove_throttle().await?;
             let plan = plan(&found.snapshot, &goal).map_err(Failure::Failed)?;
+            tiered::check(cluster, &found, &plan.moves).await?;
             report::print_plan(&found.snapshot, &plan, false)?;
             has_moved |= !plan.moves.is_empty();
             if plan.moves.is_empty() || mover.carry_out(plan.moves).await? {
@@ -65,6 +67,7 @@ pub async fn run(options: &Rebalance) -> Result<(), Failure> {
             say("The cluster has changed meanwhile: planning again.");
         } else {
             has_moved = true;
+            tiered::check(cluster, &found, &[]).await?;
             mover.await_ongoing(found.ongoing).await?;
         }
         found = survey(cluster).await?;
@@ -90,6 +93,7 @@ async fn preview(cluster: &Cluster, found: &Survey, goal: &Goal) -> Result<(), F
     }
     let snapshot = found.snapshot.after(&found.ongoing);
     let plan = plan(&snapshot, goal).map_err(Failure::Failed)?;
+    tiered::check(cluster, found, &plan.moves).await?;
     report::print_plan(&snapshot, &plan, true)?;
     if plan.moves.is_empty() {
         say("Plan: nothing to move.");

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::plan::voters::Quorum;
 use crate::plan::{Broker, Move, Partition, Snapshot, State, named};
+use crate::tiered::TIERED;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicPartition};
 use klamm_client::ClientError;
@@ -116,7 +117,8 @@ async fn read(cluster: &Cluster) -> Result<Survey, Failure> {
     let mut names: Vec<_> = snapshot.partitions.iter().map(|partition| &*partition.id.topic).collect();
     names.dedup();
     let topics =
-        configs(cluster, Kind::Topic, &names, &[MIN_IN_SYNC, LEADER_REPLICAS, FOLLOWER_REPLICAS]).await?;
+        configs(cluster, Kind::Topic, &names, &[MIN_IN_SYNC, LEADER_REPLICAS, FOLLOWER_REPLICAS, TIERED])
+            .await?;
     for partition in &mut snapshot.partitions {
         let value =
             topics.get(&*partition.id.topic).and_then(|config| config.get(MIN_IN_SYNC)?.value.as_ref());

@@ -68,6 +68,10 @@ pub struct Throttle<'a> {
 }
 
 impl<'a> Throttle<'a> {
+    pub fn has_rate(&self) -> bool {
+        self.rate.is_some()
+    }
+
     /// Takes over what earlier runs have left.
     ///
     /// # Errors

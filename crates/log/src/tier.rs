@@ -21,6 +21,8 @@ use klamm_storage::{Durability, Key, Ops};
 /// Topic with the states of the remote segments.
 pub const REMOTE_METADATA_TOPIC: &str = "__remote_log_metadata";
 const RETRY_MS: i64 = 500;
+/// Time by which the clock of a producer may be ahead, and still date its records.
+const SKEW_MS: i64 = 5_000;
 
 pub type RemoteReply<T> = Pin<Box<dyn Future<Output = Result<T, ApiError>> + Send>>;
 
@@ -84,6 +86,8 @@ pub struct LocalSegment {
     pub bytes: u64,
     /// Timestamp that retention uses.
     pub largest_timestamp: TimestampMs,
+    /// Broker's time of the last write.
+    pub modified_ms: TimestampMs,
 }
 
 /// Snapshot of a log for decisions about its tiers.
@@ -132,6 +136,7 @@ impl Partition {
             end,
             bytes: segment.size_bytes,
             largest_timestamp: segment.largest_timestamp(),
+            modified_ms: segment.modified_ms,
         };
         TierState {
             offsets: inner.offsets(),
@@ -141,6 +146,19 @@ impl Partition {
             rolled_ms: inner.active.created_ms,
             generation: inner.truncations,
         }
+    }
+
+    /// Returns when this broker wrote the oldest record that is not known to be in tiered storage; `None` without one.
+    ///
+    /// The log has no such time for a record. The first timestamp of its segment stands for it, if the segment was open at that
+    /// time, and otherwise the segment's creation.
+    pub fn uncopied_since_ms(&self) -> Option<TimestampMs> {
+        let inner = self.inner.lock();
+        let start = inner.copied_end.unwrap_or(0).max(inner.local_start);
+        let (segment, _) = inner.segments().find(|(segment, end)| *end > start && segment.size_bytes > 0)?;
+        let Segment { first_timestamp, created_ms, modified_ms, .. } = *segment;
+        let is_plausible = (created_ms..=modified_ms + SKEW_MS).contains(&first_timestamp);
+        Some(if is_plausible { first_timestamp.min(modified_ms) } else { created_ms })
     }
 
     /// Returns the present [`TierState::generation`].

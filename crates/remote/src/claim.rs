@@ -6,6 +6,8 @@
 //! A copy of the location has the same id. So before its first upload, each process writes a marker there, and adds it to
 //! the journal. Only a location with the latest marker may be changed: the brokers cannot split between two copies.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use uuid::Uuid;
 
 use super::RemoteError;
@@ -15,7 +17,7 @@ use super::segment::{Event, Segment, State};
 use super::snapshot;
 use super::tier::Tier;
 use super::view::View;
-use klamm_base::types::{Offset, TopicIdPartition, kafka_id, random_kafka_id};
+use klamm_base::types::{Offset, TimestampMs, TopicIdPartition, kafka_id, random_kafka_id};
 
 /// Object with the random id of the location. It moves with a copy of the objects.
 pub(crate) const LOCATION: &str = "klamm/location";
@@ -23,6 +25,8 @@ pub(crate) const LOCATION: &str = "klamm/location";
 const MARKERS: &str = "klamm/markers";
 /// Time for which the result is not checked again.
 const CLAIM_MS: i64 = 5_000;
+/// Age at which the objects of the claim are written again. The shortest lifecycle rule is a day.
+const RENEW_MS: i64 = 6 * 3_600_000;
 /// The journal has the location, and then the markers, as segments of a partition that does not exist, which Apache Kafka
 /// skips. The id of each follows from its number, so the first event for it wins.
 const RECORD_PARTITION: i32 = i32::MAX;
@@ -50,6 +54,8 @@ type Check = tokio::sync::Mutex<Option<(i64, Uuid, Result<(), RemoteError>)>>;
 pub(crate) struct Claims {
     claim: Check,
     marker: Check,
+    /// True once this process has found that its bucket is the cluster's location.
+    has_passed: AtomicBool,
 }
 
 impl Tier {
@@ -61,6 +67,94 @@ impl Tier {
     pub async fn is_owner(&self) -> bool {
         let Some(id) = self.journal.id() else { return false };
         self.text(OWNER).await == Ok(Some(self.owner(id).to_string()))
+    }
+
+    /// Returns the text of the object that names the owner.
+    pub async fn found_owner(&self) -> Result<Option<String>, RemoteError> {
+        self.text(OWNER).await
+    }
+
+    /// True if a cluster with another id owns the bucket.
+    pub async fn is_taken(&self) -> Result<bool, RemoteError> {
+        Ok(self.found_owner().await?.is_some_and(|owner| !self.has_own_id(&owner)))
+    }
+
+    fn has_own_id(&self, owner: &str) -> bool {
+        owner.rsplit_once(' ').is_some_and(|(id, _)| id == self.logs.store().properties().cluster_id)
+    }
+
+    /// Checks that a text of [`OWNER`] names this cluster.
+    pub fn check_owner(&self, owner: &str) -> Result<(), RemoteError> {
+        let url = self.bucket.url();
+        if !self.has_own_id(owner) {
+            return Err(RemoteError::new(format!(
+                "{url} belongs to another cluster. Use another prefix, or rebuild that cluster with klamm restore \
+                 --remote. If this one was restored from its backup and replaces it, delete {url}{OWNER}"
+            )));
+        }
+        if self.journal.id().is_some_and(|id| owner != self.owner(id).to_string()) {
+            return Err(RemoteError::new(format!(
+                "{url} was written with an earlier {TOPIC}. If that topic was deleted, delete {url}{OWNER}: the brokers \
+                 then find their segments again. If the cluster has restarted with empty disks, use another prefix, or \
+                 rebuild it with klamm restore --remote"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Keeps a lifecycle rule from removing the objects of the claim, and replaces those that one has removed. The next claim
+    /// replaces the owner.
+    pub async fn renew(&self, now_ms: TimestampMs) -> Result<(), RemoteError> {
+        let Some(records) = self.known_records() else { return Ok(()) };
+        let Some((first, latest)) = records.get(record_id(0)).zip(records.all().last()) else {
+            return Ok(());
+        };
+        let (bucket, found) = (&self.bucket, self.bucket.head(LOCATION).await?);
+        // The location is written last, so it is the first to be missing or old after an interruption.
+        let is_old = |written_ms: TimestampMs| !bucket.is_directory() && now_ms - written_ms >= RENEW_MS;
+        match &found {
+            Some(object) if is_old(object.last_modified.timestamp_millis()) && self.is_owner().await => {
+                self.check_records(&records).await?;
+                // An unconditional write could undo a restore's takeover, and not every store has this condition.
+                if let Err(error) = bucket.rewrite(OWNER).await {
+                    klamm_base::debug!(%error, "cannot renew the owner of tiered storage");
+                }
+            }
+            None if !self.has_moved(latest) && !self.is_taken().await? && self.has_own_objects().await? => {}
+            Some(_) | None => return Ok(()),
+        }
+        if latest.start > 0 {
+            let marker = contents(latest).0;
+            bucket.put(&format!("{MARKERS}/{marker}"), marker).await?;
+        }
+        if found.is_some() {
+            return bucket.put(LOCATION, contents(first).0).await;
+        }
+        self.create(LOCATION, contents(first).0).await?;
+        klamm_base::warn!(
+            "{}{LOCATION} was missing, and is replaced. A lifecycle rule that expires objects there also deletes records",
+            bucket.url()
+        );
+        Ok(())
+    }
+
+    /// Tells a location that has lost its id from one that is wrong or not mounted.
+    async fn has_own_objects(&self) -> Result<bool, RemoteError> {
+        match self.journal.last_copied().await? {
+            Some(segment) => self.bucket.confirm(&segment).await.map(|()| true),
+            None => Ok(!self.bucket.is_directory() && self.claims.has_passed.load(Ordering::Relaxed)),
+        }
+    }
+
+    /// Returns the location and the markers without waiting; `None` unless this broker has read that there is a location.
+    fn known_records(&self) -> Option<View> {
+        self.journal.view(self.record_key().ok()?).filter(|records| records.get(record_id(0)).is_some())
+    }
+
+    /// Like [`Self::check_location`], but passes if no location is known.
+    pub async fn check_known_location(&self) -> Result<(), RemoteError> {
+        let Some(records) = self.known_records() else { return Ok(()) };
+        self.check_records(&records).await
     }
 
     /// Checks that this cluster may change the bucket.
@@ -130,16 +224,9 @@ impl Tier {
     }
 
     async fn bind(&self) -> Result<(), RemoteError> {
-        let (url, own) = (self.bucket.url(), self.owner(self.record_key()?.topic_id).to_string());
-        let check_owner = |owner: &str| {
-            (owner == own).then_some(()).ok_or_else(|| {
-                RemoteError::new(format!(
-                    "{url} belongs to another cluster. Use another prefix, or rebuild that cluster with klamm restore \
-                     --remote. If this one was restored from its backup and replaces it, delete {url}{OWNER}"
-                ))
-            })
-        };
-        let has_owner = self.text(OWNER).await?.as_deref().map(check_owner).transpose()?.is_some();
+        let own = self.owner(self.record_key()?.topic_id).to_string();
+        let has_owner =
+            self.found_owner().await?.map(|owner| self.check_owner(&owner)).transpose()?.is_some();
         if !self.has_location().await? {
             if !has_owner {
                 self.check_segments(&own).await?;
@@ -149,7 +236,7 @@ impl Tier {
         self.check_location().await?;
         if !has_owner {
             snapshot::keep_previous(&self.bucket, self.clock().now_ms()).await?;
-            check_owner(&self.create(OWNER, own.clone()).await?)?;
+            self.check_owner(&self.create(OWNER, own).await?)?;
         }
         Ok(())
     }
@@ -231,6 +318,7 @@ impl Tier {
                  any text"
             )));
         }
+        self.claims.has_passed.store(true, Ordering::Relaxed);
         Ok(())
     }
 

@@ -37,8 +37,11 @@ impl RemoteError {
 
 impl From<object_store::Error> for RemoteError {
     fn from(error: object_store::Error) -> Self {
-        let is_not_found = matches!(error, object_store::Error::NotFound { .. });
-        Self { message: without_body(&error.to_string()), is_not_found, is_damage: false }
+        let text = error.to_string();
+        // A bucket that does not exist has the same status as an object.
+        let lacks_bucket = text.contains("<Code>NoSuchBucket<") || text.contains("<Code>ContainerNotFound<");
+        let is_not_found = !lacks_bucket && matches!(error, object_store::Error::NotFound { .. });
+        Self { message: without_body(&text), is_not_found, is_damage: false }
     }
 }
 

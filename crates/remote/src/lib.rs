@@ -13,6 +13,7 @@
 //! - [`bucket`]: the object store, and the objects of a segment, whose formats are in [`index`];
 //! - `journal`, `record`: the metadata topic; `claim`: which cluster may change which location;
 //! - `replica`, `copy`: carry out the plans of one partition; `upkeep` runs them for all;
+//! - `probe`: whether this broker can use the bucket;
 //! - `orphans`: objects that the metadata topic does not know;
 //! - `read`: downloads for fetches, and searches; `follower`: the start of a new replica;
 //! - [`snapshot`]: the rest of the cluster, for a restore;
@@ -29,6 +30,7 @@ pub mod lineage;
 mod metrics;
 mod orphans;
 pub mod plan;
+mod probe;
 mod producers;
 mod read;
 mod record;
@@ -44,4 +46,5 @@ pub mod view;
 
 pub use error::RemoteError;
 pub use journal::{DEFAULT_PARTITIONS, TOPIC, TopicSettings};
+pub use probe::Flaw;
 pub use storage::{Host, RemoteStorage};

@@ -125,7 +125,14 @@ pub fn plan(situation: &Situation<'_>) -> Plan {
         return plan;
     }
     let expired = if is_leader { expired_end(situation, &chain) } else { None };
-    let local = log.segments.iter().copied();
+    // A timestamp in the future would keep its segment and all later ones on the disk (KAFKA-20609).
+    let local = log.segments.iter().map(|segment| {
+        let is_ahead = segment.largest_timestamp > now_ms;
+        LocalSegment {
+            largest_timestamp: if is_ahead { segment.modified_ms } else { segment.largest_timestamp },
+            ..*segment
+        }
+    });
     let unwanted = exceeding_end(local.clone(), local, policy.local, now_ms).filter(|_| policy.copies);
     let active = active.first().filter(|active| active.bytes > 0 && active.end <= high_watermark);
     let is_old = is_leader && policy.copies && now_ms.saturating_sub(log.rolled_ms) > policy.roll_ms;
@@ -171,7 +178,8 @@ pub fn sized<'a>(segments: impl Iterator<Item = &'a Segment>) -> Vec<LocalSegmen
         let start = segment.start.max(std::mem::replace(&mut covered, segment.end));
         let (own, all) = (segment.end.abs_diff(start), segment.end.abs_diff(segment.start));
         let bytes = u64::try_from(u128::from(segment.bytes) * u128::from(own) / u128::from(all)).unwrap_or(0);
-        LocalSegment { start, end: segment.end, bytes, largest_timestamp: segment.max_timestamp }
+        let (largest_timestamp, modified_ms) = (segment.max_timestamp, segment.began_ms);
+        LocalSegment { start, end: segment.end, bytes, largest_timestamp, modified_ms }
     };
     segments.map(sized).collect()
 }

@@ -1,5 +1,6 @@
 //! Tiered storage of a broker.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -13,6 +14,7 @@ use super::bucket::Bucket;
 use super::follower::Follower;
 use super::journal::{TopicJournal, TopicSettings};
 use super::metrics::Counter;
+use super::probe::Flaw;
 use super::read::{Reader, Windows};
 use super::snapshot;
 use super::tier::Tier;
@@ -44,13 +46,17 @@ pub struct Host {
     pub stopping: CancellationToken,
 }
 
-/// Tiered storage of a broker. It does nothing until a topic is tiered.
+/// Tiered storage of a broker. Until a topic is tiered, it only probes the bucket.
 pub struct RemoteStorage {
     pub(crate) host: Arc<Host>,
     pub(crate) journal: Arc<TopicJournal>,
     pub(crate) tier: Tier,
     pub(crate) windows: Mutex<Windows>,
     pub(crate) snapshots: Mutex<snapshot::Status>,
+    /// What the last probe has found.
+    pub(crate) flaw: Mutex<Option<Flaw>>,
+    /// Held during a probe, as all use one object.
+    pub(crate) probing: tokio::sync::Mutex<()>,
     /// Starts the next round early.
     pub(crate) wake: Notify,
     /// Downloads may start on threads of the blocking pool, or of none.
@@ -73,6 +79,8 @@ impl RemoteStorage {
             tier,
             windows: Mutex::default(),
             snapshots: Mutex::default(),
+            flaw: Mutex::default(),
+            probing: tokio::sync::Mutex::default(),
             wake: Notify::new(),
             runtime: Handle::current(),
             searches: tokio::sync::Semaphore::new(SEARCHES),
@@ -87,7 +95,13 @@ impl RemoteStorage {
         let working = async {
             self.host.metadata.wait_for_listeners().await;
             self.is_running.store(true, Ordering::Release);
-            tokio::join!(self.journal.follow(), self.keep_up(), self.keep_snapshot(), self.follow_quotas())
+            tokio::join!(
+                self.journal.follow(),
+                self.keep_up(),
+                self.keep_snapshot(),
+                self.follow_quotas(),
+                self.keep_probing()
+            )
         };
         self.host.stopping.run_until_cancelled(Box::pin(working)).await;
     }
@@ -113,8 +127,24 @@ impl RemoteStorage {
         if failing > 0 {
             return Some(format!("Tiered storage fails for {failing} of this node's partitions."));
         }
-        let text = "The snapshot of the cluster cannot be saved to tiered storage.";
-        self.snapshots.lock().has_failed.then(|| text.to_owned())
+        if self.snapshots.lock().has_failed {
+            return Some("The snapshot of the cluster cannot be saved to tiered storage.".to_owned());
+        }
+        self.flaw.lock().as_ref().map(|flaw| format!("The check of tiered storage fails: {}.", flaw.summary))
+    }
+
+    /// Returns the age of each topic's oldest record that is not in the bucket, or 0, among the partitions that this broker
+    /// leads and copies. It is read from the logs, so it grows also while a round hangs.
+    pub fn uncopied_ms(&self) -> BTreeMap<Arc<str>, i64> {
+        let (mut ages, now_ms) = (BTreeMap::<Arc<str>, i64>::new(), self.host.logs.clock().now_ms());
+        for log in self.host.logs.all() {
+            let config = log.config();
+            if config.remote_storage_enable && !config.remote_log_copy_disable && log.is_leader() {
+                let oldest = ages.entry(Arc::clone(log.topic())).or_default();
+                *oldest = log.uncopied_since_ms().map_or(0, |since_ms| now_ms - since_ms).max(*oldest);
+            }
+        }
+        ages
     }
 
     pub fn put_metrics(&self, sheet: &Sheet) {
@@ -128,6 +158,10 @@ impl RemoteStorage {
         if let Some(written_ms) = written_ms.or(has_failed.then_some(0)) {
             sheet.put(&table::REMOTE_SNAPSHOT_TIME, &[], written_ms / 1_000);
         }
+        for (topic, age_ms) in self.uncopied_ms() {
+            sheet.put(&table::REMOTE_UNCOPIED_AGE, &[&topic], age_ms / 1_000);
+        }
+        sheet.put(&table::REMOTE_PROBE_FAILED, &[], self.flaw.lock().is_some().into());
         sheet.put(&table::REMOTE_STALLED_SECONDS, &[], self.tier.bucket.stalled_ms() / 1_000);
     }
 }

@@ -94,6 +94,8 @@ impl Replica {
             largest_timestamp: self.records[index(start)..index(end)]
                 .last()
                 .map_or(i64::MAX, |last| last.at_ms),
+            // No timestamp is in the future.
+            modified_ms: i64::MAX,
         };
         TierState {
             offsets: Offsets {

@@ -279,6 +279,11 @@ const FIRES: &[(&str, &[(&str, &str)])] = &[
         &[("kafka_server_authorizer_authorization_denied_total{instance=\"a\"}", "0+10x30")],
     ),
     ("KlammTieredStorageFails", &[("klamm_remote_failing_partitions{instance=\"a\"}", "1x30")]),
+    ("KlammTieredStorageCheckFails", &[("klamm_remote_probe_failed{instance=\"a\"}", "1x30")]),
+    (
+        "KlammTieredCopyIsBehind",
+        &[("klamm_remote_uncopied_age_seconds{instance=\"a\",topic=\"t\"}", "3000+60x30")],
+    ),
     ("KlammTieredStorageStalls", &[("klamm_remote_stalled_seconds{instance=\"a\"}", "90x30")]),
     (
         "KlammTieredReadsFail",

@@ -283,6 +283,8 @@ metrics! {
     Gauge REMOTE_LOG_METADATA_COUNT = "kafka_server_brokertopicmetrics_remotelogmetadatacount" ["topic"], "Segments in tiered storage, including incomplete ones.";
     Gauge REMOTE_READER_QUEUE = "org_apache_kafka_storage_internals_log_remotestoragethreadpool_remotelogreadertaskqueuesize" [], "Downloads from tiered storage that are in progress or wait.";
     Gauge REMOTE_FAILING = "klamm_remote_failing_partitions" [], "Partitions whose last copy to or deletion from tiered storage failed.";
+    Gauge REMOTE_UNCOPIED_AGE = "klamm_remote_uncopied_age_seconds" ["topic"], "Age of the oldest record that is not in tiered storage, including the active segment, in the partitions that this broker leads and copies; 0 without one.";
+    Gauge REMOTE_PROBE_FAILED = "klamm_remote_probe_failed" [], "1 if the last check that this broker can write, read, list and delete in tiered storage failed.";
     Gauge REMOTE_STALLED_SECONDS = "klamm_remote_stalled_seconds" [], "Longest time for which a request to tiered storage has been unanswered.";
     Gauge REMOTE_SNAPSHOT_TIME = "klamm_remote_snapshot_timestamp_seconds" [], "When this broker last confirmed that tiered storage has a current snapshot of the cluster, if it is the one that writes them.";
 

@@ -1,20 +1,31 @@
-//! The quorum, the registrations of nodes, and their log directories.
+//! The quorum, the registrations of nodes, their log directories and their activity.
 
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as Quorum};
 use kafka_protocol::messages::{
-    BrokerId, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest, TopicName,
-    UnregisterBrokerRequest,
+    BrokerId, DescribeClusterRequest, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest,
+    TopicName, UnregisterBrokerRequest,
 };
 
 use crate::cluster::Cluster;
 use crate::failure::{Failure, check, only};
 use crate::text;
+use klamm_activity::{Query, Report, TAG};
 use klamm_base::types::{CLUSTER_METADATA_TOPIC, NodeId};
 use klamm_protocol::messages::UnregisterControllerRequest;
 use klamm_protocol::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult,
 };
+
+/// Asks a broker for its report; `None` if it runs Apache Kafka or an older klamm.
+pub async fn activity(cluster: &Cluster, node: NodeId, query: &Query) -> Result<Option<Report>, Failure> {
+    let mut request = DescribeClusterRequest::default();
+    request.unknown_tagged_fields.insert(TAG.into(), serde_json::to_vec(query).unwrap_or_default().into());
+    let response = cluster.ask_node(node, request).await?;
+    check(response.error_code, response.error_message.as_deref())?;
+    let report = response.unknown_tagged_fields.get(&TAG.into()).map(|field| serde_json::from_slice(field));
+    report.transpose().map_err(|error| Failure::Failed(format!("invalid report: {error}")))
+}
 
 /// Request for the state of the metadata log.
 pub fn quorum_request() -> DescribeQuorumRequest {

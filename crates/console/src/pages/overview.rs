@@ -13,7 +13,7 @@ use crate::query::groups;
 use crate::query::nodes::{self, Broker, Refused};
 use crate::query::topics::Summary;
 use crate::ui::chart::chart;
-use crate::ui::format::{byte_rate, clipped, compact, count, number, some};
+use crate::ui::format::{byte_rate, clipped, compact, count, duration, number, some};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
@@ -46,6 +46,8 @@ struct Overview {
     partitions: usize,
     groups: usize,
     clients: usize,
+    /// Age of the oldest record of a tiered topic that is not in the bucket, or 0; `None` without such topics.
+    uncopied_ms: Option<i64>,
     /// Sums over the nodes; `None` without the permission.
     history: Option<Vec<Sample>>,
     endpoints: Vec<Endpoint>,
@@ -197,6 +199,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
             .map(|client| (&client.client_id, &client.host, &client.principal))
             .collect::<BTreeSet<_>>()
             .len(),
+        uncopied_ms: reports.iter().filter_map(|report| report.uncopied_ms).max(),
         history: visit.may_on_cluster(Operation::Describe).then(|| history(&reports)),
         endpoints: connect::endpoints(visit),
     };
@@ -260,6 +263,17 @@ fn render(visit: &Visit, overview: &Overview) -> Markup {
                                 (ui::explanation(&problem.cause, &problem.fix))
                                 a href=(problem.link) { @if problem.link == "/refused" { "All refused requests" } @else { "Cluster details" } }
                             }))
+                        }
+                    }
+                }))
+            }
+            @if let Some(age_ms) = overview.uncopied_ms {
+                (ui::card("Tiered storage", &html! {
+                    p.body {
+                        @if age_ms == 0 { "The bucket has all records of the tiered topics." }
+                        @else {
+                            "The oldest record that is not in the bucket is " b { (duration(age_ms)) } " old. "
+                            span.muted { "A topic's " code { "segment.ms" } " limits that age." }
                         }
                     }
                 }))

@@ -3,14 +3,14 @@
 use std::cmp::Reverse;
 
 use futures_util::future::join_all;
-use kafka_protocol::messages::DescribeClusterRequest;
 use serde::Serialize;
 
 use crate::error::Result;
 use crate::visit::Visit;
-use klamm_activity::{Query, Refusal, Report, TAG};
+use klamm_activity::{Query, Refusal, Report};
 use klamm_base::types::NodeId;
-use klamm_client::failure::{Failure, check};
+use klamm_client::admin::nodes::activity;
+use klamm_client::failure::Failure;
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Broker {
@@ -51,18 +51,9 @@ pub(crate) async fn ask_each<T, F: Future<Output = std::result::Result<T, Failur
 
 /// Reports of all live brokers.
 pub(crate) async fn reports(visit: &Visit, query: &Query) -> Vec<Report> {
-    let mut request = DescribeClusterRequest::default();
-    request.unknown_tagged_fields.insert(TAG.into(), serde_json::to_vec(query).unwrap_or_default().into());
-    let reports = ask_each(visit, visit.cluster.node_ids(), "the activity", |node| {
-        let request = request.clone();
-        async move {
-            let response = visit.cluster.ask_node(node, request).await?;
-            check(response.error_code, response.error_message.as_deref())?;
-            let field = response.unknown_tagged_fields.get(&TAG.into());
-            let field =
-                field.ok_or_else(|| Failure::Failed("it runs Apache Kafka or an older klamm".to_owned()))?;
-            serde_json::from_slice(field).map_err(|error| Failure::Failed(format!("invalid report: {error}")))
-        }
+    let reports = ask_each(visit, visit.cluster.node_ids(), "the activity", |node| async move {
+        let report = activity(&visit.cluster, node, query).await?;
+        report.ok_or_else(|| Failure::Failed("it runs Apache Kafka or an older klamm".to_owned()))
     });
     reports.await.into_iter().map(|(_, report)| report).collect()
 }

@@ -8,13 +8,14 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as S3};
 use object_store::azure::{AzureConfigKey as Azure, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey as Google};
-use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
+use object_store::{BackoffConfig, ClientConfigKey, ObjectStore, RetryConfig};
 
 use super::http::Http;
 use super::location::{Cloud, INSTANCE_CREDENTIALS, Location};
+use super::profile::{self, Additions};
+use super::s3;
 use super::syntax::Given;
 use klamm_config::java_options::JavaOptions;
 use klamm_http_client::{Options, Proxies, Redirects, TIMEOUT};
@@ -31,45 +32,60 @@ pub fn process_variables() -> Variables {
     texts.filter_map(|(name, value)| name.ok().zip(value.ok())).collect()
 }
 
-/// Retries within one request are few: the next round or fetch tries again, and failures must become visible.
-fn retries() -> RetryConfig {
+/// Clients of one bucket.
+pub(super) struct Clients {
+    pub store: Arc<dyn ObjectStore>,
+    /// For writes of whole objects, which may need headers of their own.
+    pub writer: Arc<dyn ObjectStore>,
+}
+
+impl Clients {
+    pub fn of(store: impl ObjectStore) -> Self {
+        let store: Arc<dyn ObjectStore> = Arc::new(store);
+        Self { writer: Arc::clone(&store), store }
+    }
+}
+
+fn retries(location: &Location) -> RetryConfig {
+    if location.is_for_command {
+        // The pauses are random, and add up to about half a minute.
+        let (init_backoff, max_backoff) = (Duration::from_millis(200), Duration::from_secs(10));
+        let backoff = BackoffConfig { init_backoff, max_backoff, base: 3.0 };
+        return RetryConfig { backoff, max_retries: 15, ..RetryConfig::default() };
+    }
+    // The next round or fetch tries again, and failures must become visible.
     RetryConfig { max_retries: 2, retry_timeout: Duration::from_secs(30), ..RetryConfig::default() }
 }
 
-/// Builds the client of a bucket. It sends no request yet.
+pub(super) fn require_credentials(location: &Location, has_them: bool, names: &str) -> Result<(), String> {
+    let fix = format!("set {names}, or allow the instance metadata service with {INSTANCE_CREDENTIALS}=true");
+    let is_allowed = has_them || location.allows_instance_credentials;
+    is_allowed.then_some(()).ok_or_else(|| format!("no credentials for {location}: {fix}"))
+}
+
+/// Builds the clients of a bucket. They send no request yet.
 pub(super) fn connect(
     cloud: Cloud,
     bucket: &str,
     location: &Location,
     variables: &Variables,
-) -> Result<Arc<dyn ObjectStore>, String> {
+) -> Result<Clients, String> {
     let mut variables = variables.clone();
     variables.extend(location.settings.clone());
-    let prefix = match cloud {
-        Cloud::S3 => "AWS_",
-        Cloud::Azure => "AZURE_",
-        Cloud::Google => "GOOGLE_",
+    let (prefix, profile) = match cloud {
+        Cloud::S3 => ("AWS_", profile::load(&variables, location.allows_instance_credentials)?),
+        Cloud::Azure => ("AZURE_", Additions::default()),
+        Cloud::Google => ("GOOGLE_", Additions::default()),
     };
-    let given = Given { location, variables: &variables.clone(), prefix };
+    variables.extend(profile.variables);
+    let given = Given { location, variables: &variables.clone(), sources: &profile.sources, prefix };
     variables.retain(|_, value| !value.trim().is_empty());
-    let require = |has_credentials: bool, names: &str| {
-        let fix =
-            format!("set {names}, or allow the instance metadata service with {INSTANCE_CREDENTIALS}=true");
-        let is_allowed = has_credentials || location.allows_instance_credentials;
-        is_allowed.then_some(()).ok_or_else(|| format!("no credentials for {location}: {fix}"))
-    };
     check_client_options(prefix, &variables)?;
-    let http = http(&variables)?;
-    let built: object_store::Result<Arc<dyn ObjectStore>> = match cloud {
+    let (http, retries) = (http(&variables)?, retries(location));
+    let built = match cloud {
         Cloud::S3 => {
-            let builder = settings(&variables, prefix)
-                .fold(AmazonS3Builder::new(), |all, (key, value)| all.with_config(key, value));
-            let has = |keys: &[S3]| keys.iter().all(|key| builder.get_config_value(key).is_some());
-            let has_credentials = has(&[S3::AccessKeyId]) || has(&[S3::WebIdentityTokenFile, S3::RoleArn]);
-            require(has_credentials, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")?;
-            given.check_s3(&builder)?;
-            let builder = builder.with_bucket_name(bucket).with_retry(retries()).with_http_connector(http);
-            builder.build().map(|store| Arc::new(store) as _)
+            let builder = s3::configure(&given, &variables, profile.keys)?;
+            s3::build(builder.with_bucket_name(bucket).with_retry(retries).with_http_connector(http))
         }
         Cloud::Azure => {
             expand_connection_string(&mut variables);
@@ -83,21 +99,25 @@ pub(super) fn connect(
                 ("workload_identity", has(&[Azure::ClientId, Azure::FederatedTokenFile, Azure::AuthorityId])),
             ];
             let kind = kinds.into_iter().find_map(|(kind, is_set)| is_set.then_some(kind));
-            require(kind.is_some(), "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY")?;
+            require_credentials(
+                location,
+                kind.is_some(),
+                "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY",
+            )?;
             let builder = builder.with_credential_type(kind.unwrap_or("managed_identity"));
             given.check_azure(&builder)?;
-            let builder = builder.with_container_name(bucket).with_retry(retries()).with_http_connector(http);
-            builder.build().map(|store| Arc::new(store) as _)
+            let builder = builder.with_container_name(bucket).with_retry(retries).with_http_connector(http);
+            builder.build().map(Clients::of)
         }
         Cloud::Google => {
             let builder = settings(&variables, prefix)
                 .fold(GoogleCloudStorageBuilder::new(), |all, (key, value)| all.with_config(key, value));
             let keys = [Google::ServiceAccount, Google::ServiceAccountKey, Google::ApplicationCredentials];
             let has_credentials = keys.iter().any(|key| builder.get_config_value(key).is_some());
-            require(has_credentials, "GOOGLE_APPLICATION_CREDENTIALS")?;
+            require_credentials(location, has_credentials, "GOOGLE_APPLICATION_CREDENTIALS")?;
             given.check_google(&builder)?;
-            let builder = builder.with_bucket_name(bucket).with_retry(retries()).with_http_connector(http);
-            builder.build().map(|store| Arc::new(store) as _)
+            let builder = builder.with_bucket_name(bucket).with_retry(retries).with_http_connector(http);
+            builder.build().map(Clients::of)
         }
     };
     built.map_err(|error| format!("cannot use {location}: {error}"))
@@ -127,7 +147,10 @@ fn check_client_options(prefix: &str, variables: &Variables) -> Result<(), Strin
 }
 
 /// Returns the variables with this prefix that the object store knows.
-fn settings<'a, K: FromStr>(variables: &'a Variables, prefix: &'a str) -> impl Iterator<Item = (K, &'a str)> {
+pub(super) fn settings<'a, K: FromStr>(
+    variables: &'a Variables,
+    prefix: &'a str,
+) -> impl Iterator<Item = (K, &'a str)> {
     let own = variables.iter().filter(move |(name, _)| name.starts_with(prefix));
     own.filter_map(|(name, value)| Some((name.to_ascii_lowercase().parse().ok()?, value.trim())))
 }

@@ -42,6 +42,7 @@ pub struct Location {
     /// Settings of the object store, named like its environment variables, over which they take precedence.
     pub(super) settings: BTreeMap<String, String>,
     pub(super) allows_instance_credentials: bool,
+    pub(super) is_for_command: bool,
     /// Keys of the plugin that have no effect, without their prefix.
     pub unused: Vec<String>,
 }
@@ -132,6 +133,12 @@ impl Location {
         Self { allows_instance_credentials, ..self }
     }
 
+    /// Repeats throttled and failed requests patiently. Unlike a broker, a command has no next round.
+    #[must_use]
+    pub fn for_command(self) -> Self {
+        Self { is_for_command: true, ..self }
+    }
+
     /// Names where the user set a variable: in the environment, or by a key of the plugin.
     pub(super) fn source_of(&self, variable: &str) -> String {
         let key =
@@ -151,6 +158,7 @@ impl Location {
             layout: Layout::Manifests,
             settings: BTreeMap::new(),
             allows_instance_credentials: false,
+            is_for_command: false,
             unused: Vec::new(),
         })
     }

@@ -1,12 +1,14 @@
 //! The object store: objects by name.
 //!
-//! - `location`, `cloud`, `syntax`, `http`: where it is, and the client for it;
+//! - `location`, `cloud`, `s3`, `profile`, `syntax`, `http`: where it is, and the client for it;
 //! - `segments`, `manifest`: the objects of a segment.
 
 mod cloud;
 mod http;
 mod location;
 mod manifest;
+mod profile;
+mod s3;
 mod segments;
 mod syntax;
 
@@ -20,11 +22,12 @@ use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload, UpdateVersion};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::{RemoteError, snapshot};
+use cloud::Clients;
 use klamm_base::clock::Clock;
 use klamm_base::process::private;
 use klamm_base::types::{TimestampMs, kafka_id};
@@ -60,6 +63,8 @@ impl std::fmt::Display for Owner {
 /// Object store with a prefix. Names are relative to that, unless they start with `/`.
 pub struct Bucket {
     store: Arc<dyn ObjectStore>,
+    /// The same store, for writes of whole objects.
+    writer: Arc<dyn ObjectStore>,
     /// Location, for messages.
     url: String,
     prefix: String,
@@ -124,27 +129,31 @@ impl Bucket {
         variables: &Variables,
         clock: Clock,
     ) -> Result<Self, ConfigError> {
-        let (store, directory) = match &location.place {
+        let (Clients { store, writer }, directory) = match &location.place {
             Place::Bucket(cloud, name) => {
                 (cloud::connect(*cloud, name, location, variables).map_err(ConfigError)?, None)
             }
             Place::Directory(path) => {
                 let store = LocalFileSystem::new_with_prefix(path).map_err(|error| unusable(path, &error))?;
-                (Arc::new(store.with_fsync(true).with_automatic_cleanup(true)) as _, Some(path.clone()))
+                (Clients::of(store.with_fsync(true).with_automatic_cleanup(true)), Some(path.clone()))
             }
         };
         let (url, prefix, layout) = (location.to_string(), location.prefix.clone(), location.layout);
-        Ok(Self { store, url, prefix, layout, directory, clock, requests: Mutex::default() })
+        Ok(Self { store, writer, url, prefix, layout, directory, clock, requests: Mutex::default() })
     }
 
     #[cfg(test)]
     pub(crate) fn with_store(self, store: Arc<dyn ObjectStore>) -> Self {
-        Self { store, directory: None, ..self }
+        Self { writer: Arc::clone(&store), store, directory: None, ..self }
     }
 
     /// Returns the location, which ends with the prefix.
     pub fn url(&self) -> &str {
         &self.url
+    }
+
+    pub(crate) fn is_directory(&self) -> bool {
+        self.directory.is_some()
     }
 
     /// Returns the time for which the oldest request has been unanswered.
@@ -193,13 +202,17 @@ impl Bucket {
 
     /// Reads a part of an object.
     async fn get_range(&self, name: &str, range: Range<u64>) -> Result<Bytes, RemoteError> {
-        let bytes = self.timed(self.store.get_range(&self.path(name)?, range.clone())).await;
-        let bytes =
-            bytes.map_err(|error| if error.is_not_found { error } else { self.damaged(name, error) })?;
-        if bytes.len() as u64 != range.end - range.start {
-            return Err(self.damaged(name, "it is truncated"));
+        match self.timed(self.store.get_range(&self.path(name)?, range.clone())).await {
+            Ok(bytes) if bytes.len() as u64 == range.end - range.start => return Ok(bytes),
+            Ok(_) => {}
+            Err(error) if error.is_not_found => return Err(error),
+            // A range beyond the end fails like a refused or throttled request. Only the size tells them apart.
+            Err(error) => match self.head(name).await {
+                Ok(Some(object)) if object.size < range.end => {}
+                Ok(_) | Err(_) => return Err(error),
+            },
         }
-        Ok(bytes)
+        Err(self.damaged(name, "it is truncated"))
     }
 
     /// Writes an object atomically.
@@ -207,14 +220,24 @@ impl Bucket {
     /// # Errors
     /// The request fails.
     pub async fn put(&self, name: &str, content: impl Into<PutPayload>) -> Result<(), RemoteError> {
-        self.timed(self.store.put(&self.path(name)?, content.into())).await.map(drop)
+        self.timed(self.writer.put(&self.path(name)?, content.into())).await.map(drop)
     }
 
     /// Writes an object, and fails if it exists.
     pub(crate) async fn put_new(&self, name: &str, text: String) -> Result<(), RemoteError> {
-        self.timed(self.store.put_opts(&self.path(name)?, text.into(), PutMode::Create.into()))
+        self.timed(self.writer.put_opts(&self.path(name)?, text.into(), PutMode::Create.into()))
             .await
             .map(drop)
+    }
+
+    /// Writes a small object again, which resets its age. Fails if somebody else changes it meanwhile.
+    pub(crate) async fn rewrite(&self, name: &str) -> Result<(), RemoteError> {
+        let path = self.path(name)?;
+        let object = self.timed(self.store.get(&path)).await?;
+        let ObjectMeta { e_tag, version, .. } = object.meta.clone();
+        let (content, mode) =
+            (self.timed(object.bytes()).await?, PutMode::Update(UpdateVersion { e_tag, version }));
+        self.timed(self.writer.put_opts(&path, content.into(), mode.into())).await.map(drop)
     }
 
     /// Writes an object that [`Self::get`] has to be able to read.

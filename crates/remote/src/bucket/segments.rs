@@ -1,6 +1,6 @@
 //! Objects of a segment. The manifest is written last and deleted first, so a segment that has one is complete.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -24,6 +24,8 @@ use klamm_protocol::schema::{Schema as _, schema};
 pub(crate) const PART_BYTES: usize = 5 << 20;
 /// Manifests that are downloaded at the same time.
 const DOWNLOADS: usize = 16;
+/// Topics that are searched for manifests at the same time.
+const LISTINGS: usize = 4;
 
 const LOG: &str = ".log";
 const INDEXES: &str = ".indexes";
@@ -300,7 +302,23 @@ impl Bucket {
     /// # Errors
     /// A request fails, or a manifest is invalid.
     pub async fn all_segments(&self) -> Result<Vec<Found>, RemoteError> {
-        self.segments_in("", |_| false).await
+        let directories = self.topic_directories().await?;
+        let listings: Vec<_> = directories.iter().map(|name| self.segments_in(name, |_| false)).collect();
+        stream::iter(listings).buffered(LISTINGS).try_concat().await
+    }
+
+    /// Lists the directories that are named after a topic and its id. Others may be unreadable, or have invalid names in them.
+    pub(crate) async fn topic_directories(&self) -> Result<BTreeSet<String>, RemoteError> {
+        // The prefix of Aiven's plugin may end within a name.
+        let parent =
+            self.path(&format!("/{}", self.prefix.rsplit_once('/').map_or("", |(parent, _)| parent)))?;
+        let listed = self.timed(self.store.list_with_delimiter(Some(&parent))).await?;
+        // A store that ignores the delimiter must not seem empty.
+        let paths = listed.common_prefixes.iter().chain(listed.objects.iter().map(|object| &object.location));
+        let names = paths.filter_map(|path| path.as_ref().strip_prefix(&self.prefix)?.split('/').next());
+        let has_id =
+            |name: &&str| name.match_indices('-').any(|(at, _)| parse_kafka_id(&name[at + 1..]).is_some());
+        Ok(names.filter(has_id).map(str::to_owned).collect())
     }
 
     async fn segments_in(

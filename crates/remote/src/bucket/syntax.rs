@@ -14,7 +14,7 @@ use reqwest::Url;
 use serde_json::Value;
 
 use super::cloud::{CONNECTION_STRING, Variables};
-use super::location::{Location, is_name};
+use super::location::{INSTANCE_CREDENTIALS, Location, is_name};
 
 /// Required syntax of a value.
 #[derive(Clone, Copy)]
@@ -83,19 +83,25 @@ pub(super) struct Given<'a> {
     pub(super) location: &'a Location,
     /// With those of the location, and without the parts of Azure's connection string.
     pub(super) variables: &'a Variables,
+    /// Origins of the variables that a profile has set.
+    pub(super) sources: &'a Variables,
     /// Start of the names of this cloud's variables.
     pub(super) prefix: &'a str,
 }
 
 impl Given<'_> {
+    /// Names where the user set a variable.
+    pub(super) fn source_of(&self, variable: &str) -> String {
+        self.sources.get(variable).cloned().unwrap_or_else(|| self.location.source_of(variable))
+    }
+
     /// Checks a builder's value. Several variables stand for each setting, so the source is found by the value.
     fn check(&self, value: Option<String>, kind: Kind) -> Result<(), String> {
         let Some(value) = value.filter(|value| !kind.accepts(value)) else { return Ok(()) };
-        let sources = self
-            .variables
-            .iter()
-            .filter(|(name, given)| name.starts_with(self.prefix) && given.trim() == value);
-        let mut names: Vec<_> = sources.map(|(name, _)| self.location.source_of(name)).collect();
+        let sources = self.variables.iter().filter(|(name, given)| {
+            name.starts_with(self.prefix) && given.trim().trim_end_matches('/') == value.trim_end_matches('/')
+        });
+        let mut names: Vec<_> = sources.map(|(name, _)| self.source_of(name)).collect();
         if names.is_empty() {
             names.push(format!("the endpoint or account in {}", self.location.source_of(CONNECTION_STRING)));
         }
@@ -108,7 +114,7 @@ impl Given<'_> {
         is_valid.then_some(()).ok_or_else(|| invalid(name, kind))
     }
 
-    pub(super) fn check_s3(&self, builder: &AmazonS3Builder) -> Result<(), String> {
+    pub(super) fn check_s3(&self, builder: &AmazonS3Builder, has_profile_keys: bool) -> Result<(), String> {
         let get = |key| builder.get_config_value(&key);
         let (has, check) = (|key| get(key).is_some(), |key, kind| self.check(get(key), kind));
         let endpoint = get(S3::S3Endpoint).or_else(|| get(S3::Endpoint));
@@ -116,7 +122,9 @@ impl Given<'_> {
         self.check(endpoint, Kind::Endpoint)?;
         check(S3::Region, if is_region_in_host { Kind::Name } else { Kind::Header })?;
         // In the order in which the builder chooses the credentials.
-        if has(S3::AccessKeyId) {
+        if has_profile_keys {
+            Ok(())
+        } else if has(S3::AccessKeyId) {
             check(S3::AccessKeyId, Kind::Header)?;
             check(S3::Token, Kind::Header)
         } else if has(S3::WebIdentityTokenFile) && has(S3::RoleArn) {
@@ -168,13 +176,26 @@ impl Given<'_> {
             get(Google::ServiceAccountKey),
             get(Google::ServiceAccount).or_else(|| get(Google::ApplicationCredentials)),
         ) {
-            (key @ Some(_), _) => self.check(key, Kind::Key),
-            (None, file @ Some(_)) => self.check(file, Kind::KeyFile),
+            (Some(key), _) => check_type(&key).and(self.check(Some(key), Kind::Key)),
+            (None, Some(file)) => check_type(&fs::read_to_string(&file).unwrap_or_default())
+                .and(self.check(Some(file), Kind::KeyFile)),
             (None, None) => ["GCE_METADATA_HOST", "GCE_METADATA_ROOT", "GCE_METADATA_IP"]
                 .into_iter()
                 .try_for_each(|name| self.check_variable(name, Kind::Host)),
         }
     }
+}
+
+/// Refuses the types of Google's credentials that `object_store` lacks.
+fn check_type(key: &str) -> Result<(), String> {
+    let key: Value = serde_json::from_str(key).unwrap_or_default();
+    let lacking = ["external_account", "external_account_authorized_user", "impersonated_service_account"];
+    lacking.into_iter().find(|kind| key["type"] == *kind).map_or(Ok(()), |kind| {
+        Err(format!(
+            "klamm does not support Google's credentials of the type {kind}: use the key of a service account. On \
+             Google Cloud, also with GKE's workload identity, remove them and set {INSTANCE_CREDENTIALS}=true"
+        ))
+    })
 }
 
 fn invalid(source: &str, kind: Kind) -> String {

@@ -4,6 +4,7 @@
 //! cluster is running, also while it cannot take a snapshot. `take` writes them.
 
 mod epochs;
+pub(crate) mod pulse;
 mod take;
 
 use std::collections::BTreeMap;

@@ -10,7 +10,7 @@ use object_store::ObjectMeta;
 use uuid::Uuid;
 
 use super::epochs::{self, Walk};
-use super::{ByPartition, CLUSTER, Commit, HEARTBEAT, HEARTBEAT_MS, SCHEMAS, Snapshot, State};
+use super::{ByPartition, CLUSTER, Commit, HEARTBEAT_MS, SCHEMAS, Snapshot, State};
 use crate::{RemoteError, RemoteStorage, TOPIC};
 use klamm_base::types::{
     CONSUMER_OFFSETS_TOPIC, LeaderEpoch, NodeId, Offset, TimestampMs, TopicPartition, kafka_id,
@@ -84,22 +84,6 @@ impl RemoteStorage {
     fn is_writer(&self, image: &Image) -> bool {
         let first = image.topics.get(TOPIC).and_then(|topic| topic.partition(0));
         first.is_some_and(|partition| partition.leader == self.tier.node)
-    }
-
-    /// Every broker writes them, as the writer of the snapshot may be down or lack tiered storage. The snapshot fails for
-    /// the same reasons as they do, and reports them.
-    async fn write_heartbeats(&self, interval_ms: i64) {
-        let (metadata, clock) = (&self.host.metadata, &self.host.clock);
-        loop {
-            if metadata.wait_until(clock, i32::MAX.into(), |image| image.topics.get(TOPIC).is_some()).await {
-                // It must not claim a location: this broker may have another one than the rest of the cluster.
-                if self.tier.is_owner().await {
-                    let _ =
-                        self.tier.bucket.put(HEARTBEAT, format!("[{}, {interval_ms}]", clock.now_ms())).await;
-                }
-                clock.sleep_until(clock.steady_ms().saturating_add(interval_ms)).await;
-            }
-        }
     }
 
     async fn write_snapshots(&self, interval_ms: i64) {

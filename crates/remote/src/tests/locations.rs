@@ -112,7 +112,7 @@ fn values_that_make_no_request_are_refused_by_name_without_repeating_them() {
     let key = "{\"gcs_base_url\": \"secret:4443\"}\n";
     std::fs::write(file.path(), key).unwrap();
     let path = file.path().to_str().unwrap();
-    let web = "AWS_WEB_IDENTITY_TOKEN_FILE=f AWS_ROLE_ARN=r AWS_ENDPOINT_URL=http://store.test";
+    let web = "AWS_WEB_IDENTITY_TOKEN_FILE=f AWS_ROLE_ARN=r AWS_ENDPOINT_URL_S3=http://store.test";
     let pod = "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://agent.test AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=f";
     let application =
         "AZURE_STORAGE_ACCOUNT_NAME=a AZURE_CLIENT_ID=c AZURE_CLIENT_SECRET=s AZURE_TENANT_ID=t";
@@ -130,6 +130,8 @@ fn values_that_make_no_request_are_refused_by_name_without_repeating_them() {
         ("s3://b", pod, "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", &[path]),
         ("s3://b", "", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", names),
         ("s3://b", "", "AWS_METADATA_ENDPOINT", urls),
+        ("s3://b", "", "AWS_EC2_METADATA_SERVICE_ENDPOINT", urls),
+        ("s3://b", S3_KEYS, "AWS_REQUEST_CHECKSUM_CALCULATION", names),
         ("az://b", AZURE_KEYS, "AZURE_STORAGE_ENDPOINT", urls),
         ("az://b", AZURE_KEYS, "AZURE_STORAGE_ACCOUNT_NAME", names),
         (
@@ -192,4 +194,46 @@ fn a_mistyped_key_of_the_plugin_is_named() {
         let checked = location.and_then(|location| location.check(&values(S3_KEYS)).map_err(|error| error.0));
         assert!(checked.is_err_and(|error| error.contains(key)), "{key}");
     }
+}
+
+#[test]
+fn credentials_that_cannot_be_used_are_refused_with_an_alternative() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let (profile, google) = ("AWS_PROFILE=p AWS_CONFIG_FILE=PATH", "GOOGLE_APPLICATION_CREDENTIALS=PATH");
+    let keys = "[profile p]\naws_access_key_id=a\naws_secret_access_key=secret\n";
+    for (url, variables, content, expected) in [
+        ("s3://b", profile, "[p]", "profile \"p\" is not in the files"),
+        ("s3://b", profile, "[profile p]\nregion=r", "no credentials"),
+        ("s3://b", profile, "[profile p]\naws_access_key_id=a", "needs aws_access_key_id and"),
+        ("s3://b", profile, "[profile p]\nsso_session=secret", "does not support sso_session"),
+        ("s3://b", profile, "[profile p]\ncredential_process=secret", "does not support credential_process"),
+        ("s3://b", profile, &format!("{keys}role_arn=r"), "does not support role_arn"),
+        (
+            "s3://b",
+            profile,
+            &format!("{keys}endpoint_url=secret:1"),
+            "value of endpoint_url in the AWS profile",
+        ),
+        (
+            "s3://b",
+            profile,
+            &format!("{keys}services=s\n[services s]\ns3 =\n endpoint_url=secret"),
+            "s3.endpoint_url in",
+        ),
+        (
+            "s3://b",
+            "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/a",
+            "",
+            "this container with klamm.remote.instance",
+        ),
+        ("gs://b", google, r#"{"type": "external_account"}"#, "type external_account: use the key"),
+    ] {
+        std::fs::write(file.path(), content).unwrap();
+        let variables = values(&variables.replace("PATH", file.path().to_str().unwrap()));
+        let error = Location::parse(url).unwrap().check(&variables).unwrap_err().0;
+        assert!(error.contains(expected) && !error.replace("_secret_", "").contains("secret"), "{error}");
+    }
+    let error =
+        check_with("s3://b", "", "AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://agent.test").unwrap_err();
+    assert!(error.contains("set AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"), "{error}");
 }

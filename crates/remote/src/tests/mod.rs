@@ -3,9 +3,11 @@
 
 mod faults;
 mod formats;
+mod guards;
 mod locations;
 mod orphans;
 mod reads;
+mod requests;
 mod rounds;
 mod windows;
 

@@ -2,7 +2,7 @@
 
 use super::faults::Fault;
 use super::*;
-use crate::bucket::PART_BYTES;
+use crate::bucket::{Owner, PART_BYTES};
 use crate::replica::retire;
 
 /// Plays a case with each fault at each of its requests. It returns whether the fault was reached.
@@ -145,7 +145,8 @@ async fn another_clusters_bucket_is_not_changed() {
     let broker = Broker::new();
     let mut world = broker.partition();
     tiered(&mut world, 1).await;
-    world.tier.bucket.take_over(&world.tier.owner(Uuid::from_u128(10))).await.unwrap();
+    let other = Owner { cluster_id: "other".to_owned(), topic_id: Uuid::from_u128(10) };
+    world.tier.bucket.take_over(&other).await.unwrap();
     let objects = world.tier.bucket.list("").await.unwrap();
     world.clock.advance(RETENTION_MS);
     tiered_later(&mut world).await;
@@ -468,5 +469,37 @@ async fn the_last_records_of_an_idle_partition_are_copied_after_segment_ms() {
     begin_segment(&world).await;
     for segments in [0, 1, 1, 1] {
         assert_eq!((world.round().await, world.view().all().count()), (Some(Ok(())), segments));
+    }
+}
+
+#[tokio::test]
+async fn a_timestamp_in_the_future_does_not_keep_copied_segments_on_the_disk() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    let mut config = TopicConfig::clone(&world.log.config());
+    (config.local_retention_ms, config.local_retention_bytes) = (15_000, -1);
+    world.log.set_config(&Arc::new(config));
+    world.append(BatchBuilder::new().record(NOW_MS + 3_000_000, None, Some(b"ahead")).build()).await;
+    world.write_segment(1, 10).await;
+    for local_start in [0, 2] {
+        assert_eq!((world.round().await, world.log.local_start()), (Some(Ok(())), local_start));
+    }
+}
+
+#[tokio::test]
+async fn the_oldest_uncopied_record_is_dated_by_the_brokers_clock() {
+    let broker = Broker::new();
+    for (ahead_ms, is_plausible) in [(0, true), (1_000, true), (3_000_000, false), (-3_000_000, false)] {
+        let (mut world, created_ms) = (broker.partition(), broker.clock.now_ms());
+        assert_eq!(world.log.uncopied_since_ms(), None);
+        broker.clock.advance(60_000);
+        let written_ms = broker.clock.now_ms();
+        world.append(BatchBuilder::new().record(written_ms + ahead_ms, None, Some(b"first")).build()).await;
+        world.roll();
+        broker.clock.advance(60_000);
+        begin_segment(&world).await;
+        assert_eq!(world.log.uncopied_since_ms(), Some(if is_plausible { written_ms } else { created_ms }));
+        assert_eq!(world.round().await, Some(Ok(())));
+        assert_eq!(world.log.uncopied_since_ms(), Some(written_ms + 60_000), "the active segment counts");
     }
 }

@@ -281,18 +281,18 @@ fn a_tiered_partition_moves_between_kafka_and_klamm() {
     assert!(metrics.contains("buildremotelogauxstaterequests_total{topic=\"orders\"}"), "{metrics}");
 }
 
-fn start_on(url: &str, data: &Path, more: &[&str]) -> Klamm {
+pub(super) fn start_on(url: &str, data: &Path, more: &[&str]) -> Klamm {
     let interval = format!("--override={}={}", INTERVAL.0, INTERVAL.1);
     let arguments = ["--remote", url, &interval, "--override=klamm.remote.snapshot.interval.ms=300"];
     Klamm::spawn_in(data, &[&arguments, more].concat()).expect("the node starts")
 }
 
-fn create_tiered(address: &str, options: &str) {
+pub(super) fn create_tiered(address: &str, options: &str) {
     let keys = TIERED.map(|(key, value)| format!(" --config {key}={value}")).concat();
     let _ = tool(address, &format!("topics --create --topic {TOPIC}{options}{keys}"), "").success();
 }
 
-fn tier(address: &str, lines: &str) {
+pub(super) fn tier(address: &str, lines: &str) {
     let _ = tool(address, &format!("console-producer --topic {TOPIC}"), lines).success();
     until("the copy", PATIENCE, || is_all_remote(address, TOPIC).then_some(()));
 }

@@ -1,6 +1,7 @@
 //! Tiered storage with real processes: object stores, replicas, a restore after the loss of all disks, and Apache Kafka.
 
 mod clusters;
+mod guards;
 mod servers;
 
 use std::io::Write as _;

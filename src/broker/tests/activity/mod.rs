@@ -114,7 +114,7 @@ fn query(json: Vec<u8>) -> DescribeClusterRequest {
 
 async fn report(client: &Client, node: NodeId) -> Report {
     let groups = [GROUP, "share", "streams"].map(str::to_owned).into();
-    let all = Query { clients: true, refusals: true, history: true, groups };
+    let all = Query { clients: true, refusals: true, history: true, groups, ..Query::default() };
     let response = client.ask_node(node, query(serde_json::to_vec(&all).unwrap())).await.unwrap();
     serde_json::from_slice(&response.unknown_tagged_fields[&TAG.into()]).unwrap()
 }

@@ -1,0 +1,88 @@
+//! Mistakes that are refused or reported before they cost records.
+
+use std::fs;
+
+use super::clusters::{create_tiered, start_on, tier};
+use super::{klamm, tool};
+use integration::cluster::PATIENCE;
+use integration::{Klamm, http, until};
+
+fn metric(node: &Klamm, name: &str) -> Option<i64> {
+    let page = http::get(&format!("{}/metrics", node.admin_url()))?.body;
+    page.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
+}
+
+#[test]
+fn no_tiered_replica_moves_to_a_broker_that_cannot_use_the_bucket() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let (url, other) = (scratch.path().join("bucket"), scratch.path().join("other"));
+    let (url, other) = (url.display().to_string(), other.display().to_string());
+    let first = start_on(&url, &scratch.path().join("first"), &[]);
+    create_tiered(first.bootstrap(), "");
+    tier(first.bootstrap(), "a");
+    let join = |more: &[&str]| {
+        let alone = "--override=controller.quorum.auto.join.enable=false";
+        let arguments = [&["--join", first.bootstrap(), "--override=node.id=2", alone], more].concat();
+        let node = Klamm::spawn_in(&scratch.path().join("second"), &arguments).expect("the node starts");
+        until("its registration", PATIENCE, || {
+            tool(first.bootstrap(), "rebalance --topic __remote_log_metadata --dry-run", "")
+                .stdout
+                .lines()
+                .any(|line| line.starts_with("2 ") && line.contains(" up "))
+                .then_some(())
+        });
+        node
+    };
+    let grow = "rebalance --topic orders --replication-factor 2 --allow-write-pause";
+    let refuses = |cause: &str| {
+        for line in [grow, &format!("{grow} --dry-run")] {
+            assert_eq!(tool(first.bootstrap(), line, "").contains(cause).contains("--remote").code, 1);
+        }
+        tool(first.bootstrap(), "topics --describe --topic orders", "").contains("\tReplicas: 1\t");
+    };
+
+    let mut second = join(&[]);
+    refuses("Broker 2 cannot take replicas of the tiered topic(s) orders. It has no tiered storage.");
+    second.terminate();
+    assert!(second.stderr().contains("restart it with the --remote"));
+
+    let mut second = join(&["--remote", &other]);
+    until("the probe", PATIENCE, || metric(&second, "klamm_remote_probe_failed").filter(|value| *value == 1));
+    refuses("is not this cluster's tiered storage");
+    second.terminate();
+
+    let _second = join(&["--remote", &url]);
+    tool(first.bootstrap(), grow, "").success().contains("Rebalanced.");
+}
+
+#[test]
+fn the_recovery_point_is_shown_and_the_bucket_stays_guarded_after_its_claim_has_expired() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let bucket = scratch.path().join("bucket");
+    let url = bucket.display().to_string();
+    let node = start_on(&url, &scratch.path().join("data"), &[]);
+    let run = |line: &str, input: &str| drop(tool(node.bootstrap(), line, input).success());
+    let await_age = |is_reached: fn(&i64) -> bool| {
+        let name = "klamm_remote_uncopied_age_seconds{topic=\"orders\"}";
+        until("the age", PATIENCE, || metric(&node, name).filter(is_reached));
+    };
+    let overview = || {
+        let page = ureq::get(format!("{}/", node.admin_url())).header("Accept", "text/html").call();
+        page.expect("the console").body_mut().read_to_string().expect("its overview")
+    };
+    run("topics --create --topic orders --config remote.storage.enable=true", "");
+    run("console-producer --topic orders", "a");
+    await_age(|seconds| *seconds > 0);
+    assert!(overview().contains("The oldest record that is not in the bucket is"));
+    run("configs --alter --topic orders --add-config segment.ms=100,local.retention.ms=100", "");
+    await_age(|seconds| *seconds == 0);
+    assert!(overview().contains("The bucket has all records"));
+
+    until("a snapshot", PATIENCE, || bucket.join("klamm/snapshot").exists().then_some(()));
+    for name in ["klamm/location", "klamm/owner"] {
+        fs::remove_file(bucket.join(name)).expect("an object of the claim");
+    }
+    let restore = format!("restore --remote {url} --data-dir {}", scratch.path().join("new").display());
+    assert_eq!(klamm(&restore, "", &[]).contains("is still running").code, 1);
+    tier(node.bootstrap(), "b");
+}
