@@ -63,7 +63,7 @@ More: klamm --help, klamm help COMMAND, klamm completions SHELL, klamm version";
 
 /// The commands that are not Kafka's tools, and need no broker configuration.
 pub(crate) fn own() -> impl Iterator<Item = &'static Subcommand> {
-    [&klamm_tools::OWN[..], &klamm_sql::COMMANDS, &klamm_balance::COMMANDS, &klamm_backup::COMMANDS, &super::restore::COMMANDS]
+    [&klamm_tools::OWN[..], &klamm_sql::COMMANDS, &klamm_balance::COMMANDS, &klamm_backup::COMMANDS]
         .into_iter()
         .flatten()
 }

@@ -34,7 +34,6 @@ mod lab;
 mod logins;
 mod protocols;
 mod registry;
-mod restore;
 mod secrets;
 mod security;
 mod service;

@@ -79,7 +79,6 @@ fn of_node(context: &Context, query: &Query) -> Report {
     };
     if on_cluster(Operation::Describe) {
         report.problems = problems::find(broker);
-        report.backup_ms = broker.metadata.image().last_backup_ms();
         report.uncopied_ms = broker.remote.get().and_then(|remote| remote.uncopied_ms().into_values().max());
         if query.history {
             report.history = activity.history.lock().samples();

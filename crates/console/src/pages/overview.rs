@@ -13,7 +13,7 @@ use crate::query::groups;
 use crate::query::nodes::{self, Broker, Refused};
 use crate::query::topics::Summary;
 use crate::ui::chart::chart;
-use crate::ui::format::{ago, byte_rate, clipped, compact, count, duration, number, some};
+use crate::ui::format::{byte_rate, clipped, compact, count, duration, number, some};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
@@ -48,8 +48,6 @@ struct Overview {
     clients: usize,
     /// Age of the oldest record of a tiered topic that is not in the bucket, or 0; `None` without such topics.
     uncopied_ms: Option<i64>,
-    /// Time of the newest complete backup.
-    backup_ms: Option<TimestampMs>,
     /// Sums over the nodes; `None` without the permission.
     history: Option<Vec<Sample>>,
     endpoints: Vec<Endpoint>,
@@ -202,7 +200,6 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
             .collect::<BTreeSet<_>>()
             .len(),
         uncopied_ms: reports.iter().filter_map(|report| report.uncopied_ms).max(),
-        backup_ms: reports.iter().filter_map(|report| report.backup_ms).max(),
         history: visit.may_on_cluster(Operation::Describe).then(|| history(&reports)),
         endpoints: connect::endpoints(visit),
     };
@@ -268,11 +265,6 @@ fn render(visit: &Visit, overview: &Overview) -> Markup {
                             }))
                         }
                     }
-                }))
-            }
-            @if let Some(at_ms) = overview.backup_ms {
-                (ui::card("Last backup", &html! {
-                    p.body { "The newest complete backup is from " b { (ago(at_ms, visit.now_ms())) } "." }
                 }))
             }
             @if let Some(age_ms) = overview.uncopied_ms {

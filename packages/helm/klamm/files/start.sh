@@ -16,8 +16,6 @@ if [ ! -s "$record" ] && grep -qx log.dirs=/var/lib/kafka/data/klamm /etc/klamm/
 fi
 if [ "$KAFKA_NODE_ID" -ge "$CONTROLLERS" ]; then
   export KLAMM_CONFIG=/etc/klamm/broker.properties
-elif [ -n "${ADVERTISED_CONTROLLER-}" ]; then
-  export KAFKA_ADVERTISED_LISTENERS="$KAFKA_ADVERTISED_LISTENERS,$ADVERTISED_CONTROLLER"
 fi
 if [ -n "${EXTERNAL_HOST-}" ]; then
   case "$EXTERNAL_HOST" in *:*) EXTERNAL_HOST="[$EXTERNAL_HOST]" ;; esac
